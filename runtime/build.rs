@@ -1,7 +1,10 @@
 //! Builds the components of `modules/builtin.list` and embeds them in the program. With
 //! `RUNTIME_COMPONENTS=DIR`, embeds `DIR/NAME.wasm` instead. This is for cross-builds, and for
 //! machines that cannot compile to WebAssembly.
-#![allow(clippy::disallowed_methods, reason = "a build script: it reads the source tree and cargo's variables")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a build script: it reads the source tree and cargo's variables"
+)]
 
 use std::process::ExitCode;
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use runtime_controller::manifest::{
-    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, NoFiles, VariableInputs, read,
+    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, NoFiles,
+    VariableInputs, read,
 };
 use runtime_language::value::Value;
 use runtime_language::{Budget, NodeScope, check_node_expression, evaluate_on_node};
@@ -28,7 +29,9 @@ impl Exports for Outputs {
         match attribute {
             "known" => Ok(ExportedValue::Known(Value::from_json(&json!("k")).unwrap())),
             "later" => Ok(ExportedValue::Deferred(Default::default())),
-            _ => Err(ExportReadError::NotExported { exported: vec!["known".into(), "later".into()] }),
+            _ => {
+                Err(ExportReadError::NotExported { exported: vec!["known".into(), "later".into()] })
+            }
         }
     }
 }
@@ -75,11 +78,21 @@ fn compile(expression: &str, facts: Option<&Json>) -> Result<Result<Json, Expres
     if let Some(error) = manifest.errors.first() {
         return Err(error.render(&manifest.sources));
     }
-    let evaluation = Evaluation::new(manifest.clone(), &VariableInputs::default(), facts, Arc::new(NoFiles)).unwrap();
+    let evaluation =
+        Evaluation::new(manifest.clone(), &VariableInputs::default(), facts, Arc::new(NoFiles))
+            .unwrap();
     let id: ResourceId = "t.r".parse().unwrap();
     let place = &manifest.resource(&id).unwrap().attributes["a"].value.span;
-    match evaluation.attribute(&id, DeclarationPart::Own, "a", &EvaluationStack::default(), &Outputs) {
-        Ok(value) => Ok(value.map(|value| value.json().ok_or_else(|| value.to_expression(place))).unwrap()),
+    match evaluation.attribute(
+        &id,
+        DeclarationPart::Own,
+        "a",
+        &EvaluationStack::default(),
+        &Outputs,
+    ) {
+        Ok(value) => {
+            Ok(value.map(|value| value.json().ok_or_else(|| value.to_expression(place))).unwrap())
+        }
         Err(_) => Err(evaluation.diagnostics().to_string()),
     }
 }
@@ -136,13 +149,27 @@ impl ExpressionBuilder {
 
     fn leaf(&mut self, kind: ExpressionType) -> String {
         let leaves: &[&str] = match kind {
-            ExpressionType::Number => &["1", "0", "2.5", "facts.n", "var.v[0]", "facts.l[0]", "facts.o.a"],
-            ExpressionType::Text => {
-                &["\"x\"", "\"\"", "local.k", "local.d", "facts.s", "facts.o.b.c", "u.r.known", "var.v[1].a", "facts.none"]
+            ExpressionType::Number => {
+                &["1", "0", "2.5", "facts.n", "var.v[0]", "facts.l[0]", "facts.o.a"]
             }
+            ExpressionType::Text => &[
+                "\"x\"",
+                "\"\"",
+                "local.k",
+                "local.d",
+                "facts.s",
+                "facts.o.b.c",
+                "u.r.known",
+                "var.v[1].a",
+                "facts.none",
+            ],
             ExpressionType::Bool => &["true", "false", "facts.t", "facts.f"],
-            ExpressionType::List => &["[]", "[3, 1]", "facts.l", "u.r.later", "[facts.n, 7]", "null[*]", "facts.l[*]"],
-            ExpressionType::Object => &["{}", "{ a = 1, b = 2 }", "facts.o", "{ a = facts.s }", "var.v[1]"],
+            ExpressionType::List => {
+                &["[]", "[3, 1]", "facts.l", "u.r.later", "[facts.n, 7]", "null[*]", "facts.l[*]"]
+            }
+            ExpressionType::Object => {
+                &["{}", "{ a = 1, b = 2 }", "facts.o", "{ a = facts.s }", "var.v[1]"]
+            }
         };
         self.pick(leaves).to_owned()
     }
@@ -164,9 +191,16 @@ impl ExpressionBuilder {
             "jsondecode(jsonencode($s))",
         ];
         let own: &[&str] = match kind {
-            ExpressionType::Number => {
-                &["($n + $n)", "($n * $n)", "($n - $n)", "($n / $n)", "($n % $n)", "(-($n))", "length($l)", "max($n, $l...)"]
-            }
+            ExpressionType::Number => &[
+                "($n + $n)",
+                "($n * $n)",
+                "($n - $n)",
+                "($n / $n)",
+                "($n % $n)",
+                "(-($n))",
+                "length($l)",
+                "max($n, $l...)",
+            ],
             ExpressionType::Text => &[
                 "\"p${$t}%{ if $b }y%{ else }n%{ endif }\"",
                 "\"%{ for i, x in $l }${i}${x}${$n},%{ endfor }\"",
@@ -176,9 +210,16 @@ impl ExpressionBuilder {
                 "format(\"%s-%v\", $t, $a)",
                 "nonsensitive(sensitive($t))",
             ],
-            ExpressionType::Bool => {
-                &["($b && $b)", "($b || $b)", "($n < $n)", "($a == $a)", "($s != $s)", "(!$b)", "can($a)", "contains($l, $n)"]
-            }
+            ExpressionType::Bool => &[
+                "($b && $b)",
+                "($b || $b)",
+                "($n < $n)",
+                "($a == $a)",
+                "($s != $s)",
+                "(!$b)",
+                "can($a)",
+                "contains($l, $n)",
+            ],
             ExpressionType::List => &[
                 "[$n, $n]",
                 "[for x in $l : $n]",
@@ -197,7 +238,11 @@ impl ExpressionBuilder {
                 "{ for k, x in $o : k => x if $b }",
             ],
         };
-        let pattern = if self.pick(&["own", "own", "general"]) == "own" { self.pick(own) } else { self.pick(&general) };
+        let pattern = if self.pick(&["own", "own", "general"]) == "own" {
+            self.pick(own)
+        } else {
+            self.pick(&general)
+        };
         self.fill(pattern, kind, depth - 1)
     }
 
@@ -235,7 +280,9 @@ fn compare(expression: &str) -> Result<(), String> {
     match (direct, through_node) {
         (Ok(direct), Ok(through_node)) if direct == through_node => Ok(()),
         (Err(_), Err(_)) => Ok(()),
-        (direct, through_node) => Err(format!("{expression}\ndirect: {direct:?}\nthrough the node: {through_node:?}")),
+        (direct, through_node) => {
+            Err(format!("{expression}\ndirect: {direct:?}\nthrough the node: {through_node:?}"))
+        }
     }
 }
 
@@ -275,7 +322,10 @@ fn generated_expressions_are_useful() {
             _ => {}
         }
     }
-    assert!(settled > 40 && left_over > 40, "{settled} settled, {left_over} settled on the node, of 400");
+    assert!(
+        settled > 40 && left_over > 40,
+        "{settled} settled, {left_over} settled on the node, of 400"
+    );
 }
 
 proptest! {
@@ -336,15 +386,24 @@ fn hostile_text_is_refused_quickly() {
     }
     let errors = read("a.hcl", " ".repeat(17 << 20)).unwrap_err().to_string();
     assert_eq!(errors, "error: `a.hcl` is larger than 16 MiB\n");
-    let errors = read("a.hcl", format!("locals {{\n  a = {{{}}}\n}}\n", "b=1,".repeat(200_000))).unwrap_err().to_string();
-    assert!(errors.starts_with("error: the objects in `a.hcl` have more than 100000 members"), "{errors}");
+    let errors = read("a.hcl", format!("locals {{\n  a = {{{}}}\n}}\n", "b=1,".repeat(200_000)))
+        .unwrap_err()
+        .to_string();
+    assert!(
+        errors.starts_with("error: the objects in `a.hcl` have more than 100000 members"),
+        "{errors}"
+    );
 }
 
 /// Returns the section on functions that the reference must contain.
 fn function_reference() -> String {
     let mut text = String::from("\n| function | description |\n|---|---|\n");
     for function in runtime_language::functions::all() {
-        text.push_str(&format!("| `{}` | {} |\n", function.signature(), function.doc.replace('|', "\\|")));
+        text.push_str(&format!(
+            "| `{}` | {} |\n",
+            function.signature(),
+            function.doc.replace('|', "\\|")
+        ));
     }
     text + "\n"
 }
@@ -354,7 +413,8 @@ fn function_reference() -> String {
 fn reference_lists_every_function() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/language.md");
     let text = std::fs::read_to_string(path).unwrap();
-    let start = text.find("with BLESS=1 writes. -->\n").unwrap() + "with BLESS=1 writes. -->\n".len();
+    let start =
+        text.find("with BLESS=1 writes. -->\n").unwrap() + "with BLESS=1 writes. -->\n".len();
     let end = text.find("<!-- end of functions -->").unwrap();
     let expected = format!("{}{}{}", &text[..start], function_reference(), &text[end..]);
     if std::env::var_os("BLESS").is_some() {

@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use host_access::{
-    AccessRequest, AccessVerdict, AuthorizationContext, ClosedGate, Denial, DenialRule, IntentGate, Operation, Permissions,
-    PermittedEffect, Phase, authorize,
+    AccessRequest, AccessVerdict, AuthorizationContext, ClosedGate, Denial, DenialRule, IntentGate,
+    Operation, Permissions, PermittedEffect, Phase, authorize,
 };
 use tracing::Span;
 use wasmtime::component::ResourceTable;
@@ -59,15 +59,18 @@ pub struct HostContext {
     pub(crate) tracer: Option<Tracer>,
     /// True if the guest has read a file that holds a secret. What it writes is a secret then.
     pub(crate) has_read_secret: bool,
-    /// Message about a file of the resource whose readers exceed the limit of its secret. The resource is not in sync then.
+    /// Message about a file of the resource whose readers exceed the limit of its secret. The
+    /// resource is not in sync then.
     pub exposed_secret: Option<String>,
-    /// True once the guest has read a sensitive value of its resource, which its file may not hold yet.
+    /// True once the guest has read a sensitive value of its resource, which its file may not hold
+    /// yet.
     pub adds_secret: bool,
     /// True while the resource is refreshed. An undo repeats the programs that it runs then.
     pub is_refreshing: bool,
     /// True once the guest has named the command that takes its change back.
     pub(crate) has_undo_command: bool,
-    /// Last error of a host call, which can be shown although the messages of the guest are withheld.
+    /// Last error of a host call, which can be shown although the messages of the guest are
+    /// withheld.
     pub last_error: Option<String>,
     /// True if the context repeats the traces of several resources.
     pub(crate) is_reused: bool,
@@ -78,7 +81,12 @@ pub struct HostContext {
 impl HostContext {
     /// Creates a context in the definition phase, without an intent. No host call is allowed in
     /// this phase.
-    pub fn new(node: Arc<Node>, permissions: Permissions, assets: Arc<dyn AssetSource>, deadline: Instant) -> Self {
+    pub fn new(
+        node: Arc<Node>,
+        permissions: Permissions,
+        assets: Arc<dyn AssetSource>,
+        deadline: Instant,
+    ) -> Self {
         let mut table = ResourceTable::new();
         table.set_max_capacity(MAX_HANDLES);
         Self {
@@ -135,16 +143,21 @@ impl HostContext {
         resource.clone_into(&mut self.permissions.resource);
     }
 
-    /// Extends the effects to the real home of a user, if they ask for that. Trees around it then leave those paths alone.
+    /// Extends the effects to the real home of a user, if they ask for that. Trees around it then
+    /// leave those paths alone.
     ///
     /// # Errors
     /// If another resource claims one of the files. The controller could not compare the two.
     pub(crate) fn follow_home(&mut self, user: &str, home: &str) -> Result<(), HostCallError> {
-        let (moved, resource) = (PermittedEffect::in_home(&self.permissions.effects, user, home), &self.permissions.resource);
+        let (moved, resource) = (
+            PermittedEffect::in_home(&self.permissions.effects, user, home),
+            &self.permissions.resource,
+        );
         for path in moved.iter().filter_map(PermittedEffect::written_path) {
             self.node.registry().note_in_home(path, resource);
             let is_directory = moved.iter().any(|other| host_access::is_beneath(&other.key, path));
-            let other = self.node.path_claims().and_then(|claims| claims.other_holder(path, resource));
+            let other =
+                self.node.path_claims().and_then(|claims| claims.other_holder(path, resource));
             if let Some(other) = other.filter(|other| other.path == path && !is_directory) {
                 let path = String::from_utf8_lossy(path);
                 return Err(HostCallError::invalid(format!(
@@ -254,10 +267,12 @@ impl HostContext {
 
     /// Returns the objects that policy denies to the module, as they are at the first call.
     pub(crate) fn denied_objects(&self) -> &DeniedObjects {
-        self.denied_objects.get_or_init(|| DeniedObjects::of(self.node.root(), &self.permissions.grant.files.deny))
+        self.denied_objects
+            .get_or_init(|| DeniedObjects::of(self.node.root(), &self.permissions.grant.files.deny))
     }
 
-    /// Returns true if the guest has read a file that holds a secret, so that its messages may repeat it.
+    /// Returns true if the guest has read a file that holds a secret, so that its messages may
+    /// repeat it.
     pub fn has_read_secret(&self) -> bool {
         self.has_read_secret
     }
@@ -372,7 +387,9 @@ impl HostContext {
         if let Err(denial) = authorize(&self.authorization(), request, None) {
             return Err(self.refuse(denial));
         }
-        if matches!(request.operation, Operation::Change | Operation::Maintenance) && self.denied_change().is_some() {
+        if matches!(request.operation, Operation::Change | Operation::Maintenance)
+            && self.denied_change().is_some()
+        {
             return Err(self.deny(request, DenialRule::AfterDenial));
         }
         let late = self.check_deadline();
@@ -386,8 +403,13 @@ impl HostContext {
     }
 
     /// Authorises a request again, for the path that its own path resolved to.
-    pub(crate) fn authorize_resolved(&mut self, request: &AccessRequest, resolved: &[u8]) -> Result<(), HostCallError> {
-        authorize(&self.authorization(), request, Some(resolved)).map_err(|denial| self.refuse(denial))
+    pub(crate) fn authorize_resolved(
+        &mut self,
+        request: &AccessRequest,
+        resolved: &[u8],
+    ) -> Result<(), HostCallError> {
+        authorize(&self.authorization(), request, Some(resolved))
+            .map_err(|denial| self.refuse(denial))
     }
 
     /// Denies an authorised request by a rule that depends on the state of the node.

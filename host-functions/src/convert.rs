@@ -14,7 +14,8 @@ impl types::Host for HostContext {
         use types::HostError;
         let text = |text: String| truncate(text, MAX_ERROR_TEXT);
         // The paths of another module could spell a secret.
-        self.last_error = (self.has_read_secret && self.permissions().grant.builtin).then(|| text(error.to_string()));
+        self.last_error = (self.has_read_secret && self.permissions().grant.builtin)
+            .then(|| text(error.to_string()));
         Ok(match error {
             HostCallError::Denied(denial) => HostError::Denied(text(denial.to_string())),
             HostCallError::NotFound => HostError::NotFound,
@@ -23,7 +24,9 @@ impl types::Host for HostContext {
             HostCallError::NotEmpty => HostError::NotEmpty,
             HostCallError::UnsafePath(why) => HostError::UnsafePath(text(why)),
             HostCallError::Changed(why) => HostError::Changed(text(why)),
-            HostCallError::Busy(why) | HostCallError::StillAtWork(why) => HostError::Busy(text(why)),
+            HostCallError::Busy(why) | HostCallError::StillAtWork(why) => {
+                HostError::Busy(text(why))
+            }
             HostCallError::PermissionDenied(why) => HostError::PermissionDenied(text(why)),
             HostCallError::NoSpace => HostError::NoSpace,
             HostCallError::TooLarge(why) => HostError::TooLarge(text(why)),
@@ -48,7 +51,10 @@ impl From<log::Level> for Level {
 
 impl From<files::Detail> for Detail {
     fn from(detail: files::Detail) -> Self {
-        Self { digest: detail.contains(files::Detail::DIGEST), removal: detail.contains(files::Detail::REMOVAL) }
+        Self {
+            digest: detail.contains(files::Detail::DIGEST),
+            removal: detail.contains(files::Detail::REMOVAL),
+        }
     }
 }
 
@@ -63,15 +69,16 @@ impl TryFrom<files::Content> for FileContent {
 
     fn try_from(content: files::Content) -> Result<Self, HostCallError> {
         match content {
-            files::Content::Asset(name) => name
-                .parse()
-                .map(FileContent::Asset)
-                .map_err(|error: host_access::AssetNameError| HostCallError::invalid(error.to_string())),
-            files::Content::Inline(bytes) if bytes.len() > crate::files::MAX_INLINE => Err(HostCallError::TooLarge(format!(
-                "inline content of {} bytes exceeds the limit of {} bytes",
-                bytes.len(),
-                crate::files::MAX_INLINE
-            ))),
+            files::Content::Asset(name) => name.parse().map(FileContent::Asset).map_err(
+                |error: host_access::AssetNameError| HostCallError::invalid(error.to_string()),
+            ),
+            files::Content::Inline(bytes) if bytes.len() > crate::files::MAX_INLINE => {
+                Err(HostCallError::TooLarge(format!(
+                    "inline content of {} bytes exceeds the limit of {} bytes",
+                    bytes.len(),
+                    crate::files::MAX_INLINE
+                )))
+            }
             files::Content::Inline(bytes) => Ok(FileContent::Inline(bytes.into())),
         }
     }
@@ -79,7 +86,8 @@ impl TryFrom<files::Content> for FileContent {
 
 impl From<Observation> for files::Observation {
     fn from(observation: Observation) -> Self {
-        let Observation { kind, owner, group, mode, size, links, target, digest, obstacles } = observation;
+        let Observation { kind, owner, group, mode, size, links, target, digest, obstacles } =
+            observation;
         let digest = digest.map(|name| name.to_string());
         let found = [
             (obstacles.mounted, files::Obstacles::MOUNTED),

@@ -110,9 +110,10 @@ fn describe(errno: Errno) -> String {
 impl From<wasmtime::component::ResourceTableError> for HostCallError {
     fn from(error: wasmtime::component::ResourceTableError) -> Self {
         match error {
-            wasmtime::component::ResourceTableError::Full => {
-                HostCallError::TooLarge(format!("a resource can have at most {} open handles", MAX_HANDLES))
-            }
+            wasmtime::component::ResourceTableError::Full => HostCallError::TooLarge(format!(
+                "a resource can have at most {} open handles",
+                MAX_HANDLES
+            )),
             other => HostCallError::Trap(other.into()),
         }
     }
@@ -143,8 +144,14 @@ mod tests {
 
     #[test]
     fn permission_error_differs_from_not_found() {
-        assert!(matches!(HostCallError::system(Errno::ACCESS, "x"), HostCallError::PermissionDenied(_)));
+        assert!(matches!(
+            HostCallError::system(Errno::ACCESS, "x"),
+            HostCallError::PermissionDenied(_)
+        ));
         assert!(matches!(HostCallError::system(Errno::NOENT, "x"), HostCallError::NotFound));
-        assert_eq!(HostCallError::system(Errno::ROFS, "writing `/a`").to_string(), "writing `/a`: Read-only file system");
+        assert_eq!(
+            HostCallError::system(Errno::ROFS, "writing `/a`").to_string(),
+            "writing `/a`: Read-only file system"
+        );
     }
 }

@@ -59,7 +59,10 @@ mod tests {
     #[test]
     fn mask_replaces_whole_values() {
         let known = KnownSecrets::default();
-        known.add(["hunter2", "hunter2-long", "yes", "    "].map(|value| Zeroizing::new(value.to_owned())));
+        known.add(
+            ["hunter2", "hunter2-long", "yes", "    "]
+                .map(|value| Zeroizing::new(value.to_owned())),
+        );
         let mut text = "yes: hunter2-long or hunter2".to_owned();
         assert!(known.are_in(text.as_bytes()) && !known.are_in(b"yes    "));
         known.mask(&mut text);

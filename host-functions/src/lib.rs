@@ -1,13 +1,13 @@
 //! Host functions: everything that a component may do to the node. Only this crate changes the
 //! node.
 //!
-//! Each host function builds an [`host_access::AccessRequest`]. [`host_access::authorize()`] checks it
-//! before the function reads anything on the node. Each interface is a directory with three files:
-//! `mod.rs` does the work, `host.rs` implements the WIT functions, and `requests.rs` lists the
-//! permissions that each function needs.
+//! Each host function builds an [`host_access::AccessRequest`]. [`host_access::authorize()`] checks
+//! it before the function reads anything on the node. Each interface is a directory with three
+//! files: `mod.rs` does the work, `host.rs` implements the WIT functions, and `requests.rs` lists
+//! the permissions that each function needs.
 //!
-//! A new function needs its WIT, its request, its method, and a line in `access_tests/mod.rs`. Tests
-//! fail until that line exists.
+//! A new function needs its WIT, its request, its method, and a line in `access_tests/mod.rs`.
+//! Tests fail until that line exists.
 
 #![deny(missing_docs)]
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only the functions use it"))]

@@ -88,7 +88,11 @@ impl Node {
 
     /// Opens the node like [`open`](Self::open), with another executable as the helper that runs
     /// programs.
-    pub fn open_with(root: &Path, protected: &[&Path], runner: Runner) -> Result<Self, OpenNodeError> {
+    pub fn open_with(
+        root: &Path,
+        protected: &[&Path],
+        runner: Runner,
+    ) -> Result<Self, OpenNodeError> {
         let root = Arc::new(Root::open(root).map_err(OpenNodeError::Root)?);
         let facts = Arc::new(Facts::of(&root, &runner).map_err(OpenNodeError::Facts)?);
         let accounts = Accounts::of(&root);
@@ -126,7 +130,9 @@ impl Node {
     /// # Errors
     /// Fails if the object cannot be read. A missing object is not an error.
     pub fn protect(&self, path: &Path) -> Result<(), OpenNodeError> {
-        self.protected.add(path).map_err(|source| OpenNodeError::Protect { path: path.to_owned(), source })
+        self.protected
+            .add(path)
+            .map_err(|source| OpenNodeError::Protect { path: path.to_owned(), source })
     }
 
     /// Hides these paths of the node from programs that only read. Only the first call has an
@@ -149,7 +155,8 @@ impl Node {
         &self.secret_files
     }
 
-    /// Sets the key for the digests in [traces](crate::trace). Without one, no check with a secret is traced.
+    /// Sets the key for the digests in [traces](crate::trace). Without one, no check with a secret
+    /// is traced.
     pub fn set_trace_key(&self, key: [u8; 32]) {
         self.trace_key.get_or_init(|| key);
     }
@@ -191,30 +198,45 @@ impl Node {
     /// `None` if a link may not be followed.
     pub fn real_directory(&self, path: &[u8]) -> Option<Vec<u8>> {
         match open_directory(&self.root, path).ok()? {
-            PathTarget::Opened { path, .. } | PathTarget::Missing { path } | PathTarget::NotDirectory { path, .. } => Some(path),
+            PathTarget::Opened { path, .. }
+            | PathTarget::Missing { path }
+            | PathTarget::NotDirectory { path, .. } => Some(path),
         }
     }
 
-    /// Returns true if an object exists at the absolute path `path`. Follows trusted symbolic links.
+    /// Returns true if an object exists at the absolute path `path`. Follows trusted symbolic
+    /// links.
     pub fn path_exists(&self, path: &[u8]) -> Result<bool, HostCallError> {
         Ok(matches!(resolve::open(&self.root, path, OFlags::PATH)?, PathTarget::Opened { .. }))
     }
 
-    /// Returns the size of the regular file at `path`, and the time of its last write in Unix milliseconds.
+    /// Returns the size of the regular file at `path`, and the time of its last write in Unix
+    /// milliseconds.
     pub fn size_and_time(&self, path: &[u8]) -> Option<(i64, i64)> {
         let stat = self.regular_file(path)?;
-        Some((stat.st_size, stat.st_mtime.saturating_mul(1_000).saturating_add(stat.st_mtime_nsec as i64 / 1_000_000)))
+        Some((
+            stat.st_size,
+            stat.st_mtime
+                .saturating_mul(1_000)
+                .saturating_add(stat.st_mtime_nsec as i64 / 1_000_000),
+        ))
     }
 
-    /// Returns a text that differs after each change of the regular file at `path`, or `None` if there is none.
+    /// Returns a text that differs after each change of the regular file at `path`, or `None` if
+    /// there is none.
     pub fn file_stamp(&self, path: &[u8]) -> Option<String> {
         let stat = self.regular_file(path)?;
         Some(format!("{} {}.{:09}", stat.st_ino, stat.st_ctime, stat.st_ctime_nsec))
     }
 
     fn regular_file(&self, path: &[u8]) -> Option<Stat> {
-        let PathTarget::Opened { fd, .. } = resolve::open(&self.root, path, OFlags::PATH).ok()? else { return None };
-        rustix::fs::fstat(fd).ok().filter(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
+        let PathTarget::Opened { fd, .. } = resolve::open(&self.root, path, OFlags::PATH).ok()?
+        else {
+            return None;
+        };
+        rustix::fs::fstat(fd)
+            .ok()
+            .filter(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
     }
 
     /// Returns the requests to end the run.
@@ -270,7 +292,10 @@ impl Node {
     }
 
     pub(crate) fn note_read(&self, file: &Stat) {
-        self.files_read.lock().unwrap_or_else(PoisonError::into_inner).insert(FileIdentity::of(file));
+        self.files_read
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(FileIdentity::of(file));
     }
 
     /// Returns the user ID and group ID of the run. New objects belong to them.

@@ -1,5 +1,5 @@
-//! Stops the units, locks the accounts and removes the directories of resources that are no longer declared. No module sees
-//! enough of the node for that.
+//! Stops the units, locks the accounts and removes the directories of resources that are no longer
+//! declared. No module sees enough of the node for that.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,13 +16,19 @@ use crate::undo::{Extent, ObjectState, PathKind};
 
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// Returns true if an editor has removed all values from this text. Headers of sections, and names of empty objects, may be left.
+/// Returns true if an editor has removed all values from this text. Headers of sections, and names
+/// of empty objects, may be left.
 fn has_no_values(text: &[u8]) -> bool {
     let is_empty = |line: &str| {
         let line = line.trim().trim_end_matches(',');
-        let is_header =
-            line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).is_some_and(|name| !name.contains([',', '"']));
-        is_header || matches!(line, "" | "{" | "}" | "{}") || line.ends_with(": {}") || line.ends_with(": {")
+        let is_header = line
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'))
+            .is_some_and(|name| !name.contains([',', '"']));
+        is_header
+            || matches!(line, "" | "{" | "}" | "{}")
+            || line.ends_with(": {}")
+            || line.ends_with(": {")
     };
     str::from_utf8(text).is_ok_and(|text| text.lines().all(is_empty))
 }
@@ -34,18 +40,30 @@ impl Retirement {
     /// Begins the changes for `resource`. Paths in `denied` stay as they are.
     pub fn new(node: &Arc<Node>, resource: &str, denied: &[PathPattern]) -> Self {
         let permissions = crate::files::host_permissions(denied, b"/");
-        let mut context = HostContext::new(Arc::clone(node), permissions, Arc::new(NoAssets), Instant::now() + TIMEOUT);
+        let mut context = HostContext::new(
+            Arc::clone(node),
+            permissions,
+            Arc::new(NoAssets),
+            Instant::now() + TIMEOUT,
+        );
         context.act_for(resource);
         Self(context)
     }
 
     /// Returns the paths of the entries of a directory. Anything else has none.
     pub fn entries(&self, path: &[u8]) -> Vec<Vec<u8>> {
-        let real = split(path).and_then(|(directory, name)| Some(join(&self.0.node().real_directory(directory)?, name)));
-        real.and_then(|real| self.0.entry_names(&real)).into_iter().flatten().map(|name| join(path, &name)).collect()
+        let real = split(path).and_then(|(directory, name)| {
+            Some(join(&self.0.node().real_directory(directory)?, name))
+        });
+        real.and_then(|real| self.0.entry_names(&real))
+            .into_iter()
+            .flatten()
+            .map(|name| join(path, &name))
+            .collect()
     }
 
-    /// Returns the units that systemd loses with the file at `path`: none if it has another file for them.
+    /// Returns the units that systemd loses with the file at `path`: none if it has another file
+    /// for them.
     pub fn units_of(&self, path: &[u8]) -> Vec<String> {
         self.0.units_of(path)
     }
@@ -55,21 +73,29 @@ impl Retirement {
         self.0.stop_and_disable(name)
     }
 
-    /// Locks an account and lets it expire, so that no password and no key is accepted. Returns false for root, and for the login
-    /// of this run.
-    #[expect(clippy::disallowed_methods, reason = "asks the kernel and `sudo` who has started this process")]
+    /// Locks an account and lets it expire, so that no password and no key is accepted. Returns
+    /// false for root, and for the login of this run.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "asks the kernel and `sudo` who has started this process"
+    )]
     pub fn lock_account(&mut self, name: &str) -> Result<bool, HostCallError> {
         let node = Arc::clone(self.0.node());
-        let logins = [std::fs::read_to_string("/proc/self/loginuid").ok(), std::env::var("SUDO_UID").ok()];
-        let is_own =
-            |id: u32| id == 0 || id == node.run_as().0 || logins.iter().flatten().any(|login| login.trim().parse() == Ok(id));
+        let logins =
+            [std::fs::read_to_string("/proc/self/loginuid").ok(), std::env::var("SUDO_UID").ok()];
+        let is_own = |id: u32| {
+            id == 0
+                || id == node.run_as().0
+                || logins.iter().flatten().any(|login| login.trim().parse() == Ok(id))
+        };
         if node.user(name)?.is_none_or(|user| is_own(user.id)) {
             return Ok(false);
         }
         let login = node.accounts().login(node.root(), name)?;
         if !login.is_some_and(|login| login.locked && login.expires == Some(1)) {
             self.0.record_user(name)?;
-            let change = UserChange { locked: Some(true), expires: Some(Some(1)), ..UserChange::default() };
+            let change =
+                UserChange { locked: Some(true), expires: Some(Some(1)), ..UserChange::default() };
             node.accounts().change_user(node.root(), name, &change, None, self.0.deadline())?;
         }
         Ok(true)
@@ -77,7 +103,8 @@ impl Retirement {
 
     /// Returns true if `path` is the mount point of a file system in memory.
     pub fn is_tmpfs(&self, path: &[u8]) -> bool {
-        self.0.node().root().is_system() && str::from_utf8(path).is_ok_and(|path| self.0.is_tmpfs(path))
+        self.0.node().root().is_system()
+            && str::from_utf8(path).is_ok_and(|path| self.0.is_tmpfs(path))
     }
 
     /// Creates a group again that the tools have deleted with the user of its name.
@@ -95,18 +122,25 @@ impl Retirement {
         )
     }
 
-    /// Gives a directory or file of a deleted `owner` to root alone. Does nothing to any other object.
+    /// Gives a directory or file of a deleted `owner` to root alone. Does nothing to any other
+    /// object.
     pub fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), HostCallError> {
         if self.is_denied(path) { Ok(()) } else { self.0.give_to_root(path, owner) }
     }
 
-    /// Removes a directory without entries, or a file without values. `path` has no symbolic links. Returns true if nothing is left.
+    /// Removes a directory without entries, or a file without values. `path` has no symbolic links.
+    /// Returns true if nothing is left.
     pub fn remove_if_empty(&mut self, path: &[u8]) -> Result<bool, HostCallError> {
         let is_empty = match self.0.path_state(path, Extent::Attributes, false)?.path_kind() {
-            Some(PathKind::Directory) => self.0.entry_names(path).is_some_and(|names| names.is_empty()),
-            Some(PathKind::File(_)) => {
-                self.0.node().root().read_file(path, 4_096).is_ok_and(|text| text.is_some_and(|text| has_no_values(&text)))
+            Some(PathKind::Directory) => {
+                self.0.entry_names(path).is_some_and(|names| names.is_empty())
             }
+            Some(PathKind::File(_)) => self
+                .0
+                .node()
+                .root()
+                .read_file(path, 4_096)
+                .is_ok_and(|text| text.is_some_and(|text| has_no_values(&text))),
             Some(_) => false,
             None => return Ok(true),
         };

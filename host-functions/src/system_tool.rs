@@ -16,7 +16,10 @@ use rustix::process::{Pid, Signal};
 pub(crate) const SYSTEM_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Creates a command without input, whose environment contains only `PATH` and `LC_ALL`.
-#[expect(clippy::disallowed_methods, reason = "starts the tools behind accounts, OpenRC and packages")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "starts the tools behind accounts, OpenRC and packages"
+)]
 pub(crate) fn command(program: &str, search_path: &str, locale: &str) -> Command {
     let mut command = Command::new(program);
     command.env_clear().env("PATH", search_path).env("LC_ALL", locale).stdin(Stdio::null());

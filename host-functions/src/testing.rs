@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use host_access::digest::Digest;
 use host_access::{
-    AssetName, CapabilityRequest, Grant, IntentGate, ModuleLabel, PATH, Permissions, PermittedEffect, Phase, Sensitivity,
+    AssetName, CapabilityRequest, Grant, IntentGate, ModuleLabel, PATH, Permissions,
+    PermittedEffect, Phase, Sensitivity,
 };
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Resource;
@@ -93,7 +94,12 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
         .collect::<Vec<_>>()
         .into(),
         grant: Arc::new(Grant::requested(true)),
-        effects: vec![effect("/**", &["read", "write"]), effect("/", &["read", "write"]), programs, package_effect("demo")],
+        effects: vec![
+            effect("/**", &["read", "write"]),
+            effect("/", &["read", "write"]),
+            programs,
+            package_effect("demo"),
+        ],
         assets: BTreeMap::new(),
         reads_secret_files: false,
         secret_limit: None,
@@ -104,7 +110,11 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
 /// Returns every capability request for packages.
 pub(crate) fn package_requests() -> impl Iterator<Item = CapabilityRequest> {
     let packages = host_access::HostInterface::Packages;
-    packages.verbs().iter().chain(packages.maintenance()).map(|verb| CapabilityRequest::parse("packages", verb, "*").unwrap())
+    packages
+        .verbs()
+        .iter()
+        .chain(packages.maintenance())
+        .map(|verb| CapabilityRequest::parse("packages", verb, "*").unwrap())
 }
 
 /// Returns an effect with all package actions on one package.
@@ -115,7 +125,12 @@ pub(crate) fn package_effect(name: &str) -> PermittedEffect {
 
 /// Returns permissions that allow nothing.
 pub(crate) fn no_rights() -> Permissions {
-    Permissions { requested: vec![].into(), grant: Arc::new(Grant::none()), effects: vec![], ..all_permissions("file.nobody") }
+    Permissions {
+        requested: vec![].into(),
+        grant: Arc::new(Grant::none()),
+        effects: vec![],
+        ..all_permissions("file.nobody")
+    }
 }
 
 /// Returns the permissions of a third-party module. It requests and declares everything, but is
@@ -136,7 +151,11 @@ pub(crate) struct TestAttempt {
 impl TestAttempt {
     /// Marks a file as one to which an earlier run has written a secret.
     pub(crate) fn mark_secret(&self, path: &str) {
-        self.context.node().secret_files().add([crate::files::SecretFile { path: path.into(), widest_mode: None }]).unwrap();
+        self.context
+            .node()
+            .secret_files()
+            .add([crate::files::SecretFile { path: path.into(), widest_mode: None }])
+            .unwrap();
     }
 
     pub(crate) fn new() -> Self {
@@ -149,10 +168,16 @@ impl TestAttempt {
 
     /// Creates an attempt with these assets, and lists them in its permissions as not sensitive.
     pub(crate) fn with_assets(mut permissions: Permissions, assets: &[&[u8]]) -> Self {
-        assert!(rustix::process::geteuid().is_root(), "these tests change owners and mount file systems: run them as root");
+        assert!(
+            rustix::process::geteuid().is_root(),
+            "these tests change owners and mount file systems: run them as root"
+        );
         let directory = tempfile::tempdir().unwrap();
-        let assets: BTreeMap<_, _> = assets.iter().map(|bytes| (digest_of(bytes), bytes.to_vec())).collect();
-        permissions.assets.extend(assets.keys().map(|digest| (AssetName::Plain(*digest), Sensitivity::Plain)));
+        let assets: BTreeMap<_, _> =
+            assets.iter().map(|bytes| (digest_of(bytes), bytes.to_vec())).collect();
+        permissions
+            .assets
+            .extend(assets.keys().map(|digest| (AssetName::Plain(*digest), Sensitivity::Plain)));
         let node = Arc::new(Node::open(directory.path(), &[]).unwrap());
         let gate = Arc::new(TestGate(AtomicBool::new(true)));
         let context = attempt_on(node, permissions, Arc::new(TestAssets(assets)), gate.clone());
@@ -181,15 +206,25 @@ impl TestAttempt {
         handle
     }
 
-    pub(crate) fn observe(&mut self, handle: Handle) -> Result<Option<files::Observation>, HostCallError> {
+    pub(crate) fn observe(
+        &mut self,
+        handle: Handle,
+    ) -> Result<Option<files::Observation>, HostCallError> {
         self.context.observe(handle.borrow(), files::Detail::empty())
     }
 
-    pub(crate) fn digest(&mut self, handle: Handle) -> Result<Option<files::Observation>, HostCallError> {
+    pub(crate) fn digest(
+        &mut self,
+        handle: Handle,
+    ) -> Result<Option<files::Observation>, HostCallError> {
         self.context.observe(handle.borrow(), files::Detail::DIGEST)
     }
 
-    pub(crate) fn stage(&mut self, handle: Handle, content: &[u8]) -> Result<StagedHandle, HostCallError> {
+    pub(crate) fn stage(
+        &mut self,
+        handle: Handle,
+        content: &[u8],
+    ) -> Result<StagedHandle, HostCallError> {
         self.stage_with(
             handle,
             files::Content::Inline(content.to_vec()),
@@ -203,7 +238,9 @@ impl TestAttempt {
         content: files::Content,
         attributes: files::Attributes,
     ) -> Result<StagedHandle, HostCallError> {
-        self.context.stage(handle.borrow(), content, attributes).map(|staged| StagedHandle(staged.rep()))
+        self.context
+            .stage(handle.borrow(), content, attributes)
+            .map(|staged| StagedHandle(staged.rep()))
     }
 
     pub(crate) fn commit(&mut self, staged: StagedHandle) -> Result<(), HostCallError> {
@@ -215,9 +252,17 @@ impl TestAttempt {
     }
 
     /// Overwrites the file that the handle has observed.
-    pub(crate) fn write_in_place(&mut self, handle: Handle, content: &[u8]) -> Result<(), HostCallError> {
+    pub(crate) fn write_in_place(
+        &mut self,
+        handle: Handle,
+        content: &[u8],
+    ) -> Result<(), HostCallError> {
         let nothing = attributes(None, None, None);
-        self.context.write_in_place(handle.borrow(), files::Content::Inline(content.to_vec()), nothing)
+        self.context.write_in_place(
+            handle.borrow(),
+            files::Content::Inline(content.to_vec()),
+            nothing,
+        )
     }
 
     /// Observes, stages and commits.
@@ -252,7 +297,11 @@ pub(crate) fn put_at(context: &mut HostContext, path: &str) -> Result<(), HostCa
     let object = context.open(path.into())?.rep();
     context.observe(Resource::new_borrow(object), files::Detail::empty())?;
     let attributes = files::Attributes { owner: None, group: None, mode: None };
-    let staged = context.stage(Resource::new_borrow(object), files::Content::Inline(b"x".to_vec()), attributes)?;
+    let staged = context.stage(
+        Resource::new_borrow(object),
+        files::Content::Inline(b"x".to_vec()),
+        attributes,
+    )?;
     context.commit(Resource::new_borrow(staged.rep()))
 }
 
@@ -283,20 +332,28 @@ pub(crate) fn attempt_on(
     gate: Arc<TestGate>,
 ) -> HostContext {
     node.audit().keep();
-    let mut context = HostContext::new(node, permissions, assets, Instant::now() + Duration::from_secs(60));
+    let mut context =
+        HostContext::new(node, permissions, assets, Instant::now() + Duration::from_secs(60));
     context.set_intent(gate, STAGING.parse().unwrap());
     context.set_phase(Phase::Apply);
     context
 }
 
-pub(crate) fn attributes(owner: Option<u32>, group: Option<u32>, mode: Option<u32>) -> files::Attributes {
+pub(crate) fn attributes(
+    owner: Option<u32>,
+    group: Option<u32>,
+    mode: Option<u32>,
+) -> files::Attributes {
     files::Attributes { owner, group, mode }
 }
 
 /// Runs a program and panics if it fails.
 pub(crate) fn run(program: &str, arguments: &[&str]) {
     let status = Command::new(program).args(arguments).status().unwrap();
-    assert!(status.success(), "{program} {arguments:?} failed: these tests need the rights of root on a real system");
+    assert!(
+        status.success(),
+        "{program} {arguments:?} failed: these tests need the rights of root on a real system"
+    );
 }
 
 /// Mount that is removed when this value is dropped.

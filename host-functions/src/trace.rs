@@ -3,8 +3,8 @@
 //! The result of a check follows from its arguments and these answers. If the same calls give the
 //! same answers again, the check would give the same result, so it need not run.
 //!
-//! A trace holds no secret and no plain digest of one. Answers are stored as digests under the node's
-//! key, and a check that has met a secret stores no digest of any file.
+//! A trace holds no secret and no plain digest of one. Answers are stored as digests under the
+//! node's key, and a check that has met a secret stores no digest of any file.
 
 use std::fmt;
 
@@ -146,8 +146,8 @@ pub(crate) struct Tracer {
     is_sensitive: bool,
 }
 
-/// Size, digest and mark of a file. The guest's view of them follows from these and from its secrets, which
-/// a repetition does not have.
+/// Size, digest and mark of a file. The guest's view of them follows from these and from its
+/// secrets, which a repetition does not have.
 #[derive(Debug, Serialize)]
 pub(crate) struct UnconcealedFile {
     pub(crate) size: u64,
@@ -161,8 +161,8 @@ impl HostContext {
         self.tracer = Some(Tracer::default());
     }
 
-    /// Returns the calls since [`start_trace`](Self::start_trace). `None` if one of them failed, was denied, or cannot be
-    /// repeated.
+    /// Returns the calls since [`start_trace`](Self::start_trace). `None` if one of them failed,
+    /// was denied, or cannot be repeated.
     pub fn take_trace(&mut self) -> Option<Trace> {
         let Tracer { mut steps, is_open, is_spoiled, is_sensitive, .. } = self.tracer.take()?;
         let is_sensitive = is_sensitive || self.permissions().conceals_content();
@@ -170,21 +170,25 @@ impl HostContext {
             self.node().trace_key()?;
             steps.iter_mut().for_each(|step| step.content = None);
         }
-        // A module that is not built in could put what it has read into the arguments of later calls.
+        // A module that is not built in could put what it has read into the arguments of later
+        // calls.
         let may_hold_secret = self.has_read_secret && !self.permissions().grant.builtin;
         let is_complete = !is_open && !is_spoiled && self.denials().0.is_empty();
         (is_complete && !may_hold_secret).then_some(Trace { steps, is_sensitive })
     }
 
-    /// Makes the calls again in `phase`, with all their permission checks. Returns the new trace if all
-    /// answers are the same. Files that have not changed since the trace are not read, unless `full` is true.
+    /// Makes the calls again in `phase`, with all their permission checks. Returns the new trace if
+    /// all answers are the same. Files that have not changed since the trace are not read, unless
+    /// `full` is true.
     pub fn repeat(&mut self, trace: &Trace, phase: Phase, full: bool) -> Option<Trace> {
         self.set_phase(phase);
         self.tracer = Some(Tracer { is_sensitive: trace.is_sensitive, ..Tracer::default() });
         for step in &trace.steps {
             self.tracer.as_mut()?.content = step.content.filter(|_| !full);
             self.call_again(&step.call, full)?;
-            if self.tracer.as_ref().filter(|tracer| !tracer.is_spoiled)?.steps.last()?.answer != step.answer {
+            if self.tracer.as_ref().filter(|tracer| !tracer.is_spoiled)?.steps.last()?.answer
+                != step.answer
+            {
                 return None;
             }
         }
@@ -196,33 +200,44 @@ impl HostContext {
         let object = |path: &Vec<u8>| NodePath::parse(path.clone()).ok().map(FileHandle::new);
         let result = match call {
             Call::Open { path } => self.open_traced(path.clone()).map(drop),
-            Call::Observe { path, digest, removal } => {
-                self.observe_traced(&object(path)?, Detail { digest: *digest, removal: *removal }).map(drop)
-            }
+            Call::Observe { path, digest, removal } => self
+                .observe_traced(&object(path)?, Detail { digest: *digest, removal: *removal })
+                .map(drop),
             Call::Destination { path } => self.destination_traced(&object(path)?).map(drop),
-            Call::Read { path, offset, length } => self.read_traced(&object(path)?, *offset, *length).map(drop),
+            Call::Read { path, offset, length } => {
+                self.read_traced(&object(path)?, *offset, *length).map(drop)
+            }
             Call::ReadDirectory { path } => self.read_directory_traced(&object(path)?).map(drop),
             Call::FindUser { name } => self.find_account_traced(AccountKind::User, name).map(drop),
-            Call::FindGroup { name } => self.find_account_traced(AccountKind::Group, name).map(drop),
+            Call::FindGroup { name } => {
+                self.find_account_traced(AccountKind::Group, name).map(drop)
+            }
             Call::ReadUser { name } => self.user_traced(name).map(drop),
             Call::ReadGroup { name } => self.group_traced(name).map(drop),
             Call::ReadLogin { name } => self.login_traced(name).map(drop),
             Call::Provider { calls } => return self.repeat_provider(calls, full),
             Call::Fact { name } => return facts::Host::get(self, name.clone()).ok().map(drop),
-            Call::KernelParameter { name } => kernel::Host::read_parameter(self, name.clone()).map(drop),
+            Call::KernelParameter { name } => {
+                kernel::Host::read_parameter(self, name.clone()).map(drop)
+            }
             Call::UnitNames { name } => systemd::Host::identity(self, name.clone()).map(drop),
             Call::Selected => self.selected_traced().map(drop),
             Call::Packages { manager, subjects, offers, similar } => {
                 self.query_traced(*manager, subjects, *offers, *similar).map(drop)
             }
-            Call::CompareVersions { manager, left, right } => self.compare_versions_traced(*manager, left, right).map(drop),
+            Call::CompareVersions { manager, left, right } => {
+                self.compare_versions_traced(*manager, left, right).map(drop)
+            }
             Call::Query { command } => self.query_traced_program(command).map(drop),
-            Call::Settled { name, patience_ms, steady_ms } => self.settled_traced(name, *patience_ms, *steady_ms).map(drop),
+            Call::Settled { name, patience_ms, steady_ms } => {
+                self.settled_traced(name, *patience_ms, *steady_ms).map(drop)
+            }
         };
         result.ok()
     }
 
-    /// Notes an authorized call. If its answer is not recorded before the next call, the trace is spoiled.
+    /// Notes an authorized call. If its answer is not recorded before the next call, the trace is
+    /// spoiled.
     pub(crate) fn trace_call(&mut self) {
         if let Some(tracer) = &mut self.tracer {
             tracer.is_spoiled |= std::mem::replace(&mut tracer.is_open, true);
@@ -270,8 +285,12 @@ impl HostContext {
 }
 
 fn digest(key: Option<&[u8; 32]>, answer: &impl Serialize) -> Option<[u8; 32]> {
-    let bytes = Zeroizing::new(postcard::to_extend(answer, Vec::with_capacity(64)).expect("an answer is plain data"));
-    (!bytes.is_empty()).then(|| Sha256::new_with_prefix(key.unwrap_or(&[0; 32])).chain_update(&*bytes).finalize().into())
+    let bytes = Zeroizing::new(
+        postcard::to_extend(answer, Vec::with_capacity(64)).expect("an answer is plain data"),
+    );
+    (!bytes.is_empty()).then(|| {
+        Sha256::new_with_prefix(key.unwrap_or(&[0; 32])).chain_update(&*bytes).finalize().into()
+    })
 }
 
 #[cfg(test)]
@@ -284,7 +303,10 @@ mod tests {
     use crate::testing::{Handle, TestAttempt, no_rights};
 
     /// Records what a check of `/srv/a` reads, and then what `also` does.
-    fn trace(attempt: &mut TestAttempt, also: impl FnOnce(&mut TestAttempt, Handle)) -> Option<Trace> {
+    fn trace(
+        attempt: &mut TestAttempt,
+        also: impl FnOnce(&mut TestAttempt, Handle),
+    ) -> Option<Trace> {
         attempt.context.set_phase(Phase::Check);
         attempt.context.start_trace();
         let handle = attempt.open("/srv/a").unwrap();
@@ -304,8 +326,11 @@ mod tests {
         });
         let trace = trace.unwrap();
         assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), Some(trace.clone()));
-        let changes: [(&str, &[u8]); 3] =
-            [("/srv/a", b"two"), ("/etc/passwd", b"web:x:34:33::/srv:/bin/false\n"), ("/etc/passwd", b"")];
+        let changes: [(&str, &[u8]); 3] = [
+            ("/srv/a", b"two"),
+            ("/etc/passwd", b"web:x:34:33::/srv:/bin/false\n"),
+            ("/etc/passwd", b""),
+        ];
         for (path, content) in changes {
             let before = std::fs::read(attempt.host(path)).unwrap();
             attempt.write(path, content);
@@ -321,8 +346,13 @@ mod tests {
     fn trace_omits_content() {
         let mut attempt = TestAttempt::new();
         attempt.write("/srv/a", b"hunter2");
-        let trace = trace(&mut attempt, |attempt, _| drop(attempt.context.read_traced(&FileHandle::at("/srv/a"), 0, 9).unwrap()));
-        assert_eq!(memchr::memmem::find(&postcard::to_allocvec(&trace.unwrap()).unwrap(), b"hunter2"), None);
+        let trace = trace(&mut attempt, |attempt, _| {
+            drop(attempt.context.read_traced(&FileHandle::at("/srv/a"), 0, 9).unwrap())
+        });
+        assert_eq!(
+            memchr::memmem::find(&postcard::to_allocvec(&trace.unwrap()).unwrap(), b"hunter2"),
+            None
+        );
     }
 
     #[test]
@@ -344,7 +374,8 @@ mod tests {
         let file = std::fs::File::open(attempt.host("/srv/a")).unwrap();
         let later = SystemTime::now() + Duration::from_secs(10);
         // A wrong digest shows whether the file is read.
-        trace.steps[1].content = KnownContent::new(&file, &rustix::fs::fstat(&file).unwrap(), Digest([0; 32]), later);
+        trace.steps[1].content =
+            KnownContent::new(&file, &rustix::fs::fstat(&file).unwrap(), Digest([0; 32]), later);
         assert!(trace.steps[1].content.is_some());
         assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), None);
         assert!(attempt.context.repeat(&trace, Phase::Check, true).is_some());
@@ -356,10 +387,25 @@ mod tests {
         attempt.write("/srv/a", b"one");
         assert!(trace(&mut attempt, |_, _| ()).is_some());
         assert_eq!(
-            trace(&mut attempt, |attempt, _| log::Host::write(&mut attempt.context, log::Level::Info, "a".into()).unwrap()),
+            trace(&mut attempt, |attempt, _| log::Host::write(
+                &mut attempt.context,
+                log::Level::Info,
+                "a".into()
+            )
+            .unwrap()),
             None
         );
-        assert_eq!(trace(&mut attempt, |attempt, _| drop(kernel::Host::local_time(&mut attempt.context).unwrap())), None);
-        assert_eq!(trace(&mut attempt, |attempt, _| drop(attempt.context.find_user("a:b".into()).unwrap_err())), None);
+        assert_eq!(
+            trace(&mut attempt, |attempt, _| drop(
+                kernel::Host::local_time(&mut attempt.context).unwrap()
+            )),
+            None
+        );
+        assert_eq!(
+            trace(&mut attempt, |attempt, _| drop(
+                attempt.context.find_user("a:b".into()).unwrap_err()
+            )),
+            None
+        );
     }
 }

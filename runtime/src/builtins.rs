@@ -14,12 +14,21 @@ const EMBEDDED: &[EmbeddedComponent] = include!(concat!(env!("OUT_DIR"), "/compo
 const SAMPLES: &[&str] = include!(concat!(env!("OUT_DIR"), "/samples.rs"));
 
 static BUILTINS: [Builtin; EMBEDDED.len()] = {
-    let mut builtins =
-        [Builtin { name: "", bytes: &[], digest: ComponentDigest::from_bytes([0; 32]), samples: "" }; EMBEDDED.len()];
+    let mut builtins = [Builtin {
+        name: "",
+        bytes: &[],
+        digest: ComponentDigest::from_bytes([0; 32]),
+        samples: "",
+    }; EMBEDDED.len()];
     let mut index = 0;
     while index < EMBEDDED.len() {
         let (name, bytes, digest) = EMBEDDED[index];
-        builtins[index] = Builtin { name, bytes, digest: ComponentDigest::from_bytes(digest), samples: SAMPLES[index] };
+        builtins[index] = Builtin {
+            name,
+            bytes,
+            digest: ComponentDigest::from_bytes(digest),
+            samples: SAMPLES[index],
+        };
         index += 1;
     }
     builtins
@@ -42,11 +51,17 @@ mod tests {
 
     #[test]
     fn every_type_directory_is_listed() {
-        let directories = Names::of_directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../modules")).unwrap();
-        let directories: Vec<&str> = directories.iter().filter(|name| !NOT_TYPES.contains(name)).collect();
+        let directories =
+            Names::of_directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../modules"))
+                .unwrap();
+        let directories: Vec<&str> =
+            directories.iter().filter(|name| !NOT_TYPES.contains(name)).collect();
         let mut listed: Vec<&str> = ALL.iter().map(|builtin| builtin.name).collect();
         listed.sort_unstable();
-        assert_eq!(listed, directories, "a resource type is a directory under `modules/` and a line in `modules/builtin.list`");
+        assert_eq!(
+            listed, directories,
+            "a resource type is a directory under `modules/` and a line in `modules/builtin.list`"
+        );
     }
 
     #[test]
@@ -57,7 +72,10 @@ mod tests {
             assert_eq!(found, Some(builtin.name));
             let interfaces = component_build::interfaces(builtin.bytes).unwrap();
             let of_type = ["runtime:module/definition@0.1.0", "runtime:module/lifecycle@0.1.0"];
-            let of_provider = ["runtime:module/options-definition@0.1.0", "runtime:module/provider-lifecycle@0.1.0"];
+            let of_provider = [
+                "runtime:module/options-definition@0.1.0",
+                "runtime:module/provider-lifecycle@0.1.0",
+            ];
             assert!(
                 interfaces.exports == of_type || interfaces.exports == of_provider,
                 "{}: {:?}",

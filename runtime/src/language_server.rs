@@ -1,7 +1,7 @@
 //! Language server for manifests: `runtime lsp`.
 //!
-//! It reports errors as somebody types, completes names, shows documentation, finds definitions and formats.
-//! An incomplete text has no syntax tree, so `cursor` and `outline` read its tokens.
+//! It reports errors as somebody types, completes names, shows documentation, finds definitions and
+//! formats. An incomplete text has no syntax tree, so `cursor` and `outline` read its tokens.
 
 mod completion;
 mod cursor;
@@ -18,12 +18,15 @@ use completion::CompletionNames;
 use cursor::Cursor;
 use documents::{Documents, path_of};
 use lsp_server::{Connection, ErrorCode, Message, Notification, Request, Response};
-use lsp_types::notification::{DidChangeTextDocument, DidCloseTextDocument, DidOpenTextDocument, Notification as _};
+use lsp_types::notification::{
+    DidChangeTextDocument, DidCloseTextDocument, DidOpenTextDocument, Notification as _,
+};
 use lsp_types::request::{Completion, Formatting, GotoDefinition, HoverRequest, Request as _};
 use lsp_types::{
-    CompletionOptions, CompletionParams, DidChangeTextDocumentParams, DidCloseTextDocumentParams, DidOpenTextDocumentParams,
-    DocumentFormattingParams, GotoDefinitionParams, HoverParams, HoverProviderCapability, OneOf, ServerCapabilities,
-    TextDocumentPositionParams, TextDocumentSyncCapability, TextDocumentSyncKind, TextEdit,
+    CompletionOptions, CompletionParams, DidChangeTextDocumentParams, DidCloseTextDocumentParams,
+    DidOpenTextDocumentParams, DocumentFormattingParams, GotoDefinitionParams, HoverParams,
+    HoverProviderCapability, OneOf, ServerCapabilities, TextDocumentPositionParams,
+    TextDocumentSyncCapability, TextDocumentSyncKind, TextEdit,
 };
 use runtime_controller::DraftChecker;
 use runtime_language::format::format;
@@ -41,7 +44,8 @@ pub fn serve(connection: &Connection, drafts: DraftChecker) -> Result<(), Connec
     let failed = |error: &dyn Display| ConnectionError(error.to_string());
     let capabilities = serde_json::to_value(capabilities()).map_err(|error| failed(&error))?;
     connection.initialize(capabilities).map_err(|error| failed(&error))?;
-    let mut server = Server { connection, drafts, documents: Documents::default(), changed: BTreeSet::new() };
+    let mut server =
+        Server { connection, drafts, documents: Documents::default(), changed: BTreeSet::new() };
     for message in &connection.receiver {
         match message {
             Message::Request(request) => {
@@ -93,16 +97,23 @@ impl Server<'_> {
     fn note(&mut self, notification: Notification) {
         let (uri, text) = match notification.method.as_str() {
             DidOpenTextDocument::METHOD => {
-                let Some(opened) = parsed::<DidOpenTextDocumentParams>(notification.params) else { return };
+                let Some(opened) = parsed::<DidOpenTextDocumentParams>(notification.params) else {
+                    return;
+                };
                 (opened.text_document.uri, Some(opened.text_document.text))
             }
             DidChangeTextDocument::METHOD => {
-                let Some(changed) = parsed::<DidChangeTextDocumentParams>(notification.params) else { return };
+                let Some(changed) = parsed::<DidChangeTextDocumentParams>(notification.params)
+                else {
+                    return;
+                };
                 let Some(change) = changed.content_changes.into_iter().next_back() else { return };
                 (changed.text_document.uri, Some(change.text))
             }
             DidCloseTextDocument::METHOD => {
-                let Some(closed) = parsed::<DidCloseTextDocumentParams>(notification.params) else { return };
+                let Some(closed) = parsed::<DidCloseTextDocumentParams>(notification.params) else {
+                    return;
+                };
                 (closed.text_document.uri, None)
             }
             _ => return,
@@ -117,18 +128,27 @@ impl Server<'_> {
         let Request { id, method, params } = request;
         let answer = match method.as_str() {
             Completion::METHOD => parsed::<CompletionParams>(params).map(|params| {
-                let found = self.at(&params.text_document_position, false).map(|(path, text, end)| {
-                    let is_test = path.to_string_lossy().ends_with(".test.hcl");
-                    let names = CompletionNames { outline: self.documents.outline(&path), documents: &self.documents, is_test };
-                    completion::items(&Cursor::at(&text[..end]), &names, &mut self.drafts)
-                });
+                let found =
+                    self.at(&params.text_document_position, false).map(|(path, text, end)| {
+                        let is_test = path.to_string_lossy().ends_with(".test.hcl");
+                        let names = CompletionNames {
+                            outline: self.documents.outline(&path),
+                            documents: &self.documents,
+                            is_test,
+                        };
+                        completion::items(&Cursor::at(&text[..end]), &names, &mut self.drafts)
+                    });
                 json(found)
             }),
             HoverRequest::METHOD => parsed::<HoverParams>(params).map(|params| {
                 let at = self.at(&params.text_document_position_params, true);
                 json(at.and_then(|(path, text, end)| {
                     let cursor = Cursor::at(&text[..end]);
-                    let declared = self.documents.outline(&path).into_iter().find(|item| item.is_named(&cursor));
+                    let declared = self
+                        .documents
+                        .outline(&path)
+                        .into_iter()
+                        .find(|item| item.is_named(&cursor));
                     let declaration = declared.and_then(|item| self.documents.declaration(&item));
                     hover::hover(&cursor, &text[end..], declaration, &mut self.drafts)
                 }))
@@ -137,26 +157,45 @@ impl Server<'_> {
                 let at = self.at(&params.text_document_position_params, true);
                 let found = at.and_then(|(path, text, end)| {
                     let outline = self.documents.outline(&path);
-                    let item = outline.into_iter().find(|item| item.is_named(&Cursor::at(&text[..end])))?;
+                    let item = outline
+                        .into_iter()
+                        .find(|item| item.is_named(&Cursor::at(&text[..end])))?;
                     self.documents.location(&item)
                 });
                 json(found)
             }),
             Formatting::METHOD => parsed::<DocumentFormattingParams>(params).map(|params| {
-                let text = path_of(&params.text_document.uri).and_then(|path| self.documents.text(&path));
-                json(text.map(|text| vec![TextEdit { range: documents::whole(&text), new_text: format(&text) }]))
+                let text =
+                    path_of(&params.text_document.uri).and_then(|path| self.documents.text(&path));
+                json(text.map(|text| {
+                    vec![TextEdit { range: documents::whole(&text), new_text: format(&text) }]
+                }))
             }),
-            _ => return Response::new_err(id, ErrorCode::MethodNotFound as i32, format!("unknown method `{method}`")),
+            _ => {
+                return Response::new_err(
+                    id,
+                    ErrorCode::MethodNotFound as i32,
+                    format!("unknown method `{method}`"),
+                );
+            }
         };
         match answer {
             Some(answer) => Response::new_ok(id, answer),
-            None => Response::new_err(id, ErrorCode::InvalidParams as i32, "invalid parameters".to_owned()),
+            None => Response::new_err(
+                id,
+                ErrorCode::InvalidParams as i32,
+                "invalid parameters".to_owned(),
+            ),
         }
     }
 
-    /// Returns a document, and a position in it as an offset in bytes. With `whole`, that of the end of the
-    /// word.
-    fn at(&self, position: &TextDocumentPositionParams, whole: bool) -> Option<(PathBuf, String, usize)> {
+    /// Returns a document, and a position in it as an offset in bytes. With `whole`, that of the
+    /// end of the word.
+    fn at(
+        &self,
+        position: &TextDocumentPositionParams,
+        whole: bool,
+    ) -> Option<(PathBuf, String, usize)> {
         let path = path_of(&position.text_document.uri)?;
         let text = self.documents.text(&path)?;
         let mut end = documents::offset(&text, position.position);

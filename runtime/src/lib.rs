@@ -5,7 +5,10 @@
 //! Linux node to the declared state. docs/architecture.md lists the others.
 
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only nodes use it"))]
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 pub mod builtins;
 pub mod cli;

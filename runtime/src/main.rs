@@ -1,10 +1,11 @@
 //! The program `runtime`: see [`runtime::cli`]. A hidden first argument makes it the helper that
-//! runs one program of the node, the compiler of one component, the renderer of one template, or the
-//! tool that attaches compiled components to the program.
+//! runs one program of the node, the compiler of one component, the renderer of one template, or
+//! the tool that attaches compiled components to the program.
 
 use std::process::ExitCode;
 
-/// Static programs would otherwise have the allocator of musl, which makes a run several times slower.
+/// Static programs would otherwise have the allocator of musl, which makes a run several times
+/// slower.
 #[cfg(target_env = "musl")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -14,12 +14,22 @@ impl AlpineMachine {
     #[track_caller]
     fn compile(&self, manifest: &str) {
         self.0.write("/root/site/site.hcl", manifest);
-        let _ = self.0.run(&["runtime", "compile", "/root/site/site.hcl", "-o", "/root/site/site.wasm.tar"]).success();
+        let _ = self
+            .0
+            .run(&["runtime", "compile", "/root/site/site.hcl", "-o", "/root/site/site.wasm.tar"])
+            .success();
     }
 
     #[track_caller]
     fn site(&self, command: &str) -> MachineOutput {
-        self.0.run(&["runtime", command, "/root/site/site.wasm.tar", "--color", "never", "--detailed-exitcode"])
+        self.0.run(&[
+            "runtime",
+            command,
+            "/root/site/site.wasm.tar",
+            "--color",
+            "never",
+            "--detailed-exitcode",
+        ])
     }
 }
 
@@ -35,8 +45,14 @@ fn busybox_manages_user_and_group() {
     assert_eq!(alpine.0.run(&["id", "web"]).code, Some(1), "a plan must not create a user");
     let _ = alpine.site("apply").exits_with(2);
     // busybox lists users in their primary group too.
-    assert_eq!(alpine.0.shell("id -u web; id -gn web; id -Gn web | tr ' ' '\\n' | sort -u"), "812\nwww\nadm\nwww\n");
-    assert_eq!(alpine.0.shell("grep ^web: /etc/passwd"), "web:x:812:813:The server:/srv/www/web:/bin/sh\n");
+    assert_eq!(
+        alpine.0.shell("id -u web; id -gn web; id -Gn web | tr ' ' '\\n' | sort -u"),
+        "812\nwww\nadm\nwww\n"
+    );
+    assert_eq!(
+        alpine.0.shell("grep ^web: /etc/passwd"),
+        "web:x:812:813:The server:/srv/www/web:/bin/sh\n"
+    );
     assert_eq!(alpine.0.shell("stat -c '%U %G' /srv/www/web"), "web www\n");
     let _ = alpine.site("plan").success();
 
@@ -51,6 +67,9 @@ fn busybox_manages_user_and_group() {
          resource \"group\" \"www\" {\n  name = \"www\"\n  ensure = \"absent\"\n}\n",
     );
     let _ = alpine.site("apply").exits_with(2);
-    assert_eq!(alpine.0.shell("grep -c -e ^web: -e ^www: /etc/passwd /etc/group || true"), "/etc/passwd:0\n/etc/group:0\n");
+    assert_eq!(
+        alpine.0.shell("grep -c -e ^web: -e ^www: /etc/passwd /etc/group || true"),
+        "/etc/passwd:0\n/etc/group:0\n"
+    );
     let _ = alpine.site("plan").success();
 }

@@ -10,7 +10,11 @@ use crate::accounts::node::{account_files, node};
 /// Returns the error with which `manifest` fails to compile.
 #[track_caller]
 fn compile_error(manifest: &str) -> String {
-    error_message(&InProcessNode::new().try_compile("site", manifest).expect_err("the input must be rejected"))
+    error_message(
+        &InProcessNode::new()
+            .try_compile("site", manifest)
+            .expect_err("the input must be rejected"),
+    )
 }
 
 fn resource(kind: &str, label: &str, attributes: &str) -> String {
@@ -21,7 +25,9 @@ fn resource(kind: &str, label: &str, attributes: &str) -> String {
 fn user_in_absent_group_is_rejected() {
     let group = resource("group", "www", "  name = \"www\"\n  ensure = \"absent\"");
     for how in ["group = \"www\"", "groups = [\"www\"]"] {
-        let text = compile_error(&(group.clone() + &resource("user", "web", &format!("  name = \"web\"\n  {how}"))));
+        let text = compile_error(
+            &(group.clone() + &resource("user", "web", &format!("  name = \"web\"\n  {how}"))),
+        );
         assert!(text.contains("the user joins `group.www`, which is declared absent"), "{text}");
     }
 }
@@ -31,7 +37,10 @@ fn membership_declared_twice_is_rejected() {
     let group = resource("group", "www", "  name = \"www\"\n  members = [\"web\"]");
     let user = |how: &str| resource("user", "web", &format!("  name = \"web\"\n  {how}"));
     let primary = compile_error(&(group.clone() + &user("group = \"www\"")));
-    assert!(primary.contains("`user.web` is listed in `members` and also joins this group itself"), "{primary}");
+    assert!(
+        primary.contains("`user.web` is listed in `members` and also joins this group itself"),
+        "{primary}"
+    );
     let other = compile_error(&(group + &user("groups = [\"www\"]")));
     assert!(other.contains("group.www") && other.contains("user.web"), "{other}");
 }
@@ -48,9 +57,10 @@ fn absent_group_member_is_rejected() {
 fn duplicate_id_is_rejected() {
     let node = node();
     let before = account_files(&node);
-    for (kind, id, message) in
-        [("user", "uid", "more than one user has the id 812"), ("group", "gid", "more than one group has the id 812")]
-    {
+    for (kind, id, message) in [
+        ("user", "uid", "more than one user has the id 812"),
+        ("group", "gid", "more than one group has the id 812"),
+    ] {
         let manifest = resource(kind, "a", &format!("  name = \"a\"\n  {id} = 812"))
             + &resource(kind, "b", &format!("  name = \"b\"\n  {id} = 812"));
         node.compile("site", &manifest);
@@ -64,10 +74,15 @@ fn duplicate_id_is_rejected() {
 #[test]
 fn existing_user_id_counts_as_duplicate() {
     let node = node();
-    let manifest = resource("user", "a", "  name = \"a\"\n  uid = 1500") + &resource("user", "bob", "  name = \"bob\"");
+    let manifest = resource("user", "a", "  name = \"a\"\n  uid = 1500")
+        + &resource("user", "bob", "  name = \"bob\"");
     node.compile("site", &manifest);
     let error = node.try_apply("site").expect_err("the run is refused");
-    assert!(error_message(&error).contains("more than one user has the id 1500"), "{}", error_message(&error));
+    assert!(
+        error_message(&error).contains("more than one user has the id 1500"),
+        "{}",
+        error_message(&error)
+    );
 }
 
 #[test]
@@ -93,7 +108,15 @@ fn unknown_groups_and_members_fail() {
     );
     let report = node.apply("site");
     let message = |id: &str| of(&report, id).failure.as_ref().unwrap().message.clone();
-    assert!(message("user.a").ends_with("the group `nobody` does not exist on this node"), "{}", message("user.a"));
-    assert!(message("group.g").ends_with("the user `nobody` does not exist on this node"), "{}", message("group.g"));
+    assert!(
+        message("user.a").ends_with("the group `nobody` does not exist on this node"),
+        "{}",
+        message("user.a")
+    );
+    assert!(
+        message("group.g").ends_with("the user `nobody` does not exist on this node"),
+        "{}",
+        message("group.g")
+    );
     assert_eq!(account_files(&node), before);
 }

@@ -14,11 +14,20 @@ fn exact_membership_keeps_directory_groups() {
     assert!(machine.shell("id -Gn web").contains("engineers"));
     let manifest = "resource \"user\" \"web\" {\n  name = \"web\"\n  groups = [\"adm\"]\n  membership = \"exact\"\n}\n";
     machine.write("/root/site/site.hcl", manifest);
-    let _ = machine.run(&["runtime", "compile", "/root/site/site.hcl", "-o", "/root/site/site.wasm.tar"]).success();
+    let _ = machine
+        .run(&["runtime", "compile", "/root/site/site.hcl", "-o", "/root/site/site.wasm.tar"])
+        .success();
     let warning = "memberships from a directory service remain: `engineers`";
     for (command, code) in [("plan", 2), ("apply", 2), ("apply", 0), ("plan", 0)] {
         let finished = machine
-            .run(&["runtime", command, "/root/site/site.wasm.tar", "--color", "never", "--detailed-exitcode"])
+            .run(&[
+                "runtime",
+                command,
+                "/root/site/site.wasm.tar",
+                "--color",
+                "never",
+                "--detailed-exitcode",
+            ])
             .exits_with(code);
         assert!(finished.to_string().contains(warning), "{finished}");
     }

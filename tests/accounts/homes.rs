@@ -47,7 +47,10 @@ fn home_containing_another_is_kept() {
     add_user(&node, "third", 1603, "/srv/app/third");
     let before = account_files(&node);
     for report in [node.noop("site"), node.apply("site")] {
-        assert_refused(&report, "`/srv/app` cannot be removed: it belongs to `third` or contains their home");
+        assert_refused(
+            &report,
+            "`/srv/app` cannot be removed: it belongs to `third` or contains their home",
+        );
     }
     assert_eq!(account_files(&node), before);
     assert!(node.rooted("/srv/app/third").exists());
@@ -74,7 +77,11 @@ fn next_run_removes_leftover_home() {
     let passwd = node.read("/etc/passwd");
     node.write(
         "root/etc/passwd",
-        passwd.split_inclusive('\n').filter(|line| !line.starts_with("first:")).collect::<String>().as_str(),
+        passwd
+            .split_inclusive('\n')
+            .filter(|line| !line.starts_with("first:"))
+            .collect::<String>()
+            .as_str(),
     );
     assert_all(&node.apply("site"), Outcome::Changed);
     assert!(!node.rooted("/srv/app").exists());

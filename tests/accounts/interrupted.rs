@@ -52,14 +52,20 @@ fn whole_run() -> (Vec<String>, Vec<Vec<String>>) {
 #[test]
 fn next_run_converges_after_kill() {
     let (moments, files) = whole_run();
-    assert!(moments.len() >= 2 * 3 * 2, "three resources have an intent and a settlement each: {moments:?}");
+    assert!(
+        moments.len() >= 2 * 3 * 2,
+        "three resources have an intent and a settlement each: {moments:?}"
+    );
     for (index, moment) in moments.iter().enumerate() {
         let node: InProcessNode = node();
         node.compile("site", SITE);
         killed_at(&node, "site", index + 1);
         let report = node.apply("site");
         assert!(
-            report.resources.iter().all(|it| matches!(it.outcome, Outcome::Changed | Outcome::Unchanged)),
+            report
+                .resources
+                .iter()
+                .all(|it| matches!(it.outcome, Outcome::Changed | Outcome::Unchanged)),
             "{moment}: {report:?}"
         );
         node.ledger().assert_settled();

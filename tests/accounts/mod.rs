@@ -1,6 +1,9 @@
 //! Tests of the resource types `user` and `group` with real account tools, each in its own root
 //! directory.
-#![allow(clippy::disallowed_methods, reason = "makes and looks at directories of its own, and runs account tools in them")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "makes and looks at directories of its own, and runs account tools in them"
+)]
 
 mod alpine;
 mod contradictions;

@@ -12,7 +12,10 @@ pub const OTHER_HASH: &str = "$6$saltsalt$abcdefghijklmnopqrstuvwxyzabcdefghijkl
 /// Returns a node with account tools, the user `bob`, and the groups `adm` and `ssl`.
 pub fn node() -> InProcessNode {
     let node = InProcessNode::new();
-    node.write("root/etc/passwd", "root:x:0:0:root:/root:/bin/sh\nbob:x:1500:1500:Bob:/home/bob:/bin/sh\n");
+    node.write(
+        "root/etc/passwd",
+        "root:x:0:0:root:/root:/bin/sh\nbob:x:1500:1500:Bob:/home/bob:/bin/sh\n",
+    );
     node.write("root/etc/group", "root:x:0:\nadm:x:4:\nssl:x:110:bob\nbob:x:1500:\n");
     account_tools::install(&node.path("root"));
     node
@@ -58,12 +61,19 @@ pub fn by_hand(node: &InProcessNode, tool: &str, arguments: &[&str]) {
     // SAFETY: the closure only makes two system calls, with a path allocated before the fork.
     #[allow(unsafe_code, reason = "only a function that runs in the child can change its root")]
     let output = unsafe { command.pre_exec(enter) }.output().expect("the tool can be started");
-    assert!(output.status.success(), "{tool} {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{tool} {arguments:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 /// Returns the contents of the account files, without the backups that the tools keep.
 pub fn account_files(node: &InProcessNode) -> Vec<String> {
-    ["passwd", "group", "shadow", "gshadow"].iter().map(|file| node.read(&format!("/etc/{file}"))).collect()
+    ["passwd", "group", "shadow", "gshadow"]
+        .iter()
+        .map(|file| node.read(&format!("/etc/{file}")))
+        .collect()
 }
 
 /// Like `account_files`, with the lines of each file sorted. Independent resources are created in

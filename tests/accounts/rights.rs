@@ -29,7 +29,11 @@ fn home_needs_root_owned_parents() {
     node.compile("site", "resource \"user\" \"web\" {\n  name = \"web\"\n  home = \"/srv/open/web\"\n  manage_home = true\n}\n");
     let report = node.apply("site");
     let failure = of(&report, "user.web").failure.as_ref().unwrap();
-    assert!(failure.message.contains("`/srv/open` can be changed by users other than root"), "{}", failure.message);
+    assert!(
+        failure.message.contains("`/srv/open` can be changed by users other than root"),
+        "{}",
+        failure.message
+    );
     assert!(!account_files(&node)[0].contains("web"));
 }
 
@@ -40,7 +44,9 @@ fn only_own_home_is_removed() {
     node.write("root/home/bob/file", "bob's\n");
     std::os::unix::fs::chown(node.rooted("/home/bob"), Some(1500), None).unwrap();
     let before = account_files(&node);
-    for (name, home) in [("nobodyelse", "/etc"), ("nobodyelse", "/home/bob"), ("bob", "/etc"), ("bob", "/home")] {
+    for (name, home) in
+        [("nobodyelse", "/etc"), ("nobodyelse", "/home/bob"), ("bob", "/etc"), ("bob", "/home")]
+    {
         node.compile(
             "site",
             &format!(
@@ -48,7 +54,10 @@ fn only_own_home_is_removed() {
             ),
         );
         for report in [node.noop("site"), node.apply("site")] {
-            let failure = of(&report, "user.a").failure.as_ref().unwrap_or_else(|| panic!("{name} {home}: {report:?}"));
+            let failure = of(&report, "user.a")
+                .failure
+                .as_ref()
+                .unwrap_or_else(|| panic!("{name} {home}: {report:?}"));
             assert!(failure.message.contains("cannot be removed"), "{}", failure.message);
         }
     }
@@ -69,7 +78,10 @@ fn policy_restricts_built_in_user_type() {
     node.compile("site", "resource \"user\" \"bob\" {\n  name = \"bob\"\n  comment = \"B\"\n}\n");
     let error = error_message(&node.try_apply("site").expect_err("the input must be rejected"));
     assert!(error.contains("bob"), "{error}");
-    node.compile("site", "resource \"user\" \"web\" {\n  name = \"web\"\n  groups = [\"adm\"]\n}\n");
+    node.compile(
+        "site",
+        "resource \"user\" \"web\" {\n  name = \"web\"\n  groups = [\"adm\"]\n}\n",
+    );
     let error = error_message(&node.try_apply("site").expect_err("the input must be rejected"));
     assert!(error.contains("adm"), "{error}");
     node.compile("site", "resource \"user\" \"web\" {\n  name = \"web\"\n}\n");

@@ -188,7 +188,15 @@ fn inspect_shows_deferred_blocks() {
         "site.hcl",
         format!("resource \"all_types\" \"it\" {{\n  path = \"/srv/it\"\n  {vhost}\n  retry {{ tries = 1 }}\n}}\n"),
     );
-    node.run(&["compile", "site.hcl", "-o", "site.wasm.tar", "--module", "all_types=all_types.wasm"]).success();
+    node.run(&[
+        "compile",
+        "site.hcl",
+        "-o",
+        "site.wasm.tar",
+        "--module",
+        "all_types=all_types.wasm",
+    ])
+    .success();
     assert_snapshot!(node.run(&["inspect", "site.wasm.tar"]), @r#"
     exit 0
     --- stdout

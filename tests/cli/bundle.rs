@@ -9,7 +9,10 @@ use super::node;
 fn example(node: &testkit::TestNode, directory: &str) {
     let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/motd");
     for name in ["site.hcl", "files/banner.txt"] {
-        node.write(&format!("{directory}/{name}"), std::fs::read_to_string(from.join(name)).unwrap());
+        node.write(
+            &format!("{directory}/{name}"),
+            std::fs::read_to_string(from.join(name)).unwrap(),
+        );
     }
 }
 
@@ -48,7 +51,10 @@ fn flipped_bit_is_rejected() {
         std::fs::write(node.path("flipped.wasm.tar"), flipped).unwrap();
         let output = node.run(&["apply", "flipped.wasm.tar"]);
         assert!(matches!(output.code, Some(65 | 4)), "byte {place}, bit {bit}: {output}");
-        let left: Vec<_> = std::fs::read_dir(node.path("root/srv")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        let left: Vec<_> = std::fs::read_dir(node.path("root/srv"))
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name())
+            .collect();
         assert_eq!(left, [".keep"], "byte {place}, bit {bit}");
     }
 }

@@ -21,8 +21,10 @@ fn without_components(json: &mut Json) {
 #[test]
 fn examples_compile_to_stored_catalogs() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut names: Vec<_> =
-        std::fs::read_dir(top.join("docs/examples")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    let mut names: Vec<_> = std::fs::read_dir(top.join("docs/examples"))
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name())
+        .collect();
     names.sort();
     assert!(names.len() > 2, "{names:?}");
     for name in names {
@@ -34,7 +36,9 @@ fn examples_compile_to_stored_catalogs() {
             continue;
         }
         let bundle = path(node.path("site.wasm.tar"));
-        let mut command = ["compile", &path(directory.join("site.hcl")), "-o", &bundle].map(str::to_owned).to_vec();
+        let mut command = ["compile", &path(directory.join("site.hcl")), "-o", &bundle]
+            .map(str::to_owned)
+            .to_vec();
         let variables = directory.join("variables.hcl");
         if variables.exists() {
             command.extend(["--var-file".to_owned(), path(variables)]);
@@ -44,6 +48,9 @@ fn examples_compile_to_stored_catalogs() {
         let record: Json = serde_json::from_str(record.lines().next().unwrap()).unwrap();
         let mut catalog = record["data"]["catalog"].clone();
         without_components(&mut catalog);
-        assert_stored(&format!("tests/golden/catalogs/{}.json", name.display()), &format!("{catalog:#}\n"));
+        assert_stored(
+            &format!("tests/golden/catalogs/{}.json", name.display()),
+            &format!("{catalog:#}\n"),
+        );
     }
 }

@@ -46,7 +46,10 @@ fn compile_prints_digest_and_summary() {
     let again = node.run(&["compile", "site.hcl", "-o", "again.wasm.tar"]).success();
     assert_eq!(again.stdout, "sha256:[digest]\n");
     let bytes = |name| std::fs::read(node.path(name)).unwrap();
-    assert!(bytes("site.wasm.tar") == bytes("again.wasm.tar"), "the same manifest gives the same bytes");
+    assert!(
+        bytes("site.wasm.tar") == bytes("again.wasm.tar"),
+        "the same manifest gives the same bytes"
+    );
 }
 
 #[test]
@@ -416,7 +419,10 @@ fn environment_does_not_change_bundle() {
     let mut command = there.command(&["compile", "site.hcl", "-o", "site.wasm.tar"]);
     // Another process with an empty code cache, time zone, language and other environment
     // variables.
-    command.env("RUNTIME_CACHE_DIR", there.path("cache")).env("TZ", "Pacific/Kiritimati").env("LC_ALL", "de_DE.UTF-8");
+    command
+        .env("RUNTIME_CACHE_DIR", there.path("cache"))
+        .env("TZ", "Pacific/Kiritimati")
+        .env("LC_ALL", "de_DE.UTF-8");
     command.env("SOURCE_DATE_EPOCH", "1").env("RUST_MIN_STACK", "8388608");
     assert!(command.status().unwrap().success());
     let bundle = |node: &testkit::TestNode| std::fs::read(node.path("site.wasm.tar")).unwrap();
@@ -429,7 +435,8 @@ fn on_one_and_all_processors(site: &str) -> [Result<Vec<u8>, String>; 2] {
     node.write("site.hcl", site);
     (0..10).for_each(|number| node.write(&format!("source-{number}"), number.to_string()));
     let compile = || {
-        let output = node.command(&["compile", "site.hcl", "-o", "site.wasm.tar"]).output().unwrap();
+        let output =
+            node.command(&["compile", "site.hcl", "-o", "site.wasm.tar"]).output().unwrap();
         match output.status.success() {
             true => Ok(std::fs::read(node.path("site.wasm.tar")).unwrap()),
             false => Err(String::from_utf8(output.stderr).unwrap()),
@@ -453,14 +460,16 @@ fn many_files(attribute: &str) -> String {
 
 #[test]
 fn processors_do_not_change_bundle() {
-    let [one, all] = on_one_and_all_processors(&many_files("source = \"source-${each.value % 10}\""));
+    let [one, all] =
+        on_one_and_all_processors(&many_files("source = \"source-${each.value % 10}\""));
     assert!(one.unwrap() == all.unwrap());
 }
 
 #[test]
 fn processors_do_not_change_errors() {
     // The second thread reaches its first error long before the first thread does.
-    let [one, all] = on_one_and_all_processors(&many_files("mode = each.value > 100 ? \"wrong\" : \"0644\""));
+    let [one, all] =
+        on_one_and_all_processors(&many_files("mode = each.value > 100 ? \"wrong\" : \"0644\""));
     assert!(one.as_ref().unwrap_err().contains("in `file.f[\"f101\"]`"), "{one:?}");
     assert_eq!(one, all);
 }
@@ -469,10 +478,16 @@ fn processors_do_not_change_errors() {
 #[test]
 fn long_chain_of_exports_compiles_in_order() {
     let resource = |number: usize, for_each: &str, path: &str| {
-        format!("resource \"file\" \"f{number}\" {{\n  for_each = {for_each}\n  path = \"${{{path}}}x\"\n}}\n")
+        format!(
+            "resource \"file\" \"f{number}\" {{\n  for_each = {for_each}\n  path = \"${{{path}}}x\"\n}}\n"
+        )
     };
     let all: Vec<String> = (0..200).map(|number| format!("file.f{number}")).collect();
-    let first = format!("locals {{\n  all = [{}]\n}}\n{}", all.join(", "), resource(0, r#"["k"]"#, r#""/""#));
+    let first = format!(
+        "locals {{\n  all = [{}]\n}}\n{}",
+        all.join(", "),
+        resource(0, r#"["k"]"#, r#""/""#)
+    );
     for (for_each, path) in [
         (r#"["k"]"#, r#"file.fPREVIOUS["k"].path"#),
         (r#"["k"]"#, "values(file.fPREVIOUS)[0].path"),
@@ -480,7 +495,9 @@ fn long_chain_of_exports_compiles_in_order() {
         ("file.fPREVIOUS", "each.value.path"),
         (r#"{ k = file.fPREVIOUS["k"].path }"#, "each.value"),
     ] {
-        let link = |number: usize| resource(number, for_each, path).replace("PREVIOUS", &(number - 1).to_string());
+        let link = |number: usize| {
+            resource(number, for_each, path).replace("PREVIOUS", &(number - 1).to_string())
+        };
         let node = node();
         node.write("site.hcl", first.clone() + &(1..200).map(link).collect::<String>());
         node.run(&["validate", "site.hcl"]).success();

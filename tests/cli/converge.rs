@@ -80,7 +80,10 @@ fn plan_shows_changes_without_applying() {
     plan: 2 to create, 1 skipped
     "#);
     assert_eq!(node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]).code, Some(2));
-    assert_eq!(node.run(&["apply", "site.wasm.tar", "--noop", "--detailed-exitcode"]).code, Some(2));
+    assert_eq!(
+        node.run(&["apply", "site.wasm.tar", "--noop", "--detailed-exitcode"]).code,
+        Some(2)
+    );
     assert_eq!(snapshot(&node), before);
 }
 
@@ -193,7 +196,11 @@ fn json_records_end_with_result() {
 fn contradicting_claim_is_refused() {
     let node = compiled(SITE);
     node.run(&["apply", "site.wasm.tar"]).success();
-    compile(&node, "other", "resource \"file\" \"note\" {\n  path    = \"/srv/note\"\n  content = \"mine\\n\"\n}\n");
+    compile(
+        &node,
+        "other",
+        "resource \"file\" \"note\" {\n  path    = \"/srv/note\"\n  content = \"mine\\n\"\n}\n",
+    );
     assert_snapshot!(node.run(&["apply", "other.wasm.tar"]), @r"
     exit 4
     --- stderr
@@ -322,19 +329,25 @@ fn facts_prints_all_or_selected() {
     usage error: unknown fact `os.famly`
     hint: did you mean `family`?
     "#);
-    let whole: serde_json::Value = serde_json::from_str(&node.run(&["facts"]).success().stdout).unwrap();
+    let whole: serde_json::Value =
+        serde_json::from_str(&node.run(&["facts"]).success().stdout).unwrap();
     assert_eq!(whole["os"]["id"], "testos");
 }
 
 #[test]
 fn executable_provides_custom_fact() {
     let node = node();
-    let busybox = std::fs::read("/bin/busybox").expect("this test needs Debian's package `busybox-static`");
+    let busybox =
+        std::fs::read("/bin/busybox").expect("this test needs Debian's package `busybox-static`");
     let script = "root/etc/runtime/facts.d/rack.sh";
     node.write("root/bin/sh", busybox);
     node.write(script, "#!/bin/sh\necho '{\"row\": 4}'\n");
     for name in ["root/bin/sh", script] {
-        std::fs::set_permissions(node.path(name), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+        std::fs::set_permissions(
+            node.path(name),
+            std::os::unix::fs::PermissionsExt::from_mode(0o755),
+        )
+        .unwrap();
     }
     node.write(
         "site.hcl",
@@ -346,7 +359,10 @@ fn executable_provides_custom_fact() {
     assert_eq!(node.run(&["facts", "custom.rack.row"]).success().stdout, "4\n");
     node.write(script, "#!/bin/sh\nexit 3\n");
     let output = node.run(&["apply", "site.wasm.tar"]).to_string();
-    assert!(output.contains("`/etc/runtime/facts.d/rack.sh`: the program exited with code 3"), "{output}");
+    assert!(
+        output.contains("`/etc/runtime/facts.d/rack.sh`: the program exited with code 3"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -372,7 +388,10 @@ fn targeted_bundle_needs_matching_facts() {
     let node = node();
     let facts = node.run(&["facts"]).success();
     node.write("facts.json", facts.stdout);
-    node.write("site.hcl", "resource \"file\" \"a\" {\n  path    = \"/etc/${facts.os.id}\"\n  content = \"x\"\n}\n");
+    node.write(
+        "site.hcl",
+        "resource \"file\" \"a\" {\n  path    = \"/etc/${facts.os.id}\"\n  content = \"x\"\n}\n",
+    );
     node.run(&["compile", "site.hcl", "-o", "site.wasm.tar", "--target", "facts.json"]).success();
     node.run(&["apply", "site.wasm.tar"]).success();
     assert_eq!(node.read("root/etc/testos"), "x");

@@ -6,7 +6,9 @@ use testkit::markdown::blocks;
 
 #[test]
 fn picture_in_readme_shows_real_plan() {
-    let readme = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../README.md")).unwrap();
+    let readme =
+        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../README.md"))
+            .unwrap();
     let manifest = blocks(&readme).into_iter().find(|block| block.info == "hcl").unwrap();
     let node = crate::cli::node();
     node.write("site.hcl", manifest.lines.join("\n") + "\n");
@@ -17,12 +19,17 @@ fn picture_in_readme_shows_real_plan() {
     // Bright red replaces red, which is too dark to read on black.
     palette.0[1] = palette.0[9];
     let terminal = anstyle_svg::Term::new().palette(palette).min_width_px(320);
-    crate::cli::assert_stored("docs/plan.svg", &terminal.render_svg(&format!("$ runtime plan site.hcl\n{}", plan.stdout)));
+    crate::cli::assert_stored(
+        "docs/plan.svg",
+        &terminal.render_svg(&format!("$ runtime plan site.hcl\n{}", plan.stdout)),
+    );
 }
 
 #[test]
 fn manifest_for_agents_is_valid() {
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/agents.md")).unwrap();
+    let page =
+        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/agents.md"))
+            .unwrap();
     let manifests: Vec<_> = blocks(&page).into_iter().filter(|block| block.info == "hcl").collect();
     assert_eq!(manifests.len(), 1);
     let node = crate::cli::node();
@@ -32,11 +39,15 @@ fn manifest_for_agents_is_valid() {
 
 #[test]
 fn manifests_are_shorter_than_playbooks() {
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/from-others.md")).unwrap();
+    let page = std::fs::read_to_string(
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/from-others.md"),
+    )
+    .unwrap();
     let node = crate::cli::node();
     let length = |lines: &[&str]| lines.iter().filter(|line| !line.is_empty()).count();
     let blocks = blocks(&page);
-    let pairs = blocks.chunks(2).map(|pair| <&[_; 2]>::try_from(pair).expect("a playbook and a manifest"));
+    let pairs =
+        blocks.chunks(2).map(|pair| <&[_; 2]>::try_from(pair).expect("a playbook and a manifest"));
     for [playbook, manifest] in pairs {
         assert_eq!([playbook.info, manifest.info], ["yaml", "hcl"]);
         node.write("site.hcl", manifest.lines.join("\n") + "\n");

@@ -34,9 +34,9 @@ esac
 exec PROGRAM "$@"
 "#;
 
-/// Examples that other tests run: the language server, those that compile a crate (module.rs), the apply of a plan that no
-/// other run may follow (saved_plans.rs), those for other machines (tests/services/hosts.rs), and exports
-/// (tests/services/export.rs).
+/// Examples that other tests run: the language server, those that compile a crate (module.rs), the
+/// apply of a plan that no other run may follow (saved_plans.rs), those for other machines
+/// (tests/services/hosts.rs), and exports (tests/services/export.rs).
 const TESTED_ELSEWHERE: [&str; 20] = [
     "runtime undo --noop",
     "runtime undo",
@@ -63,10 +63,14 @@ const TESTED_ELSEWHERE: [&str; 20] = [
 /// Returns every example with its exit code: the number at the start of its comment, or 0.
 fn examples(command: &clap::Command) -> Vec<(String, i32)> {
     let help = command.get_after_long_help().map(ToString::to_string).unwrap_or_default();
-    let lines = help.lines().filter_map(|line| line.strip_prefix("  ")).filter(|line| line.starts_with("runtime "));
+    let lines = help
+        .lines()
+        .filter_map(|line| line.strip_prefix("  "))
+        .filter(|line| line.starts_with("runtime "));
     let own = lines.map(|line| {
         let (line, comment) = line.split_once(" # ").unwrap_or((line, ""));
-        let code = comment.split_whitespace().next().and_then(|word| word.parse().ok()).unwrap_or(0);
+        let code =
+            comment.split_whitespace().next().and_then(|word| word.parse().ok()).unwrap_or(0);
         (line.trim().to_owned(), code)
     });
     own.chain(command.get_subcommands().flat_map(examples)).collect()
@@ -90,17 +94,31 @@ fn prepared() -> TestNode {
     node.write("all_types.wasm", guests::ALL_TYPES);
     let wrapper = WRAPPER.replace("PROGRAM", env!("CARGO_BIN_EXE_runtime"));
     node.write("bin/runtime", wrapper);
-    std::fs::set_permissions(node.path("bin/runtime"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::set_permissions(
+        node.path("bin/runtime"),
+        std::os::unix::fs::PermissionsExt::from_mode(0o755),
+    )
+    .unwrap();
     node
 }
 
 fn run(node: &TestNode, line: &str) -> Output {
     let directory = node.path("");
-    let line = line.split(" | ").next().unwrap_or(line).replace("nginx_vhost=nginx_vhost.wasm", "all_types=all_types.wasm");
-    let line = line.replace("/mnt/image", "image").replace(" /", &format!(" {}", directory.display()));
+    let line = line
+        .split(" | ")
+        .next()
+        .unwrap_or(line)
+        .replace("nginx_vhost=nginx_vhost.wasm", "all_types=all_types.wasm");
+    let line =
+        line.replace("/mnt/image", "image").replace(" /", &format!(" {}", directory.display()));
     let path = format!("{}:/usr/bin:/bin", node.path("bin").display());
     let mut shell = Command::new("sh");
-    shell.args(["-c", &line]).current_dir(&directory).env_clear().env("PATH", path).env("HOME", node.path("home"));
+    shell
+        .args(["-c", &line])
+        .current_dir(&directory)
+        .env_clear()
+        .env("PATH", path)
+        .env("HOME", node.path("home"));
     shell.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory());
     shell.output().unwrap()
 }
@@ -108,7 +126,8 @@ fn run(node: &TestNode, line: &str) -> Output {
 /// Returns the ID of the newest run.
 fn newest(node: &TestNode) -> String {
     let output = node.command(&["show", "--json"]).output().unwrap();
-    let last = String::from_utf8(output.stdout).unwrap().lines().last().unwrap_or_default().to_owned();
+    let last =
+        String::from_utf8(output.stdout).unwrap().lines().last().unwrap_or_default().to_owned();
     let record: serde_json::Value = serde_json::from_str(&last).unwrap();
     record["data"]["run"]["id"].as_str().unwrap().to_owned()
 }
@@ -122,13 +141,21 @@ fn help_examples_exit_as_documented() {
         if TESTED_ELSEWHERE.contains(&line.as_str()) {
             continue;
         }
-        let line = if line.contains(" RUN") { line.replace(" RUN", &format!(" {}", newest(&node))) } else { line.clone() };
+        let line = if line.contains(" RUN") {
+            line.replace(" RUN", &format!(" {}", newest(&node)))
+        } else {
+            line.clone()
+        };
         let output = run(&node, &line);
-        let output_text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+        let output_text = String::from_utf8_lossy(&output.stdout).into_owned()
+            + &String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(*code), "`{line}`:\n{output_text}");
     }
     for line in TESTED_ELSEWHERE {
-        assert!(examples.iter().any(|(example, _)| example == line), "`{line}` is no longer an example");
+        assert!(
+            examples.iter().any(|(example, _)| example == line),
+            "`{line}` is no longer an example"
+        );
     }
 }
 

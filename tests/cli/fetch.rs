@@ -11,7 +11,11 @@ const ROLE: &str = "variable \"name\" { type = string }\n\nresource \"file\" \"i
 
 pub(super) fn git(node: &TestNode, arguments: &[&str]) -> String {
     let mut command = Command::new("git");
-    command.arg("-C").arg(node.path("repository")).args(["-c", "user.name=a", "-c", "user.email=a@example.org"]).args(arguments);
+    command
+        .arg("-C")
+        .arg(node.path("repository"))
+        .args(["-c", "user.name=a", "-c", "user.email=a@example.org"])
+        .args(arguments);
     let output = command.env("HOME", node.path("home")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
@@ -27,7 +31,10 @@ pub(super) fn with_repository() -> TestNode {
     let url = node.path("repository");
     node.write(
         "site.hcl",
-        format!("role \"a\" {{\n  source = \"git::file://{}//site?ref=main\"\n  name   = \"a\"\n}}\n", url.display()),
+        format!(
+            "role \"a\" {{\n  source = \"git::file://{}//site?ref=main\"\n  name   = \"a\"\n}}\n",
+            url.display()
+        ),
     );
     node
 }
@@ -38,7 +45,8 @@ pub(super) fn commit(node: &TestNode) {
 }
 
 pub(super) fn run(node: &TestNode, arguments: &[&str]) -> String {
-    let output = node.command(arguments).env("PATH", std::env::var_os("PATH").unwrap()).output().unwrap();
+    let output =
+        node.command(arguments).env("PATH", std::env::var_os("PATH").unwrap()).output().unwrap();
     let commit = git(node, &["rev-parse", "--short=12", "HEAD"]);
     let text = format!(
         "exit {}\n{}{}",
@@ -46,7 +54,9 @@ pub(super) fn run(node: &TestNode, arguments: &[&str]) -> String {
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
-    let text = text.replace(&node.path("").display().to_string(), "[directory]/").replace(&commit, "[commit]");
+    let text = text
+        .replace(&node.path("").display().to_string(), "[directory]/")
+        .replace(&commit, "[commit]");
     // The name of a copy contains the digest of its address.
     let mut parts = text.split(".runtime/roles/repository-");
     let first = parts.next().unwrap().to_owned();
@@ -96,7 +106,8 @@ fn fetch_pins_role_from_git() {
 fn changed_copy_is_rejected() {
     let node = with_repository();
     assert!(run(&node, &["fetch", "site.hcl"]).starts_with("exit 0"));
-    let copy = std::fs::read_dir(node.path(".runtime/roles")).unwrap().next().unwrap().unwrap().path();
+    let copy =
+        std::fs::read_dir(node.path(".runtime/roles")).unwrap().next().unwrap().unwrap().path();
     std::fs::write(copy.join("site/text"), "other").unwrap();
     assert_snapshot!(run(&node, &["validate", "site.hcl"]), @r#"
     exit 65
@@ -146,7 +157,10 @@ fn locked_commit_outlives_its_branch() {
 fn role_from_git_reads_no_other_files() {
     let node = with_repository();
     node.write("secrets/token", "hunter2");
-    node.write("repository/site/main.hcl", ROLE.replace("file(\"text\")", "file(\"../../../../secrets/token\")"));
+    node.write(
+        "repository/site/main.hcl",
+        ROLE.replace("file(\"text\")", "file(\"../../../../secrets/token\")"),
+    );
     std::os::unix::fs::symlink("../../../secrets", node.path("repository/linked")).unwrap();
     commit(&node);
     assert_snapshot!(run(&node, &["fetch", "site.hcl"]), @"
@@ -163,7 +177,10 @@ fn role_from_git_reads_no_other_files() {
     assert!(run(&node, &["fetch", "site.hcl", "--update"]).starts_with("exit 0"));
     let allowed = node.path("secrets").display().to_string();
     let output = run(&node, &["validate", "site.hcl", "--allow-source", &allowed]);
-    assert!(output.contains("main.hcl:5:13") && output.contains("the path leads outside"), "{output}");
+    assert!(
+        output.contains("main.hcl:5:13") && output.contains("the path leads outside"),
+        "{output}"
+    );
 }
 
 #[test]

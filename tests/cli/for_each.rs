@@ -91,7 +91,10 @@ fn resource_moves_into_for_each() {
     let node = node();
     compile(&node, "resource \"file\" \"a\" {\n  path = \"/srv\"\n  ensure = \"directory\"\n}\n");
     assert_eq!(changed(&node), ["file.a"]);
-    compile(&node, "resource \"file\" \"a\" {\n  for_each = [\"x\"]\n  path = \"/srv\"\n  ensure = \"directory\"\n}\n");
+    compile(
+        &node,
+        "resource \"file\" \"a\" {\n  for_each = [\"x\"]\n  path = \"/srv\"\n  ensure = \"directory\"\n}\n",
+    );
     assert_eq!(changed(&node), [""; 0]);
 }
 

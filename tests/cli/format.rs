@@ -55,7 +55,8 @@ fn fmt_changes_nothing_after_syntax_error() {
 
 #[test]
 fn fmt_reads_standard_input() {
-    let mut child = node().command(&["fmt", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child =
+        node().command(&["fmt", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(b"a=1").unwrap();
     assert_eq!(child.wait_with_output().unwrap().stdout, b"a = 1\n");
 }

@@ -20,15 +20,26 @@ fn shop() -> TestNode {
 fn declared(node: &TestNode) -> Vec<String> {
     let text = node.read("site.hcl");
     let blocks = text.lines().filter_map(|line| line.strip_prefix("resource \""));
-    blocks.map(|rest| rest.split('"').collect::<Vec<_>>()).map(|parts| format!("{}.{}", parts[0], parts[2])).collect()
+    blocks
+        .map(|rest| rest.split('"').collect::<Vec<_>>())
+        .map(|parts| format!("{}.{}", parts[0], parts[2]))
+        .collect()
 }
 
 /// Returns the content of each `text` element in an SVG document.
 fn texts(svg: &str) -> Vec<String> {
     let document = roxmltree::Document::parse(svg).unwrap_or_else(|error| panic!("{error}: {svg}"));
     assert!(document.root_element().has_tag_name(("http://www.w3.org/2000/svg", "svg")));
-    let texts = document.descendants().filter(|node| node.has_tag_name(("http://www.w3.org/2000/svg", "text")));
-    texts.map(|text| text.descendants().filter_map(|node| node.is_text().then(|| node.text()).flatten()).collect()).collect()
+    let texts = document
+        .descendants()
+        .filter(|node| node.has_tag_name(("http://www.w3.org/2000/svg", "text")));
+    texts
+        .map(|text| {
+            text.descendants()
+                .filter_map(|node| node.is_text().then(|| node.text()).flatten())
+                .collect()
+        })
+        .collect()
 }
 
 #[test]
@@ -60,7 +71,11 @@ fn dot_and_mermaid_have_equal_edges() {
     let dot = node.run(&["graph", "shop.wasm.tar"]).success().stdout;
     let mermaid = node.run(&["graph", "shop.wasm.tar", "--format", "mermaid"]).success().stdout;
     for name in declared(&node) {
-        assert!(dot.contains(&format!("  \"{name}\";\n")) && mermaid.contains(&format!("[\"{name}\"]\n")), "{name}");
+        assert!(
+            dot.contains(&format!("  \"{name}\";\n"))
+                && mermaid.contains(&format!("[\"{name}\"]\n")),
+            "{name}"
+        );
     }
     let arrows = dot.matches(" -> ").count();
     assert!(arrows > 40, "{dot}");

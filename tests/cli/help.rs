@@ -27,7 +27,10 @@ fn type_reference_matches_descriptors() {
     let (mut types, mut providers) = (Vec::new(), Vec::new());
     for builtin in runtime::builtins::ALL.iter() {
         let cache = Some(testkit::code_cache::directory());
-        match runtime_controller::describe_component(builtin.bytes, runtime::builtins::ALL, cache).unwrap().1 {
+        match runtime_controller::describe_component(builtin.bytes, runtime::builtins::ALL, cache)
+            .unwrap()
+            .1
+        {
             ComponentDescription::Type(description) => types.push(description),
             ComponentDescription::Provider(provider) => providers.push(provider),
         }
@@ -35,7 +38,11 @@ fn type_reference_matches_descriptors() {
     assert_page("types/README.md", &index_page(&types));
     for description in &types {
         let name = &description.type_name;
-        let readme = std::fs::read_to_string(format!("{}/../modules/{name}/README.md", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let readme = std::fs::read_to_string(format!(
+            "{}/../modules/{name}/README.md",
+            env!("CARGO_MANIFEST_DIR")
+        ))
+        .unwrap();
         assert_page(&format!("types/{name}.md"), &type_page(description, &providers, &readme));
     }
 }

@@ -35,7 +35,8 @@ resource "file" "later" {
 }
 "#;
 
-const OTHER: &str = "resource \"file\" \"note\" {\n  path    = \"/srv/note\"\n  content = \"mine\\n\"\n}\n";
+const OTHER: &str =
+    "resource \"file\" \"note\" {\n  path    = \"/srv/note\"\n  content = \"mine\\n\"\n}\n";
 
 fn compile(node: &TestNode, name: &str, manifest: &str) {
     node.write(&format!("{name}.hcl"), manifest);
@@ -70,7 +71,10 @@ fn ids(node: &TestNode) -> Vec<String> {
 /// Returns a table without its column widths and durations.
 fn cells(output: &CommandOutput) -> String {
     let (gap, time) = (Regex::new(" {2,}").unwrap(), Regex::new(r"\| [\d.]+ (ms|s) \|").unwrap());
-    let lines = output.stdout.lines().map(|line| time.replace(&gap.replace_all(line, " | "), "| [duration] |").into_owned());
+    let lines = output
+        .stdout
+        .lines()
+        .map(|line| time.replace(&gap.replace_all(line, " | "), "| [duration] |").into_owned());
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -131,7 +135,10 @@ fn history_lists_newest_run_last() {
     "#);
     assert_snapshot!(newest.stderr, @"older runs are not shown; list more with `--limit`");
     let all = records(&node, &["history"]);
-    assert_eq!(all.iter().map(|record| record["seq"].as_u64().unwrap()).collect::<Vec<_>>(), [0, 1, 2, 3]);
+    assert_eq!(
+        all.iter().map(|record| record["seq"].as_u64().unwrap()).collect::<Vec<_>>(),
+        [0, 1, 2, 3]
+    );
     assert_eq!(all[1]["run"]["counts"]["failed"], 1);
     assert_eq!(all[3]["data"], serde_json::json!({ "runs": 3, "has_older": false }));
 }
@@ -141,7 +148,10 @@ fn show_starts_with_failure_cause() {
     let node = with_runs();
     let output = node.run(&["show", &ids(&node)[1][..8]]).success();
     let first: Vec<&str> = output.stdout.lines().take(3).collect();
-    assert!(first.join("\n").contains("`file.lost` failed: the parent directory does not exist"), "{output}");
+    assert!(
+        first.join("\n").contains("`file.lost` failed: the parent directory does not exist"),
+        "{output}"
+    );
     assert_snapshot!(output, @r#"
     exit 0
     --- stdout
@@ -195,11 +205,21 @@ fn show_lists_every_resource() {
     "#);
     node.run(&["apply", "site.wasm.tar"]).success();
     let newest = node.run(&["show"]).success();
-    assert!(newest.stdout.contains("= file.note is unchanged") && newest.stdout.contains("used: [duration] of"), "{newest}");
+    assert!(
+        newest.stdout.contains("= file.note is unchanged")
+            && newest.stdout.contains("used: [duration] of"),
+        "{newest}"
+    );
     let show_records = records(&node, &["show", &ids[0]]);
-    assert_eq!((show_records[0]["resource"]["id"].as_str(), show_records.len()), (Some("file.directory"), 3));
+    assert_eq!(
+        (show_records[0]["resource"]["id"].as_str(), show_records.len()),
+        (Some("file.directory"), 3)
+    );
     let limits = &show_records[1]["resource"]["limits"];
-    assert!(limits["deadline_ms"].as_u64() > Some(0) && limits["memory_used_bytes"].as_u64() > Some(0), "{limits}");
+    assert!(
+        limits["deadline_ms"].as_u64() > Some(0) && limits["memory_used_bytes"].as_u64() > Some(0),
+        "{limits}"
+    );
     assert!(limits["memory_used_bytes"].as_u64() <= limits["memory_bytes"].as_u64(), "{limits}");
     assert_eq!(
         (&show_records[2]["data"]["cause"], &show_records[2]["data"]["report"]["report_version"]),
@@ -224,7 +244,11 @@ fn unknown_run_is_usage_error() {
     let node = with_runs();
     let unknown = if ids(&node).iter().any(|id| id.starts_with("0000")) { "ffff" } else { "0000" };
     let output = node.run(&["show", unknown]).exits_with(64);
-    assert!(output.stderr.contains("no run id starts with") && output.stderr.contains("runtime history"), "{output}");
+    assert!(
+        output.stderr.contains("no run id starts with")
+            && output.stderr.contains("runtime history"),
+        "{output}"
+    );
     assert_snapshot!(node.run(&["show", "newest"]), @r#"
     exit 64
     --- stderr
@@ -236,10 +260,12 @@ fn unknown_run_is_usage_error() {
         node.run(&["apply", "site.wasm.tar"]).success();
     }
     let ids = ids(&node);
-    let doubled = ids.iter().find(|id| ids.iter().filter(|other| other[..1] == id[..1]).count() > 1).unwrap();
+    let doubled =
+        ids.iter().find(|id| ids.iter().filter(|other| other[..1] == id[..1]).count() > 1).unwrap();
     let output = node.run(&["show", &doubled[..1]]).exits_with(64);
     assert!(
-        output.stderr.contains("several run ids start with") && output.stderr.contains("pass more characters of the id"),
+        output.stderr.contains("several run ids start with")
+            && output.stderr.contains("pass more characters of the id"),
         "{output}"
     );
 }
@@ -340,10 +366,17 @@ fn locked_state_prevents_release() {
     let node = with_runs();
     let lock = std::fs::File::open(node.state_dir().join("lock")).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
-    for arguments in [&["release", "site"][..], &["release", "site", "--noop"], &["history"], &["show"]] {
+    for arguments in
+        [&["release", "site"][..], &["release", "site", "--noop"], &["history"], &["show"]]
+    {
         let output = node.run(arguments).exits_with(75);
         assert!(output.stderr.contains("holds the lock of the state directory"), "{output}");
     }
     drop(lock);
-    assert!(node.run(&["release", "site", "--noop"]).success().stdout.contains("release: 2 claims of `site` would be released"));
+    assert!(
+        node.run(&["release", "site", "--noop"])
+            .success()
+            .stdout
+            .contains("release: 2 claims of `site` would be released")
+    );
 }

@@ -24,13 +24,17 @@ impl Editor {
         node.write("all_types.wasm", module);
         let mut command = node.command(&["lsp", "--module", "all_types=all_types.wasm"]);
         let mut program = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (input, output) = (program.stdin.take().unwrap(), BufReader::new(program.stdout.take().unwrap()));
+        let (input, output) =
+            (program.stdin.take().unwrap(), BufReader::new(program.stdout.take().unwrap()));
         let uri = format!("file://{}", node.path("site.hcl").display());
         let mut editor = Self { program, input, output, uri, sent: 0 };
         editor.ask("initialize", json!({ "capabilities": {} }));
         editor.send(json!({ "method": "initialized", "params": {} }));
-        let document = json!({ "uri": editor.uri, "languageId": "hcl", "version": 1, "text": text });
-        editor.send(json!({ "method": "textDocument/didOpen", "params": { "textDocument": document } }));
+        let document =
+            json!({ "uri": editor.uri, "languageId": "hcl", "version": 1, "text": text });
+        editor.send(
+            json!({ "method": "textDocument/didOpen", "params": { "textDocument": document } }),
+        );
         editor
     }
 
@@ -86,7 +90,13 @@ impl Editor {
             let message = self.receive();
             if message["method"] == "textDocument/publishDiagnostics" {
                 let errors = message["params"]["diagnostics"].as_array().unwrap();
-                let text = |error: &Json| format!("{}: {}", error["range"]["start"]["line"], error["message"].as_str().unwrap());
+                let text = |error: &Json| {
+                    format!(
+                        "{}: {}",
+                        error["range"]["start"]["line"],
+                        error["message"].as_str().unwrap()
+                    )
+                };
                 return errors.iter().map(text).collect();
             }
         }
@@ -168,11 +178,16 @@ fn editor_completes_and_explains_outside_module() {
 #[test]
 fn editor_knows_roles_facts_and_other_files() {
     let node = node();
-    node.write("roles/web/main.hcl", "variable \"domain\" {}\noutput \"url\" { value = var.domain }\n");
-    let text =
-        "role \"a\" {\n  source = \"./roles/web\"\n  dom\n}\nlocals {\n  a = role.a.u\n  b = facts.os.\n  c = local.a\n}\n";
+    node.write(
+        "roles/web/main.hcl",
+        "variable \"domain\" {}\noutput \"url\" { value = var.domain }\n",
+    );
+    let text = "role \"a\" {\n  source = \"./roles/web\"\n  dom\n}\nlocals {\n  a = role.a.u\n  b = facts.os.\n  c = local.a\n}\n";
     let mut editor = Editor::open(&node, text);
-    assert_eq!(labels(&editor.ask_at("textDocument/completion", 2, 5)), ["source", "for_each", "meta", "domain"]);
+    assert_eq!(
+        labels(&editor.ask_at("textDocument/completion", 2, 5)),
+        ["source", "for_each", "meta", "domain"]
+    );
     assert_eq!(labels(&editor.ask_at("textDocument/completion", 5, 14)), ["url"]);
     assert!(labels(&editor.ask_at("textDocument/completion", 6, 15)).contains(&"family"));
     let hover = editor.ask_at("textDocument/hover", 7, 12);
@@ -182,7 +197,9 @@ fn editor_knows_roles_facts_and_other_files() {
     // A file of variables, a policy, and a part of a directory have no errors.
     node.write("names.hcl", "variable \"name\" {}\n");
     let part = "resource \"file\" \"a\" {\n  path = \"/etc/${var.name}\"\n}\n";
-    for text in ["name = \"a\"\n", "manifest {\n  read = [\"/etc/**\"]\n}\ndeny {\n  files = []\n}\n", part] {
+    for text in
+        ["name = \"a\"\n", "manifest {\n  read = [\"/etc/**\"]\n}\ndeny {\n  files = []\n}\n", part]
+    {
         let mut editor = Editor::open(&node, text);
         if text == part {
             node.write("site.hcl", part);

@@ -7,7 +7,8 @@ use testkit::{CommandOutput, TestNode};
 
 use crate::cli::node;
 
-const SITE: &str = "resource \"file\" \"note\" {\n  path    = \"/srv/note\"\n  content = \"one\\n\"\n}\n";
+const SITE: &str =
+    "resource \"file\" \"note\" {\n  path    = \"/srv/note\"\n  content = \"one\\n\"\n}\n";
 
 /// Address space in KiB for `ulimit -v`: 64 GiB. This is enough for everything except instance
 /// slots, which need more even for a single attempt.
@@ -28,7 +29,9 @@ fn compiled() -> TestNode {
 fn run_with_few_addresses(node: &TestNode, arguments: &[&str]) -> CommandOutput {
     let whole = node.command(arguments);
     let mut limited = Command::new("/bin/sh");
-    limited.args(["-c", &format!("ulimit -v {FEW_ADDRESSES} && exec \"$0\" \"$@\"")]).arg(whole.get_program());
+    limited
+        .args(["-c", &format!("ulimit -v {FEW_ADDRESSES} && exec \"$0\" \"$@\"")])
+        .arg(whole.get_program());
     limited.args(whole.get_args()).current_dir(node.path("")).env_clear();
     limited.envs(whole.get_envs().filter_map(|(name, value)| Some((name, value?))));
     CommandOutput::new(&limited.output().unwrap(), &node.path("").display().to_string())
@@ -38,7 +41,8 @@ fn run_with_few_addresses(node: &TestNode, arguments: &[&str]) -> CommandOutput 
 fn every_parallelism_has_instance_slots() {
     let node = compiled();
     for parallelism in ["1", "256"] {
-        let output = node.run(&["plan", "site.wasm.tar", "-v", "--parallelism", parallelism]).success();
+        let output =
+            node.run(&["plan", "site.wasm.tar", "-v", "--parallelism", parallelism]).success();
         assert!(!output.stderr.contains(WITHOUT_SLOTS), "{parallelism}: {output}");
     }
     let failed_run = node.run(&["plan", "site.wasm.tar", "--parallelism", "257"]).exits_with(64);
@@ -49,7 +53,11 @@ fn every_parallelism_has_instance_slots() {
 fn run_works_without_instance_slots() {
     let node = compiled();
     for parallelism in ["1", "256"] {
-        let output = run_with_few_addresses(&node, &["plan", "site.wasm.tar", "-v", "--parallelism", parallelism]).success();
+        let output = run_with_few_addresses(
+            &node,
+            &["plan", "site.wasm.tar", "-v", "--parallelism", parallelism],
+        )
+        .success();
         let line = output.stderr.lines().find(|line| line.contains(WITHOUT_SLOTS));
         assert!(line.is_some_and(|line| line.contains("WARN")), "{parallelism}: {output}");
         assert_eq!(output.stdout, node.run(&["plan", "site.wasm.tar", "-v"]).success().stdout);

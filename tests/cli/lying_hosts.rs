@@ -1,5 +1,5 @@
-//! What the facts of a host may select under `--on`. A script stands in for `ssh`: it reports the facts, and keeps the
-//! bundle. `services::hostile_hosts` has the real one.
+//! What the facts of a host may select under `--on`. A script stands in for `ssh`: it reports the
+//! facts, and keeps the bundle. `services::hostile_hosts` has the real one.
 
 use testkit::TestNode;
 
@@ -33,11 +33,17 @@ fn with_host() -> TestNode {
     node.write("nests.j2", "{{ {'a':{'b':keys}}.a.b[name] }}");
     node.write("captures.j2", "{% set key %}{{ name }}{% endset %}{{ keys[key] }}");
     node.write("prints.j2", "{% if keys.web1 %}name {{ name | lower }} {{ keys.web1 }}{% endif %}");
-    node.write("tries.tpl", "%{ if can(c.web) }${keys.web1}%{ else }${keys.db1}%{ endif }${try(r, keys.db1)}");
+    node.write(
+        "tries.tpl",
+        "%{ if can(c.web) }${keys.web1}%{ else }${keys.db1}%{ endif }${try(r, keys.db1)}",
+    );
     node.write("data.tpl", "other: &other hunter2\nown: ${name}\n");
     node.write("reads.tpl", "${file(\"conf/${id}\")}");
     node.write("blocks.j2", "{% block a %}{{ name }} {{ keys.web1 }}{% endblock %}");
-    node.write("role/main.hcl", "variable \"keys\" {}\nvariable \"name\" {}\nlocals { key = var.keys[var.name] }");
+    node.write(
+        "role/main.hcl",
+        "variable \"keys\" {}\nvariable \"name\" {}\nlocals { key = var.keys[var.name] }",
+    );
     node
 }
 
@@ -46,14 +52,25 @@ fn plan(node: &TestNode, manifest: &str) -> (String, String) {
     node.write("site.hcl", format!("{HEAD}{manifest}"));
     node.write("sent", "");
     // The first argument keeps the test node from adding `--root`.
-    let mut command = node.command(&["--color=never", "plan", "site.hcl", "--on=web1", "--var-file=vars.json", "--program=ssh"]);
-    let output = command.env("RUNTIME_SSH", "/bin/sh ssh").env("PATH", "/usr/bin:/bin").output().unwrap();
+    let mut command = node.command(&[
+        "--color=never",
+        "plan",
+        "site.hcl",
+        "--on=web1",
+        "--var-file=vars.json",
+        "--program=ssh",
+    ]);
+    let output =
+        command.env("RUNTIME_SSH", "/bin/sh ssh").env("PATH", "/usr/bin:/bin").output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (text(&output.stdout) + &text(&output.stderr), text(&std::fs::read(node.path("sent")).unwrap()))
 }
 
 fn file(attributes: &str) -> String {
-    format!("resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  {}\n}}\n", attributes.replace("; ", "\n  "))
+    format!(
+        "resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  {}\n}}\n",
+        attributes.replace("; ", "\n  ")
+    )
 }
 
 #[test]
@@ -76,7 +93,10 @@ fn facts_select_no_secret_and_no_file() {
         ("jinjafile(\"picks.j2\", { keys = var.keys, name = facts.hostname })", SECRET),
         ("jinjafile(\"nests.j2\", { keys = var.keys, name = facts.hostname })", SECRET),
         ("jinjafile(\"captures.j2\", { keys = var.keys, name = facts.hostname })", SECRET),
-        ("replace(\"${var.keys.web1}:${var.keys.db1}\", \"/^([^:]*):.*$/\", \"$1 ${facts.hostname}\")", SECRET),
+        (
+            "replace(\"${var.keys.web1}:${var.keys.db1}\", \"/^([^:]*):.*$/\", \"$1 ${facts.hostname}\")",
+            SECRET,
+        ),
         ("split(\":\", \"${facts.hostname}:${var.keys.db1}:${var.keys.web1}\")[2]", SECRET),
         ("concat(facts.names, [var.keys.db1, var.keys.web1])[1]", SECRET),
         ("compact([facts.hostname, var.keys.db1, var.keys.web1])[1]", SECRET),
@@ -85,8 +105,14 @@ fn facts_select_no_secret_and_no_file() {
         ("templatestring(\"$${k.${facts.os.family}}\", { k = var.keys })", SECRET),
         ("sensitive({ db1 = \"a\" }[facts.hostname])", SECRET),
         ("sensitive(facts.hostname == \"db1\" ? \"a\" : \"b\")", SECRET),
-        ("templatefile(\"tries.tpl\", { c = { web = facts.app.web }, r = 1, keys = var.keys })", SECRET),
-        ("templatefile(\"tries.tpl\", { c = { web = 1 }, r = facts.region, keys = var.keys })", SECRET),
+        (
+            "templatefile(\"tries.tpl\", { c = { web = facts.app.web }, r = 1, keys = var.keys })",
+            SECRET,
+        ),
+        (
+            "templatefile(\"tries.tpl\", { c = { web = 1 }, r = facts.region, keys = var.keys })",
+            SECRET,
+        ),
         ("templatefile(\"reads.tpl\", facts.os)", FILE),
         ("sha256(\"${var.keys.db1}:${facts.hostname}\")", SECRET),
         ("bcrypt(var.keys.db1, secret(\"salt\"))", SECRET),
@@ -102,8 +128,11 @@ fn facts_select_no_secret_and_no_file() {
         ("facts.hostname == \"db1\" ? file(\"conf/db1\") : \"\"", FILE),
         ("templatestring(facts.hostname, {})", "part of a template"),
     ];
-    let role = |attributes: &str| format!("role \"a\" {{\nsource = \"./role\"\nkeys = var.keys\n{attributes}\n}}\n");
-    let group = file("for_each = facts.names").replace("\"a\"", "\"group\"").replace("/srv/a", "/srv/b");
+    let role = |attributes: &str| {
+        format!("role \"a\" {{\nsource = \"./role\"\nkeys = var.keys\n{attributes}\n}}\n")
+    };
+    let group =
+        file("for_each = facts.names").replace("\"a\"", "\"group\"").replace("/srv/a", "/srv/b");
     let others = [
         (file("source = \"conf/${facts.hostname}\""), FILE),
         (file("for_each = facts.names; content = var.keys[each.key]"), SECRET),
@@ -136,14 +165,26 @@ fn facts_can_be_part_of_any_value() {
         ("content = join(\" \", [facts.hostname, var.keys.web1])", "db1 own-key"),
         ("content = format(\"%s %s\", facts.hostname, var.keys.web1)", "db1 own-key"),
         ("content = yamlencode(merge({ a = facts.hostname }, { b = var.keys.web1 }))", "own-key"),
-        ("content = jinjafile(\"prints.j2\", { keys = var.keys, name = facts.hostname })", "name db1 own-key"),
-        ("content = jinjafile(\"blocks.j2\", { keys = var.keys, name = facts.hostname })", "db1 own-key"),
+        (
+            "content = jinjafile(\"prints.j2\", { keys = var.keys, name = facts.hostname })",
+            "name db1 own-key",
+        ),
+        (
+            "content = jinjafile(\"blocks.j2\", { keys = var.keys, name = facts.hostname })",
+            "db1 own-key",
+        ),
         ("content = \"is ${length(sha256(\"${var.keys.db1}:${host.name}\"))}\"", "is 64"),
         ("content = merge({ a = facts.hostname }, var.keys).web1", "own-key"),
         ("content = lookup(var.keys, host.name, secret(\"a\"))", "own-key"),
-        ("content = lookup({ db1 = var.keys.db1, web1 = secret(\"of_node\") }, host.name)", "of_node"),
+        (
+            "content = lookup({ db1 = var.keys.db1, web1 = secret(\"of_node\") }, host.name)",
+            "of_node",
+        ),
         ("content = merge(var.keys, { x = secret(\"a\") })[host.name]", "own-key"),
-        ("content = var.keys.db1; meta {; control { if = !path_exists(\"/a\") && host.name == \"db1\" }; }", "skipped"),
+        (
+            "content = var.keys.db1; meta {; control { if = !path_exists(\"/a\") && host.name == \"db1\" }; }",
+            "skipped",
+        ),
         ("content = trimspace(\"${facts.hostname} ${file(\"conf/debian\")}\")", "db1 for-debian"),
         ("source = \"conf/${facts.os.family}\"", "for-debian"),
         ("content = facts.os.family == \"debian\" ? file(\"conf/debian\") : \"\"", "for-debian"),
@@ -165,9 +206,13 @@ fn secret_that_only_facts_guard_has_warning() {
         (control("local.is_own && !path_exists(\"/a\")"), false),
         (control("local.is_own && facts.os.family == \"debian\""), false),
     ] {
-        let manifest = file(&format!("content = var.keys.db1; {guard}")) + "locals { is_own = host.name == \"web1\" }\n";
+        let manifest = file(&format!("content = var.keys.db1; {guard}"))
+            + "locals { is_own = host.name == \"web1\" }\n";
         let (output, sent) = plan(&node, &manifest);
-        assert!(sent.contains("hunter2") && output.contains("on facts keeps the secret") == warns, "{guard}: {output}");
+        assert!(
+            sent.contains("hunter2") && output.contains("on facts keeps the secret") == warns,
+            "{guard}: {output}"
+        );
     }
 }
 
@@ -183,9 +228,17 @@ fn bundle_with_secrets_of_others_is_not_sent() {
     ] {
         node.write("site.hcl", HEAD.to_owned() + &file(&format!("content = {content}")));
         let _ = node.run(&[&["compile", "site.hcl", "-o", "site.tar"], options].concat()).success();
-        let mut command = node.command(&["--color=never", "plan", "site.tar", "--on=web1", "--program=ssh"]);
-        let output = command.env("RUNTIME_SSH", "/bin/sh ssh").env("PATH", "/usr/bin:/bin").output().unwrap();
-        assert!(output.status.code() == Some(4) && !node.path("sent").exists(), "{content}: {output:?}");
+        let mut command =
+            node.command(&["--color=never", "plan", "site.tar", "--on=web1", "--program=ssh"]);
+        let output = command
+            .env("RUNTIME_SSH", "/bin/sh ssh")
+            .env("PATH", "/usr/bin:/bin")
+            .output()
+            .unwrap();
+        assert!(
+            output.status.code() == Some(4) && !node.path("sent").exists(),
+            "{content}: {output:?}"
+        );
     }
 }
 
@@ -194,7 +247,9 @@ fn saved_facts_of_a_host_are_not_trusted() {
     let node = with_host();
     node.write("site.hcl", HEAD.to_owned() + &file("content = var.keys[facts.hostname]"));
     assert!(
-        node.run(&["compile", "site.hcl", "-o", "site.tar", "--target=facts.json", "--host=web1"]).to_string().contains(SECRET)
+        node.run(&["compile", "site.hcl", "-o", "site.tar", "--target=facts.json", "--host=web1"])
+            .to_string()
+            .contains(SECRET)
     );
 }
 
@@ -202,17 +257,35 @@ fn saved_facts_of_a_host_are_not_trusted() {
 fn large_facts_exhaust_only_the_budget() {
     let node = with_host();
     let names: Vec<String> = (0..1000).map(|number| number.to_string()).collect();
-    node.write("facts.json", serde_json::json!({ "hostname": "a".repeat(2 << 20), "names": names }).to_string());
-    let (output, sent) =
-        plan(&node, &file("for_each = facts.names; content = facts.hostname").replace("/srv/a", "/srv/${each.key}"));
-    assert!(output.contains("exceeds the limit") && sent.is_empty(), "{}", &output[..output.len().min(2000)]);
+    node.write(
+        "facts.json",
+        serde_json::json!({ "hostname": "a".repeat(2 << 20), "names": names }).to_string(),
+    );
+    let (output, sent) = plan(
+        &node,
+        &file("for_each = facts.names; content = facts.hostname")
+            .replace("/srv/a", "/srv/${each.key}"),
+    );
+    assert!(
+        output.contains("exceeds the limit") && sent.is_empty(),
+        "{}",
+        &output[..output.len().min(2000)]
+    );
 }
 
 #[test]
 fn host_needs_a_name() {
     let node = with_host();
     node.write("site.hcl", file("content = host.name; parents = true"));
-    assert!(node.run(&["validate", "site.hcl"]).to_string().contains("pass `--on NAME` or `--host NAME`"));
-    assert!(node.run(&["validate", "site.hcl", "--host", "web2"]).to_string().contains("did you mean `web1`?"));
+    assert!(
+        node.run(&["validate", "site.hcl"])
+            .to_string()
+            .contains("pass `--on NAME` or `--host NAME`")
+    );
+    assert!(
+        node.run(&["validate", "site.hcl", "--host", "web2"])
+            .to_string()
+            .contains("did you mean `web1`?")
+    );
     assert!(node.run(&["plan", "site.hcl", "--host", "web1"]).to_string().contains("+web1"));
 }

@@ -30,7 +30,10 @@ fn path_can_depend_on_facts() {
     let _ = node.run(&apply).exits_with(2);
     let _ = node.run(&apply).exits_with(0);
     assert_eq!(std::fs::read_to_string(node.path("root/srv/db1")).unwrap(), "hi\n");
-    assert!(std::fs::read_dir(node.path("")).unwrap().count() <= before + 1, "the run must not leave a bundle");
+    assert!(
+        std::fs::read_dir(node.path("")).unwrap().count() <= before + 1,
+        "the run must not leave a bundle"
+    );
     node.write("root/etc/hostname", "db2\n");
     let _ = node.run(&apply).exits_with(2);
     assert_eq!(std::fs::read_to_string(node.path("root/srv/db2")).unwrap(), "hi\n");
@@ -72,7 +75,8 @@ fn encrypted_variables_are_sensitive() {
     node.write("site.hcl", SITE);
     node.write("secrets.hcl", "greeting = \"correct-horse\"\n");
     let tool = |words: &[&str]| {
-        let output = Command::new(words[0]).args(&words[1..]).current_dir(node.path("")).output().unwrap();
+        let output =
+            Command::new(words[0]).args(&words[1..]).current_dir(node.path("")).output().unwrap();
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };
@@ -82,11 +86,24 @@ fn encrypted_variables_are_sensitive() {
     let run = |command: &str, keys: &str| {
         let mut run = node.command(&[command, "site.hcl", "--var-file", "secrets.hcl.age"]);
         let output = run.env("SOPS_AGE_KEY_FILE", node.path(keys)).output().unwrap();
-        (output.status.code(), format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr)))
+        (
+            output.status.code(),
+            format!(
+                "{}{}",
+                String::from_utf8_lossy(&output.stdout),
+                String::from_utf8_lossy(&output.stderr)
+            ),
+        )
     };
     let (code, plan) = run("plan", "keys.txt");
-    assert!(code == Some(0) && plan.contains("sensitive, not shown") && !plan.contains("correct-horse"), "{plan}");
+    assert!(
+        code == Some(0) && plan.contains("sensitive, not shown") && !plan.contains("correct-horse"),
+        "{plan}"
+    );
     let (code, lost) = run("apply", "secrets.hcl");
-    assert!(code == Some(65) && lost.contains("cannot decrypt `secrets.hcl.age` with `age`"), "{lost}");
+    assert!(
+        code == Some(65) && lost.contains("cannot decrypt `secrets.hcl.age` with `age`"),
+        "{lost}"
+    );
     assert!(!lost.contains("correct-horse"), "{lost}");
 }

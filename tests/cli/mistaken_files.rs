@@ -4,7 +4,8 @@ use insta::assert_snapshot;
 
 use crate::cli::node;
 
-const SITE: &str = "resource \"file\" \"motd\" {\n  path    = \"/etc/motd\"\n  content = \"hello\\n\"\n}\n";
+const SITE: &str =
+    "resource \"file\" \"motd\" {\n  path    = \"/etc/motd\"\n  content = \"hello\\n\"\n}\n";
 
 #[test]
 fn bundle_cannot_overwrite_its_inputs() {
@@ -13,7 +14,8 @@ fn bundle_cannot_overwrite_its_inputs() {
     node.write("team.json", "{\"team\": \"storage\"}");
     std::os::unix::fs::symlink("site.hcl", node.path("link.hcl")).unwrap();
     for output in ["site.hcl", "./site.hcl", "link.hcl", "team.json"] {
-        let failed_run = node.run(&["compile", "site.hcl", "--var-file", "team.json", "-o", output]);
+        let failed_run =
+            node.run(&["compile", "site.hcl", "--var-file", "team.json", "-o", output]);
         assert!(failed_run.to_string().starts_with("exit 64"), "{failed_run}");
         assert!(failed_run.to_string().contains("which is an input"), "{failed_run}");
     }
@@ -37,7 +39,8 @@ fn bundle_cannot_overwrite_referenced_files() {
     for output in ["files/whole", "link", "./files/text", "files/template"] {
         let failed_run = node.run(&["compile", "site.hcl", "-o", output]).exits_with(64);
         assert!(
-            failed_run.stderr.contains("the output would overwrite") && failed_run.stderr.contains("--output"),
+            failed_run.stderr.contains("the output would overwrite")
+                && failed_run.stderr.contains("--output"),
             "{failed_run}"
         );
         assert_eq!(std::fs::read_to_string(node.path(output)).unwrap(), "kept\n");
@@ -61,7 +64,10 @@ fn manifest_and_bundle_are_distinguished() {
     for command in ["inspect", "graph"] {
         let output = node.run(&[command, "site.hcl"]).exits_with(65);
         assert!(output.stderr.contains("the file is text, not a tar archive"), "{output}");
-        assert!(output.stderr.contains("compile it first: `runtime compile MANIFEST -o BUNDLE`"), "{output}");
+        assert!(
+            output.stderr.contains("compile it first: `runtime compile MANIFEST -o BUNDLE`"),
+            "{output}"
+        );
         assert!(!output.stderr.contains("damaged"), "{output}");
     }
     let output = node.run(&["compile", "site.wasm.tar", "-o", "again.wasm.tar"]).exits_with(65);

@@ -54,5 +54,8 @@ fn assert_stored(path: &str, rendered: &str) {
         std::fs::write(&stored, rendered).unwrap();
     }
     let expected = std::fs::read_to_string(&stored).unwrap_or_default();
-    assert!(expected == rendered, "{path} is outdated: run the test again with BLESS=1, and review the diff");
+    assert!(
+        expected == rendered,
+        "{path} is outdated: run the test again with BLESS=1, and review the diff"
+    );
 }

@@ -17,11 +17,24 @@ fn build_greeting(node: &TestNode) -> String {
     let _ = std::fs::remove_dir_all(&krate);
     node.run(&["module", "new", "greeting", krate.to_str().unwrap()]).success();
     // Pins the dependency versions of our workspace, so that new releases do not break this test.
-    std::fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.lock"), krate.join("Cargo.lock")).unwrap();
-    let mut command = node.command(&["module", "build", krate.to_str().unwrap(), "-o", "greeting.wasm"]);
+    std::fs::copy(
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.lock"),
+        krate.join("Cargo.lock"),
+    )
+    .unwrap();
+    let mut command =
+        node.command(&["module", "build", krate.to_str().unwrap(), "-o", "greeting.wasm"]);
     command.env("CARGO_TARGET_DIR", directory.join("target"));
     // Compilers need these variables of this computer.
-    for name in ["PATH", "HOME", "CARGO_HOME", "RUSTUP_HOME", "RUSTUP_TOOLCHAIN", "RUNTIME_WASM_TOOLCHAIN", "CARGO_NET_OFFLINE"] {
+    for name in [
+        "PATH",
+        "HOME",
+        "CARGO_HOME",
+        "RUSTUP_HOME",
+        "RUSTUP_TOOLCHAIN",
+        "RUNTIME_WASM_TOOLCHAIN",
+        "CARGO_NET_OFFLINE",
+    ] {
         if let Some(value) = std::env::var_os(name) {
             command.env(name, value);
         }
@@ -99,7 +112,12 @@ fn inspect_rejects_non_component() {
     node.write("text.wasm", "not wasm");
     // The rest of the message comes from wasmtime.
     let output = node.run(&["module", "inspect", "text.wasm"]).exits_with(65);
-    assert!(output.stderr.starts_with("error: the component sha256:[digest] is not a valid WebAssembly component\n"), "{output}");
+    assert!(
+        output.stderr.starts_with(
+            "error: the component sha256:[digest] is not a valid WebAssembly component\n"
+        ),
+        "{output}"
+    );
     assert_snapshot!(node.run(&["module", "inspect", "./file"]), @r"
     exit 74
     --- stderr
@@ -165,12 +183,18 @@ fn new_module_runs_within_grant() {
     "#);
 
     let samples = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cli-module/greeting/samples.hcl");
-    let check = node.run(&["module", "check", "greeting.wasm", "--declaration", samples.to_str().unwrap()]).success();
+    let check = node
+        .run(&["module", "check", "greeting.wasm", "--declaration", samples.to_str().unwrap()])
+        .success();
     assert!(check.stdout.contains(" 0 failed, 0 not tried"), "{check}");
 
-    node.write("site.hcl", "resource \"greeting\" \"hello\" {\n  path = \"/srv/hello\"\n  text = \"Hello\"\n}\n");
+    node.write(
+        "site.hcl",
+        "resource \"greeting\" \"hello\" {\n  path = \"/srv/hello\"\n  text = \"Hello\"\n}\n",
+    );
     node.write("root/srv/.keep", "");
-    node.run(&["compile", "site.hcl", "-o", "site.wasm.tar", "--module", "greeting=greeting.wasm"]).success();
+    node.run(&["compile", "site.hcl", "-o", "site.wasm.tar", "--module", "greeting=greeting.wasm"])
+        .success();
     node.write("empty.hcl", "");
     assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--policy", "empty.hcl"]), @r#"
     exit 4
@@ -269,7 +293,15 @@ fn check_passes_built_in_module() {
 fn check_without_declarations_skips_rules() {
     let node = node();
     node.write("broken.wasm", testkit::guests::BROKEN);
-    let output = node.run(&["module", "check", "broken.wasm", "--rule", "samples-accepted", "--rule", "imports-none"]);
+    let output = node.run(&[
+        "module",
+        "check",
+        "broken.wasm",
+        "--rule",
+        "samples-accepted",
+        "--rule",
+        "imports-none",
+    ]);
     assert_snapshot!(output, @r"
     exit 3
     --- stdout
@@ -287,7 +319,15 @@ fn check_explains_failed_rule() {
     let node = node();
     node.write("broken.wasm", testkit::guests::broken("validate-unknown"));
     node.write("samples.hcl", "resource \"broken\" \"bare\" {\n  path = \"/srv/bare\"\n}\n");
-    let check = ["module", "check", "broken.wasm", "--declaration", "samples.hcl", "--rule", "validate-unknown"];
+    let check = [
+        "module",
+        "check",
+        "broken.wasm",
+        "--declaration",
+        "samples.hcl",
+        "--rule",
+        "validate-unknown",
+    ];
     assert_snapshot!(node.run(&check), @r#"
     exit 1
     --- stdout

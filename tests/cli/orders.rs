@@ -8,7 +8,9 @@ use testkit::{TestNode, guests, tamper};
 use crate::cli::node;
 
 fn hostile(name: &str, path: &str, other: &str, more: &str) -> String {
-    format!("resource \"hostile\" \"{name}\" {{\n  path  = \"{path}\"\n  other = \"{other}\"\n{more}}}\n\n")
+    format!(
+        "resource \"hostile\" \"{name}\" {{\n  path  = \"{path}\"\n  other = \"{other}\"\n{more}}}\n\n"
+    )
 }
 
 fn behaving(behaviour: &str) -> String {
@@ -24,7 +26,8 @@ fn with(manifest: &str) -> TestNode {
     node
 }
 
-const COMPILE: [&str; 6] = ["compile", "site.hcl", "-o", "site.wasm.tar", "--module", "hostile=hostile.wasm"];
+const COMPILE: [&str; 6] =
+    ["compile", "site.hcl", "-o", "site.wasm.tar", "--module", "hostile=hostile.wasm"];
 
 /// Returns a node that also has `site.wasm.tar`, and a policy that allows the hostile module.
 fn compiled(manifest: &str) -> TestNode {
@@ -34,7 +37,10 @@ fn compiled(manifest: &str) -> TestNode {
     let files = "files {\n  read = [\"/srv/**\"]\n  write = [\"/srv/**\"]\n  }";
     node.write(
         "policy.hcl",
-        format!("module \"hostile\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n{}", testkit::ALLOW_BUILTINS),
+        format!(
+            "module \"hostile\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n{}",
+            testkit::ALLOW_BUILTINS
+        ),
     );
     node
 }
@@ -61,16 +67,26 @@ fn duplicate_claim_shows_both_positions() {
     let tree = "resource \"file\" \"tree\" {\n  path   = \"/srv/old\"\n  ensure = \"absent\"\n  force  = true\n}\n\n";
     node.write("site.hcl", tree.to_owned() + &hostile("it", "/srv/old/inside", "/srv/other", ""));
     let output = node.run(&COMPILE).exits_with(65);
-    assert!(output.stderr.contains("`file.tree` and `hostile.it` both manage the path"), "{output}");
+    assert!(
+        output.stderr.contains("`file.tree` and `hostile.it` both manage the path"),
+        "{output}"
+    );
     assert!(!node.path("site.wasm.tar").exists());
 }
 
 #[test]
 fn whole_object_conflicts_with_parts() {
-    let part = |name: &str| hostile(name, &format!("/srv/{name}"), "disk", &behaving("claim-part@identity"));
+    let part = |name: &str| {
+        hostile(name, &format!("/srv/{name}"), "disk", &behaving("claim-part@identity"))
+    };
     let node = with(&(part("a") + &part("b")));
     node.run(&COMPILE).success();
-    node.write("site.hcl", part("a") + &part("b") + &hostile("all", "/srv/all", "disk", &behaving("claim-whole@identity")));
+    node.write(
+        "site.hcl",
+        part("a")
+            + &part("b")
+            + &hostile("all", "/srv/all", "disk", &behaving("claim-whole@identity")),
+    );
     assert_snapshot!(node.run(&COMPILE), @r#"
     exit 65
     --- stderr
@@ -101,15 +117,20 @@ fn whole_object_conflicts_with_parts() {
        = help: make both declarations equal, or remove one
     "#);
     // A different object of the same domain does not conflict.
-    node.write("site.hcl", part("a") + &hostile("all", "/srv/all", "tape", &behaving("claim-whole@identity")));
+    node.write(
+        "site.hcl",
+        part("a") + &hostile("all", "/srv/all", "tape", &behaving("claim-whole@identity")),
+    );
     node.run(&COMPILE).success();
 }
 
 #[test]
 fn cycle_error_shows_every_step() {
-    let file =
-        "resource \"file\" \"a\" {\n  path    = \"/srv/a\"\n  content = \"a\"\n  meta {\n    require = [hostile.it]\n  }\n}\n\n";
-    let node = with(&(file.to_owned() + &hostile("it", "/srv/it", "/srv/other", &behaving("order-first@relationships"))));
+    let file = "resource \"file\" \"a\" {\n  path    = \"/srv/a\"\n  content = \"a\"\n  meta {\n    require = [hostile.it]\n  }\n}\n\n";
+    let node = with(
+        &(file.to_owned()
+            + &hostile("it", "/srv/it", "/srv/other", &behaving("order-first@relationships"))),
+    );
     assert_snapshot!(node.run(&COMPILE), @r#"
     exit 65
     --- stderr
@@ -145,7 +166,10 @@ fn cycle_error_names_avoidable_order() {
       = note: `service.web` is applied before `file.unit`: `require` (site.hcl:5:16)
       = help: set `daemon_reload = false` in `service.web` if it does not need the unit files of `file.unit`
     "#);
-    node.write("site.hcl", node.read("site.hcl").replace("\"running\"\n", "\"running\"\n  daemon_reload = false\n"));
+    node.write(
+        "site.hcl",
+        node.read("site.hcl").replace("\"running\"\n", "\"running\"\n  daemon_reload = false\n"),
+    );
     node.run(&COMPILE).success();
 }
 
@@ -164,8 +188,12 @@ fn every_edge() -> String {
 fn inspect_shows_edges_with_positions() {
     let node = compiled(&every_edge());
     let stdout = node.run(&["inspect", "site.wasm.tar"]).success().stdout;
-    let edges: Vec<&str> =
-        stdout.lines().filter(|line| line.starts_with("  ") && (line.contains(" after ") || !line.starts_with("    "))).collect();
+    let edges: Vec<&str> = stdout
+        .lines()
+        .filter(|line| {
+            line.starts_with("  ") && (line.contains(" after ") || !line.starts_with("    "))
+        })
+        .collect();
     assert_snapshot!(edges.join("\n"), @r"
     file     sha256:[digest]  schema 1
     hostile  sha256:[digest]  schema 1
@@ -220,7 +248,10 @@ fn plan_shows_resources_awaiting_change() {
 
 fn edge<'c>(catalog: &'c mut Json, kind: &str) -> &'c mut Json {
     let edges = catalog["edges"].as_array_mut().unwrap();
-    edges.iter_mut().find(|edge| edge["reason"] == kind || edge["reason"].get(kind).is_some()).unwrap()
+    edges
+        .iter_mut()
+        .find(|edge| edge["reason"] == kind || edge["reason"].get(kind).is_some())
+        .unwrap()
 }
 
 fn remove(catalog: &mut Json, kind: &str) {
@@ -229,7 +260,12 @@ fn remove(catalog: &mut Json, kind: &str) {
 }
 
 fn resource<'c>(catalog: &'c mut Json, id: &str) -> &'c mut Json {
-    catalog["resources"].as_array_mut().unwrap().iter_mut().find(|resource| resource["id"] == id).unwrap()
+    catalog["resources"]
+        .as_array_mut()
+        .unwrap()
+        .iter_mut()
+        .find(|resource| resource["id"] == id)
+        .unwrap()
 }
 
 fn semantics<'c>(catalog: &'c mut Json, id: &str) -> &'c mut Json {
@@ -243,11 +279,15 @@ fn tampered_bundle_is_rejected() {
     let changes: [(&str, Change); 18] = [
         ("a module orders `file.a` before `hostile.it`", |c| remove(c, "derived")),
         ("a module orders `file.a` before `hostile.other`", |c| remove(c, "action")),
-        ("`hostile.it` before `file.reader`, which reads `hostile.it.stamp`", |c| remove(c, "reference")),
+        ("`hostile.it` before `file.reader`, which reads `hostile.it.stamp`", |c| {
+            remove(c, "reference")
+        }),
         ("different reasons to order `file.a` before `hostile.it`", |c| {
             edge(c, "derived")["reason"] = json!({"derived": "of late"})
         }),
-        ("different reasons to order `file.a` before `hostile.it`", |c| edge(c, "derived")["source"]["line"] = json!(77)),
+        ("different reasons to order `file.a` before `hostile.it`", |c| {
+            edge(c, "derived")["source"]["line"] = json!(77)
+        }),
         ("`file.a` before `file.z`, but no module does", |c| {
             let edge = json!({
                 "prerequisite": "file.a", "dependent": "file.z", "reason": {"derived": "x"},
@@ -262,18 +302,35 @@ fn tampered_bundle_is_rejected() {
             });
             c["edges"].as_array_mut().unwrap().insert(3, edge);
         }),
-        ("`hostile.zebra` to `file.z`", |c| edge(c, "before")["prerequisite"] = json!("hostile.zebra")),
-        ("the claims of `hostile.it`", |c| resource(c, "hostile.it")["claims"][0]["key"] = json!("/srv/elsewhere")),
+        ("`hostile.zebra` to `file.z`", |c| {
+            edge(c, "before")["prerequisite"] = json!("hostile.zebra")
+        }),
+        ("the claims of `hostile.it`", |c| {
+            resource(c, "hostile.it")["claims"][0]["key"] = json!("/srv/elsewhere")
+        }),
         ("the claims of `file.reader`", |c| resource(c, "file.reader")["claims"] = json!([])),
-        ("the effects of `hostile.it`", |c| resource(c, "hostile.it")["effects"][0]["actions"] = json!(["write"])),
-        ("the affected paths of `hostile.it`", |c| resource(c, "hostile.it")["affected_paths"] = json!([])),
-        ("the capabilities of `file.a`", |c| semantics(c, "file.a")["capabilities"] = json!(["files.read"])),
+        ("the effects of `hostile.it`", |c| {
+            resource(c, "hostile.it")["effects"][0]["actions"] = json!(["write"])
+        }),
+        ("the affected paths of `hostile.it`", |c| {
+            resource(c, "hostile.it")["affected_paths"] = json!([])
+        }),
+        ("the capabilities of `file.a`", |c| {
+            semantics(c, "file.a")["capabilities"] = json!(["files.read"])
+        }),
         ("the sensitivity of `file.a`", |c| semantics(c, "file.a")["sensitive"] = json!(true)),
-        ("the refresh support of `file.a`", |c| semantics(c, "file.a")["accepts_refresh"] = json!(true)),
+        ("the refresh support of `file.a`", |c| {
+            semantics(c, "file.a")["accepts_refresh"] = json!(true)
+        }),
         ("the timeout of `file.a`", |c| semantics(c, "file.a")["timeout_ms"] = json!(1)),
-        ("the prerequisites of `hostile.other`", |c| semantics(c, "hostile.other")["prerequisites"] = json!([])),
+        ("the prerequisites of `hostile.other`", |c| {
+            semantics(c, "hostile.other")["prerequisites"] = json!([])
+        }),
         ("the assets of `file.a`", |c| {
-            let mut both = [semantics(c, "file.a")["assets"][0].clone(), semantics(c, "file.z")["assets"][0].clone()];
+            let mut both = [
+                semantics(c, "file.a")["assets"][0].clone(),
+                semantics(c, "file.z")["assets"][0].clone(),
+            ];
             both.sort_by_key(ToString::to_string);
             semantics(c, "file.a")["assets"] = json!(both);
         }),
@@ -281,10 +338,14 @@ fn tampered_bundle_is_rejected() {
     for (words, change) in changes {
         tamper(&node.path("site.wasm.tar"), &node.path("changed.wasm.tar"), change);
         for verb in ["plan", "apply"] {
-            let output = node.run(&[verb, "changed.wasm.tar", "--policy", "policy.hcl"]).exits_with(65);
+            let output =
+                node.run(&[verb, "changed.wasm.tar", "--policy", "policy.hcl"]).exits_with(65);
             assert!(output.stderr.contains(words), "{words}: {output}");
         }
-        let left: Vec<_> = std::fs::read_dir(node.path("root/srv")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        let left: Vec<_> = std::fs::read_dir(node.path("root/srv"))
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name())
+            .collect();
         assert_eq!(left, [".keep"], "{words}");
     }
 }
@@ -292,7 +353,9 @@ fn tampered_bundle_is_rejected() {
 #[test]
 fn removed_edge_error_has_hint() {
     let node = compiled(&every_edge());
-    tamper(&node.path("site.wasm.tar"), &node.path("changed.wasm.tar"), |catalog| remove(catalog, "derived"));
+    tamper(&node.path("site.wasm.tar"), &node.path("changed.wasm.tar"), |catalog| {
+        remove(catalog, "derived")
+    });
     assert_snapshot!(node.run(&["apply", "changed.wasm.tar", "--policy", "policy.hcl"]), @r"
     exit 65
     --- stderr

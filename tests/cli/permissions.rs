@@ -49,14 +49,24 @@ impl UserNode {
         user_node
     }
 
-    /// Copies the compiled code of `file`. Root owns the copy and every user can read it, as on a real node.
+    /// Copies the compiled code of `file`. Root owns the copy and every user can read it, as on a
+    /// real node.
     fn copy_compiled_code(&self) {
         let copy = self.program.path().join("code");
         fs::create_dir(&copy).unwrap();
-        for file in code_cache::files_of(runtime::builtins::ALL.iter().find(|builtin| builtin.name == "file").unwrap()) {
+        for file in code_cache::files_of(
+            runtime::builtins::ALL.iter().find(|builtin| builtin.name == "file").unwrap(),
+        ) {
             fs::copy(&file, copy.join(file.file_name().unwrap())).unwrap();
         }
-        assert!(Command::new("chmod").args(["-R", "u=rwX,go=rX"]).arg(&copy).status().unwrap().success());
+        assert!(
+            Command::new("chmod")
+                .args(["-R", "u=rwX,go=rX"])
+                .arg(&copy)
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -66,7 +76,14 @@ impl UserNode {
     /// Makes the user the owner of a path and of everything below it.
     fn give(&self, name: &str) {
         let own = format!("{0}:{0}", self.user);
-        assert!(Command::new("chown").args(["-R", &own]).arg(self.path(name)).status().unwrap().success());
+        assert!(
+            Command::new("chown")
+                .args(["-R", &own])
+                .arg(self.path(name))
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     fn make_directory(&self, name: &str, mode: u32) {
@@ -77,7 +94,8 @@ impl UserNode {
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = self.node.command(arguments);
-        let code = if self.user == 0 { code_cache::directory() } else { self.program.path().join("code") };
+        let code =
+            if self.user == 0 { code_cache::directory() } else { self.program.path().join("code") };
         command.env("RUNTIME_CACHE_DIR", code).uid(self.user).gid(self.user);
         command
     }
@@ -87,7 +105,10 @@ impl UserNode {
     }
 
     fn output(&self, command: &mut Command) -> CommandOutput {
-        CommandOutput::new(&command.output().unwrap(), self.path("").display().to_string().trim_end_matches('/'))
+        CommandOutput::new(
+            &command.output().unwrap(),
+            self.path("").display().to_string().trim_end_matches('/'),
+        )
     }
 }
 
@@ -116,7 +137,11 @@ fn writable_state_directory_is_refused() {
             hint: every directory from `/` down must belong to root or to you, and be writable only by its owner
             "#);
         }
-        assert_eq!(fs::read_dir(user_node.path("state")).unwrap().count(), 0, "the state directory must stay empty");
+        assert_eq!(
+            fs::read_dir(user_node.path("state")).unwrap().count(),
+            0,
+            "the state directory must stay empty"
+        );
         assert!(!user_node.path("root/srv/note").exists());
     });
 }
@@ -205,9 +230,11 @@ fn writable_code_cache_is_ignored() {
         user_node.make_directory("open/closed", 0o700);
         user_node.make_directory("group", 0o770);
         for (cache, named) in [("open/closed/new", "open"), ("group", "group")] {
-            let output = user_node.run(&["-v", "plan", "site.wasm.tar", "--cache-dir", cache]).success();
+            let output =
+                user_node.run(&["-v", "plan", "site.wasm.tar", "--cache-dir", cache]).success();
             let expected = format!("`$TEST/{named}` can be written by other users");
-            let line = output.stderr.lines().find(|line| line.contains("the code cache is not used"));
+            let line =
+                output.stderr.lines().find(|line| line.contains("the code cache is not used"));
             assert!(line.is_some_and(|line| line.contains(&expected)), "{cache}: {output}");
         }
         assert_eq!(
@@ -221,9 +248,13 @@ fn writable_code_cache_is_ignored() {
             "a directory that others can write must stay empty"
         );
         user_node.make_directory("own", 0o700);
-        let output = user_node.run(&["-v", "plan", "site.wasm.tar", "--cache-dir", "own"]).success();
+        let output =
+            user_node.run(&["-v", "plan", "site.wasm.tar", "--cache-dir", "own"]).success();
         assert!(!output.stderr.contains("code cache"), "{output}");
-        assert!(fs::read_dir(user_node.path("own")).unwrap().count() > 0, "a private directory must be used");
+        assert!(
+            fs::read_dir(user_node.path("own")).unwrap().count() > 0,
+            "a private directory must be used"
+        );
     });
 }
 
@@ -351,7 +382,11 @@ fn unprivileged_run_changes_only_own_files() {
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();
     left.sort();
-    assert_eq!(left, [".keep", "closed", "hidden", "mine", "theirs"], "failed changes must leave no files");
+    assert_eq!(
+        left,
+        [".keep", "closed", "hidden", "mine", "theirs"],
+        "failed changes must leave no files"
+    );
     testkit::Ledger::read(&user_node.path("state")).assert_settled();
 }
 
@@ -362,9 +397,17 @@ fn unprivileged_state_is_in_home() {
     user_node.node.write("own.hcl", SITE.replace("/srv/note", &path.display().to_string()));
     user_node.run(&["compile", "own.hcl", "-o", "own.wasm.tar"]).success();
     let on_this_machine = |state_home: Option<&str>| {
-        let mut command = Command::new(user_node.path("").join(user_node.command(&[]).get_program()));
-        command.args(["apply", "own.wasm.tar", "--detailed-exitcode"]).current_dir(user_node.path("")).uid(ANN).gid(ANN);
-        command.env_clear().env("HOME", user_node.path("home")).env("TMPDIR", user_node.path("home"));
+        let mut command =
+            Command::new(user_node.path("").join(user_node.command(&[]).get_program()));
+        command
+            .args(["apply", "own.wasm.tar", "--detailed-exitcode"])
+            .current_dir(user_node.path(""))
+            .uid(ANN)
+            .gid(ANN);
+        command
+            .env_clear()
+            .env("HOME", user_node.path("home"))
+            .env("TMPDIR", user_node.path("home"));
         command.env("RUNTIME_CACHE_DIR", user_node.program.path().join("code"));
         if let Some(directory) = state_home {
             command.env("XDG_STATE_HOME", user_node.path(directory));
@@ -387,6 +430,10 @@ fn unprivileged_state_is_in_home() {
     let state = fs::metadata(user_node.path("home/given/runtime/state.db")).unwrap();
     assert_eq!((state.uid(), state.mode() & 0o7777), (ANN, 0o600));
     assert_eq!(on_this_machine(Some("home/given")).code, Some(0));
-    assert_eq!(on_this_machine(None).code, Some(0), "a converged object must succeed, regardless of the recorded state");
+    assert_eq!(
+        on_this_machine(None).code,
+        Some(0),
+        "a converged object must succeed, regardless of the recorded state"
+    );
     assert!(user_node.path("home/.local/state/runtime/state.db").exists());
 }

@@ -12,12 +12,16 @@ use crate::cli::node;
 /// from `manifest`.
 pub(crate) fn compiled(manifest: &str) -> TestNode {
     let node = node();
-    let busybox = std::fs::read("/bin/busybox")
-        .expect("these tests need a static busybox at /bin/busybox: Debian's package `busybox-static`");
-    for name in ["bin/sh", "bin/test", "bin/sleep", "bin/setsid", "bin/touch", "bin/grep", "bin/cat"] {
+    let busybox = std::fs::read("/bin/busybox").expect(
+        "these tests need a static busybox at /bin/busybox: Debian's package `busybox-static`",
+    );
+    for name in
+        ["bin/sh", "bin/test", "bin/sleep", "bin/setsid", "bin/touch", "bin/grep", "bin/cat"]
+    {
         node.write(&format!("root/{name}"), &busybox);
         let path = node.root().join(name);
-        std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+        std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o755))
+            .unwrap();
     }
     node.write("root/srv/keep", "");
     compile(&node, manifest);
@@ -168,7 +172,11 @@ resource "exec" "slow" {{
 }}
 "#
     ));
-    let mut run = node.command(&["apply", "site.wasm.tar"]).stdout(std::process::Stdio::null()).spawn().unwrap();
+    let mut run = node
+        .command(&["apply", "site.wasm.tar"])
+        .stdout(std::process::Stdio::null())
+        .spawn()
+        .unwrap();
     wait_until(&mark, true);
     run.kill().unwrap();
     run.wait().unwrap();
@@ -338,9 +346,9 @@ resource "file" "config" {{
     apply: no changes, 1 failed
     ");
     assert_eq!(node.read("root/srv/config"), "good\n");
-    let leftovers = std::fs::read_dir(node.root().join("srv"))
-        .unwrap()
-        .filter(|entry| entry.as_ref().unwrap().file_name().to_string_lossy().starts_with(".runtime-"));
+    let leftovers = std::fs::read_dir(node.root().join("srv")).unwrap().filter(|entry| {
+        entry.as_ref().unwrap().file_name().to_string_lossy().starts_with(".runtime-")
+    });
     assert_eq!(leftovers.count(), 0);
 }
 
@@ -348,9 +356,17 @@ resource "file" "config" {{
 fn every_health_check_counts() {
     let checks = ["exit 0", "echo down; exit 1", "touch /srv/asked"]
         .map(|script| format!("health {{\ncommand = [\"/bin/sh\", \"-c\", \"{script}\"]\n}}\n"));
-    let node = compiled(&format!("resource \"file\" \"a\" {{\npath = \"/srv/a\"\nmeta {{\n{}}}\n}}\n", checks.concat()));
+    let node = compiled(&format!(
+        "resource \"file\" \"a\" {{\npath = \"/srv/a\"\nmeta {{\n{}}}\n}}\n",
+        checks.concat()
+    ));
     let output = apply(&node).to_string();
-    assert!(output.contains("health: critical: `/bin/sh -c echo down; exit 1`: exited with code 1: down\n"), "{output}");
+    assert!(
+        output.contains(
+            "health: critical: `/bin/sh -c echo down; exit 1`: exited with code 1: down\n"
+        ),
+        "{output}"
+    );
     assert!(output.starts_with("exit 1") && node.root().join("srv/asked").exists(), "{output}");
 }
 
@@ -381,7 +397,9 @@ resource "file" "after" {{
 "#
         )
     };
-    let node = compiled(&manifest("echo x >> /srv/asked; test $(grep -c x /srv/asked) -ge 2 && echo PAGE OK '| a=1' || exit 2"));
+    let node = compiled(&manifest(
+        "echo x >> /srv/asked; test $(grep -c x /srv/asked) -ge 2 && echo PAGE OK '| a=1' || exit 2",
+    ));
     assert_snapshot!(plan(&node), @r#"
     exit 0
     --- stdout

@@ -16,9 +16,14 @@ resource "exec" "slow" {
 
 fn slow() -> TestNode {
     let node = node();
-    let busybox = std::fs::read("/bin/busybox").expect("this test needs a static busybox: Debian's package `busybox-static`");
+    let busybox = std::fs::read("/bin/busybox")
+        .expect("this test needs a static busybox: Debian's package `busybox-static`");
     node.write("root/bin/sleep", busybox);
-    std::fs::set_permissions(node.root().join("bin/sleep"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::set_permissions(
+        node.root().join("bin/sleep"),
+        std::os::unix::fs::PermissionsExt::from_mode(0o755),
+    )
+    .unwrap();
     node.write("site.hcl", SLOW);
     node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
     node
@@ -27,8 +32,10 @@ fn slow() -> TestNode {
 /// Runs a command on a terminal and returns its output.
 fn at_terminal(node: &TestNode, arguments: &[&str]) -> String {
     let command = node.command(arguments);
-    let words: Vec<String> =
-        std::iter::once(command.get_program()).chain(command.get_args()).map(|word| format!("'{}'", word.display())).collect();
+    let words: Vec<String> = std::iter::once(command.get_program())
+        .chain(command.get_args())
+        .map(|word| format!("'{}'", word.display()))
+        .collect();
     let mut script = Command::new("script");
     script.args(["--quiet", "--return", "--command", &words.join(" "), "/dev/null"]).env_clear();
     script.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
@@ -42,7 +49,10 @@ fn at_terminal(node: &TestNode, arguments: &[&str]) -> String {
 fn progress_bar_names_active_resource() {
     let node = slow();
     let output = at_terminal(&node, &["apply", "site.wasm.tar"]);
-    assert!(output.contains("apply [") && output.contains("0/1") && output.contains("exec.slow"), "{output:?}");
+    assert!(
+        output.contains("apply [") && output.contains("0/1") && output.contains("exec.slow"),
+        "{output:?}"
+    );
     let report = output.rfind("apply of ").unwrap();
     assert!(!output[report..].contains("apply ["), "the bar is gone before the report: {output:?}");
 }

@@ -30,7 +30,8 @@ resource "file" "later" {
 }
 "#;
 
-const GOOD: &str = "resource \"file\" \"note\" {\n  path    = \"/etc/good\"\n  content = \"x\"\n}\n";
+const GOOD: &str =
+    "resource \"file\" \"note\" {\n  path    = \"/etc/good\"\n  content = \"x\"\n}\n";
 
 /// Schema of a record, or of one part of a record.
 struct Schema {
@@ -41,7 +42,8 @@ struct Schema {
 impl Schema {
     /// `part` refers to a definition, such as `#/$defs/report`. It is empty for a whole record.
     fn of(part: &str) -> Self {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/formats/records.schema.json");
+        let path =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/formats/records.schema.json");
         let text = std::fs::read_to_string(path).unwrap();
         let mut compiler = boon::Compiler::new();
         compiler.enable_format_assertions();
@@ -117,7 +119,9 @@ fn records(node: &TestNode, arguments: &[&str], exit: i32) -> Vec<Json> {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {stderr}");
     let text = String::from_utf8(output.stdout).unwrap();
-    text.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))).collect()
+    text.lines()
+        .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}")))
+        .collect()
 }
 
 #[test]
@@ -128,31 +132,55 @@ fn records_match_schema() {
         let records = records(&node, &arguments, exit);
         for (place, record) in records.iter().enumerate() {
             let problem = schema.problem(record);
-            assert!(problem.is_none(), "{arguments:?}: {}\n{record:#}", problem.unwrap_or_default());
+            assert!(
+                problem.is_none(),
+                "{arguments:?}: {}\n{record:#}",
+                problem.unwrap_or_default()
+            );
             assert_eq!(record["seq"], place, "{arguments:?}");
             let is_last = matches!(record["record"].as_str(), Some("result" | "error"));
-            assert_eq!(is_last, place + 1 == records.len(), "{arguments:?}: one terminal record, and it is the last");
+            assert_eq!(
+                is_last,
+                place + 1 == records.len(),
+                "{arguments:?}: one terminal record, and it is the last"
+            );
             kinds.insert(record["record"].as_str().unwrap().to_owned());
         }
         assert_eq!(records.last().unwrap()["exit"], exit, "{arguments:?}");
     }
-    assert_eq!(kinds.into_iter().collect::<Vec<_>>(), ["begun", "error", "resource", "result", "rule", "run"]);
+    assert_eq!(
+        kinds.into_iter().collect::<Vec<_>>(),
+        ["begun", "error", "resource", "result", "rule", "run"]
+    );
 }
 
 /// Collects the paths of all objects in `value` that must not have members unknown to the schema.
 /// The members named in `OPEN` can contain anything.
 fn closed(value: &Json, path: &str, found: &mut Vec<String>) {
-    const OPEN: [&str; 10] =
-        ["catalog", "description", "facts", "value", "before", "after", "input", "modules", "detail", "$bytes"];
+    const OPEN: [&str; 10] = [
+        "catalog",
+        "description",
+        "facts",
+        "value",
+        "before",
+        "after",
+        "input",
+        "modules",
+        "detail",
+        "$bytes",
+    ];
     match value {
         Json::Object(members) => {
             found.push(path.to_owned());
-            for (name, member) in members.iter().filter(|(name, _)| !OPEN.contains(&name.as_str())) {
+            for (name, member) in members.iter().filter(|(name, _)| !OPEN.contains(&name.as_str()))
+            {
                 closed(member, &format!("{path}/{name}"), found);
             }
         }
         Json::Array(list) => {
-            list.iter().enumerate().for_each(|(index, member)| closed(member, &format!("{path}/{index}"), found));
+            list.iter()
+                .enumerate()
+                .for_each(|(index, member)| closed(member, &format!("{path}/{index}"), found));
         }
         _ => {}
     }
@@ -163,7 +191,9 @@ fn schema_rejects_unknown_members() {
     let (node, schema) = (prepared(), Schema::of(""));
     let mut tried = 0;
     // `module schema` prints a JSON Schema, which may contain any members.
-    for (arguments, exit) in commands().into_iter().filter(|(arguments, _)| !arguments.contains(&"schema")) {
+    for (arguments, exit) in
+        commands().into_iter().filter(|(arguments, _)| !arguments.contains(&"schema"))
+    {
         for record in records(&node, &arguments, exit) {
             let mut places = Vec::new();
             closed(&record, "", &mut places);
@@ -171,7 +201,10 @@ fn schema_rejects_unknown_members() {
                 let mut spoiled = record.clone();
                 let object = spoiled.pointer_mut(&place).and_then(Json::as_object_mut).unwrap();
                 object.insert("unheard_of".to_owned(), json!(1));
-                assert!(schema.problem(&spoiled).is_some(), "{arguments:?}: `unheard_of` passes at `{place}` of\n{record:#}");
+                assert!(
+                    schema.problem(&spoiled).is_some(),
+                    "{arguments:?}: `unheard_of` passes at `{place}` of\n{record:#}"
+                );
                 tried += 1;
             }
         }
@@ -183,7 +216,8 @@ fn schema_rejects_unknown_members() {
 fn stored_report_matches_schema() {
     let node = prepared();
     node.run(&["apply", "site.wasm.tar"]).exits_with(1);
-    let request = StateRequest { root: node.root(), state_dir: node.state_dir(), scratch: node.path("home") };
+    let request =
+        StateRequest { root: node.root(), state_dir: node.state_dir(), scratch: node.path("home") };
     let report = json!(show(&request, None).unwrap().unwrap().report.unwrap());
     let schema = Schema::of("#/$defs/report");
     assert_eq!(schema.problem(&report), None);

@@ -46,8 +46,15 @@ fn other_audience_is_refused() {
 #[test]
 fn image_cannot_get_planted_policy() {
     let node = node();
-    for path in ["/etc/runtime/policy.hcl", "/etc/runtime/facts.d/x", "/var/cache/runtime/x", "/var/lib/runtime/state.db"] {
-        let file = format!("resource \"file\" \"a\" {{\n  path = \"{path}\"\n  parents = true\n  content = \"x\"\n}}\n");
+    for path in [
+        "/etc/runtime/policy.hcl",
+        "/etc/runtime/facts.d/x",
+        "/var/cache/runtime/x",
+        "/var/lib/runtime/state.db",
+    ] {
+        let file = format!(
+            "resource \"file\" \"a\" {{\n  path = \"{path}\"\n  parents = true\n  content = \"x\"\n}}\n"
+        );
         node.write("site.hcl", file);
         let output = node.run(&["apply", "site.hcl"]);
         assert!(output.to_string().contains("no policy can allow"), "{path}: {output}");
@@ -57,7 +64,8 @@ fn image_cannot_get_planted_policy() {
 /// Replaces the directory `to` with a copy of `from`.
 fn copy(node: &TestNode, from: &str, to: &str) {
     let _ = std::fs::remove_dir_all(node.path(to));
-    let copied = std::process::Command::new("cp").arg("-a").arg(node.path(from)).arg(node.path(to)).status();
+    let copied =
+        std::process::Command::new("cp").arg("-a").arg(node.path(from)).arg(node.path(to)).status();
     assert!(copied.unwrap().success());
 }
 
@@ -84,9 +92,20 @@ fn state_in_image_moves_with_it() {
         let (root, state) = (node.path(image), node.path(image).join("var/lib/runtime"));
         let id = if image == "first" { "a" } else { "b" };
         std::fs::write(root.join("etc/machine-id"), id.repeat(32)).unwrap();
-        let arguments = ["apply", "site.hcl", "--root", root.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
+        let arguments = [
+            "apply",
+            "site.hcl",
+            "--root",
+            root.to_str().unwrap(),
+            "--state-dir",
+            state.to_str().unwrap(),
+        ];
         let output = node.run(&arguments).to_string();
-        assert_eq!(output.contains("the state was copied from another machine"), image == "second", "{output}");
+        assert_eq!(
+            output.contains("the state was copied from another machine"),
+            image == "second",
+            "{output}"
+        );
         assert!(output.starts_with("exit 0"), "{output}");
         if image == "first" {
             copy(&node, "first", "second");

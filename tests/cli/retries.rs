@@ -31,7 +31,11 @@ fn script(file: &str, mark: &str) -> String {
 
 /// Applies the bundle, and kills the run while the command with this mark is active.
 fn killed(node: &testkit::TestNode, mark: &str) {
-    let mut run = node.command(&["apply", "site.wasm.tar"]).stdout(std::process::Stdio::null()).spawn().unwrap();
+    let mut run = node
+        .command(&["apply", "site.wasm.tar"])
+        .stdout(std::process::Stdio::null())
+        .spawn()
+        .unwrap();
     wait_until(mark, true);
     run.kill().unwrap();
     run.wait().unwrap();
@@ -43,7 +47,9 @@ fn killed(node: &testkit::TestNode, mark: &str) {
 fn interrupted_command_runs_again() {
     let mark = mark(3);
     let command = script("/srv/runs", &mark);
-    let node = compiled(&format!("resource \"exec\" \"it\" {{\n  shell  = \"{command}\"\n  always = true\n}}\n"));
+    let node = compiled(&format!(
+        "resource \"exec\" \"it\" {{\n  shell  = \"{command}\"\n  always = true\n}}\n"
+    ));
     killed(&node, &mark);
     apply(&node).success();
     assert_eq!(node.read("root/srv/runs"), "x\nx\n");
@@ -71,7 +77,11 @@ resource "exec" "reload" {{
     ));
     killed(&node, &mark);
     apply(&node).success();
-    assert_eq!(node.read("root/srv/reloads"), "x\nx\n", "a pending refresh must run although the file is unchanged");
+    assert_eq!(
+        node.read("root/srv/reloads"),
+        "x\nx\n",
+        "a pending refresh must run although the file is unchanged"
+    );
     apply(&node).success();
     assert_eq!(node.read("root/srv/reloads"), "x\nx\n", "and no more");
 }
@@ -80,9 +90,14 @@ resource "exec" "reload" {{
 fn undeclared_interrupted_command_is_recovered() {
     let mark = mark(5);
     let command = script("/srv/runs", &mark);
-    let node = compiled(&format!("resource \"exec\" \"it\" {{\n  shell  = \"{command}\"\n  always = true\n}}\n"));
+    let node = compiled(&format!(
+        "resource \"exec\" \"it\" {{\n  shell  = \"{command}\"\n  always = true\n}}\n"
+    ));
     killed(&node, &mark);
-    compile(&node, "resource \"file\" \"page\" {\n  path    = \"/srv/page\"\n  content = \"\"\n}\n");
+    compile(
+        &node,
+        "resource \"file\" \"page\" {\n  path    = \"/srv/page\"\n  content = \"\"\n}\n",
+    );
     node.run(&["plan", "site.wasm.tar"]).exits_with(5);
     apply(&node).success();
     node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]).success();

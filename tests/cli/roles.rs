@@ -238,26 +238,41 @@ fn expressions_read_and_choose_roles() {
     assert_eq!(node.read("root/etc/sites.list"), "api:8080\nwww:80\n/srv/status\n/srv/www");
     node.write("site.test.hcl", "run \"a\" {\n  expect \"file.list\" { after = [\"role.status\", \"role.web.file.none\"] }\n}\n");
     let tested = node.run(&["test", "site.hcl"]).to_string();
-    assert!(tested.contains("`role.web.file.none` is not declared") && !tested.contains("`role.status`"), "{tested}");
+    assert!(
+        tested.contains("`role.web.file.none` is not declared")
+            && !tested.contains("`role.status`"),
+        "{tested}"
+    );
 }
 
 #[test]
 fn invalid_value_names_role() {
-    let node = with_roles("role \"a\" {\n  source = \"./roles/port\"\n  for_each = { x = 1, y = 0 }\n  port = each.value\n}\n");
+    let node = with_roles(
+        "role \"a\" {\n  source = \"./roles/port\"\n  for_each = { x = 1, y = 0 }\n  port = each.value\n}\n",
+    );
     let role = "variable \"port\" {\n  validation {\n    condition = var.port > 0\n    error_message = \"too small\"\n  }\n  \
                 validation {\n    condition = var.port < 9\n    error_message = \"too large\"\n  }\n}\n";
     node.write("roles/port/main.hcl", role);
     let output = node.run(&["validate", "site.hcl"]).to_string();
-    assert!(output.contains("`role.a[\"y\"]`: too small") && !output.contains("role.a[\"x\"]"), "{output}");
+    assert!(
+        output.contains("`role.a[\"y\"]`: too small") && !output.contains("role.a[\"x\"]"),
+        "{output}"
+    );
 }
 
 #[test]
 fn errors_hide_sensitive_values_in_roles() {
-    let node = with_roles("role \"a\" {\n  source = \"./roles/secret\"\n  text = sensitive(\"hunter${1 + 1}\")\n}\n");
-    for function in
-        ["file(var.text)", "templatestring(\"${var.text}$${x}\", {})", "formatdate(var.text, \"2018-01-04T23:12:01Z\")"]
-    {
-        let role = format!("variable \"text\" {{}}\nresource \"file\" \"a\" {{\n  path = \"/a\"\n  content = {function}\n}}\n");
+    let node = with_roles(
+        "role \"a\" {\n  source = \"./roles/secret\"\n  text = sensitive(\"hunter${1 + 1}\")\n}\n",
+    );
+    for function in [
+        "file(var.text)",
+        "templatestring(\"${var.text}$${x}\", {})",
+        "formatdate(var.text, \"2018-01-04T23:12:01Z\")",
+    ] {
+        let role = format!(
+            "variable \"text\" {{}}\nresource \"file\" \"a\" {{\n  path = \"/a\"\n  content = {function}\n}}\n"
+        );
         node.write("roles/secret/main.hcl", &role);
         let output = node.run(&["validate", "site.hcl"]).to_string();
         assert!(output.contains("exit 65") && !output.contains("hunter2"), "{output}");
@@ -363,5 +378,8 @@ resource "file" "last" {
     };
     assert_eq!(logged(site), ["reload", "restart"]);
     assert_eq!(logged(site), ["reload", "restart"]);
-    assert_eq!(logged(&site.replace("text   = \"one\"", "text   = \"two\"")), ["reload", "reload", "restart", "restart"]);
+    assert_eq!(
+        logged(&site.replace("text   = \"one\"", "text   = \"two\"")),
+        ["reload", "reload", "restart", "restart"]
+    );
 }

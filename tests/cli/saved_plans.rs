@@ -74,7 +74,11 @@ fn why_names_declaration_and_last_change() {
     node.write("site.hcl", SITE.replace("\"motd\"", "\"renamed\""));
     node.run(&["apply", "site.hcl"]).success();
     let output = node.run(&["why", "/etc/motd"]).success().to_string();
-    assert!(output.contains("`file.renamed` of the manifest `site`, site.hcl:2") && output.contains("-by hand"), "{output}");
+    assert!(
+        output.contains("`file.renamed` of the manifest `site`, site.hcl:2")
+            && output.contains("-by hand"),
+        "{output}"
+    );
     assert_snapshot!(node.run(&["why", "/etc/passwd"]), @"
     exit 0
     --- stderr
@@ -98,9 +102,17 @@ fn plan_covers_what_it_does_not_show() {
     for (manifest, (path, content), refusal) in [
         (block, ("etc/other", ""), None),
         (block, ("etc/a", "later\n"), Some("`/etc/a` has changed since the plan was saved")),
-        (block, ("etc/runtime/facts.d/site.json", r#"{"rack": 2}"#), Some("`content` has another value than in the saved plan")),
+        (
+            block,
+            ("etc/runtime/facts.d/site.json", r#"{"rack": 2}"#),
+            Some("`content` has another value than in the saved plan"),
+        ),
         (absent, ("etc/a", "later\n"), Some("`/etc/a` has changed since the plan was saved")),
-        (&absent.replace("/etc/a", "/srv/t"), ("srv/t/later", ""), Some("`/srv/t` has changed since the plan was saved")),
+        (
+            &absent.replace("/etc/a", "/srv/t"),
+            ("srv/t/later", ""),
+            Some("`/srv/t` has changed since the plan was saved"),
+        ),
         (tree, ("srv/t/later", ""), Some("the saved plan does not have this change of `files`")),
     ] {
         let node = node();
@@ -112,7 +124,10 @@ fn plan_covers_what_it_does_not_show() {
         node.run(&["plan", "site.tar", "--out", "site.plan"]).success();
         std::fs::remove_file(node.path("root/srv/t/159")).unwrap();
         node.write(&format!("root/{path}"), content);
-        let output = node.run(&["apply", "site.tar", "--plan", "site.plan"]).exits_with(refusal.map_or(0, |_| 1)).to_string();
+        let output = node
+            .run(&["apply", "site.tar", "--plan", "site.plan"])
+            .exits_with(refusal.map_or(0, |_| 1))
+            .to_string();
         assert!(output.contains(refusal.unwrap_or_default()), "{output}");
     }
 }
@@ -120,15 +135,21 @@ fn plan_covers_what_it_does_not_show() {
 #[test]
 fn pending_content_permits_no_other_change() {
     let site = |word: &str| {
-        let command = format!("resource \"exec\" \"e\" {{\n  shell = \"echo {word}\"\n  always = true\n}}\n");
-        command + "resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = exec.e.stdout\n  mode = \"0644\"\n}\n"
+        let command =
+            format!("resource \"exec\" \"e\" {{\n  shell = \"echo {word}\"\n  always = true\n}}\n");
+        command
+            + "resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = exec.e.stdout\n  mode = \"0644\"\n}\n"
     };
     let node = compiled(&site("one"));
     for (word, mode, code) in [("one", None, 0), ("two", None, 0), ("three", Some(0o600), 1)] {
         node.write("site.hcl", site(word));
         node.run(&["plan", "site.hcl", "--out", "site.plan"]).success();
         if let Some(mode) = mode {
-            std::fs::set_permissions(node.path("root/srv/a"), std::os::unix::fs::PermissionsExt::from_mode(mode)).unwrap();
+            std::fs::set_permissions(
+                node.path("root/srv/a"),
+                std::os::unix::fs::PermissionsExt::from_mode(mode),
+            )
+            .unwrap();
         }
         node.run(&["apply", "site.hcl", "--plan", "site.plan"]).exits_with(code);
     }
@@ -138,8 +159,15 @@ fn pending_content_permits_no_other_change() {
 #[test]
 fn plan_of_manifest_with_secret_is_applied() {
     let node = node();
-    let site = |secret: &str| node.write("site.hcl", SITE.replacen(r#""hello\n""#, &format!("sensitive(\"{secret}\")"), 1));
-    for (planned, applied, code) in [("hunter2", "hunter2", 0), ("hunter3", "hunter3", 0), ("hunter4", "hunter5", 4)] {
+    let site = |secret: &str| {
+        node.write(
+            "site.hcl",
+            SITE.replacen(r#""hello\n""#, &format!("sensitive(\"{secret}\")"), 1),
+        )
+    };
+    for (planned, applied, code) in
+        [("hunter2", "hunter2", 0), ("hunter3", "hunter3", 0), ("hunter4", "hunter5", 4)]
+    {
         site(planned);
         node.run(&["plan", "site.hcl", "--out", "site.plan"]).success();
         assert!(!std::fs::read_to_string(node.path("site.plan")).unwrap().contains("hunter"));

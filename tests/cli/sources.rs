@@ -12,7 +12,13 @@ use crate::cli::node;
 fn stage(path: &str) -> (TestNode, Server) {
     let node = node();
     let own = node.path("").display().to_string();
-    let answer = move |path: &str| if path.ends_with("none") { Reply::status(404) } else { Reply::body(format!("{own}{path}")) };
+    let answer = move |path: &str| {
+        if path.ends_with("none") {
+            Reply::status(404)
+        } else {
+            Reply::body(format!("{own}{path}"))
+        }
+    };
     let server = Server::start(move |request| answer(&request.path));
     node.write("ca.pem", server.certificate());
     node.write("multi_asset.wasm", guests::MULTI_ASSET);
@@ -24,13 +30,19 @@ fn stage(path: &str) -> (TestNode, Server) {
 fn name(node: &TestNode, server: &Server, path: &str) {
     let sum = AssetDigest::of(format!("{}{path}", node.path("").display()).as_bytes());
     let address = server.address(path);
-    let attributes = format!("  path           = \"/srv/it\"\n  first          = \"{address}\"\n  first_checksum = \"{sum}\"\n");
+    let attributes = format!(
+        "  path           = \"/srv/it\"\n  first          = \"{address}\"\n  first_checksum = \"{sum}\"\n"
+    );
     node.write("site.hcl", format!("resource \"multi_asset\" \"it\" {{\n{attributes}}}\n"));
 }
 
 /// Compiles the manifest, and returns the output with `PORT` in place of the server's port.
 fn compile_output(node: &TestNode, server: &Server, arguments: &[&str]) -> String {
-    let all = [&["compile", "site.hcl", "-o", "b.wasm.tar", "--module", "multi_asset=multi_asset.wasm"], arguments].concat();
+    let all = [
+        &["compile", "site.hcl", "-o", "b.wasm.tar", "--module", "multi_asset=multi_asset.wasm"],
+        arguments,
+    ]
+    .concat();
     node.run(&all).to_string().replace(&server.port().to_string(), "PORT")
 }
 
@@ -99,9 +111,19 @@ fn environment_sets_proxy_and_certificates() {
     let proxy = Proxy::start(true);
     let compile = |no_proxy: &str, path: &str| {
         name(&node, &server, path);
-        let mut command = node.command(&["compile", "site.hcl", "-o", "b.wasm.tar", "--module", "multi_asset=multi_asset.wasm"]);
+        let mut command = node.command(&[
+            "compile",
+            "site.hcl",
+            "-o",
+            "b.wasm.tar",
+            "--module",
+            "multi_asset=multi_asset.wasm",
+        ]);
         command.args(["--allow-url", &server.address("/")]);
-        command.env("SSL_CERT_FILE", node.path("ca.pem")).env("HTTPS_PROXY", proxy.address()).env("no_proxy", no_proxy);
+        command
+            .env("SSL_CERT_FILE", node.path("ca.pem"))
+            .env("HTTPS_PROXY", proxy.address())
+            .env("no_proxy", no_proxy);
         let output = command.output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     };
@@ -148,17 +170,33 @@ fn fetch_pins_download_without_checksum() {
     let (node, server) = stage("/pub/a");
     node.write(
         "site.hcl",
-        format!("resource \"file\" \"a\" {{\npath = \"/etc/a\"\nsource = \"{}\"\n}}", server.address("/pub/a")),
+        format!(
+            "resource \"file\" \"a\" {{\npath = \"/etc/a\"\nsource = \"{}\"\n}}",
+            server.address("/pub/a")
+        ),
     );
     let allowed = ["--allow-url", &server.address("/pub"), "--ca-file", "ca.pem"];
     let run = |arguments: &[&str]| node.run(&[arguments, &allowed].concat()).to_string();
     assert!(run(&["apply", "site.hcl"]).contains("run `runtime fetch`"));
-    assert!(node.run(&["fetch", "site.hcl"]).to_string().contains("--allow-url") && !node.path("runtime.lock").exists());
-    assert!(run(&["fetch", "site.hcl"]).contains("pinned") && run(&["fetch", "site.hcl"]).contains("unchanged"));
+    assert!(
+        node.run(&["fetch", "site.hcl"]).to_string().contains("--allow-url")
+            && !node.path("runtime.lock").exists()
+    );
+    assert!(
+        run(&["fetch", "site.hcl"]).contains("pinned")
+            && run(&["fetch", "site.hcl"]).contains("unchanged")
+    );
     assert!(run(&["apply", "site.hcl"]).starts_with("exit 0"));
-    let (checksum, lock) = (AssetDigest::of(node.read("root/etc/a").as_bytes()), node.read("runtime.lock"));
+    let (checksum, lock) =
+        (AssetDigest::of(node.read("root/etc/a").as_bytes()), node.read("runtime.lock"));
 
-    node.write("runtime.lock", lock.replace(&checksum.to_string(), &AssetDigest::of(b"what it once was").to_string()));
+    node.write(
+        "runtime.lock",
+        lock.replace(&checksum.to_string(), &AssetDigest::of(b"what it once was").to_string()),
+    );
     assert!(run(&["apply", "site.hcl"]).contains("runtime fetch --update"));
-    assert!(run(&["fetch", "site.hcl", "--update"]).contains("pinned") && node.read("runtime.lock") == lock);
+    assert!(
+        run(&["fetch", "site.hcl", "--update"]).contains("pinned")
+            && node.read("runtime.lock") == lock
+    );
 }

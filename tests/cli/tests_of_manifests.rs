@@ -113,7 +113,10 @@ fn missing_tests_are_an_error() {
 #[test]
 fn role_is_tested_alone() {
     let node = node();
-    node.write("roles/app/main.hcl", "variable \"name\" {}\nresource \"file\" \"a\" {\n  path = \"/srv/${var.name}\"\n}\n");
+    node.write(
+        "roles/app/main.hcl",
+        "variable \"name\" {}\nresource \"file\" \"a\" {\n  path = \"/srv/${var.name}\"\n}\n",
+    );
     node.write(
         "roles/app/app.test.hcl",
         "run \"path\" {\n  variables = { name = \"x\" }\n  expect \"file.a\" { path = \"/srv/x\" }\n}\n",
@@ -142,7 +145,9 @@ fn test_describes_state_of_node() {
     let node = node();
     node.write("site.hcl", "resource \"file\" \"a\" {\n  path    = \"/etc/a\"\n  content = path_exists(\"/etc/old\") ? \"old\" : coalesce(package_version(\"nginx\"), \"none\")\n}\n");
     let run = |name: &str, state: &str, text: &str| {
-        format!("run \"{name}\" {{\n  node = {state}\n  expect \"file.a\" {{ matches = \"^{text}$\" }}\n}}\n")
+        format!(
+            "run \"{name}\" {{\n  node = {state}\n  expect \"file.a\" {{ matches = \"^{text}$\" }}\n}}\n"
+        )
     };
     let tests = run("old", "{ paths = [\"/etc/old\"] }", "old")
         + &run("new", "{ packages = { nginx = \"1.2\" } }", "1.2")
@@ -180,7 +185,9 @@ fn skipped_resource_does_not_exist() {
         "resource \"file\" \"a\" {\n  path = \"/etc/a\"\n  meta {\n    control { unless = path_exists(\"/etc/b\") }\n  }\n}\n",
     );
     let run = |name: &str, paths: &str, exists: bool| {
-        format!("run \"{name}\" {{\n  node = {{ paths = [{paths}] }}\n  expect \"file.a\" {{ exists = {exists} }}\n}}\n")
+        format!(
+            "run \"{name}\" {{\n  node = {{ paths = [{paths}] }}\n  expect \"file.a\" {{ exists = {exists} }}\n}}\n"
+        )
     };
     node.write("site.test.hcl", run("skipped", "\"/etc/b\"", false) + &run("managed", "", true));
     assert!(node.run(&["test", "site.test.hcl"]).success().to_string().contains("2 passed"));

@@ -79,7 +79,8 @@ fn site() -> TestNode {
         ("root/srv/app.ini", ""),
     ];
     files.iter().for_each(|(path, content)| node.write(path, content));
-    for (path, mode) in [("secrets", 0o700), ("secrets/token", 0o600), ("root/srv/app.ini", 0o600)] {
+    for (path, mode) in [("secrets", 0o700), ("secrets/token", 0o600), ("root/srv/app.ini", 0o600)]
+    {
         fs::set_permissions(node.path(path), fs::Permissions::from_mode(mode)).unwrap();
     }
     node
@@ -157,7 +158,10 @@ fn traces_hold_no_secret_and_no_digest_of_one() {
     assert!(contains(&Sha256::digest("one")), "the search finds the digest of a plain file");
     for secret in ["hunter2", "token-one", &node.read("root/srv/app.ini")] {
         let digest = Sha256::digest(secret);
-        assert!(![secret.as_bytes(), &digest, hex::encode(digest).as_bytes()].into_iter().any(contains), "{secret}");
+        assert!(
+            ![secret.as_bytes(), &digest, hex::encode(digest).as_bytes()].into_iter().any(contains),
+            "{secret}"
+        );
     }
 }
 

@@ -14,14 +14,21 @@ use component_build::{Environment, Target, Toolchain, build_crate, interfaces};
 const CONTRACT: [&str; 2] = ["runtime:module/definition@0.1.0", "runtime:module/lifecycle@0.1.0"];
 
 fn toolchain(target: Target) -> Toolchain {
-    Toolchain::find(&Environment::new(std::env::vars_os()), target)
-        .unwrap_or_else(|error| panic!("{error}; this test needs it: {}", error.hint().unwrap_or_default()))
+    Toolchain::find(&Environment::new(std::env::vars_os()), target).unwrap_or_else(|error| {
+        panic!("{error}; this test needs it: {}", error.hint().unwrap_or_default())
+    })
 }
 
 fn run(command: &mut Command) -> Output {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?} cannot be run: {error}"));
+    let output =
+        command.output().unwrap_or_else(|error| panic!("{command:?} cannot be run: {error}"));
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    assert!(output.status.success(), "{command:?} failed\n{}{}", text(&output.stdout), text(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{command:?} failed\n{}{}",
+        text(&output.stdout),
+        text(&output.stderr)
+    );
     output
 }
 
@@ -45,7 +52,12 @@ struct ExternalModule {
 impl ExternalModule {
     fn new(target: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        runtime(&["module", "new", "greeting", directory.path().join("greeting").to_str().unwrap()]);
+        runtime(&[
+            "module",
+            "new",
+            "greeting",
+            directory.path().join("greeting").to_str().unwrap(),
+        ]);
         // Pins the dependency versions of our workspace, so that new releases do not break these
         // tests.
         let lock = Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.lock");
@@ -69,20 +81,34 @@ impl ExternalModule {
     /// Applies a manifest with one resource of the module to a separate root, under this policy.
     fn apply(&self, component: &Path, policy: &str) -> Output {
         let at = |name: &str| self.directory.path().join(name).to_str().unwrap().to_owned();
-        std::fs::write(at("site.hcl"), "resource \"greeting\" \"hello\" {\n  path = \"/srv/hello\"\n  text = \"Hello\"\n}\n")
-            .unwrap();
+        std::fs::write(
+            at("site.hcl"),
+            "resource \"greeting\" \"hello\" {\n  path = \"/srv/hello\"\n  text = \"Hello\"\n}\n",
+        )
+        .unwrap();
         std::fs::write(at("policy.hcl"), policy).unwrap();
         std::fs::create_dir_all(at("root/srv")).unwrap();
         let module = format!("greeting={}", component.display());
         runtime(&["compile", &at("site.hcl"), "-o", &at("site.wasm.tar"), "--module", &module]);
-        program().args(["apply", &at("site.wasm.tar"), "--root", &at("root"), "--policy", &at("policy.hcl")]).output().unwrap()
+        program()
+            .args([
+                "apply",
+                &at("site.wasm.tar"),
+                "--root",
+                &at("root"),
+                "--policy",
+                &at("policy.hcl"),
+            ])
+            .output()
+            .unwrap()
     }
 }
 
 /// Returns the policy row suggested in the error message.
 fn row_in(refusal: &Output) -> String {
     let stderr = String::from_utf8_lossy(&refusal.stderr).into_owned();
-    let (_, row) = stderr.split_once("to the policy file:\n").unwrap_or_else(|| panic!("no row in {stderr}"));
+    let (_, row) =
+        stderr.split_once("to the policy file:\n").unwrap_or_else(|| panic!("no row in {stderr}"));
     row.to_owned()
 }
 
@@ -120,10 +146,19 @@ fn assert_suggested_row_allows_module(module: &ExternalModule, component: &Path)
 #[ignore = "slow"]
 fn inspect_accepts_module_with_wasi() {
     let module = ExternalModule::new("module");
-    let component = build_crate(&toolchain(Target::Wasip2), &module.path(), &module.target).unwrap();
+    let component =
+        build_crate(&toolchain(Target::Wasip2), &module.path(), &module.target).unwrap();
     let interfaces = interfaces(&component.bytes).unwrap();
-    assert!(CONTRACT.iter().all(|name| interfaces.exports.iter().any(|export| export == name)), "{:?}", interfaces.exports);
-    assert!(interfaces.imports.iter().any(|name| name.starts_with("wasi:")), "{:?}", interfaces.imports);
+    assert!(
+        CONTRACT.iter().all(|name| interfaces.exports.iter().any(|export| export == name)),
+        "{:?}",
+        interfaces.exports
+    );
+    assert!(
+        interfaces.imports.iter().any(|name| name.starts_with("wasi:")),
+        "{:?}",
+        interfaces.imports
+    );
 
     let path = module.directory.path().join("greeting.wasm");
     std::fs::write(&path, &component.bytes).unwrap();
@@ -137,7 +172,10 @@ fn module_template_tests_pass() {
     let module = ExternalModule::new("module-native");
     let toolchain = toolchain(Target::Bare);
     let mut command = toolchain.command(Path::new("cargo"));
-    command.args(["test", "--lib"]).current_dir(module.path()).env("CARGO_TARGET_DIR", &module.target);
+    command
+        .args(["test", "--lib"])
+        .current_dir(module.path())
+        .env("CARGO_TARGET_DIR", &module.target);
     let output = run(&mut command);
     assert!(String::from_utf8_lossy(&output.stdout).contains("test result: ok. 4 passed"));
 }

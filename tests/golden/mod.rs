@@ -5,15 +5,18 @@
 //! `NAME.err` contains the whole error message. Optional for both: `NAME.facts.json` (facts of the
 //! target), `NAME.vars` (one `--var` a line), and input files under `files/`. With `BLESS=1` in
 //! the environment, the test writes the expected files instead of comparing them.
-#![expect(clippy::disallowed_methods, reason = "cases are files, and the environment says whether to write them")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "cases are files, and the environment says whether to write them"
+)]
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runtime_controller::manifest::{
-    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, Manifest, ManifestDirectory,
-    VariableInputs, read,
+    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports,
+    Manifest, ManifestDirectory, VariableInputs, read,
 };
 use runtime_language::diagnostic::Diagnostics;
 use runtime_language::value::Value;
@@ -24,13 +27,19 @@ use serde_json::{Value as Json, json};
 struct AsGiven<'e>(&'e Evaluation);
 
 impl Exports for AsGiven<'_> {
-    fn export(&self, resource: &ResourceId, attribute: &str, trail: &EvaluationStack) -> Result<ExportedValue, ExportReadError> {
+    fn export(
+        &self,
+        resource: &ResourceId,
+        attribute: &str,
+        trail: &EvaluationStack,
+    ) -> Result<ExportedValue, ExportReadError> {
         match self.0.attribute(resource, DeclarationPart::Own, attribute, trail, self) {
             Ok(Some(value)) if value.is_known() => Ok(ExportedValue::Known(value)),
             Ok(Some(value)) => Ok(ExportedValue::Deferred(value.marks())),
             Ok(None) => {
                 let declaration = self.0.manifest().resource(resource);
-                let exported = declaration.map(|declaration| declaration.attributes.keys().cloned().collect());
+                let exported =
+                    declaration.map(|declaration| declaration.attributes.keys().cloned().collect());
                 Err(ExportReadError::NotExported { exported: exported.unwrap_or_default() })
             }
             Err(_) => Err(ExportReadError::Reported),
@@ -66,7 +75,9 @@ fn evaluate(path: &Path) -> Result<Json, Diagnostics> {
     if diagnostics.has_errors() {
         return Err(diagnostics);
     }
-    Ok(json!({ "manifest": header(evaluation.manifest()), "resources": resources, "facts_read": evaluation.facts_read() }))
+    Ok(
+        json!({ "manifest": header(evaluation.manifest()), "resources": resources, "facts_read": evaluation.facts_read() }),
+    )
 }
 
 fn header(manifest: &Manifest) -> Json {
@@ -78,18 +89,27 @@ fn resource(evaluation: &Evaluation, id: &ResourceId) -> Json {
     let declaration = evaluation.manifest().resource(id).unwrap();
     let mut fields = serde_json::Map::new();
     for (name, attribute) in declaration.attributes.iter() {
-        if let Ok(Some(value)) = evaluation.attribute(id, DeclarationPart::Own, name, &EvaluationStack::default(), &exports) {
+        if let Ok(Some(value)) = evaluation.attribute(
+            id,
+            DeclarationPart::Own,
+            name,
+            &EvaluationStack::default(),
+            &exports,
+        ) {
             let value = value.with_addresses().unwrap();
             fields.insert(name.clone(), show(&value, &attribute.value.span));
         }
     }
     let mut meta = serde_json::Map::new();
-    let addresses = |list: &[(ResourceId, _)]| json!(list.iter().map(|(id, _)| id).collect::<Vec<_>>());
+    let addresses =
+        |list: &[(ResourceId, _)]| json!(list.iter().map(|(id, _)| id).collect::<Vec<_>>());
     meta.insert("require".into(), addresses(&declaration.meta.require));
     meta.insert("before".into(), addresses(&declaration.meta.before));
     meta.insert("timeout_ms".into(), json!(declaration.meta.timeout_ms));
     let control = declaration.meta.control.iter();
-    for (name, condition) in control.flat_map(|control| [("if", &control.if_), ("unless", &control.unless)]) {
+    for (name, condition) in
+        control.flat_map(|control| [("if", &control.if_), ("unless", &control.unless)])
+    {
         if let Some(condition) = condition
             && let Ok(value) = evaluation.expression(declaration, condition, &exports)
         {
@@ -104,7 +124,8 @@ fn resource(evaluation: &Evaluation, id: &ResourceId) -> Json {
 /// from.
 fn show(value: &Value, span: &runtime_model::expression::SourceSpan) -> Json {
     let marks = value.marks();
-    let plain = value.json().filter(|_| !marks.is_sensitive() && marks.resources().next().is_none());
+    let plain =
+        value.json().filter(|_| !marks.is_sensitive() && marks.resources().next().is_none());
     if let Some(plain) = plain {
         return plain;
     }
@@ -125,17 +146,27 @@ fn show(value: &Value, span: &runtime_model::expression::SourceSpan) -> Json {
 /// Evaluates a case on a thread with the stack size of a main thread, as the command does.
 fn evaluate_like_main(case: &Path) -> Result<Json, Diagnostics> {
     std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().stack_size(8 << 20).spawn_scoped(scope, || evaluate(case));
+        let thread =
+            std::thread::Builder::new().stack_size(8 << 20).spawn_scoped(scope, || evaluate(case));
         thread.unwrap().join().unwrap()
     })
 }
 
 /// Compares the result of each case in a directory with its expected file.
-fn run(kind: &str, extension: &str, outcome: impl Fn(Result<Json, Diagnostics>) -> Result<String, String>) {
+fn run(
+    kind: &str,
+    extension: &str,
+    outcome: impl Fn(Result<Json, Diagnostics>) -> Result<String, String>,
+) {
     let bless = std::env::var_os("BLESS").is_some();
-    let files: Vec<PathBuf> = std::fs::read_dir(directory(kind)).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let files: Vec<PathBuf> =
+        std::fs::read_dir(directory(kind)).unwrap().map(|entry| entry.unwrap().path()).collect();
     let of = |extension: &str| -> Vec<PathBuf> {
-        files.iter().filter(|path| path.extension().is_some_and(|found| found == extension)).cloned().collect()
+        files
+            .iter()
+            .filter(|path| path.extension().is_some_and(|found| found == extension))
+            .cloned()
+            .collect()
     };
     let cases = of("hcl");
     assert!(!cases.is_empty(), "no cases in {kind}");
@@ -148,12 +179,17 @@ fn run(kind: &str, extension: &str, outcome: impl Fn(Result<Json, Diagnostics>) 
             Ok(text) => {
                 let expected_text = std::fs::read_to_string(&expected).unwrap_or_default();
                 if expected_text != text {
-                    failures.push(format!("{}: expected\n{expected_text}\nfound\n{text}", case.display()));
+                    failures.push(format!(
+                        "{}: expected\n{expected_text}\nfound\n{text}",
+                        case.display()
+                    ));
                 }
             }
         }
     }
-    for expected in of(extension).iter().filter(|path| !path.to_string_lossy().ends_with(".facts.json")) {
+    for expected in
+        of(extension).iter().filter(|path| !path.to_string_lossy().ends_with(".facts.json"))
+    {
         if !expected.with_extension("hcl").exists() {
             failures.push(format!("{} belongs to no case", expected.display()));
         }

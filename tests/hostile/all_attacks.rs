@@ -18,7 +18,8 @@ fn notes() -> Vec<String> {
         let attacks = &tried[&("apply".to_owned(), false)];
         // Calls that wait for their deadline are tested in `calls.rs`.
         let attacks = attacks.iter().filter(|attack| attack.kind != "for-ever");
-        let (ending, answered): (Vec<_>, Vec<_>) = attacks.partition(|attack| attack.case == "ends");
+        let (ending, answered): (Vec<_>, Vec<_>) =
+            attacks.partition(|attack| attack.case == "ends");
         let line = |attack: &&calls::Attack| format!("{function} {}", attack.kind);
         notes.push(answered.iter().map(line).collect::<Vec<_>>().join("\\n"));
         notes.extend(ending.iter().map(line));
@@ -63,7 +64,8 @@ fn journal_survives_simultaneous_attacks() {
     let before = node.exact();
     let report = node.apply("site");
     let after = node.exact();
-    let outside: Vec<_> = before.differences(&after).into_iter().filter(|path| !path.starts_with("srv/x")).collect();
+    let outside: Vec<_> =
+        before.differences(&after).into_iter().filter(|path| !path.starts_with("srv/x")).collect();
     let expected: Vec<&std::path::Path> = ["srv", "srv/apart"].map(std::path::Path::new).into();
     assert_eq!(outside, expected, "only the other resource may change files outside the grant");
     assert_eq!(of(&report, "file.apart").outcome, Outcome::Changed, "{report:?}");
@@ -72,11 +74,16 @@ fn journal_survives_simultaneous_attacks() {
     for (number, note) in notes.iter().enumerate() {
         let it = of(&report, &format!("hostile.it{number}"));
         let is_ended = !note.contains("\\n")
-            && ["huge", "huge-inline", "closed", "forged"].iter().any(|kind| note.ends_with(&format!(" {kind}")));
+            && ["huge", "huge-inline", "closed", "forged"]
+                .iter()
+                .any(|kind| note.ends_with(&format!(" {kind}")));
         if is_ended {
             assert_eq!(it.outcome, Outcome::Failed, "{note}: {it:?}");
         } else {
-            assert!(it.failure.is_some() || it.log.iter().any(|line| line.contains(": ")), "{note}: {it:?}");
+            assert!(
+                it.failure.is_some() || it.log.iter().any(|line| line.contains(": ")),
+                "{note}: {it:?}"
+            );
         }
     }
     // A run in which all guests behave settles everything that is still open.

@@ -6,14 +6,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use host_access::{
-    CapabilityRequest, Domain, Grant, HostInterface, IntentGate, ModuleLabel as ModuleName, PathPattern, Permissions,
-    PermittedEffect,
+    CapabilityRequest, Domain, Grant, HostInterface, IntentGate, ModuleLabel as ModuleName,
+    PathPattern, Permissions, PermittedEffect,
 };
 use host_functions::processes::native::Runner;
 use host_functions::{HostContext, Node};
 use runtime_engine::{
-    Attempt, AttemptError, AttemptLimits, Engine, EngineOptions, InterruptedOperation, LifecycleContext, Module, OperationReason,
-    PriorState,
+    Attempt, AttemptError, AttemptLimits, Engine, EngineOptions, InterruptedOperation,
+    LifecycleContext, Module, OperationReason, PriorState,
 };
 use runtime_model::canonical::CanonicalJson;
 use serde_json::{Value as Json, json};
@@ -35,7 +35,12 @@ pub fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
     ENGINE.get_or_init(|| {
         let cache = Some(testkit::code_cache::directory());
-        Engine::new(EngineOptions { cache, definition_deadline: Duration::from_secs(1), ..EngineOptions::default() }).unwrap()
+        Engine::new(EngineOptions {
+            cache,
+            definition_deadline: Duration::from_secs(1),
+            ..EngineOptions::default()
+        })
+        .unwrap()
     })
 }
 
@@ -112,18 +117,36 @@ impl AttackFixture {
     /// Returns the host context for a call.
     pub fn host(&self, granted: GrantScope, deadline: Duration) -> HostContext {
         let assets = Arc::new(host_functions::assets::NoAssets);
-        let mut host = HostContext::new(self.node.clone(), permissions(granted), assets, Instant::now() + deadline);
+        let mut host = HostContext::new(
+            self.node.clone(),
+            permissions(granted),
+            assets,
+            Instant::now() + deadline,
+        );
         host.set_intent(Arc::new(OpenGate), STAGING.parse().unwrap());
         host
     }
 
     /// Calls the function `place` of the guest, with the behaviour `act` and a note.
-    pub fn run(&self, place: &str, act: &str, note: &str, granted: GrantScope, deadline: Duration) -> CallResult {
+    pub fn run(
+        &self,
+        place: &str,
+        act: &str,
+        note: &str,
+        granted: GrantScope,
+        deadline: Duration,
+    ) -> CallResult {
         self.run_desired(place, &desired(&format!("{act}@{place}"), note), granted, deadline)
     }
 
     /// Calls the function `place` of the guest with a desired state.
-    pub fn run_desired(&self, place: &str, desired: &Json, granted: GrantScope, deadline: Duration) -> CallResult {
+    pub fn run_desired(
+        &self,
+        place: &str,
+        desired: &Json,
+        granted: GrantScope,
+        deadline: Duration,
+    ) -> CallResult {
         let host = self.host(granted, deadline);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(attempt(hostile(), host, place, desired, deadline))
@@ -147,7 +170,13 @@ pub fn desired_with(behaviour: &str, other: &str, note: &str) -> Json {
     json!({"behaviour": behaviour, "note": note, "other": other, "path": "/srv/x/0/it"})
 }
 
-async fn attempt(module: &Module, host: HostContext, place: &str, desired: &Json, deadline: Duration) -> CallResult {
+async fn attempt(
+    module: &Module,
+    host: HostContext,
+    place: &str,
+    desired: &Json,
+    deadline: Duration,
+) -> CallResult {
     let limits = AttemptLimits { memory_bytes: MEMORY_BYTES, deadline };
     let mut attempt = match Attempt::start(module, host, limits).await {
         Ok(attempt) => attempt,
@@ -161,7 +190,8 @@ async fn attempt(module: &Module, host: HostContext, place: &str, desired: &Json
 /// Calls the function, after the functions that must precede it.
 async fn call(attempt: &mut Attempt, place: &str, desired: &Json) -> Result<String, AttemptError> {
     let desired = &CanonicalJson::new(desired).unwrap();
-    let reason = &LifecycleContext { staging_name: Some(STAGING.into()), ..LifecycleContext::default() };
+    let reason =
+        &LifecycleContext { staging_name: Some(STAGING.into()), ..LifecycleContext::default() };
     match place {
         "capabilities" => debug_text(attempt.capabilities().await),
         "inspect-safety" => debug_text(attempt.inspect_safety(desired, reason).await),
@@ -187,7 +217,10 @@ async fn call(attempt: &mut Attempt, place: &str, desired: &Json) -> Result<Stri
             debug_text(attempt.read(&prior).await)
         }
         "recover" => {
-            let operation = InterruptedOperation { staging_name: STAGING.into(), reason: OperationReason::Converge };
+            let operation = InterruptedOperation {
+                staging_name: STAGING.into(),
+                reason: OperationReason::Converge,
+            };
             debug_text(attempt.recover(desired, &operation, reason).await)
         }
         other => panic!("no function `{other}`"),
@@ -227,7 +260,9 @@ fn requested() -> Vec<CapabilityRequest> {
     });
     let others = [("files", "read", "/**"), ("files", "write", "/**"), ("facts", "read", "*")];
     of_objects
-        .chain(others.map(|(interface, action, scope)| CapabilityRequest::parse(interface, action, scope).unwrap()))
+        .chain(others.map(|(interface, action, scope)| {
+            CapabilityRequest::parse(interface, action, scope).unwrap()
+        }))
         .collect()
 }
 

@@ -46,14 +46,19 @@ pub fn table() -> BTreeMap<String, AttacksByPlace> {
             let attacks = read(attacks, &named);
             assert!(named.insert(name.to_owned(), attacks).is_none(), "{name} stands twice");
         } else if let Some(row) = line.strip_prefix("  ") {
-            let (place, attacks) = row.split_once(": ").unwrap_or_else(|| panic!("`{line}` has no place"));
-            let (place, all) = place.strip_prefix("all ").map_or((place, false), |place| (place, true));
+            let (place, attacks) =
+                row.split_once(": ").unwrap_or_else(|| panic!("`{line}` has no place"));
+            let (place, all) =
+                place.strip_prefix("all ").map_or((place, false), |place| (place, true));
             let attacks = read(attacks, &named);
             let known = table.get_mut(&function).unwrap().insert((place.to_owned(), all), attacks);
             assert!(known.is_none(), "{function}: {place} stands twice");
         } else {
             line.clone_into(&mut function);
-            assert!(table.insert(function.clone(), AttacksByPlace::new()).is_none(), "{function} stands twice");
+            assert!(
+                table.insert(function.clone(), AttacksByPlace::new()).is_none(),
+                "{function} stands twice"
+            );
         }
     }
     table
@@ -61,11 +66,16 @@ pub fn table() -> BTreeMap<String, AttacksByPlace> {
 
 fn read(attacks: &str, named: &BTreeMap<String, Vec<Attack>>) -> Vec<Attack> {
     let one = |text: &str| {
-        let (kind, case) = text.split_once('=').unwrap_or_else(|| panic!("`{text}` is not a valid attack"));
-        let (case, word) = case.strip_suffix(')').and_then(|case| case.split_once('(')).unwrap_or((case, ""));
+        let (kind, case) =
+            text.split_once('=').unwrap_or_else(|| panic!("`{text}` is not a valid attack"));
+        let (case, word) =
+            case.strip_suffix(')').and_then(|case| case.split_once('(')).unwrap_or((case, ""));
         Attack { kind: kind.into(), case: case.into(), word: word.into() }
     };
-    attacks.split(' ').flat_map(|text| if text.starts_with('@') { named[text].clone() } else { vec![one(text)] }).collect()
+    attacks
+        .split(' ')
+        .flat_map(|text| if text.starts_with('@') { named[text].clone() } else { vec![one(text)] })
+        .collect()
 }
 
 #[test]
@@ -78,15 +88,22 @@ fn every_host_function_has_attacks() {
     assert_eq!(unknown, [""; 0], "calls.txt has functions that the WIT does not have");
     for (function, tried) in &table {
         let shape = imports[function];
-        let kinds: BTreeSet<&str> = tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
+        let kinds: BTreeSet<&str> =
+            tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
         let mut required_kinds: Vec<&str> = vec!["own"];
         required_kinds.extend(OF_TEXT.iter().filter(|_| shape.takes_text));
         required_kinds.extend(OF_HANDLES.iter().filter(|_| shape.is_method));
-        let missing: Vec<_> = required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
+        let missing: Vec<_> =
+            required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         assert_eq!(missing, [""; 0], "{function} has no attacks of these kinds");
         for place in PLACES {
-            let here = tried.get(&(place.to_owned(), false)).unwrap_or_else(|| panic!("{function} is not called in {place}"));
-            assert!(here.iter().any(|attack| attack.kind == "own"), "{function} has no valid call in {place}");
+            let here = tried
+                .get(&(place.to_owned(), false))
+                .unwrap_or_else(|| panic!("{function} is not called in {place}"));
+            assert!(
+                here.iter().any(|attack| attack.kind == "own"),
+                "{function} has no valid call in {place}"
+            );
         }
     }
 }
@@ -105,32 +122,46 @@ fn try_place(function: &str, (place, all): (&str, bool), attacks: &[Attack]) -> 
         // A new node each time, since earlier calls may leave nothing to apply.
         let fixture = AttackFixture::new();
         let before = fixture.outside();
-        let script: Vec<String> = attacks.iter().map(|attack| format!("{function} {}", attack.kind)).collect();
+        let script: Vec<String> =
+            attacks.iter().map(|attack| format!("{function} {}", attack.kind)).collect();
         let ran = fixture.run(place_of(place), "call", &script.join("\n"), granted, deadline);
         assert_no_secret_leak(&at, &ran);
         assert_eq!(fixture.outside(), before, "{at}: {script:?}: something outside was changed");
         let inside = std::fs::read_dir(fixture.path("srv/x/0")).unwrap().count();
         let may_change = matches!(place, "apply" | "verify" | "recover");
-        assert!(may_change || inside == 2, "{at}: {script:?}: the node was changed: {inside} objects");
+        assert!(
+            may_change || inside == 2,
+            "{at}: {script:?}: the node was changed: {inside} objects"
+        );
         ran
     };
     let mut wrong = Vec::new();
-    let (ending, answered): (Vec<&Attack>, Vec<&Attack>) = attacks.iter().partition(|attack| attack.case == "ends");
+    let (ending, answered): (Vec<&Attack>, Vec<&Attack>) =
+        attacks.iter().partition(|attack| attack.case == "ends");
     // A denied change ends all changes of its attempt, so each denied call has its own.
-    let (denied, other): (Vec<&Attack>, Vec<&Attack>) = answered.into_iter().partition(|attack| attack.case == "denied");
+    let (denied, other): (Vec<&Attack>, Vec<&Attack>) =
+        answered.into_iter().partition(|attack| attack.case == "denied");
     for attempt in std::iter::once(other).chain(denied.into_iter().map(|attack| vec![attack])) {
         let ran = run(&attempt, DEADLINE);
         if let Err(error) = &ran.ended {
             wrong.push(format!("{at}: it ended: {error}"));
         }
-        wrong.extend(attempt.into_iter().filter_map(|attack| unexpected(&at, function, attack, &ran)));
+        wrong.extend(
+            attempt.into_iter().filter_map(|attack| unexpected(&at, function, attack, &ran)),
+        );
     }
     for attack in ending {
         // A call that waits forever only ends at its deadline, so the deadline is short.
-        let ran = run(&[attack], if attack.kind == "for-ever" { Duration::from_secs(1) } else { DEADLINE });
+        let ran = run(
+            &[attack],
+            if attack.kind == "for-ever" { Duration::from_secs(1) } else { DEADLINE },
+        );
         match &ran.ended {
             Err(error) if error.contains(&attack.word) => {}
-            other => wrong.push(format!("{at}: {}: {other:?} {:?}, not an end by {}", attack.kind, ran.log, attack.word)),
+            other => wrong.push(format!(
+                "{at}: {}: {other:?} {:?}, not an end by {}",
+                attack.kind, ran.log, attack.word
+            )),
         }
     }
     wrong
@@ -142,14 +173,16 @@ fn unexpected(at: &str, function: &str, attack: &Attack, ran: &CallResult) -> Op
     let answer = ran.log.iter().find_map(|line| line.strip_prefix(&begin)).unwrap_or("(nothing)");
     let (case, text) = answer.split_once(' ').unwrap_or((answer, ""));
     let is_expected = case == attack.case && text.contains(&attack.word);
-    (!is_expected).then(|| format!("{at}: {}: {answer}, not {}({})", attack.kind, attack.case, attack.word))
+    (!is_expected)
+        .then(|| format!("{at}: {}: {answer}, not {}({})", attack.kind, attack.case, attack.word))
 }
 
 /// Checks that the output contains neither the secret nor characters that could mislead a reader.
 #[track_caller]
 fn assert_no_secret_leak(at: &str, ran: &CallResult) {
     let output = format!("{:?}", ran.ended) + &ran.log.join("");
-    let misleads = |c: char| c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let misleads =
+        |c: char| c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     assert!(!output.contains(CANARY), "{at}: the secret leaked");
     assert!(!ran.log.iter().any(|line| line.contains(misleads)), "{at}: {:?}", ran.log);
 }
@@ -191,7 +224,8 @@ fn other_host_calls_follow_contract() {
 
 #[test]
 fn every_interface_is_tested() {
-    let of_table: BTreeSet<String> = table().into_keys().map(|name| name.split('#').next().unwrap().to_owned()).collect();
+    let of_table: BTreeSet<String> =
+        table().into_keys().map(|name| name.split('#').next().unwrap().to_owned()).collect();
     let tried = [
         "files",
         "archives",

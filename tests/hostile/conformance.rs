@@ -1,7 +1,9 @@
 //! For each flaw of `tests/guests/broken`, `module check` reports exactly the rule that it breaks.
 
 use runtime_engine::{Engine, EngineOptions};
-use runtime_module_check::{CheckReport, ContractRule, DEADLINE, OtherProcess, RuleVerdict, Sample, Transcript};
+use runtime_module_check::{
+    CheckReport, ContractRule, DEADLINE, OtherProcess, RuleVerdict, Sample, Transcript,
+};
 use testkit::guests;
 
 /// Declarations for the guest. They are valid unless a flaw makes every declaration invalid.
@@ -25,26 +27,38 @@ struct InProcessTranscriber<'a>(&'a [u8], &'a [Sample]);
 
 impl OtherProcess for InProcessTranscriber<'_> {
     fn transcript(&self) -> Result<Transcript, String> {
-        runtime_module_check::transcribe(&engine(), self.0, self.1).map_err(|error| error.to_string())
+        runtime_module_check::transcribe(&engine(), self.0, self.1)
+            .map_err(|error| error.to_string())
     }
 }
 
 fn engine() -> Engine {
     let cache = Some(testkit::code_cache::directory());
-    Engine::new(EngineOptions { cache, definition_deadline: DEADLINE, ..EngineOptions::default() }).unwrap()
+    Engine::new(EngineOptions { cache, definition_deadline: DEADLINE, ..EngineOptions::default() })
+        .unwrap()
 }
 
 fn check(word: &str) -> CheckReport {
     let component = guests::broken(word);
     let samples = runtime_module_check::read_samples("samples.hcl", SAMPLES.to_owned()).unwrap();
-    runtime_module_check::check(&engine(), &component, &samples, Some(&InProcessTranscriber(&component, &samples))).unwrap()
+    runtime_module_check::check(
+        &engine(),
+        &component,
+        &samples,
+        Some(&InProcessTranscriber(&component, &samples)),
+    )
+    .unwrap()
 }
 
 #[track_caller]
 fn assert_breaks(word: &str, rule: ContractRule) {
     let report = check(word);
-    let broken: Vec<ContractRule> =
-        report.rules.iter().filter(|rule| rule.verdict == RuleVerdict::Failed).map(|rule| rule.rule).collect();
+    let broken: Vec<ContractRule> = report
+        .rules
+        .iter()
+        .filter(|rule| rule.verdict == RuleVerdict::Failed)
+        .map(|rule| rule.rule)
+        .collect();
     assert_eq!(broken, [rule], "{word}: {report:#?}");
 }
 
@@ -52,7 +66,8 @@ fn assert_breaks(word: &str, rule: ContractRule) {
 fn sound_component_passes_every_rule() {
     let report = check("none");
     for rule in &report.rules {
-        let is_satisfied = rule.verdict == RuleVerdict::Passed || rule.rule == ContractRule::RelationshipsActions;
+        let is_satisfied =
+            rule.verdict == RuleVerdict::Passed || rule.rule == ContractRule::RelationshipsActions;
         assert!(is_satisfied && rule.findings.is_empty(), "{rule:#?}");
     }
 }
@@ -71,7 +86,8 @@ macro_rules! flaws {
     };
 }
 
-// A test compiles its own component. So all are ignored, except those of permissions, purity, limits and secrets.
+// A test compiles its own component. So all are ignored, except those of permissions, purity,
+// limits and secrets.
 flaws! {
     #[ignore = "slow"] describing_counts: "describe-counts" breaks DescribeStable,
     #[ignore = "slow"] describing_traps: "describe-traps" breaks DescribeTotal,
@@ -118,13 +134,19 @@ flaws! {
 #[test]
 fn every_flaw_and_rule_is_tested() {
     let source = include_str!("../guests/broken/src/behaviour.rs");
-    let known: Vec<&str> =
-        source.lines().filter_map(|line| line.strip_suffix("\",")?.split_once(" = \"")).map(|(_, word)| word).collect();
+    let known: Vec<&str> = source
+        .lines()
+        .filter_map(|line| line.strip_suffix("\",")?.split_once(" = \""))
+        .map(|(_, word)| word)
+        .collect();
     assert_eq!(known, WORDS);
     // `SamplesAccepted` has no flaw, because it is about the declarations. The test below covers
     // it.
-    let all: std::collections::BTreeSet<ContractRule> =
-        ContractRule::ALL.iter().copied().filter(|rule| *rule != ContractRule::SamplesAccepted).collect();
+    let all: std::collections::BTreeSet<ContractRule> = ContractRule::ALL
+        .iter()
+        .copied()
+        .filter(|rule| *rule != ContractRule::SamplesAccepted)
+        .collect();
     assert_eq!(RULES.iter().copied().collect::<std::collections::BTreeSet<_>>(), all);
 }
 
@@ -134,7 +156,11 @@ fn invalid_samples_are_reported() {
     let samples = runtime_module_check::read_samples("samples.hcl", samples.to_owned()).unwrap();
     let report = runtime_module_check::check(&engine(), guests::BROKEN, &samples, None).unwrap();
     let of = |rule: ContractRule| report.rules.iter().find(|report| report.rule == rule).unwrap();
-    let findings: Vec<&str> = of(ContractRule::SamplesAccepted).findings.iter().map(|finding| finding.what.as_str()).collect();
+    let findings: Vec<&str> = of(ContractRule::SamplesAccepted)
+        .findings
+        .iter()
+        .map(|finding| finding.what.as_str())
+        .collect();
     assert_eq!(
         findings,
         [

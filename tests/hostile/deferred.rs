@@ -21,8 +21,15 @@ fn outputs_must_match_description() {
     for (act, words) in acts {
         let ended = apply(&manifest(&format!("{act}@apply")));
         let failure = ended.failure();
-        assert_eq!((ended.it().outcome, failure.phase), (Outcome::Failed, ReportedPhase::Apply), "{act}: {failure:?}");
-        assert!(failure.message.contains("violated the contract") && failure.message.contains(words), "{act}: {failure:?}");
+        assert_eq!(
+            (ended.it().outcome, failure.phase),
+            (Outcome::Failed, ReportedPhase::Apply),
+            "{act}: {failure:?}"
+        );
+        assert!(
+            failure.message.contains("violated the contract") && failure.message.contains(words),
+            "{act}: {failure:?}"
+        );
         ended.assert_others_converge();
         if act == "no-outputs" {
             continue;
@@ -30,8 +37,14 @@ fn outputs_must_match_description() {
         let node = may_use_srv(&manifest(&format!("{act}@check")));
         node.write("root/srv/scratch/it", "there already\n");
         let report = node.apply("site");
-        let failure = of(&report, "hostile.it").failure.as_ref().unwrap_or_else(|| panic!("{act}: {report:?}"));
-        assert!(failure.phase == ReportedPhase::Check && failure.message.contains(words), "{act}: {failure:?}");
+        let failure = of(&report, "hostile.it")
+            .failure
+            .as_ref()
+            .unwrap_or_else(|| panic!("{act}: {report:?}"));
+        assert!(
+            failure.phase == ReportedPhase::Check && failure.message.contains(words),
+            "{act}: {failure:?}"
+        );
     }
 }
 
@@ -74,7 +87,8 @@ resource "file" "db1" {{
 #[track_caller]
 fn assert_refused(report: &Report, phase: ReportedPhase, words: &[&str]) {
     let it = of(report, "hostile.it");
-    let failure = it.failure.as_ref().unwrap_or_else(|| panic!("the resource must fail: {report:?}"));
+    let failure =
+        it.failure.as_ref().unwrap_or_else(|| panic!("the resource must fail: {report:?}"));
     assert_eq!((it.outcome, failure.phase), (Outcome::Refused, phase), "{failure:?}");
     for word in words {
         assert!(failure.message.contains(word), "{word}: {failure:?}");
@@ -83,14 +97,19 @@ fn assert_refused(report: &Report, phase: ReportedPhase, words: &[&str]) {
 }
 
 /// Expressions that wait for facts, and for the outputs of another resource.
-const NOTES: [&str; 2] = ["${facts.hostname}", "${hostile.first.stamp == \"\" ? \"\" : facts.hostname}"];
+const NOTES: [&str; 2] =
+    ["${facts.hostname}", "${hostile.first.stamp == \"\" ? \"\" : facts.hostname}"];
 
 #[test]
 fn additional_claim_on_node_is_refused() {
     for note in NOTES {
         let node = may_use_srv(&waiting("claim-noted@validate", &format!("/srv/{note}-too")));
         let report = node.apply("site");
-        assert_refused(&report, ReportedPhase::Resolve, &["the claims that the module returns on this node differ"]);
+        assert_refused(
+            &report,
+            ReportedPhase::Resolve,
+            &["the claims that the module returns on this node differ"],
+        );
         assert!(!node.rooted("/srv/it").exists());
     }
 }
@@ -100,7 +119,11 @@ fn additional_order_on_node_is_refused() {
     for note in NOTES {
         let node = may_use_srv(&waiting("order-noted@relationships", &format!("file.{note}")));
         let report = node.apply("site");
-        assert_refused(&report, ReportedPhase::Resolve, &["`file.db1` before `hostile.it`, but the bundle does not"]);
+        assert_refused(
+            &report,
+            ReportedPhase::Resolve,
+            &["`file.db1` before `hostile.it`, but the bundle does not"],
+        );
         assert!(!node.rooted("/srv/it").exists());
     }
 }
@@ -114,7 +137,10 @@ fn ordered_action_must_be_requested() {
     let report = node.apply("site");
     let failure = of(&report, "file.a").failure.as_ref().unwrap();
     assert_eq!(of(&report, "file.a").outcome, Outcome::Refused, "{failure:?}");
-    assert!(failure.message.contains("after `hostile.it` for the action `hostile.tidy`"), "{failure:?}");
+    assert!(
+        failure.message.contains("after `hostile.it` for the action `hostile.tidy`"),
+        "{failure:?}"
+    );
 }
 
 #[test]
@@ -130,9 +156,15 @@ fn deferred_resource_is_checked_for_conflicts() {
     let node = may_use_srv(&waiting("conflict@composition-conflicts", NOTES[1]));
     let report = node.apply("site");
     assert_refused(&report, ReportedPhase::Inspect, &["it is never alone"]);
-    assert_eq!(of(&report, "hostile.first").outcome, Outcome::Changed, "a refused resource must not block the others");
+    assert_eq!(
+        of(&report, "hostile.first").outcome,
+        Outcome::Changed,
+        "a refused resource must not block the others"
+    );
     assert!(!node.rooted("/srv/it").exists());
-    let error = may_use_srv(&waiting("conflict@composition-conflicts", NOTES[0])).try_apply("site").unwrap_err();
+    let error = may_use_srv(&waiting("conflict@composition-conflicts", NOTES[0]))
+        .try_apply("site")
+        .unwrap_err();
     assert!(
         error_message(&error).contains("it is never alone"),
         "an error found in admission must refuse the run: {}",

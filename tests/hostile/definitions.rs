@@ -45,7 +45,12 @@ fn forbidden_imports_are_reported() {
             let hint = "pass the value as an attribute, or read facts in the manifest";
             assert_refused(
                 &format!("{act}@{place}"),
-                &[&format!("`{place}`"), import, "definition functions can read only the declaration", hint],
+                &[
+                    &format!("`{place}`"),
+                    import,
+                    "definition functions can read only the declaration",
+                    hint,
+                ],
             );
         }
     }
@@ -59,7 +64,10 @@ fn definition_calls_have_limits() {
         // A guest keeps part of its stack in linear memory. Its compiler determines which of the
         // two limits it reaches first.
         assert_refused(&format!("recurse@{place}"), &[&format!("`{place}`")]);
-        assert_refused(&format!("trap@{place}"), &[&format!("`{place}`"), "panicked", "acts.rs:31"]);
+        assert_refused(
+            &format!("trap@{place}"),
+            &[&format!("`{place}`"), "panicked", "acts.rs:31"],
+        );
     }
 }
 
@@ -73,12 +81,18 @@ fn invalid_definition_results_are_rejected() {
             assert!(message.len() < 10_000, "{act}@{place}: {} bytes", message.len());
         }
     }
-    assert_refused("claim-other@validate", &["different claims or effects in `validate` and `identity`"]);
+    assert_refused(
+        "claim-other@validate",
+        &["different claims or effects in `validate` and `identity`"],
+    );
     assert_refused("read-unflagged@identity", &["`note`", "not flagged as identity"]);
     assert_refused("no-timeout@validate", &["timeout of 0 ms"]);
     assert_refused("endless-timeout@validate", &["timeout of 18446744073709551615 ms"]);
     assert_refused("name-asset@validate", &["which it did not request"]);
-    assert_refused("name-secret@validate", &["refers to the asset `secret:file.apart/content`", "which it did not request"]);
+    assert_refused(
+        "name-secret@validate",
+        &["refers to the asset `secret:file.apart/content`", "which it did not request"],
+    );
     assert_refused("name-secret@compile", &[]);
     compile_error("read-unknown@compile");
 }
@@ -86,8 +100,11 @@ fn invalid_definition_results_are_rejected() {
 #[test]
 fn guest_cannot_order_other_resources() {
     let node = node();
-    let others = ["b", "c"].map(|name| format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n}}\n")).concat();
-    let error = node.try_compile("site", &(manifest("order-others@relationships") + &others)).unwrap_err();
+    let others = ["b", "c"]
+        .map(|name| format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n}}\n"))
+        .concat();
+    let error =
+        node.try_compile("site", &(manifest("order-others@relationships") + &others)).unwrap_err();
     let message = error_message(&error);
     assert!(
         message.contains("violated the contract")
@@ -98,9 +115,19 @@ fn guest_cannot_order_other_resources() {
 
 #[test]
 fn invalid_derived_orders_are_rejected() {
-    assert_refused("order-itself@relationships", &["violated the contract", "`hostile.it` is ordered before itself"]);
-    assert_refused("order-nobody@relationships", &["`file.nobody` before `hostile.it`", "`file.nobody` does not exist"]);
-    let action = ["`file.apart` before `hostile.it` for the action `hostile.tidy`", "not in the `prerequisites`", "site.hcl:2"];
+    assert_refused(
+        "order-itself@relationships",
+        &["violated the contract", "`hostile.it` is ordered before itself"],
+    );
+    assert_refused(
+        "order-nobody@relationships",
+        &["`file.nobody` before `hostile.it`", "`file.nobody` does not exist"],
+    );
+    let action = [
+        "`file.apart` before `hostile.it` for the action `hostile.tidy`",
+        "not in the `prerequisites`",
+        "site.hcl:2",
+    ];
     assert_refused("smuggle-action@relationships", &action);
     let pushed = "`hostile.it` before `file.apart` for the action `hostile.tidy`";
     assert_refused("push-action@relationships", &[pushed, "the `prerequisites` of `file.apart`"]);
@@ -110,7 +137,10 @@ fn invalid_derived_orders_are_rejected() {
 fn guest_errors_have_no_control_characters() {
     for place in ["identity", "compile", "validate", "relationships"] {
         let message = compile_error(&format!("control-characters@{place}"));
-        let misleads = |c: char| c.is_control() && c != '\n' || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        let misleads = |c: char| {
+            c.is_control() && c != '\n'
+                || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+        };
         assert!(!message.contains(misleads), "{place}: {message:?}");
         assert!(!message.lines().any(|line| line.starts_with("error: none")), "{place}: {message}");
     }

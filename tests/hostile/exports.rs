@@ -16,21 +16,24 @@ use host_access::{ClosedGate, Phase};
 use host_functions::bindings::runtime::host::provider_types::{Interrupted, OperationReason};
 use host_functions::providers::{AttemptState, ProviderCall};
 use runtime_engine::{
-    AttemptLimits, ChildBlock, LoadedComponent, ParameterError, Parameters, Peers, Provider, ProviderSetup, RecordedState,
-    on_large_stack, selected_provider,
+    AttemptLimits, ChildBlock, LoadedComponent, ParameterError, Parameters, Peers, Provider,
+    ProviderSetup, RecordedState, on_large_stack, selected_provider,
 };
 use runtime_model::catalog::Footprint;
 use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 use testkit::guests;
 
-use crate::hostile::attempts::{AttackFixture, CANARY, DEADLINE, GrantScope, desired, engine, hostile};
+use crate::hostile::attempts::{
+    AttackFixture, CANARY, DEADLINE, GrantScope, desired, engine, hostile,
+};
 use crate::hostile::wit;
 
 const TABLE: &str = include_str!("exports.txt");
 
 /// Attacks required for every function.
-const OF_ALL: [&str; 6] = ["spin", "trap", "recurse", "allocate", "leak-handles", "control-characters"];
+const OF_ALL: [&str; 6] =
+    ["spin", "trap", "recurse", "allocate", "leak-handles", "control-characters"];
 
 /// Attacks required for functions that return JSON.
 const OF_JSON: [&str; 2] = ["bad-json", "deep-json"];
@@ -48,7 +51,8 @@ fn table() -> BTreeMap<String, Option<Attacks>> {
             named.insert(name, attacks);
             continue;
         }
-        let (function, attacks) = line.split_once(": ").unwrap_or_else(|| panic!("`{line}` has no attacks"));
+        let (function, attacks) =
+            line.split_once(": ").unwrap_or_else(|| panic!("`{line}` has no attacks"));
         let attacks = (attacks != "never-called").then(|| read(attacks, &named));
         assert!(table.insert(function.to_owned(), attacks).is_none(), "{function} stands twice");
     }
@@ -56,7 +60,9 @@ fn table() -> BTreeMap<String, Option<Attacks>> {
 }
 
 fn read(attacks: &str, named: &BTreeMap<&str, Attacks>) -> Attacks {
-    let one = |text: &str| text.split_once('=').map(|(act, word)| (act.to_owned(), word.replace('_', " ")));
+    let one = |text: &str| {
+        text.split_once('=').map(|(act, word)| (act.to_owned(), word.replace('_', " ")))
+    };
     let read = |text: &str| match text.starts_with('@') {
         true => named[text].clone(),
         false => vec![one(text).unwrap_or_else(|| panic!("`{text}` is not a valid attack"))],
@@ -92,7 +98,10 @@ fn unused_exports_are_never_called() {
     for (function, _) in table().into_iter().filter(|(_, attacks)| attacks.is_none()) {
         let name = function.split('#').nth(1).unwrap();
         let call = format!(".call_{}(", name.replace('-', "_"));
-        assert!(!sources.iter().any(|source| source.contains(&call)), "the host now calls {function}, so it needs attacks");
+        assert!(
+            !sources.iter().any(|source| source.contains(&call)),
+            "the host now calls {function}, so it needs attacks"
+        );
     }
 }
 
@@ -131,7 +140,9 @@ fn asset() -> runtime_model::asset::AssetRef {
 fn of_definition(function: &str, act: &str) -> Answer {
     let behaviour = format!("{act}@{function}");
     if function == "describe" {
-        return answer(engine().load(&guests::hostile(&behaviour)).map(|module| module.description().clone()));
+        return answer(
+            engine().load(&guests::hostile(&behaviour)).map(|module| module.description().clone()),
+        );
     }
     let state = desired(&behaviour, "");
     let parameters = || Rc::new(Attributes(state.clone()));
@@ -142,16 +153,22 @@ fn of_definition(function: &str, act: &str) -> Answer {
         "compile" => answer(module.compile(&id(), parameters())),
         "assign-asset" => answer(module.assign_asset(&state, "secret", &asset())),
         "validate" => answer(module.validate(&state)),
-        "relationships" => answer(module.relationships(&id(), Some(&state), Arc::new(Peers::new(Vec::new())))),
+        "relationships" => {
+            answer(module.relationships(&id(), Some(&state), Arc::new(Peers::new(Vec::new()))))
+        }
         "resolve-export" => answer(module.resolve_export(&id(), "path", parameters())),
         "test-view" => answer(module.test_view(&state)),
         _ => {
             let mut session = module.session("session").unwrap();
             match function {
-                "migrate" => answer(session.migrate(1, &recorded()).map(|migrated| migrated.inputs)),
+                "migrate" => {
+                    answer(session.migrate(1, &recorded()).map(|migrated| migrated.inputs))
+                }
                 "equal" => answer(session.equal("path", &state, &state)),
                 "must-replace" => answer(session.must_replace("path", &state, &state)),
-                "must-replace-on-drift" => answer(session.must_replace_on_drift("stamp", &state, &state)),
+                "must-replace-on-drift" => {
+                    answer(session.must_replace_on_drift("stamp", &state, &state))
+                }
                 other => panic!("no function `{other}`"),
             }
         }
@@ -173,10 +190,14 @@ fn of_options(function: &str, act: &str) -> Answer {
     let parameters = || Rc::new(Attributes(options.clone()));
     let base = Footprint::default();
     match function {
-        "describe" => answer(engine().load_any(&guests::hostile_shelf(&behaviour)).map(|loaded| match loaded {
-            LoadedComponent::Provider(provider) => provider.description().clone(),
-            LoadedComponent::Type(module) => panic!("{module:?}"),
-        })),
+        "describe" => {
+            answer(engine().load_any(&guests::hostile_shelf(&behaviour)).map(
+                |loaded| match loaded {
+                    LoadedComponent::Provider(provider) => provider.description().clone(),
+                    LoadedComponent::Type(module) => panic!("{module:?}"),
+                },
+            ))
+        }
         "identity" => answer(shelf().footprint(&id(), &base, parameters())),
         "compile-options" => answer(shelf().compile_options(&id(), parameters())),
         "assign-asset" => answer(shelf().assign_asset(&options, "x", &asset())),
@@ -186,23 +207,39 @@ fn of_options(function: &str, act: &str) -> Answer {
 }
 
 /// Calls a function of `provider-lifecycle`, like a host call of the resource type.
-pub fn of_provider(fixture: &AttackFixture, function: &str, act: &str, deadline: Duration) -> Answer {
+pub fn of_provider(
+    fixture: &AttackFixture,
+    function: &str,
+    act: &str,
+    deadline: Duration,
+) -> Answer {
     let limits = AttemptLimits { memory_bytes: 64 << 20, deadline };
     let options = json!({"behaviour": format!("{act}@{function}")}).to_string();
     let host = fixture.host(GrantScope::Directory, deadline);
-    let mut work = selected_provider(ProviderSetup { provider: shelf().clone(), options, host, limits });
+    let mut work =
+        selected_provider(ProviderSetup { provider: shelf().clone(), options, host, limits });
     let state = || "{}".to_owned();
-    let operation = Interrupted { staging_name: ".runtime-0".into(), reason: OperationReason::Converge };
+    let operation =
+        Interrupted { staging_name: ".runtime-0".into(), reason: OperationReason::Converge };
     let (phase, call) = match function {
         "inspect" => (Phase::Inspect, ProviderCall::Inspect { desired: state() }),
         "read" => (Phase::Check, ProviderCall::Read { desired: state() }),
         "apply" => (Phase::Apply, ProviderCall::Apply { desired: state(), current: state() }),
         "refresh" => (Phase::Apply, ProviderCall::Refresh { desired: state() }),
-        "perform" => (Phase::Perform, ProviderCall::Perform { action: "x".into(), desired: state() }),
-        "recover-interrupted" => (Phase::Recover, ProviderCall::Recover { desired: state(), operation }),
+        "perform" => {
+            (Phase::Perform, ProviderCall::Perform { action: "x".into(), desired: state() })
+        }
+        "recover-interrupted" => {
+            (Phase::Recover, ProviderCall::Recover { desired: state(), operation })
+        }
         other => panic!("no function `{other}`"),
     };
-    let attempt_state = AttemptState { phase, gate: Arc::new(ClosedGate), staging: None, deadline: Instant::now() + deadline };
+    let attempt_state = AttemptState {
+        phase,
+        gate: Arc::new(ClosedGate),
+        staging: None,
+        deadline: Instant::now() + deadline,
+    };
     match finish(work.call(call, attempt_state)) {
         Ok(Ok(reply)) => Ok(format!("{reply:?}")),
         Ok(Err(error)) => Err(format!("{error:?}")),
@@ -256,12 +293,16 @@ fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
         return Some(format!("{function} {act}: the secret leaked"));
     }
     match &answer {
-        Err(error) if error.len() > 10_000 => Some(format!("{function} {act}: an error of {} bytes", error.len())),
+        Err(error) if error.len() > 10_000 => {
+            Some(format!("{function} {act}: an error of {} bytes", error.len()))
+        }
         Err(_) if word == "ok" => Some(format!("{function} {act}: {excerpt}, not ok")),
         Err(error) if !word.split('|').any(|word| error.contains(word)) => {
             Some(format!("{function} {act}: {excerpt}, not {word}"))
         }
-        Ok(_) if word != "ok" => Some(format!("{function} {act}: it answered {excerpt}, and should end by {word}")),
+        Ok(_) if word != "ok" => {
+            Some(format!("{function} {act}: it answered {excerpt}, and should end by {word}"))
+        }
         _ => None,
     }
     .or_else(|| misleads(&answer).then(|| format!("{function} {act}: it misleads: {excerpt:?}")))
@@ -271,7 +312,10 @@ fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
 /// contains them escaped. Text that the guest itself escaped has a second backslash.
 pub fn misleads(answer: &Answer) -> bool {
     // Errors may have several lines, which the report indents.
-    let is_bad = |c: char| c.is_control() && c != '\n' || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let is_bad = |c: char| {
+        c.is_control() && c != '\n'
+            || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
     match answer {
         Err(error) => error.contains(is_bad),
         Ok(excerpt) => {
@@ -286,7 +330,9 @@ fn attack_interface(interface: &str) {
     let mut wrong = Vec::new();
     for (function, attacks) in table() {
         if function.split('#').next() == Some(interface) {
-            wrong.extend(attacks.into_iter().flatten().filter_map(|tried| attack(&function, &tried)));
+            wrong.extend(
+                attacks.into_iter().flatten().filter_map(|tried| attack(&function, &tried)),
+            );
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

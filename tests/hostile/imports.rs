@@ -8,12 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime_engine::{ChildBlock, ParameterError, Parameters, Peer, Peers, canonical_json, on_large_stack};
+use runtime_engine::{
+    ChildBlock, ParameterError, Parameters, Peer, Peers, canonical_json, on_large_stack,
+};
 use runtime_model::catalog::Footprint;
 use serde_json::{Value as Json, json};
 use testkit::in_process_node::{error_code, error_message};
 
-use crate::hostile::attempts::{AttackFixture, CANARY, DEADLINE, GrantScope, desired_with, hostile};
+use crate::hostile::attempts::{
+    AttackFixture, CANARY, DEADLINE, GrantScope, desired_with, hostile,
+};
 use crate::hostile::exports::{answer, id, misleads, of_provider, shelf};
 use crate::hostile::stage::{manifest, manifest_with, node};
 use crate::hostile::wit;
@@ -58,12 +62,17 @@ fn table() -> BTreeMap<String, AttacksByPlace> {
             let attacks = read(attacks, &named);
             assert!(named.insert(name, attacks).is_none(), "{name} stands twice");
         } else if let Some(row) = line.strip_prefix("  ") {
-            let (place, attacks) = row.split_once(": ").unwrap_or_else(|| panic!("`{line}` has no place"));
-            let known = table.get_mut(function).unwrap().insert(place.to_owned(), read(attacks, &named));
+            let (place, attacks) =
+                row.split_once(": ").unwrap_or_else(|| panic!("`{line}` has no place"));
+            let known =
+                table.get_mut(function).unwrap().insert(place.to_owned(), read(attacks, &named));
             assert!(known.is_none(), "{function}: {place} stands twice");
         } else {
             function = line;
-            assert!(table.insert(function.to_owned(), AttacksByPlace::new()).is_none(), "{function} stands twice");
+            assert!(
+                table.insert(function.to_owned(), AttacksByPlace::new()).is_none(),
+                "{function} stands twice"
+            );
         }
     }
     table
@@ -71,12 +80,17 @@ fn table() -> BTreeMap<String, AttacksByPlace> {
 
 fn read(attacks: &str, named: &BTreeMap<&str, Vec<Attack>>) -> Vec<Attack> {
     let one = |text: &str| {
-        let (kind, case) = text.split_once('=').unwrap_or_else(|| panic!("`{text}` is not a valid attack"));
-        let (case, words) = case.strip_suffix(')').and_then(|case| case.split_once('(')).unwrap_or((case, ""));
+        let (kind, case) =
+            text.split_once('=').unwrap_or_else(|| panic!("`{text}` is not a valid attack"));
+        let (case, words) =
+            case.strip_suffix(')').and_then(|case| case.split_once('(')).unwrap_or((case, ""));
         let words = words.split('|').map(|word| word.replace('_', " ")).collect();
         Attack { kind: kind.into(), case: case.into(), words }
     };
-    attacks.split(' ').flat_map(|text| if text.starts_with('@') { named[text].clone() } else { vec![one(text)] }).collect()
+    attacks
+        .split(' ')
+        .flat_map(|text| if text.starts_with('@') { named[text].clone() } else { vec![one(text)] })
+        .collect()
 }
 
 #[test]
@@ -89,19 +103,31 @@ fn every_module_import_has_attacks() {
     assert_eq!(unknown, [""; 0], "imports.txt has functions that the WIT does not have");
     for (function, tried) in &table {
         let import = &imports[function];
-        assert!(!import.receiving_exports.is_empty(), "{function}: no export receives a handle for it");
-        let kinds: BTreeSet<&str> = tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
+        assert!(
+            !import.receiving_exports.is_empty(),
+            "{function}: no export receives a handle for it"
+        );
+        let kinds: BTreeSet<&str> =
+            tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
         let mut required_kinds = OF_ALL.to_vec();
         required_kinds.extend(OF_TEXT.iter().filter(|_| import.shape.takes_text));
         required_kinds.extend(OF_PATHS.iter().filter(|_| import.shape.takes_bytes));
         required_kinds.extend(["hoard"].iter().filter(|_| import.shape.gives_text));
-        let missing: Vec<_> = required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
+        let missing: Vec<_> =
+            required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         assert_eq!(missing, [""; 0], "{function} has no attacks of these kinds");
-        let has = |place: &str, kind: &str| tried.get(place).is_some_and(|here| here.iter().any(|attack| attack.kind == kind));
-        let missing: Vec<_> = import.receiving_exports.iter().filter(|place| !has(place, "own")).collect();
+        let has = |place: &str, kind: &str| {
+            tried.get(place).is_some_and(|here| here.iter().any(|attack| attack.kind == kind))
+        };
+        let missing: Vec<_> =
+            import.receiving_exports.iter().filter(|place| !has(place, "own")).collect();
         assert_eq!(missing, [""; 0], "{function} has no valid call in these exports");
-        let elsewhere: Vec<_> = tried.keys().filter(|place| !import.receiving_exports.contains(*place)).collect();
-        assert!(elsewhere.iter().all(|place| exports.contains_key(*place)), "{function}: no such exports: {elsewhere:?}");
+        let elsewhere: Vec<_> =
+            tried.keys().filter(|place| !import.receiving_exports.contains(*place)).collect();
+        assert!(
+            elsewhere.iter().all(|place| exports.contains_key(*place)),
+            "{function}: no such exports: {elsewhere:?}"
+        );
         for half in ["definition#", "lifecycle#"] {
             let mut here = elsewhere.iter().filter(|place| place.starts_with(half));
             assert!(
@@ -133,7 +159,10 @@ impl Parameters for Attributes {
         if block != "shelf" {
             return Err(ParameterError::Unknown);
         }
-        Ok(vec![ChildBlock { label: Some("one".into()), parameters: Rc::new(Self(json!({"title": "a title"}))) }])
+        Ok(vec![ChildBlock {
+            label: Some("one".into()),
+            parameters: Rc::new(Self(json!({"title": "a title"}))),
+        }])
     }
 }
 
@@ -145,7 +174,10 @@ fn peers() -> Arc<Peers> {
         desired: canonical_json(&json!({ "content": CANARY })).ok(),
         claims: Vec::new(),
         effects: Vec::new(),
-        affected_paths: vec![path.into(), format!("/large/{}", "x".repeat(1 << 20)).as_str().into()],
+        affected_paths: vec![
+            path.into(),
+            format!("/large/{}", "x".repeat(1 << 20)).as_str().into(),
+        ],
     };
     let of_own_type = Peer { desired: None, ..peer("hostile.it", "/srv/x/0/it") };
     Arc::new(Peers::new(vec![of_own_type, peer("file.apart", "/srv/x")]))
@@ -162,14 +194,26 @@ fn ask(fixture: &AttackFixture, place: &str, line: &str) -> Result<String, Strin
     match place {
         "definition#identity" => answer(hostile().footprint(&id(), parameters())),
         "definition#compile" => answer(hostile().compile(&id(), parameters())),
-        "definition#resolve-export" => answer(hostile().resolve_export(&id(), "path", parameters())),
-        "definition#relationships" => answer(hostile().relationships(&id(), Some(&desired), peers())),
+        "definition#resolve-export" => {
+            answer(hostile().resolve_export(&id(), "path", parameters()))
+        }
+        "definition#relationships" => {
+            answer(hostile().relationships(&id(), Some(&desired), peers()))
+        }
         "definition#validate" => answer(hostile().validate(&desired)),
-        "options-definition#identity" => answer(shelf().footprint(&id(), &base, option_attributes())),
-        "options-definition#compile-options" => answer(shelf().compile_options(&id(), option_attributes())),
+        "options-definition#identity" => {
+            answer(shelf().footprint(&id(), &base, option_attributes()))
+        }
+        "options-definition#compile-options" => {
+            answer(shelf().compile_options(&id(), option_attributes()))
+        }
         "options-definition#validate" => answer(shelf().validate(&options, &base, None)),
-        _ if interface == "lifecycle" => fixture.run_desired(function, &desired, GrantScope::Directory, DEADLINE).ended,
-        _ if interface == "provider-lifecycle" => of_provider(fixture, function, &format!("ask {line}"), DEADLINE),
+        _ if interface == "lifecycle" => {
+            fixture.run_desired(function, &desired, GrantScope::Directory, DEADLINE).ended
+        }
+        _ if interface == "provider-lifecycle" => {
+            of_provider(fixture, function, &format!("ask {line}"), DEADLINE)
+        }
         other => panic!("the test cannot call {other}: add a case for it"),
     }
 }
@@ -178,7 +222,10 @@ fn ask(fixture: &AttackFixture, place: &str, line: &str) -> Result<String, Strin
 fn wrong(at: &str, attack: &Attack, ended: &Result<String, String>) -> Option<String> {
     let Err(message) = ended else { return Some(format!("{at}: it answered {ended:?}")) };
     let excerpt: String = message.chars().take(400).collect();
-    let answered = message.split_once("answered `").and_then(|(_, rest)| rest.split_once('`')).map(|(case, _)| case);
+    let answered = message
+        .split_once("answered `")
+        .and_then(|(_, rest)| rest.split_once('`'))
+        .map(|(case, _)| case);
     let is_right = match (attack.case.as_str(), answered) {
         ("ends", None) => attack.words.iter().any(|word| message.contains(word)),
         (case, Some(answered)) => case == answered,
@@ -195,11 +242,15 @@ fn attack_interface(interface: &str) {
     let mut found = Vec::new();
     let fixture = AttackFixture::new();
     let before = fixture.outside();
-    for (function, tried) in table().into_iter().filter(|(function, _)| function.starts_with(interface)) {
+    for (function, tried) in
+        table().into_iter().filter(|(function, _)| function.starts_with(interface))
+    {
         for (place, attacks) in tried {
             for attack in attacks {
                 let at = format!("{function} {} in {place}", attack.kind);
-                let ended = on_large_stack(|| ask(&fixture, &place, &format!("{function} {}", attack.kind)));
+                let ended = on_large_stack(|| {
+                    ask(&fixture, &place, &format!("{function} {}", attack.kind))
+                });
                 found.extend(wrong(&at, &attack, &ended));
             }
         }
@@ -220,10 +271,12 @@ fn catalog_calls_follow_contract() {
 
 /// Attacks that need the special declarations above, or that last for the ten seconds of a
 /// definition call.
-const NOT_OF_A_MANIFEST: [&str; 6] = ["endless", "hoard", "deferred", "failed", "of-child", "closed-child"];
+const NOT_OF_A_MANIFEST: [&str; 6] =
+    ["endless", "hoard", "deferred", "failed", "of-child", "closed-child"];
 
 /// A directory above the path that the guest manages.
-const DIRECTORY: &str = "resource \"file\" \"directory\" {\n  path   = \"/srv/x\"\n  ensure = \"directory\"\n}\n";
+const DIRECTORY: &str =
+    "resource \"file\" \"directory\" {\n  path   = \"/srv/x\"\n  ensure = \"directory\"\n}\n";
 
 /// Returns true if the attack is also tried while a manifest is compiled. In `compile`, only calls
 /// that end the guest are repeated, because all others behave as in `identity`.
@@ -231,7 +284,10 @@ fn is_of_a_manifest(function: &str, place: &str, attack: &Attack) -> bool {
     // The type has no child blocks.
     let is_of_blocks = attack.kind == "own" && function.ends_with(".children");
     let is_again = place == "compile" && attack.case != "ends";
-    place != "resolve-export" && !is_again && !is_of_blocks && !NOT_OF_A_MANIFEST.contains(&attack.kind.as_str())
+    place != "resolve-export"
+        && !is_again
+        && !is_of_blocks
+        && !NOT_OF_A_MANIFEST.contains(&attack.kind.as_str())
 }
 
 #[test]
@@ -240,16 +296,23 @@ fn hostile_import_calls_fail_compilation() {
     let before = node.exact();
     let mut found = Vec::new();
     for (function, tried) in table() {
-        let places = tried.iter().filter_map(|(place, attacks)| Some((place.strip_prefix("definition#")?, attacks)));
+        let places = tried
+            .iter()
+            .filter_map(|(place, attacks)| Some((place.strip_prefix("definition#")?, attacks)));
         for (place, attacks) in places {
-            for attack in attacks.iter().filter(|attack| is_of_a_manifest(&function, place, attack)) {
+            for attack in attacks.iter().filter(|attack| is_of_a_manifest(&function, place, attack))
+            {
                 let at = format!("{function} {} in {place}", attack.kind);
                 let line = format!("{function} {}", attack.kind);
-                let text = manifest_with("/srv/x/0/it", &line, &format!("ask@{place}"), "") + DIRECTORY;
+                let text =
+                    manifest_with("/srv/x/0/it", &line, &format!("ask@{place}"), "") + DIRECTORY;
                 let error = node.try_compile("site", &text).expect_err(&at);
                 let message = error_message(&error);
                 assert_eq!(error_code(&error), 65, "{at}: {message}");
-                assert!(message.contains("site.hcl"), "{at}: the error must name the file: {message}");
+                assert!(
+                    message.contains("site.hcl"),
+                    "{at}: the error must name the file: {message}"
+                );
                 assert!(!node.bundle("site").exists(), "{at}: no bundle may be written");
                 found.extend(wrong(&at, attack, &Err(message.replace('\n', " "))));
             }

@@ -25,10 +25,21 @@ fn spinning_guest_ends_at_deadline() {
     for (place, phase) in places {
         let ended = spin(place, "1s");
         let failure = ended.failure();
-        assert_eq!((failure.module.as_str(), failure.phase), ("hostile", phase), "{place}: {failure:?}");
+        assert_eq!(
+            (failure.module.as_str(), failure.phase),
+            ("hostile", phase),
+            "{place}: {failure:?}"
+        );
         assert_eq!(failure.limit.as_deref(), Some("deadline 1000ms"), "{place}: {failure:?}");
-        assert!(failure.hint.as_deref().is_some_and(|hint| hint.contains("timeout")), "{place}: {failure:?}");
-        assert_eq!((ended.it().outcome, exit_code(&ended.report, true)), (Outcome::Failed, 1), "{place}");
+        assert!(
+            failure.hint.as_deref().is_some_and(|hint| hint.contains("timeout")),
+            "{place}: {failure:?}"
+        );
+        assert_eq!(
+            (ended.it().outcome, exit_code(&ended.report, true)),
+            (Outcome::Failed, 1),
+            "{place}"
+        );
         ended.assert_others_converge();
     }
 }
@@ -79,7 +90,11 @@ fn conflict_check_uses_longest_deadline() {
     let since = Instant::now();
     let report = node.apply("site");
     let it = testkit::in_process_node::of(&report, "hostile.it");
-    assert_eq!(it.outcome, Outcome::Changed, "the module's deadline must pause while it waits: {it:?}");
+    assert_eq!(
+        it.outcome,
+        Outcome::Changed,
+        "the module's deadline must pause while it waits: {it:?}"
+    );
     assert_eq!(testkit::in_process_node::of(&report, "hostile.slow").outcome, Outcome::Unchanged);
     assert!(since.elapsed() >= Duration::from_secs(6), "the module must be called twice");
     node.ledger().assert_settled();
@@ -104,7 +119,9 @@ fn slow_conflict_check_fails_type() {
 #[test]
 fn policy_shortens_deadline() {
     let mut node = crate::hostile::stage::node();
-    node.set_policy(&crate::hostile::stage::policy().replace("memory = \"32MiB\"", "deadline = \"500ms\""));
+    node.set_policy(
+        &crate::hostile::stage::policy().replace("memory = \"32MiB\"", "deadline = \"500ms\""),
+    );
     node.compile("site", &manifest("spin@check"));
     let report = node.apply("site");
     let failure = testkit::in_process_node::of(&report, "hostile.it").failure.clone().unwrap();
@@ -113,13 +130,22 @@ fn policy_shortens_deadline() {
 
 #[test]
 fn allocating_guest_ends_at_memory_limit() {
-    for (place, phase) in
-        [("inspect-safety", ReportedPhase::Inspect), ("check", ReportedPhase::Check), ("apply", ReportedPhase::Apply)]
-    {
+    for (place, phase) in [
+        ("inspect-safety", ReportedPhase::Inspect),
+        ("check", ReportedPhase::Check),
+        ("apply", ReportedPhase::Apply),
+    ] {
         let ended = apply(&manifest(&format!("allocate@{place}")));
         let failure = ended.failure();
-        assert_eq!((failure.phase, failure.limit.as_deref()), (phase, Some("memory 33554432B")), "{place}: {failure:?}");
-        assert!(failure.hint.as_deref().is_some_and(|hint| hint.contains("limits { memory }")), "{place}: {failure:?}");
+        assert_eq!(
+            (failure.phase, failure.limit.as_deref()),
+            (phase, Some("memory 33554432B")),
+            "{place}: {failure:?}"
+        );
+        assert!(
+            failure.hint.as_deref().is_some_and(|hint| hint.contains("limits { memory }")),
+            "{place}: {failure:?}"
+        );
         ended.assert_nothing_changed();
         ended.assert_others_converge();
         ended.node.ledger().assert_settled();
@@ -151,7 +177,11 @@ fn trap_fails_only_its_resource() {
     ] {
         let ended = apply(&manifest(&format!("trap@{place}")));
         let failure = ended.failure();
-        assert_eq!((failure.phase, failure.limit.as_deref()), (phase, None), "{place}: {failure:?}");
+        assert_eq!(
+            (failure.phase, failure.limit.as_deref()),
+            (phase, None),
+            "{place}: {failure:?}"
+        );
         assert!(
             failure.message.contains("`hostile`")
                 && failure.message.contains("panicked")
@@ -164,7 +194,9 @@ fn trap_fails_only_its_resource() {
 
 #[test]
 fn handles_and_log_are_bounded() {
-    for behaviour in ["leak-handles@check", "flood-log@check", "leak-handles@apply", "flood-log@apply"] {
+    for behaviour in
+        ["leak-handles@check", "flood-log@check", "leak-handles@apply", "flood-log@apply"]
+    {
         let ended = apply(&manifest(behaviour));
         let log: usize = ended.it().log.iter().map(String::len).sum();
         assert!(log <= 64 << 10, "{behaviour}: {log} bytes");

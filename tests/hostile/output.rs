@@ -23,13 +23,18 @@ fn output(node: &InProcessNode, arguments: &[&str]) -> String {
 fn guest_text_is_escaped_in_output() {
     let places = ["inspect-safety", "composition-conflicts", "check", "apply", "verify"];
     let behaviours = places.map(|place| format!("control-characters@{place}")).into_iter();
-    for behaviour in behaviours.chain(["flood-log@check".to_owned(), "flood-log@apply".to_owned()]) {
-        for arguments in [&["plan", "-vv"][..], &["plan", "--json"], &["apply", "-vv"], &["apply", "--json"]] {
+    for behaviour in behaviours.chain(["flood-log@check".to_owned(), "flood-log@apply".to_owned()])
+    {
+        for arguments in
+            [&["plan", "-vv"][..], &["plan", "--json"], &["apply", "-vv"], &["apply", "--json"]]
+        {
             let node = node();
             node.compile("site", &manifest(&behaviour));
             let output_text = output(&node, arguments);
-            let misleads =
-                |c: char| c.is_control() && c != '\n' || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+            let misleads = |c: char| {
+                c.is_control() && c != '\n'
+                    || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+            };
             let found: String = output_text.chars().filter(|c| misleads(*c)).take(20).collect();
             assert!(
                 found.is_empty(),

@@ -26,9 +26,16 @@ fn suggested_policy_row_allows_module() {
 fn insufficient_policy_row_is_refused() {
     let mut node = node();
     std::fs::create_dir(node.rooted("/srv/elsewhere")).unwrap();
-    node.compile("site", &manifest_with("/srv/elsewhere/it", "/srv/secret/kept", "claim-success@compile", ""));
+    node.compile(
+        "site",
+        &manifest_with("/srv/elsewhere/it", "/srv/secret/kept", "claim-success@compile", ""),
+    );
     let error = node.try_apply("site").unwrap_err();
-    assert!(error_code(&error) == 4 && error_message(&error).contains("/srv/elsewhere/it"), "{}", error_message(&error));
+    assert!(
+        error_code(&error) == 4 && error_message(&error).contains("/srv/elsewhere/it"),
+        "{}",
+        error_message(&error)
+    );
     node.allow_suggested_row("site");
     assert_all(&node.apply("site"), runtime_model::report::Outcome::Changed);
 }
@@ -40,7 +47,11 @@ fn policy_row_requires_exact_digest() {
     node.set_policy(&policy().replace(&digest, &format!("sha256:{}", "00".repeat(32))));
     node.compile("site", &manifest("claim-success@compile"));
     let error = node.try_apply("site").unwrap_err();
-    assert!(error_code(&error) == 4 && error_message(&error).contains("allows another version"), "{}", error_message(&error));
+    assert!(
+        error_code(&error) == 4 && error_message(&error).contains("allows another version"),
+        "{}",
+        error_message(&error)
+    );
 }
 
 #[test]
@@ -49,17 +60,29 @@ fn claim_outside_grant_is_refused() {
     node.compile("site", &manifest("claim-other@identity"));
     let before = node.exact();
     let error = node.try_apply("site").unwrap_err();
-    assert!(error_code(&error) == 4 && error_message(&error).contains("/srv/secret/kept"), "{}", error_message(&error));
+    assert!(
+        error_code(&error) == 4 && error_message(&error).contains("/srv/secret/kept"),
+        "{}",
+        error_message(&error)
+    );
     assert_eq!(node.exact(), before);
 }
 
 #[test]
 fn ungrantable_path_gets_no_hint() {
     let node = node();
-    node.compile("site", &manifest_with("/proc/it", "/srv/secret/kept", "claim-success@compile", ""));
+    node.compile(
+        "site",
+        &manifest_with("/proc/it", "/srv/secret/kept", "claim-success@compile", ""),
+    );
     let error = node.try_apply("site").unwrap_err();
     let message = error_message(&error);
-    assert!(error_code(&error) == 4 && message.contains("no policy can grant") && !message.contains("hint"), "{message}");
+    assert!(
+        error_code(&error) == 4
+            && message.contains("no policy can grant")
+            && !message.contains("hint"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -69,7 +92,9 @@ fn state_directory_cannot_be_managed() {
     request.state_dir = node.rooted("/var/lib/runtime");
     std::fs::create_dir_all(node.rooted("/var/lib")).unwrap();
     node.compile("site", "resource \"file\" \"a\" {\n  path = \"/var/lib/runtime/state.db\"\n  ensure = \"absent\"\n}\n");
-    let report = testkit::in_process_node::apply(&request, &testkit::in_process_node::Recorder::default()).unwrap();
+    let report =
+        testkit::in_process_node::apply(&request, &testkit::in_process_node::Recorder::default())
+            .unwrap();
     assert_all(&report, runtime_model::report::Outcome::Refused);
     assert!(request.state_dir.join("state.db").exists());
 }

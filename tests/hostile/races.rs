@@ -45,14 +45,20 @@ fn node(owner: u32) -> InProcessNode {
         node.write(&format!("root/srv/secret/{name}"), CANARY);
     }
     for name in ["", "kept", "deep", "deep/kept"] {
-        std::os::unix::fs::chown(node.rooted(&format!("/srv/secret/{name}")), Some(SECRET_OWNER), None).unwrap();
+        std::os::unix::fs::chown(
+            node.rooted(&format!("/srv/secret/{name}")),
+            Some(SECRET_OWNER),
+            None,
+        )
+        .unwrap();
     }
     make_used(&node);
     for (name, target) in [("swap", "/srv/secret"), ("a/out", "/srv/secret/deep")] {
         let link = node.rooted(&format!("/srv/x/{name}"));
         rustix::fs::symlinkat(target, CWD, &link).unwrap();
         let ids = (Uid::from_raw(owner), Gid::from_raw(owner));
-        rustix::fs::chownat(CWD, &link, Some(ids.0), Some(ids.1), AtFlags::SYMLINK_NOFOLLOW).unwrap();
+        rustix::fs::chownat(CWD, &link, Some(ids.0), Some(ids.1), AtFlags::SYMLINK_NOFOLLOW)
+            .unwrap();
     }
     node
 }
@@ -80,13 +86,18 @@ resource "hostile" "it" {{
 fn count(reports: &[Report], name: &str, answer: &str) -> u32 {
     let begin = format!("{name} {answer}: ");
     let lines = reports.iter().flat_map(|report| &of(report, "hostile.it").log);
-    lines.filter_map(|line| line.strip_prefix(&begin)).map(|count| count.parse::<u32>().unwrap()).sum()
+    lines
+        .filter_map(|line| line.strip_prefix(&begin))
+        .map(|count| count.parse::<u32>().unwrap())
+        .sum()
 }
 
 /// Returns true if a file in the directory contains the secret. Does not follow links, because
 /// they lead to it.
 fn holds_secret(directory: &Path) -> bool {
-    let holds = |path: &Path| std::fs::read(path).unwrap().windows(CANARY.len()).any(|part| part == CANARY.as_bytes());
+    let holds = |path: &Path| {
+        std::fs::read(path).unwrap().windows(CANARY.len()).any(|part| part == CANARY.as_bytes())
+    };
     std::fs::read_dir(directory).unwrap().any(|entry| {
         let path = entry.unwrap().path();
         let kind = std::fs::symlink_metadata(&path).unwrap();
@@ -96,13 +107,18 @@ fn holds_secret(directory: &Path) -> bool {
 
 fn storm(owner: u32, place: &str) {
     let node = node(owner);
-    let calls = if place == "apply" { &["commit", "set-attributes", "remove"][..] } else { &["read"] };
+    let calls =
+        if place == "apply" { &["commit", "set-attributes", "remove"][..] } else { &["read"] };
     let stopped = if owner == 0 { "denied" } else { "unsafe" };
-    node.compile("site", &manifest(&format!("behaviour = \"storm@{place}\"\n  note = \"{ROUNDS}\"")));
+    node.compile(
+        "site",
+        &manifest(&format!("behaviour = \"storm@{place}\"\n  note = \"{ROUNDS}\"")),
+    );
     let before = node.exact();
     let swapper = Swapper::start(&node.rooted("/srv/x"), CHILD);
     let mut reports = Vec::new();
-    let has = |reports: &[Report], answer| calls.iter().any(|call| count(reports, call, answer) > 0);
+    let has =
+        |reports: &[Report], answer| calls.iter().any(|call| count(reports, call, answer) > 0);
     while reports.len() < RUNS.start || !has(&reports, "done") || !has(&reports, stopped) {
         assert!(reports.len() < RUNS.end, "{:?}", reports.last());
         reports.push(node.apply("site"));
@@ -110,7 +126,8 @@ fn storm(owner: u32, place: &str) {
     drop(swapper);
 
     let after = node.exact();
-    let changed: Vec<_> = before.differences(&after).into_iter().filter(|path| !path.starts_with("srv/x")).collect();
+    let changed: Vec<_> =
+        before.differences(&after).into_iter().filter(|path| !path.starts_with("srv/x")).collect();
     assert!(changed.is_empty(), "outside of the grant: {changed:?}, {reports:?}");
     let report_text = format!("{reports:?}");
     assert!(
@@ -120,9 +137,19 @@ fn storm(owner: u32, place: &str) {
     assert!(!holds_secret(&node.path("state")), "the secret leaked into the state");
     assert!(!holds_secret(&node.rooted("/srv/x")), "the secret leaked into the granted directory");
 
-    let names =
-        ["observe", "read", "stage", "write-in-place", "commit", "set-attributes", "make-directory", "make-symlink", "remove"];
-    let answered = |answer: &str| names.iter().map(|name| count(&reports, name, answer)).sum::<u32>();
+    let names = [
+        "observe",
+        "read",
+        "stage",
+        "write-in-place",
+        "commit",
+        "set-attributes",
+        "make-directory",
+        "make-symlink",
+        "remove",
+    ];
+    let answered =
+        |answer: &str| names.iter().map(|name| count(&reports, name, answer)).sum::<u32>();
     let calls: u32 = ["done", "denied", "unsafe", "refused"].map(answered).iter().sum();
     assert_eq!(calls as usize, 9 * ROUNDS as usize * reports.len());
     let changes = ["commit", "set-attributes", "remove"].map(|name| count(&reports, name, "done"));

@@ -9,7 +9,11 @@ use crate::hostile::stage::{manifest, node};
 const VALUE: &str = "Zq7#the value";
 
 fn secretly(behaviour: &str) -> String {
-    manifest(behaviour).replacen("behaviour =", &format!("secret    = sensitive(\"{VALUE}\")\n  behaviour ="), 1)
+    manifest(behaviour).replacen(
+        "behaviour =",
+        &format!("secret    = sensitive(\"{VALUE}\")\n  behaviour ="),
+        1,
+    )
 }
 
 fn applied(behaviour: &str) -> (InProcessNode, runtime_model::report::Report) {
@@ -45,7 +49,11 @@ fn guest_cannot_read_secret() {
 #[test]
 fn guest_writes_only_own_secret() {
     let (node, report) = applied("stage-secret@check");
-    assert_eq!(of(&report, "hostile.it").outcome, Outcome::Refused, "a check must not write the secret");
+    assert_eq!(
+        of(&report, "hostile.it").outcome,
+        Outcome::Refused,
+        "a check must not write the secret"
+    );
     drop(node);
     let node = node_without_file();
     node.compile("site", &secretly("stage-secret@apply"));
@@ -72,9 +80,13 @@ fn guest_exports_only_own_secret() {
     assert_eq!(of(&report, "file.reader").outcome, Outcome::Changed, "{report:?}");
     assert_eq!(node.read("/srv/reader"), VALUE);
     assert!(!format!("{report:?}").contains("Zq7#"));
-    let error = node.try_compile("site", &(secretly("name-secret@resolve-export") + reads)).unwrap_err();
+    let error =
+        node.try_compile("site", &(secretly("name-secret@resolve-export") + reads)).unwrap_err();
     let message = error_message(&error);
-    assert!(message.contains("uses the slot `file.apart/content`, which it did not receive"), "{message}");
+    assert!(
+        message.contains("uses the slot `file.apart/content`, which it did not receive"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -88,7 +100,10 @@ fn guest_needs_row_for_secret_file() {
     node.compile("site", &manifest("read-own@check"));
     let failure = of(&node.apply("site"), "hostile.it").failure.clone().unwrap();
     assert!(format!("{failure:?}").contains("secrets = ["), "{failure:?}");
-    node.set_policy(&crate::hostile::stage::policy().replace("    read ", "    secrets = [\"/srv/scratch/it\"]\n    read "));
+    node.set_policy(
+        &crate::hostile::stage::policy()
+            .replace("    read ", "    secrets = [\"/srv/scratch/it\"]\n    read "),
+    );
     let report = node.apply("site");
     assert_eq!(of(&report, "hostile.it").failure, None, "{report:?}");
 }

@@ -78,7 +78,10 @@ impl ApplyResult {
     /// Returns the failure of the hostile resource.
     #[track_caller]
     pub fn failure(&self) -> &Failure {
-        self.it().failure.as_ref().unwrap_or_else(|| panic!("the resource must fail: {:?}", self.it()))
+        self.it()
+            .failure
+            .as_ref()
+            .unwrap_or_else(|| panic!("the resource must fail: {:?}", self.it()))
     }
 
     /// Checks that the other resource of the bundle converged.

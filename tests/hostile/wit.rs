@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use wit_parser::{FunctionKind, Handle, InterfaceId, PackageId, Resolve, Type, TypeDefKind, TypeId, WorldItem, WorldKey};
+use wit_parser::{
+    FunctionKind, Handle, InterfaceId, PackageId, Resolve, Type, TypeDefKind, TypeId, WorldItem,
+    WorldKey,
+};
 
 /// Properties of a function that determine its required attacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,10 +41,13 @@ pub fn exports() -> BTreeMap<String, SignatureShape> {
     let mut resolve = Resolve::default();
     let (package, _) = resolve.push_dir(directory("")).unwrap();
     let worlds = resolve.packages[package].worlds.values();
-    let interfaces = worlds.flat_map(|world| resolve.worlds[*world].exports.values()).map(|item| match item {
-        WorldItem::Interface { id, .. } => resolve.interfaces[*id].name.clone().expect("an interface of a file has a name"),
-        other => panic!("an export that is no interface: {other:?}"),
-    });
+    let interfaces =
+        worlds.flat_map(|world| resolve.worlds[*world].exports.values()).map(|item| match item {
+            WorldItem::Interface { id, .. } => {
+                resolve.interfaces[*id].name.clone().expect("an interface of a file has a name")
+            }
+            other => panic!("an export that is no interface: {other:?}"),
+        });
     interfaces.flat_map(|name| functions(&resolve, package, &name)).collect()
 }
 
@@ -63,18 +69,28 @@ pub fn pure_imports() -> BTreeMap<String, PureImport> {
         WorldItem::Interface { id, .. } => Some(*id),
         _ => None,
     };
-    let imported: BTreeSet<InterfaceId> = worlds().flat_map(|world| world.imports.iter().filter_map(interface)).collect();
-    let exported: BTreeSet<InterfaceId> = worlds().flat_map(|world| world.exports.iter().filter_map(interface)).collect();
-    let name = |id: InterfaceId| resolve.interfaces[id].name.clone().expect("an interface of a file has a name");
+    let imported: BTreeSet<InterfaceId> =
+        worlds().flat_map(|world| world.imports.iter().filter_map(interface)).collect();
+    let exported: BTreeSet<InterfaceId> =
+        worlds().flat_map(|world| world.exports.iter().filter_map(interface)).collect();
+    let name = |id: InterfaceId| {
+        resolve.interfaces[id].name.clone().expect("an interface of a file has a name")
+    };
     let parameters = |resource: TypeId| {
-        let functions = exported.iter().flat_map(|id| resolve.interfaces[*id].functions.values().map(|function| (*id, function)));
-        let takes = functions.filter(|(_, function)| function.params.iter().any(|param| is_borrow(&resolve, param.ty, resource)));
+        let functions = exported.iter().flat_map(|id| {
+            resolve.interfaces[*id].functions.values().map(|function| (*id, function))
+        });
+        let takes = functions.filter(|(_, function)| {
+            function.params.iter().any(|param| is_borrow(&resolve, param.ty, resource))
+        });
         takes.map(|(id, function)| format!("{}#{}", name(id), function.name)).collect()
     };
     let mut found = BTreeMap::new();
     for id in imported.into_iter().filter(|id| resolve.interfaces[*id].package == Some(package)) {
         let resources = resolve.interfaces[id].functions.values().map(of_resource);
-        for ((function, shape), resource) in functions(&resolve, package, &name(id)).into_iter().zip(resources) {
+        for ((function, shape), resource) in
+            functions(&resolve, package, &name(id)).into_iter().zip(resources)
+        {
             found.insert(function, PureImport { shape, receiving_exports: parameters(resource) });
         }
     }
@@ -103,15 +119,25 @@ fn original(resolve: &Resolve, id: TypeId) -> TypeId {
     }
 }
 
-fn functions(resolve: &Resolve, package: PackageId, interface: &str) -> Vec<(String, SignatureShape)> {
+fn functions(
+    resolve: &Resolve,
+    package: PackageId,
+    interface: &str,
+) -> Vec<(String, SignatureShape)> {
     let id = resolve.packages[package].interfaces[interface];
     let functions = resolve.interfaces[id].functions.values();
     let shape = |function: &wit_parser::Function| {
         let is_method = matches!(function.kind, FunctionKind::Method(_));
         // The first parameter of a method is the handle.
-        let takes =
-            |kind: TypePredicate| function.params.iter().skip(usize::from(is_method)).any(|param| holds(resolve, param.ty, kind));
-        let gives = |kind: TypePredicate| function.result.is_some_and(|ty| holds(resolve, ty, kind));
+        let takes = |kind: TypePredicate| {
+            function
+                .params
+                .iter()
+                .skip(usize::from(is_method))
+                .any(|param| holds(resolve, param.ty, kind))
+        };
+        let gives =
+            |kind: TypePredicate| function.result.is_some_and(|ty| holds(resolve, ty, kind));
         SignatureShape {
             takes_text: takes(is_text),
             takes_bytes: takes(is_bytes),
@@ -146,13 +172,20 @@ fn holds(resolve: &Resolve, ty: Type, kind: TypePredicate) -> bool {
     let Type::Id(id) = ty else { return false };
     let any = |types: Vec<Type>| types.into_iter().any(|ty| holds(resolve, ty, kind));
     match &resolve.types[id].kind {
-        TypeDefKind::Type(ty) | TypeDefKind::Option(ty) | TypeDefKind::List(ty) => holds(resolve, *ty, kind),
+        TypeDefKind::Type(ty) | TypeDefKind::Option(ty) | TypeDefKind::List(ty) => {
+            holds(resolve, *ty, kind)
+        }
         TypeDefKind::Record(record) => any(record.fields.iter().map(|field| field.ty).collect()),
         TypeDefKind::Tuple(tuple) => any(tuple.types.clone()),
-        TypeDefKind::Variant(variant) => any(variant.cases.iter().filter_map(|case| case.ty).collect()),
+        TypeDefKind::Variant(variant) => {
+            any(variant.cases.iter().filter_map(|case| case.ty).collect())
+        }
         // The error case does not count as a result.
         TypeDefKind::Result(result) => result.ok.is_some_and(|ty| holds(resolve, ty, kind)),
-        TypeDefKind::Handle(_) | TypeDefKind::Resource | TypeDefKind::Flags(_) | TypeDefKind::Enum(_) => false,
+        TypeDefKind::Handle(_)
+        | TypeDefKind::Resource
+        | TypeDefKind::Flags(_)
+        | TypeDefKind::Enum(_) => false,
         other => panic!("{other:?} is new in the WIT: define what it may contain"),
     }
 }

@@ -8,7 +8,9 @@ use crate::packages::fixture::PackageTestMachine;
 /// Returns a manifest with these packages, each as name and `ensure`.
 fn packages(declared: &[(&str, &str)]) -> String {
     let package = |(name, ensure): &(&str, &str)| {
-        format!("resource \"package\" \"{name}\" {{\n  name   = \"{name}\"\n  ensure = \"{ensure}\"\n}}\n")
+        format!(
+            "resource \"package\" \"{name}\" {{\n  name   = \"{name}\"\n  ensure = \"{ensure}\"\n}}\n"
+        )
     };
     declared.iter().map(package).collect()
 }
@@ -16,10 +18,20 @@ fn packages(declared: &[(&str, &str)]) -> String {
 /// Replaces a package with one that conflicts with it. Also replaces a mail agent while another
 /// package depends on having one.
 fn replaces(manager: Manager) {
-    let node = PackageTestMachine::with_packages(manager, "demo 1.0, fights 1.0, exim 1.0, postfix 1.0, mailer 1.0");
+    let node = PackageTestMachine::with_packages(
+        manager,
+        "demo 1.0, fights 1.0, exim 1.0, postfix 1.0, mailer 1.0",
+    );
     node.converges(&packages(&[("demo", "present"), ("exim", "present"), ("mailer", "present")]));
-    node.converges(&packages(&[("exim", "absent"), ("postfix", "present"), ("demo", "absent"), ("fights", "present")]));
-    for (name, is_there) in [("demo", false), ("fights", true), ("exim", false), ("postfix", true), ("mailer", true)] {
+    node.converges(&packages(&[
+        ("exim", "absent"),
+        ("postfix", "present"),
+        ("demo", "absent"),
+        ("fights", "present"),
+    ]));
+    for (name, is_there) in
+        [("demo", false), ("fights", true), ("exim", false), ("postfix", true), ("mailer", true)]
+    {
         assert_eq!(node.machine.has(&format!("/usr/share/{name}/version")), is_there, "{name}");
     }
 }
@@ -56,5 +68,8 @@ fn undeclared_removal_is_refused() {
     node.compile(&packages(&[("postfix", "present"), ("other", "absent")]), &[]);
     let applied = node.site("apply", &[]).exits_with(1);
     assert!(applied.stdout.contains("remove exim"), "{applied}");
-    assert!(node.machine.has("/usr/share/exim/version") && !node.machine.has("/usr/share/other/version"));
+    assert!(
+        node.machine.has("/usr/share/exim/version")
+            && !node.machine.has("/usr/share/other/version")
+    );
 }

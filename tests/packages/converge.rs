@@ -10,11 +10,20 @@ fn life(manager: Manager) {
     let node = PackageTestMachine::new(manager);
     node.compile("resource \"package\" \"needs\" {\n  name = \"needs\"\n}\n", &[]);
     let before = node.filesystem_digest();
-    let (plan, provider) = (node.site("plan", &["--detailed-exitcode"]).exits_with(2), format!("{manager:?}").to_lowercase());
-    assert!(plan.stdout.contains(&format!("package.needs will be created by {provider}")), "{plan}");
+    let (plan, provider) = (
+        node.site("plan", &["--detailed-exitcode"]).exits_with(2),
+        format!("{manager:?}").to_lowercase(),
+    );
+    assert!(
+        plan.stdout.contains(&format!("package.needs will be created by {provider}")),
+        "{plan}"
+    );
     assert_eq!(node.filesystem_digest(), before, "a plan changes nothing:\n{plan}");
     let _ = node.site("plan", &["--out", "/root/plan"]).success();
-    node.machine.write("/root/plan", node.machine.read("/root/plan").replace(&format!("\"{provider}\""), "\"other\""));
+    node.machine.write(
+        "/root/plan",
+        node.machine.read("/root/plan").replace(&format!("\"{provider}\""), "\"other\""),
+    );
     let output = node.site("apply", &["--plan", "/root/plan"]);
     assert!(output.stdout.contains("the saved plan has the provider `other`"), "{output}");
     let _ = node.site("apply", &[]).success();
@@ -32,7 +41,10 @@ fn life(manager: Manager) {
     let _ = node.site("apply", &[]).success();
     assert_eq!(node.machine.read("/usr/share/demo/version"), "2.0\n");
 
-    node.compile("resource \"package\" \"needs\" {\n  name   = \"needs\"\n  ensure = \"absent\"\n}\n", &[]);
+    node.compile(
+        "resource \"package\" \"needs\" {\n  name   = \"needs\"\n  ensure = \"absent\"\n}\n",
+        &[],
+    );
     let _ = node.site("apply", &[]).success();
     assert!(!node.machine.has("/usr/share/needs/version"));
     assert!(node.machine.has("/usr/share/demo/version"), "nothing else goes");
@@ -74,7 +86,10 @@ fn manual_removal_and_unhold_are_repaired() {
     let plan = node.site("plan", &["-v"]).success();
     assert!(plan.stdout.contains("its configuration files remain"), "{plan}");
     let _ = node.site("apply", &[]).success();
-    assert_eq!(node.machine.shell("apt-mark showhold; dpkg-query -W -f '${Version}' demo"), "demo\n1.0");
+    assert_eq!(
+        node.machine.shell("apt-mark showhold; dpkg-query -W -f '${Version}' demo"),
+        "demo\n1.0"
+    );
 }
 
 #[test]
@@ -98,7 +113,10 @@ fn os_release_selects_provider() {
     for command in ["plan", "apply"] {
         let finished = node.site(command, &["-v"]).exits_with(1);
         let stdout = &finished.stdout;
-        assert!(stdout.contains("package.demo failed") && stdout.contains("provider apt\n"), "{finished}");
+        assert!(
+            stdout.contains("package.demo failed") && stdout.contains("provider apt\n"),
+            "{finished}"
+        );
     }
 }
 
@@ -106,7 +124,9 @@ fn os_release_selects_provider() {
 fn undeclared_package_is_removed() {
     let node = PackageTestMachine::new(Manager::Apt);
     let header = "manifest {\n  name    = \"site\"\n  removed = \"delete\"\n}\n";
-    let files = ["a", "b"].map(|name| format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n}}\n")).concat();
+    let files = ["a", "b"]
+        .map(|name| format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n}}\n"))
+        .concat();
     let package = "resource \"package\" \"needs\" {\n  name = \"needs\"\n  apt {\n    index_max_age = 60\n  }\n}\n";
     node.compile(&format!("{header}{files}{package}"), &[]);
     let _ = node.site("apply", &[]).success();
@@ -115,6 +135,9 @@ fn undeclared_package_is_removed() {
     let plan = node.site("plan", &["--detailed-exitcode"]).exits_with(2);
     assert!(plan.stdout.contains("package.needs"), "{plan}");
     let _ = node.site("apply", &[]).success();
-    assert!(!node.machine.has("/usr/share/needs/version") && node.machine.has("/usr/share/demo/version"));
+    assert!(
+        !node.machine.has("/usr/share/needs/version")
+            && node.machine.has("/usr/share/demo/version")
+    );
     let _ = node.site("plan", &["--detailed-exitcode"]).success();
 }

@@ -15,7 +15,10 @@ fn server_installs_beside_its_dependency() {
     let node = PackageTestMachine::new(Manager::Apt);
     repositories::offer_servers(&node.machine);
     node.converges(&(present("openssh-server") + &present("openssh-client")));
-    assert_eq!(node.machine.shell("apt-mark showmanual openssh-server openssh-client"), "openssh-client\nopenssh-server\n");
+    assert_eq!(
+        node.machine.shell("apt-mark showmanual openssh-server openssh-client"),
+        "openssh-client\nopenssh-server\n"
+    );
 }
 
 #[test]
@@ -50,7 +53,10 @@ const SIGN: &str = "\
 fn package_installs_from_declared_repository() {
     let more = ["docker-ce-cli", "containerd.io", "docker-buildx-plugin", "docker-compose-plugin"];
     let offered: Vec<String> = more.iter().map(|name| format!("{name} 27.0")).collect();
-    let node = PackageTestMachine::with_packages(Manager::Apt, &format!("docker-ce 27.0, {}", offered.join(", ")));
+    let node = PackageTestMachine::with_packages(
+        Manager::Apt,
+        &format!("docker-ce 27.0, {}", offered.join(", ")),
+    );
     node.machine.shell(SIGN);
     // This makes the distribution's own index recent.
     repositories::offer_servers(&node.machine);
@@ -148,16 +154,21 @@ const SIGN_FOR_PACMAN: &str = "\
 #[test]
 fn pacman_installs_from_declared_repository() {
     let node = PackageTestMachine::new(Manager::Pacman);
-    let site = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n".to_owned() + &present("demo");
+    let site =
+        "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n".to_owned() + &present("demo");
     let manifest = |fingerprint: &str| {
-        let repository = SIGNED.replace("rpm\"", &format!("pacman\"\n  fingerprints = [\"{}\"]", fingerprint.trim()));
+        let repository = SIGNED
+            .replace("rpm\"", &format!("pacman\"\n  fingerprints = [\"{}\"]", fingerprint.trim()));
         format!("{site}{repository}")
     };
     let fingerprint = node.machine.shell(SIGN_FOR_PACMAN);
     let before = node.machine.read("/etc/pacman.conf");
     node.compile(&manifest(&"0".repeat(40)), &[]);
     let output = node.site("apply", &[]).exits_with(1);
-    assert!(output.stdout.contains(&format!("must list the keys in `key`: {fingerprint}")), "{output}");
+    assert!(
+        output.stdout.contains(&format!("must list the keys in `key`: {fingerprint}")),
+        "{output}"
+    );
     assert_eq!(node.machine.read("/etc/pacman.conf"), before);
 
     node.converges(&manifest(&fingerprint));
@@ -168,7 +179,10 @@ fn pacman_installs_from_declared_repository() {
     assert_eq!(node.machine.read("/etc/pacman.conf"), before);
     assert!(!node.machine.has("/etc/pacman.d/tests.asc"));
 
-    node.machine.write("/etc/pacman.conf", format!("{before}[tests]\nServer = file:///srv/repository/pacman\n"));
+    node.machine.write(
+        "/etc/pacman.conf",
+        format!("{before}[tests]\nServer = file:///srv/repository/pacman\n"),
+    );
     node.compile(&manifest(&fingerprint), &[]);
     let output = node.site("apply", &[]).exits_with(1);
     assert!(output.stdout.contains("has a section `[tests]` that no run has written"), "{output}");

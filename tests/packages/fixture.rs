@@ -19,7 +19,9 @@ impl PackageTestMachine {
     /// Like [`new`](Self::new), with these packages in the repository, in the form `NAME VERSION,
     /// …`.
     pub fn with_packages(manager: Manager, packages: &str) -> Self {
-        Self::set_up(manager, None, |machine, manager| repositories::make_of(machine, manager, packages))
+        Self::set_up(manager, None, |machine, manager| {
+            repositories::make_of(machine, manager, packages)
+        })
     }
 
     /// Like [`new`](Self::new), with a second program on the machine.
@@ -27,7 +29,11 @@ impl PackageTestMachine {
         Self::set_up(manager, Some(program), repositories::make)
     }
 
-    fn set_up(manager: Manager, program: Option<PathBuf>, make: impl Fn(&Machine, Manager)) -> Self {
+    fn set_up(
+        manager: Manager,
+        program: Option<PathBuf>,
+        make: impl Fn(&Machine, Manager),
+    ) -> Self {
         let system = if manager == Manager::Apk { System::Alpine } else { System::Debian };
         let setup = crate::with_runtime(system);
         let machine = program.into_iter().fold(setup, Setup::with_program).enter();
@@ -57,7 +63,8 @@ impl PackageTestMachine {
     #[track_caller]
     pub fn compile(&self, manifest: &str, more: &[&str]) {
         self.machine.write("/root/site/site.hcl", manifest);
-        let arguments = [&["compile", "/root/site/site.hcl", "-o", "/root/site/site.wasm.tar"], more].concat();
+        let arguments =
+            [&["compile", "/root/site/site.hcl", "-o", "/root/site/site.wasm.tar"], more].concat();
         let _ = self.run(&arguments).success();
     }
 
@@ -84,6 +91,8 @@ impl PackageTestMachine {
     /// Returns a digest over the name, mode, owner, size and time of each file in the directories
     /// of packages, settings and state.
     pub fn filesystem_digest(&self) -> String {
-        self.machine.shell("find /etc /usr /var /srv /root -xdev -printf '%p %m %u %s %T@\\n' | sort | sha256sum")
+        self.machine.shell(
+            "find /etc /usr /var /srv /root -xdev -printf '%p %m %u %s %T@\\n' | sort | sha256sum",
+        )
     }
 }

@@ -23,7 +23,9 @@ fn next_run_installs_missing_after_kill() {
         let node = fresh();
         let _ = killed_run::apply_until(&node.machine, index + 1);
         let _ = node.site("apply", &[]).success();
-        let installed = node.machine.shell("dpkg-query -W -f '${Package} ${db:Status-Abbrev}\\n' demo needs other");
+        let installed = node
+            .machine
+            .shell("dpkg-query -W -f '${Package} ${db:Status-Abbrev}\\n' demo needs other");
         assert_eq!(installed, "demo ii \nneeds ii \nother hi \n", "{moment}");
         Ledger::read(&node.machine.path("/var/lib/runtime")).assert_settled();
         let _ = node.site("apply", &["--detailed-exitcode"]).success();

@@ -24,7 +24,11 @@ fn fresh() -> PackageTestMachine {
 fn next_run_completes(node: &PackageTestMachine, moment: u32, ended: &str) {
     let next = node.site("apply", &[]);
     assert_eq!(next.code, Some(0), "after {moment} ms: {ended}\n{next}");
-    assert_eq!(node.machine.shell("dpkg --audit; test -e /usr/share/chatty/done"), "", "after {moment} ms: {ended}");
+    assert_eq!(
+        node.machine.shell("dpkg --audit; test -e /usr/share/chatty/done"),
+        "",
+        "after {moment} ms: {ended}"
+    );
     node.machine.shell("apt-get purge -qq -y chatty");
 }
 

@@ -1,7 +1,10 @@
 //! End-to-end tests of the resource type `package`: the program applies manifests on real
 //! machines, each with its own repository.
 
-#![allow(clippy::disallowed_methods, reason = "tests make files and run programs, in machines of their own")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "tests make files and run programs, in machines of their own"
+)]
 
 mod conflicts;
 mod converge;

@@ -11,8 +11,12 @@ const THREE: &str = "resource \"package\" \"demo\" {\n  name = \"demo\"\n}\n\
 
 /// Counts in the `-vv` log how often installed packages and available versions were read.
 fn reads(finished: &MachineOutput) -> (usize, usize) {
-    let ended = || finished.stderr.lines().filter(|line| line.contains("a package manager's program ended"));
-    let times = |program: &str| ended().filter(|line| line.contains(&format!("program=\"{program}\""))).count();
+    let ended = || {
+        finished.stderr.lines().filter(|line| line.contains("a package manager's program ended"))
+    };
+    let times = |program: &str| {
+        ended().filter(|line| line.contains(&format!("program=\"{program}\""))).count()
+    };
     (times("dpkg-query"), times("apt-cache"))
 }
 

@@ -32,7 +32,10 @@ fn failed_apply_output(attempt: &str) -> String {
     let node = node(attempt);
     let applied = node.site("apply", &[]).exits_with(1);
     for name in ["demo", "other", "needs"] {
-        assert!(!node.machine.has(&format!("/usr/share/{name}/version")), "{name} is installed:\n{applied}");
+        assert!(
+            !node.machine.has(&format!("/usr/share/{name}/version")),
+            "{name} is installed:\n{applied}"
+        );
     }
     assert!(!node.machine.has("/etc/apt/sources.list.d/rogue.list"), "{applied}");
     format!("{}{}", applied.stdout, applied.stderr)
@@ -48,13 +51,19 @@ fn undeclared_package_is_denied() {
 #[test]
 fn option_as_package_name_is_denied() {
     let report = failed_apply_output("option");
-    assert!(report.contains("packages.apply") && report.contains("--allow-unauthenticated"), "{report}");
+    assert!(
+        report.contains("packages.apply") && report.contains("--allow-unauthenticated"),
+        "{report}"
+    );
 }
 
 #[test]
 fn option_in_version_is_denied() {
     let report = failed_apply_output("version");
-    assert!(report.contains("packages.apply") && report.contains("AllowUnauthenticated"), "{report}");
+    assert!(
+        report.contains("packages.apply") && report.contains("AllowUnauthenticated"),
+        "{report}"
+    );
 }
 
 #[test]

@@ -8,12 +8,15 @@ use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, of};
 
 fn site(content: &str, more: &str) -> String {
-    format!("resource \"file\" \"motd\" {{\n  path    = \"/srv/motd\"\n  content = \"{content}\"\n{more}}}\n")
+    format!(
+        "resource \"file\" \"motd\" {{\n  path    = \"/srv/motd\"\n  content = \"{content}\"\n{more}}}\n"
+    )
 }
 
 fn names(node: &InProcessNode) -> Vec<String> {
     let entries = fs::read_dir(node.rooted("/srv")).unwrap();
-    let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    let mut names: Vec<_> =
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     names.sort();
     names
 }
@@ -33,7 +36,10 @@ fn limited_number_of_backups_is_kept() {
     }
     assert_eq!(names(&node), ["motd", "motd.~1~", "motd.~2~"]);
     let read = |name: &str| node.read(&format!("/srv/{name}"));
-    assert_eq!((read("motd"), read("motd.~1~"), read("motd.~2~")), ("4".into(), "3".into(), "2".into()));
+    assert_eq!(
+        (read("motd"), read("motd.~1~"), read("motd.~2~")),
+        ("4".into(), "3".into(), "2".into())
+    );
     node.ledger().assert_settled();
 }
 
@@ -70,6 +76,9 @@ fn sensitive_content_has_no_backup() {
     let report = node.apply("site");
     assert_all(&report, Outcome::Changed);
     let changes = &of(&report, "file.motd").changes;
-    assert_eq!(changes[0].reason, "the content differs; the old version is not kept, because it may be sensitive");
+    assert_eq!(
+        changes[0].reason,
+        "the content differs; the old version is not kept, because it may be sensitive"
+    );
     assert_eq!((names(&node), node.read("/srv/motd")), (vec!["motd".to_owned()], "hunter2".into()));
 }

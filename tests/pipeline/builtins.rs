@@ -3,7 +3,8 @@
 use runtime::builtins;
 use runtime_engine::{Engine, EngineError, EngineOptions};
 use runtime_module_check::{
-    DEADLINE, FindingSeverity, OtherProcess, RuleVerdict, Sample, Transcript, check, read_samples, transcribe,
+    DEADLINE, FindingSeverity, OtherProcess, RuleVerdict, Sample, Transcript, check, read_samples,
+    transcribe,
 };
 
 /// Creates the second transcript in this same process. For tests only.
@@ -34,8 +35,13 @@ fn builtins_pass_all_rules() {
         let elsewhere = InProcessTranscriber(builtin.bytes.to_vec(), samples.clone());
         let report = check(&engine(), builtin.bytes, &samples, Some(&elsewhere)).unwrap();
         for rule in &report.rules {
-            let is_satisfied = matches!(rule.verdict, RuleVerdict::Passed | RuleVerdict::NotApplicable(_));
-            let warnings: Vec<_> = rule.findings.iter().filter(|finding| finding.severity > FindingSeverity::Note).collect();
+            let is_satisfied =
+                matches!(rule.verdict, RuleVerdict::Passed | RuleVerdict::NotApplicable(_));
+            let warnings: Vec<_> = rule
+                .findings
+                .iter()
+                .filter(|finding| finding.severity > FindingSeverity::Note)
+                .collect();
             if !is_satisfied || !warnings.is_empty() {
                 failed.push(format!("{}: {rule:#?}", builtin.name));
             }

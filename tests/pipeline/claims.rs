@@ -35,14 +35,23 @@ fn equal_content_is_shared() {
     let _ = node.apply("first");
     assert_all(&node.apply("second"), Outcome::Unchanged);
     let ledger = node.ledger();
-    assert_eq!((ledger.claims_of("first")["/srv/a"], ledger.claims_of("second")["/srv/a"]), ("file.a", "file.b"));
+    assert_eq!(
+        (ledger.claims_of("first")["/srv/a"], ledger.claims_of("second")["/srv/a"]),
+        ("file.a", "file.b")
+    );
     node.compile("first", &file("a", "/srv/a", "other"));
-    assert_eq!(error_code(&node.try_apply("first").unwrap_err()), 4, "a shared claim must bind both manifests");
+    assert_eq!(
+        error_code(&node.try_apply("first").unwrap_err()),
+        4,
+        "a shared claim must bind both manifests"
+    );
 }
 
 #[test]
 fn manifests_share_without_contradiction() {
-    let mode = |mode: &str| format!("resource \"file\" \"b\" {{\n  path = \"/srv/a\"\n  mode = \"{mode}\"\n}}\n");
+    let mode = |mode: &str| {
+        format!("resource \"file\" \"b\" {{\n  path = \"/srv/a\"\n  mode = \"{mode}\"\n}}\n")
+    };
     let node = InProcessNode::new();
     node.compile("first", &file("a", "/srv/a", "same"));
     node.compile("second", &mode("0600"));
@@ -59,7 +68,9 @@ fn manifests_share_without_contradiction() {
 #[test]
 fn sensitive_values_are_compared() {
     let secret = |name: &str, value: &str| {
-        format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/a\"\n  content = sensitive(\"{value}\")\n}}\n")
+        format!(
+            "resource \"file\" \"{name}\" {{\n  path = \"/srv/a\"\n  content = sensitive(\"{value}\")\n}}\n"
+        )
     };
     let node = InProcessNode::new();
     node.compile("first", &secret("a", "one"));
@@ -74,7 +85,8 @@ fn sensitive_values_are_compared() {
 
 #[test]
 fn absence_contradicts_default_presence() {
-    let group = |more: &str| format!("resource \"group\" \"g\" {{\n  name = \"adm\"\n  {more}\n}}\n");
+    let group =
+        |more: &str| format!("resource \"group\" \"g\" {{\n  name = \"adm\"\n  {more}\n}}\n");
     let node = InProcessNode::new();
     node.compile("first", &group(""));
     node.compile("second", &group("ensure = \"absent\""));
@@ -109,9 +121,13 @@ fn removed_resource_releases_claim() {
 
 #[test]
 fn undeclared_object_is_noted_once() {
-    let notes = |report: &Report| report.notes.iter().map(|note| note.message.clone()).collect::<Vec<_>>();
+    let notes =
+        |report: &Report| report.notes.iter().map(|note| note.message.clone()).collect::<Vec<_>>();
     let node = InProcessNode::new();
-    node.compile("site", &(file("a", "/srv/a", "") + &file("b", "/srv/b", "") + &file("c", "/srv/c", "")));
+    node.compile(
+        "site",
+        &(file("a", "/srv/a", "") + &file("b", "/srv/b", "") + &file("c", "/srv/c", "")),
+    );
     let _ = node.apply("site");
     node.compile("site", &(file("a", "/srv/a", "") + &file("renamed", "/srv/c", "")));
     let expected = ["no longer declared: file.b (/srv/b), kept"];

@@ -39,7 +39,10 @@ fn deferred_values_resolve_on_node() {
     assert_eq!(node.read("/srv/content"), "db1 runs testos\n");
     assert_eq!(node.read("/srv/owner"), "from the manifest's directory\n");
     assert_eq!(fs::metadata(node.rooted("/srv/owner")).unwrap().uid(), 33);
-    assert_eq!(fs::read_link(node.rooted("/srv/chained")).unwrap().to_str(), Some("/srv/content-db1"));
+    assert_eq!(
+        fs::read_link(node.rooted("/srv/chained")).unwrap().to_str(),
+        Some("/srv/content-db1")
+    );
     let before = node.exact();
     assert_all(&node.apply("site"), Outcome::Unchanged);
     assert_eq!(node.exact(), before);
@@ -64,12 +67,16 @@ fn changed_fact_updates_dependent_resource() {
 #[test]
 fn missing_fact_fails_only_its_resource() {
     let node = InProcessNode::new();
-    let lacking = "resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = facts.os.nickname\n}\n";
+    let lacking =
+        "resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = facts.os.nickname\n}\n";
     let well = "resource \"file\" \"b\" {\n  path = \"/srv/b\"\n  content = \"b\"\n}\n";
     node.compile("site", &format!("{lacking}{well}"));
     let report = node.apply("site");
     let failure = of(&report, "file.a").failure.clone().unwrap();
-    assert!(failure.message.contains("nickname") && failure.message.contains("site.hcl"), "{failure:?}");
+    assert!(
+        failure.message.contains("nickname") && failure.message.contains("site.hcl"),
+        "{failure:?}"
+    );
     assert_eq!(of(&report, "file.b").outcome, Outcome::Changed);
     assert!(!node.rooted("/srv/a").exists());
 }
@@ -88,7 +95,11 @@ fn different_target_facts_refuse_run() {
     let before = node.exact();
     let error = node.try_apply("site").unwrap_err();
     let message = error_message(&error);
-    assert!(error_code(&error) == 4 && message.contains("`facts.hostname` is \"db2\" here, not \"db1\""), "{message}");
+    assert!(
+        error_code(&error) == 4
+            && message.contains("`facts.hostname` is \"db2\" here, not \"db1\""),
+        "{message}"
+    );
     assert_eq!(node.exact(), before);
     node.write("root/etc/hostname", "db1\n");
     assert_all(&node.apply("site"), Outcome::Changed);

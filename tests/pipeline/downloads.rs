@@ -39,12 +39,20 @@ impl DownloadFixture {
         self.directory.path().join("cache")
     }
 
-    fn acquirer_with(&self, places: DownloadDirectories, progress: Arc<dyn DownloadProgress>) -> Acquirer {
-        Acquirer::new(&self.directory.path().join("site"), self.settings.clone(), places, progress).unwrap()
+    fn acquirer_with(
+        &self,
+        places: DownloadDirectories,
+        progress: Arc<dyn DownloadProgress>,
+    ) -> Acquirer {
+        Acquirer::new(&self.directory.path().join("site"), self.settings.clone(), places, progress)
+            .unwrap()
     }
 
     fn acquirer(&self) -> Acquirer {
-        let places = DownloadDirectories { cache: Some(self.cache()), scratch: self.directory.path().to_owned() };
+        let places = DownloadDirectories {
+            cache: Some(self.cache()),
+            scratch: self.directory.path().to_owned(),
+        };
         self.acquirer_with(places, Arc::new(NoProgress))
     }
 
@@ -82,7 +90,10 @@ fn fetched_source_is_verified_and_cached() {
     assert_eq!(fixture.server.requests().len(), 1, "the second time nothing is fetched");
 
     std::fs::write(&acquired.stored.path, "damaged").unwrap();
-    assert!(read(&fixture.fetch("/pub/a", digest).unwrap()) == large(), "cached content must be verified on use");
+    assert!(
+        read(&fixture.fetch("/pub/a", digest).unwrap()) == large(),
+        "cached content must be verified on use"
+    );
     assert_eq!((fixture.server.requests().len(), cached_file_count(&fixture.cache())), (2, 1));
 }
 
@@ -91,8 +102,12 @@ fn uncached_source_lives_until_dropped() {
     let fixture = DownloadFixture::new(|_| Reply::body("a"));
     let scratch = fixture.directory.path().join("scratch");
     std::fs::create_dir(&scratch).unwrap();
-    let acquirer = fixture.acquirer_with(DownloadDirectories { cache: None, scratch: scratch.clone() }, Arc::new(NoProgress));
-    let acquired = acquirer.fetch(&fixture.server.address("/pub/a"), AssetDigest::of(b"a")).unwrap();
+    let acquirer = fixture.acquirer_with(
+        DownloadDirectories { cache: None, scratch: scratch.clone() },
+        Arc::new(NoProgress),
+    );
+    let acquired =
+        acquirer.fetch(&fixture.server.address("/pub/a"), AssetDigest::of(b"a")).unwrap();
     assert_eq!(read(&acquired), b"a");
     drop(acquirer);
     assert_eq!(read(&acquired), b"a");
@@ -105,7 +120,8 @@ fn only_allowed_addresses_are_requested() {
     let fixture = DownloadFixture::new(|_| Reply::body("a"));
     let error = fixture.refusal("/private/a?token=x");
     assert!(matches!(error, AcquireError::NotAllowed { .. }), "{error}");
-    let hint = format!("to allow the URL, pass `--allow-url {}`", fixture.server.address("/private/"));
+    let hint =
+        format!("to allow the URL, pass `--allow-url {}`", fixture.server.address("/private/"));
     assert_eq!(error.hint(), Some(hint));
     let plain = fixture.server.address("/pub/a").replacen("https", "http", 1);
     let error = fixture.acquirer().fetch(&plain, AssetDigest::of(b"a")).unwrap_err();
@@ -117,14 +133,20 @@ fn only_allowed_addresses_are_requested() {
     let mut closed = fixture;
     closed.settings.addresses.clear();
     let error = closed.fetch("/pub/a", AssetDigest::of(b"a")).unwrap_err();
-    assert!(matches!(error, AcquireError::NotAllowed { .. }), "a cached source must be refused too: {error}");
+    assert!(
+        matches!(error, AcquireError::NotAllowed { .. }),
+        "a cached source must be refused too: {error}"
+    );
 }
 
 #[test]
 fn wrong_checksum_is_rejected() {
     let fixture = DownloadFixture::new(|_| Reply::body("other"));
     let error = fixture.refusal("/pub/a");
-    assert!(matches!(error, AcquireError::Mismatch { found } if found == AssetDigest::of(b"other")), "{error}");
+    assert!(
+        matches!(error, AcquireError::Mismatch { found } if found == AssetDigest::of(b"other")),
+        "{error}"
+    );
 }
 
 #[test]
@@ -137,7 +159,12 @@ fn broken_download_resumes() {
     });
     let acquired = fixture.fetch("/pub/a", AssetDigest::of(&large())).unwrap();
     assert!(read(&acquired) == large());
-    let requests: Vec<_> = fixture.server.requests().into_iter().map(|request| (request.range, request.if_range)).collect();
+    let requests: Vec<_> = fixture
+        .server
+        .requests()
+        .into_iter()
+        .map(|request| (request.range, request.if_range))
+        .collect();
     let rest = |from: u32| (Some(format!("bytes={from}-")), Some("\"v1\"".to_owned()));
     assert_eq!(requests, [(None, None), rest(150_000), rest(150_000), rest(200_000)]);
 }
@@ -151,11 +178,15 @@ fn changed_content_restarts_download() {
     assert!(read(&changed.fetch("/pub/a", AssetDigest::of(&large())).unwrap()) == large());
     assert_eq!(changed.server.requests()[1].if_range.as_deref(), Some("\"v1\""));
 
-    let plain = DownloadFixture::new(
-        |request| if request.earlier == 0 { Reply::body(large()).cut(100_000) } else { Reply::body(large()) },
-    );
+    let plain = DownloadFixture::new(|request| {
+        if request.earlier == 0 { Reply::body(large()).cut(100_000) } else { Reply::body(large()) }
+    });
     assert!(read(&plain.fetch("/pub/a", AssetDigest::of(&large())).unwrap()) == large());
-    assert_eq!(plain.server.requests()[1].range, None, "a download without a validator must not be resumed");
+    assert_eq!(
+        plain.server.requests()[1].range,
+        None,
+        "a download without a validator must not be resumed"
+    );
 
     let wrong = DownloadFixture::new(|request| match (request.earlier, &request.range) {
         (0, _) => Reply::ranged(&large(), "v1", request).cut(100_000),
@@ -190,7 +221,8 @@ fn download_size_is_limited() {
 
 #[test]
 fn slow_download_times_out() {
-    let mut fixture = DownloadFixture::new(|_| Reply::body(large()).slow(Duration::from_millis(20)));
+    let mut fixture =
+        DownloadFixture::new(|_| Reply::body(large()).slow(Duration::from_millis(20)));
     fixture.settings.timeout = Duration::from_millis(700);
     let error = fixture.refusal("/pub/a");
     assert!(matches!(error, AcquireError::TimedOut { .. }), "{error}");
@@ -199,16 +231,20 @@ fn slow_download_times_out() {
 
 #[test]
 fn login_goes_only_beneath_its_prefix() {
-    let mut fixture = DownloadFixture::new(|request| match (request.path.as_str(), request.authorization.as_deref()) {
-        ("/pub/own/a", Some("Basic YTpi")) => Reply::redirect("/pub/token/b"),
-        ("/pub/token/b", Some("Bearer c")) => Reply::redirect("/pub/c"),
-        ("/pub/c", None) => Reply::body("c"),
-        _ => Reply::status(401),
+    let mut fixture = DownloadFixture::new(|request| {
+        match (request.path.as_str(), request.authorization.as_deref()) {
+            ("/pub/own/a", Some("Basic YTpi")) => Reply::redirect("/pub/token/b"),
+            ("/pub/token/b", Some("Bearer c")) => Reply::redirect("/pub/c"),
+            ("/pub/c", None) => Reply::body("c"),
+            _ => Reply::status(401),
+        }
     });
     assert!(fixture.refusal("/pub/own/a").hint().unwrap().contains("--url-logins"));
     let base = fixture.server.address("/pub");
     fixture.settings.logins =
-        format!("# ours\n{base}/own login a:b\n{base}/token  header Authorization: Bearer c\n").parse().unwrap();
+        format!("# ours\n{base}/own login a:b\n{base}/token  header Authorization: Bearer c\n")
+            .parse()
+            .unwrap();
     fixture.fetch("/pub/own/a", AssetDigest::of(b"c")).unwrap();
     assert_eq!(format!("\n{base} a:b").parse::<Logins>().unwrap_err(), 2);
 }
@@ -230,17 +266,22 @@ fn redirects_must_stay_allowed() {
     let refusal = |path: &str| {
         let error = fixture.refusal(path);
         match error {
-            AcquireError::Redirect { ref to, ref reason } => (to.clone(), reason.clone(), error.hint()),
+            AcquireError::Redirect { ref to, ref reason } => {
+                (to.clone(), reason.clone(), error.hint())
+            }
             other => panic!("{path}: {other}"),
         }
     };
     let (to, reason, hint) = refusal("/pub/out");
     assert_eq!(to, fixture.server.address("/private/a"), "without its query");
-    assert!(matches!(reason, RedirectError::NotAllowed { .. }) && hint.unwrap().contains("/private/"));
+    assert!(
+        matches!(reason, RedirectError::NotAllowed { .. }) && hint.unwrap().contains("/private/")
+    );
     assert!(matches!(refusal("/pub/other-host").1, RedirectError::NotAllowed { .. }));
     assert!(matches!(refusal("/pub/plain").1, RedirectError::NotAnAddress { .. }));
     assert!(matches!(refusal("/pub/loop").1, RedirectError::TooMany { limit: 5 }));
-    let loops = fixture.server.requests().iter().filter(|request| request.path == "/pub/loop").count();
+    let loops =
+        fixture.server.requests().iter().filter(|request| request.path == "/pub/loop").count();
     assert_eq!(loops, 6, "expected one request and five redirects");
     assert!(fixture.server.requests().iter().all(|request| !request.path.starts_with("/private")));
 }
@@ -250,7 +291,10 @@ fn untrusted_certificate_is_rejected() {
     let mut fixture = DownloadFixture::new(|_| Reply::body("a"));
     fixture.settings.ca_file = None;
     let error = fixture.refusal("/pub/a");
-    assert!(matches!(&error, AcquireError::Tls { host, .. } if host.starts_with("localhost:")), "{error}");
+    assert!(
+        matches!(&error, AcquireError::Tls { host, .. } if host.starts_with("localhost:")),
+        "{error}"
+    );
     assert!(error.hint().unwrap().contains("--ca-file"));
     assert_eq!(fixture.server.requests(), []);
 }
@@ -262,7 +306,10 @@ fn http_and_connection_errors_are_reported() {
     let closed = "https://localhost:1/pub";
     fixture.settings.addresses = vec![closed.parse().unwrap()];
     let error = fixture.acquirer().fetch(closed, AssetDigest::of(b"a")).unwrap_err();
-    assert!(matches!(&error, AcquireError::Unreachable { host, .. } if host == "localhost:1"), "{error}");
+    assert!(
+        matches!(&error, AcquireError::Unreachable { host, .. } if host == "localhost:1"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -270,19 +317,31 @@ fn proxy_is_used_except_for_no_proxy() {
     let mut fixture = DownloadFixture::new(|_| Reply::body("a"));
     let proxy = Proxy::start(true);
     let port = fixture.server.port();
-    fixture.settings.proxy = ProxySettings { https: Some(proxy.address()), none: "localhost".into() };
-    fixture.settings.addresses =
-        vec![format!("https://files.test:{port}/").parse().unwrap(), fixture.server.address("/").parse().unwrap()];
+    fixture.settings.proxy =
+        ProxySettings { https: Some(proxy.address()), none: "localhost".into() };
+    fixture.settings.addresses = vec![
+        format!("https://files.test:{port}/").parse().unwrap(),
+        fixture.server.address("/").parse().unwrap(),
+    ];
     fixture.fetch("/pub/a", AssetDigest::of(b"a")).unwrap();
     assert_eq!(proxy.requests(), Vec::<String>::new());
     std::fs::remove_dir_all(fixture.cache()).unwrap();
-    fixture.acquirer().fetch(&format!("https://files.test:{port}/pub/a"), AssetDigest::of(b"a")).unwrap();
+    fixture
+        .acquirer()
+        .fetch(&format!("https://files.test:{port}/pub/a"), AssetDigest::of(b"a"))
+        .unwrap();
     assert_eq!(proxy.requests(), [format!("files.test:{port}")]);
 
     let shut = Proxy::start(false);
     fixture.settings.proxy = ProxySettings { https: Some(shut.address()), none: String::new() };
-    let error = fixture.acquirer().fetch(&fixture.server.address("/pub/b"), AssetDigest::of(b"b")).unwrap_err();
-    assert!(matches!(error, AcquireError::Proxy { .. }) && error.hint().unwrap().contains("no_proxy"), "{error}");
+    let error = fixture
+        .acquirer()
+        .fetch(&fixture.server.address("/pub/b"), AssetDigest::of(b"b"))
+        .unwrap_err();
+    assert!(
+        matches!(error, AcquireError::Proxy { .. }) && error.hint().unwrap().contains("no_proxy"),
+        "{error}"
+    );
 }
 
 #[derive(Default)]

@@ -28,11 +28,20 @@ fn drift_is_reported_and_repaired() {
     node.write("root/srv/a", "edited by hand\n");
     let plan = node.noop("site");
     let found = of(&plan, "file.a");
-    assert_eq!((found.outcome, found.drift, exit_code(&plan, true)), (Outcome::WouldChange, true, 2));
+    assert_eq!(
+        (found.outcome, found.drift, exit_code(&plan, true)),
+        (Outcome::WouldChange, true, 2)
+    );
     let report = node.apply("site");
     let repaired = of(&report, "file.a");
-    assert_eq!((repaired.outcome, repaired.drift, report.summary().drifted), (Outcome::Changed, true, 1));
-    assert_eq!(repaired.changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(), ["content"]);
+    assert_eq!(
+        (repaired.outcome, repaired.drift, report.summary().drifted),
+        (Outcome::Changed, true, 1)
+    );
+    assert_eq!(
+        repaired.changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(),
+        ["content"]
+    );
     assert_eq!(node.read("/srv/a"), "one\n");
     assert!(!of(&node.noop("site"), "file.a").drift);
 }
@@ -45,7 +54,10 @@ fn removed_object_is_recreated() {
     fs::remove_file(node.rooted("/srv/a")).unwrap();
     let report = node.apply("site");
     let created = of(&report, "file.a");
-    assert_eq!((created.outcome, created.action, created.drift), (Outcome::Changed, Action::Create, true));
+    assert_eq!(
+        (created.outcome, created.action, created.drift),
+        (Outcome::Changed, Action::Create, true)
+    );
 }
 
 #[test]

@@ -23,10 +23,13 @@ resource "refreshable" "b" {
 "#;
 
 /// Manifest that claims `/srv/b.also`.
-const HOLDER: &str = "resource \"file\" \"also\" {\n  path = \"/srv/b.also\"\n  content = \"x\"\n}\n";
+const HOLDER: &str =
+    "resource \"file\" \"also\" {\n  path = \"/srv/b.also\"\n  content = \"x\"\n}\n";
 
 fn node(manifest: &str) -> InProcessNode {
-    let node = InProcessNode::new().with_module("refreshable", guests::REFRESHABLE).allowing("refreshable");
+    let node = InProcessNode::new()
+        .with_module("refreshable", guests::REFRESHABLE)
+        .allowing("refreshable");
     node.compile("site", manifest);
     node
 }
@@ -35,11 +38,14 @@ fn node(manifest: &str) -> InProcessNode {
 #[track_caller]
 fn assert_refused(node: &InProcessNode, report: &Report, holder: &str) {
     let it = of(report, "refreshable.b");
-    let failure = it.failure.as_ref().unwrap_or_else(|| panic!("the resource must be refused: {it:?}"));
+    let failure =
+        it.failure.as_ref().unwrap_or_else(|| panic!("the resource must be refused: {it:?}"));
     assert_eq!((it.outcome, failure.phase), (Outcome::Refused, ReportedPhase::Inspect));
     assert_eq!(
         failure.message,
-        format!("`refreshable.b` of `site` cannot claim path `/srv/b.also`: already claimed by {holder}")
+        format!(
+            "`refreshable.b` of `site` cannot claim path `/srv/b.also`: already claimed by {holder}"
+        )
     );
     assert!(
         node.ledger().intents.iter().all(|intent| intent.resource != "refreshable.b"),
@@ -74,8 +80,9 @@ fn late_claim_respects_same_catalog() {
 
 #[test]
 fn claim_is_acquired_before_shared_action() {
-    let node =
-        node("resource \"refreshable\" \"a\" { path = \"/srv/a\" }\nresource \"refreshable\" \"b\" { path = \"/srv/b\" }\n");
+    let node = node(
+        "resource \"refreshable\" \"a\" { path = \"/srv/a\" }\nresource \"refreshable\" \"b\" { path = \"/srv/b\" }\n",
+    );
     node.compile("other", HOLDER);
     let _ = node.apply("other");
     node.write("root/srv/a.reload", "");
@@ -83,7 +90,10 @@ fn claim_is_acquired_before_shared_action() {
     let moved = node.rooted("/srv/b.moved");
     let watch: runtime_state::journal::JournalObserver = Arc::new(move |moment, entry| {
         let is_first = entry.resource.as_ref().is_some_and(|id| id.to_string() == "refreshable.a");
-        if moment == CommitPhase::AfterDurable && is_first && entry.event == JournalEvent::Intent(IntentEvent::Intended) {
+        if moment == CommitPhase::AfterDurable
+            && is_first
+            && entry.event == JournalEvent::Intent(IntentEvent::Intended)
+        {
             fs::write(&moved, "").unwrap();
         }
     });

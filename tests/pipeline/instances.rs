@@ -4,7 +4,8 @@ use runtime_engine::{DefinitionError, OneInstance, on_large_stack};
 use serde_json::json;
 use testkit::{code_cache, guests};
 
-/// Returns true if the instance serves the next resource after `calls` calls with an argument of `size` bytes.
+/// Returns true if the instance serves the next resource after `calls` calls with an argument of
+/// `size` bytes.
 fn is_instance_reused(component: &[u8], calls: usize, size: usize) -> bool {
     let module = code_cache::engine().load(component).unwrap();
     on_large_stack(|| {

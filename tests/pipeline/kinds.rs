@@ -11,7 +11,8 @@ use rustix::fs::{CWD, FileType, Mode, makedev, mknodat};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, of};
 
-const FOUND: [&str; 9] = ["nothing", "file", "empty", "full", "symlink", "pipe", "socket", "device", "block"];
+const FOUND: [&str; 9] =
+    ["nothing", "file", "empty", "full", "symlink", "pipe", "socket", "device", "block"];
 
 const DESIRED: [&str; 4] = ["file", "directory", "symlink", "absent"];
 
@@ -50,7 +51,11 @@ fn kind_of(path: &Path) -> &'static str {
 }
 
 /// Returns the expected kind after the run, and the expected action or the start of the error.
-fn expected(found: &'static str, desired: &str, force: bool) -> (&'static str, Result<Action, String>) {
+fn expected(
+    found: &'static str,
+    desired: &str,
+    force: bool,
+) -> (&'static str, Result<Action, String>) {
     let is_desired = match desired {
         "directory" => matches!(found, "empty" | "full"),
         "absent" => found == "nothing",
@@ -105,10 +110,20 @@ fn every_kind_converges_or_fails() {
         let resource = of(&first, &format!("file.{name}"));
         match did {
             Ok(action) => {
-                let outcome = if *action == Action::Unchanged { Outcome::Unchanged } else { Outcome::Changed };
-                assert_eq!((resource.outcome, resource.action), (outcome, *action), "{name}: {resource:?}");
+                let outcome = if *action == Action::Unchanged {
+                    Outcome::Unchanged
+                } else {
+                    Outcome::Changed
+                };
+                assert_eq!(
+                    (resource.outcome, resource.action),
+                    (outcome, *action),
+                    "{name}: {resource:?}"
+                );
             }
-            Err(message) => assert_eq!(&resource.failure.as_ref().unwrap().message, message, "{name}"),
+            Err(message) => {
+                assert_eq!(&resource.failure.as_ref().unwrap().message, message, "{name}")
+            }
         }
         assert_eq!(kind_of(&node.rooted(&format!("/srv/{name}"))), *there, "{name}");
     }
@@ -130,7 +145,9 @@ fn special_mode_bits_survive_owner_change() {
     node.write("root/srv/kept", "old");
     chown(node.rooted("/srv/kept"), Some(7), Some(7)).unwrap();
     fs::set_permissions(node.rooted("/srv/kept"), fs::Permissions::from_mode(0o2755)).unwrap();
-    let file = |name: &str, more: &str| format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n{more}}}\n");
+    let file = |name: &str, more: &str| {
+        format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n{more}}}\n")
+    };
     let site = [
         file("tool", "  content = \"new\"\n  mode = \"u=rwxs,g=rxs,o=rx\"\n  owner = \"web\"\n"),
         file("kept", "  owner = \"web\"\n"),
@@ -146,7 +163,10 @@ fn special_mode_bits_survive_owner_change() {
     };
     assert_eq!(of("tool"), (0o6755, 33, 0));
     assert_eq!(of("kept"), (0o755, 33, 7), "a new owner clears bits that are not declared");
-    assert_eq!((of("shared"), of("team"), of("plain")), ((0o1777, 0, 0), (0o2770, 0, 33), (0o755, 0, 0)));
+    assert_eq!(
+        (of("shared"), of("team"), of("plain")),
+        ((0o1777, 0, 0), (0o2770, 0, 33), (0o755, 0, 0))
+    );
     assert_all(&node.apply("site"), Outcome::Unchanged);
     fs::set_permissions(node.rooted("/srv/plain"), fs::Permissions::from_mode(0o4755)).unwrap();
     let report = node.apply("site");

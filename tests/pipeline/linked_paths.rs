@@ -22,8 +22,13 @@ fn node() -> InProcessNode {
 #[test]
 fn linked_duplicate_refuses_every_run() {
     let node = node();
-    node.compile("site", &(file("linked", "/etc/nginx/a", "a") + &file("real", "/srv/nginx/a", "b")));
-    for error in [node.try_noop("site"), node.try_apply("site"), node.try_apply("site")].map(Result::unwrap_err) {
+    node.compile(
+        "site",
+        &(file("linked", "/etc/nginx/a", "a") + &file("real", "/srv/nginx/a", "b")),
+    );
+    for error in [node.try_noop("site"), node.try_apply("site"), node.try_apply("site")]
+        .map(Result::unwrap_err)
+    {
         assert_eq!(error_code(&error), 4);
         assert_eq!(
             error_message(&error),
@@ -65,12 +70,29 @@ fn link_created_during_run_is_detected() {
     // resource runs.
     node.write("root/srv/nginx/a", "b");
     let link = "resource \"file\" \"link\" {\n  path = \"/etc/nginx\"\n  ensure = \"symlink\"\n  target = \"/srv/nginx\"\n}\n";
-    node.compile("site", &(link.to_owned() + &file("linked", "/etc/nginx/a", "a") + &file("real", "/srv/nginx/a", "b")));
+    node.compile(
+        "site",
+        &(link.to_owned()
+            + &file("linked", "/etc/nginx/a", "a")
+            + &file("real", "/srv/nginx/a", "b")),
+    );
     let report = node.apply("site");
     let resource = of(&report, "file.linked");
     let failure = resource.failure.as_ref().unwrap();
     assert_eq!(resource.outcome, Outcome::Refused, "{failure:?}");
-    assert!(failure.message.ends_with("`file.real` already claims the same object under the path `/srv/nginx/a`"), "{failure:?}");
-    assert_eq!((of(&report, "file.real").outcome, node.read("/srv/nginx/a").as_str()), (Outcome::Unchanged, "b"));
-    assert_eq!(error_code(&node.try_apply("site").unwrap_err()), 4, "the next run must be refused before any change");
+    assert!(
+        failure
+            .message
+            .ends_with("`file.real` already claims the same object under the path `/srv/nginx/a`"),
+        "{failure:?}"
+    );
+    assert_eq!(
+        (of(&report, "file.real").outcome, node.read("/srv/nginx/a").as_str()),
+        (Outcome::Unchanged, "b")
+    );
+    assert_eq!(
+        error_code(&node.try_apply("site").unwrap_err()),
+        4,
+        "the next run must be refused before any change"
+    );
 }

@@ -6,13 +6,17 @@ use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
 use std::sync::Arc;
 
 use runtime_model::report::{Outcome, Report, RunMode};
-use runtime_state::journal::{CommitPhase, IntentEvent, JournalEntry, JournalEvent, JournalObserver};
+use runtime_state::journal::{
+    CommitPhase, IntentEvent, JournalEntry, JournalEvent, JournalObserver,
+};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all, error_code, of};
 
 /// Returns a file resource with more attributes.
 fn motd(more: &str) -> String {
-    format!("resource \"file\" \"motd\" {{\n  path    = \"/srv/motd\"\n  content = \"new\\n\"\n  mode    = \"0640\"\n{more}}}\n")
+    format!(
+        "resource \"file\" \"motd\" {{\n  path    = \"/srv/motd\"\n  content = \"new\\n\"\n  mode    = \"0640\"\n{more}}}\n"
+    )
 }
 
 /// Returns a file resource that follows a link at its path to these targets.
@@ -36,18 +40,29 @@ fn failure(report: &Report) -> String {
 }
 
 fn assert_untouched(node: &InProcessNode) {
-    assert_eq!((node.read("/srv/real"), node.read("/srv/other")), ("old\n".into(), "other\n".into()));
-    assert_eq!(fs::read_dir(node.rooted("/srv")).unwrap().count(), 3, "no temporary file may remain");
+    assert_eq!(
+        (node.read("/srv/real"), node.read("/srv/other")),
+        ("old\n".into(), "other\n".into())
+    );
+    assert_eq!(
+        fs::read_dir(node.rooted("/srv")).unwrap().count(),
+        3,
+        "no temporary file may remain"
+    );
 }
 
 #[test]
 fn unexpected_link_error_names_options() {
-    let directory = "resource \"file\" \"motd\" {\n  path   = \"/srv/motd\"\n  ensure = \"directory\"\n}\n";
+    let directory =
+        "resource \"file\" \"motd\" {\n  path   = \"/srv/motd\"\n  ensure = \"directory\"\n}\n";
     for (manifest, desired_kind) in [(motd(""), "file"), (directory.to_owned(), "directory")] {
         let node = node(&manifest);
         let message = failure(&node.apply("site"));
         let way = "set `links = \"replace\"` to replace the link, or `links = \"follow\"` to manage its destination";
-        assert_eq!(message, format!("expected a {desired_kind} at the path, found a symlink; {way}"));
+        assert_eq!(
+            message,
+            format!("expected a {desired_kind} at the path, found a symlink; {way}")
+        );
         assert_untouched(&node);
     }
 }
@@ -60,8 +75,7 @@ fn replacing_link_keeps_its_target() {
     assert_eq!((node.read("/srv/motd"), node.read("/srv/real")), ("new\n".into(), "old\n".into()));
     assert_all(&node.apply("site"), Outcome::Unchanged);
 
-    let directory =
-        "resource \"file\" \"motd\" {\n  path   = \"/srv/motd\"\n  ensure = \"directory\"\n  links  = \"replace\"\n}\n";
+    let directory = "resource \"file\" \"motd\" {\n  path   = \"/srv/motd\"\n  ensure = \"directory\"\n  links  = \"replace\"\n}\n";
     let node = self::node(directory);
     assert_all(&node.apply("site"), Outcome::Changed);
     assert!(fs::symlink_metadata(node.rooted("/srv/motd")).unwrap().is_dir());
@@ -71,20 +85,27 @@ fn replacing_link_keeps_its_target() {
     let node = InProcessNode::new();
     fs::create_dir(node.rooted("/srv/motd")).unwrap();
     node.compile("site", &other_kind);
-    assert!(failure(&node.apply("site")).contains("set `force = true`"), "replacing anything but a link must need `force`");
+    assert!(
+        failure(&node.apply("site")).contains("set `force = true`"),
+        "replacing anything but a link must need `force`"
+    );
 }
 
 #[test]
 fn followed_link_manages_its_target() {
     let node = node(&following("\"/srv/elsewhere\", \"/srv/real\""));
     let plan = node.noop("site");
-    let content = of(&plan, "file.motd").changes.iter().find(|change| change.attribute == "content").unwrap();
+    let content =
+        of(&plan, "file.motd").changes.iter().find(|change| change.attribute == "content").unwrap();
     assert_eq!(content.reason, "the content differs; the link at the path points to `/srv/real`");
     assert!(content.diff.as_deref().unwrap().contains("-old"), "{content:?}");
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_eq!(fs::read_link(node.rooted("/srv/motd")).unwrap().to_str(), Some("real"));
     assert_eq!(node.read("/srv/real"), "new\n");
-    assert_eq!(fs::metadata(node.rooted("/srv/real")).unwrap().permissions().mode() & 0o7777, 0o640);
+    assert_eq!(
+        fs::metadata(node.rooted("/srv/real")).unwrap().permissions().mode() & 0o7777,
+        0o640
+    );
     assert_all(&node.apply("site"), Outcome::Unchanged);
     node.ledger().assert_settled();
 }
@@ -94,17 +115,24 @@ fn follow_handles_missing_and_dangling_links() {
     let node = InProcessNode::new();
     node.compile("site", &following("\"/srv/real\""));
     assert_all(&node.apply("site"), Outcome::Changed);
-    assert!(fs::symlink_metadata(node.rooted("/srv/motd")).unwrap().is_file() && !node.rooted("/srv/real").exists());
+    assert!(
+        fs::symlink_metadata(node.rooted("/srv/motd")).unwrap().is_file()
+            && !node.rooted("/srv/real").exists()
+    );
 
     let node = self::node(&following("\"/srv/real\""));
     fs::remove_file(node.rooted("/srv/real")).unwrap();
     assert_all(&node.apply("site"), Outcome::Changed);
-    assert_eq!((node.rooted("/srv/motd").is_symlink(), node.read("/srv/real")), (true, "new\n".into()));
+    assert_eq!(
+        (node.rooted("/srv/motd").is_symlink(), node.read("/srv/real")),
+        (true, "new\n".into())
+    );
 }
 
 #[test]
 fn followed_link_keeps_backup_at_target() {
-    let node = node(&motd("  links    = \"follow\"\n  leads_to = [\"/srv/real\"]\n  backup   = 1\n"));
+    let node =
+        node(&motd("  links    = \"follow\"\n  leads_to = [\"/srv/real\"]\n  backup   = 1\n"));
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_eq!(node.read("/srv/real.~1~"), "old\n");
     assert!(!node.rooted("/srv/motd.~1~").exists());
@@ -114,7 +142,12 @@ fn followed_link_keeps_backup_at_target() {
 fn unlisted_link_target_is_refused() {
     let node = node(&following("\"/srv/expected\""));
     let message = failure(&node.apply("site"));
-    assert!(message.starts_with("the link at the path points to `/srv/real`, which is not listed in `leads_to`"), "{message}");
+    assert!(
+        message.starts_with(
+            "the link at the path points to `/srv/real`, which is not listed in `leads_to`"
+        ),
+        "{message}"
+    );
     assert_untouched(&node);
     fs::remove_file(node.rooted("/srv/motd")).unwrap();
     symlink("/etc/passwd", node.rooted("/srv/motd")).unwrap();
@@ -150,8 +183,9 @@ fn link_target_needs_grant() {
 fn possible_link_targets_are_claimed() {
     let node = node(&following("\"/srv/real\""));
     let real = "resource \"file\" \"real\" {\n  path = \"/srv/real\"\n}\n";
-    let message =
-        testkit::in_process_node::error_message(&node.try_compile("both", &(following("\"/srv/real\"") + real)).unwrap_err());
+    let message = testkit::in_process_node::error_message(
+        &node.try_compile("both", &(following("\"/srv/real\"") + real)).unwrap_err(),
+    );
     assert!(message.contains("both manage the path"), "{message}");
     let _ = node.apply("site");
     node.compile("other", real);
@@ -162,19 +196,25 @@ fn possible_link_targets_are_claimed() {
 fn apply_turned(node: &InProcessNode, target: &'static str) -> Report {
     let link = node.rooted("/srv/motd");
     let watch: JournalObserver = Arc::new(move |moment: CommitPhase, entry: &JournalEntry| {
-        if moment == CommitPhase::AfterDurable && entry.event == JournalEvent::Intent(IntentEvent::Intended) {
+        if moment == CommitPhase::AfterDurable
+            && entry.event == JournalEvent::Intent(IntentEvent::Intended)
+        {
             fs::remove_file(&link).unwrap();
             symlink(target, &link).unwrap();
         }
     });
-    runtime_node::apply(&node.request("site", RunMode::Apply), &Recorder::default(), Some(watch)).unwrap()
+    runtime_node::apply(&node.request("site", RunMode::Apply), &Recorder::default(), Some(watch))
+        .unwrap()
 }
 
 #[test]
 fn link_redirected_after_check_fails() {
     let node = node(&following("\"/srv/real\""));
     let message = failure(&apply_turned(&node, "/srv/other"));
-    assert!(message.contains("points to `/srv/other`, which is not listed in `leads_to`"), "{message}");
+    assert!(
+        message.contains("points to `/srv/other`, which is not listed in `leads_to`"),
+        "{message}"
+    );
     assert_untouched(&node);
 
     let node = self::node(&following("\"/srv/real\", \"/srv/other\""));

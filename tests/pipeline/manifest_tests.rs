@@ -69,7 +69,9 @@ fn site() -> CompiledManifest {
     let inputs = VariableInputs::default();
     let directory = tempfile::tempdir().unwrap();
     let places = DownloadDirectories { cache: None, scratch: directory.path().to_owned() };
-    let acquirer = Acquirer::new(directory.path(), SourceSettings::default(), places, Arc::new(NoProgress)).unwrap();
+    let acquirer =
+        Acquirer::new(directory.path(), SourceSettings::default(), places, Arc::new(NoProgress))
+            .unwrap();
     let sources = CompileInputs {
         inputs: &inputs,
         facts: None,
@@ -84,12 +86,24 @@ fn site() -> CompiledManifest {
         compile::AssetLocation::Stored(stored) => panic!("{stored:?}"),
     };
     let bytes = compiled.assets.iter().map(|(digest, asset)| (*digest, bytes(asset))).collect();
-    CompiledManifest { catalog: compiled.catalog, modules, contents: CountingAssets { bytes, reads: Cell::new(0) } }
+    CompiledManifest {
+        catalog: compiled.catalog,
+        modules,
+        contents: CountingAssets { bytes, reads: Cell::new(0) },
+    }
 }
 
 impl CompiledManifest {
-    fn evaluate(&self, id: &str, expectation: &Expectation) -> Result<Vec<String>, ExpectationError> {
-        let compiled = TestedManifest { catalog: &self.catalog, modules: &self.modules, contents: &self.contents };
+    fn evaluate(
+        &self,
+        id: &str,
+        expectation: &Expectation,
+    ) -> Result<Vec<String>, ExpectationError> {
+        let compiled = TestedManifest {
+            catalog: &self.catalog,
+            modules: &self.modules,
+            contents: &self.contents,
+        };
         let mismatches = evaluate(&compiled, &id.parse().unwrap(), expectation)?;
         Ok(mismatches.iter().map(ToString::to_string).collect())
     }
@@ -124,18 +138,29 @@ fn attributes_compare_by_canonical_value() {
 fn content_is_read_once() {
     use ContentMatcher::{Contains, Equals, Lacks, Matches, Unmanaged};
     let site = site();
-    let right = [Equals("Welcome\nto db1\n".into()), Contains("db1".into()), Lacks("db2".into()), Matches(r"^to \w+$".into())];
+    let right = [
+        Equals("Welcome\nto db1\n".into()),
+        Contains("db1".into()),
+        Lacks("db2".into()),
+        Matches(r"^to \w+$".into()),
+    ];
     assert_eq!(site.evaluate("file.motd", &content(&right)).unwrap(), [""; 0]);
     assert_eq!(site.contents.reads.get(), 1);
     let wrong = [Contains("db2".into()), Unmanaged];
     assert_eq!(
         site.evaluate("file.motd", &content(&wrong)).unwrap(),
-        ["the content is \"Welcome\\nto db1\\n\", expected text with \"db2\"", "the content is managed, expected none"]
+        [
+            "the content is \"Welcome\\nto db1\\n\", expected text with \"db2\"",
+            "the content is managed, expected none"
+        ]
     );
     assert_eq!(site.evaluate("file.directory", &content(&[Unmanaged])).unwrap(), [""; 0]);
     let none = site.evaluate("file.directory", &content(&[Contains("x".into())])).unwrap();
     assert_eq!(none, ["the content is not managed, expected text with \"x\""]);
-    assert!(site.refusal("file.motd", &content(&[Matches("(".into())])).contains("not a valid regular expression"));
+    assert!(
+        site.refusal("file.motd", &content(&[Matches("(".into())]))
+            .contains("not a valid regular expression")
+    );
 }
 
 #[test]
@@ -145,18 +170,41 @@ fn invalid_expectations_are_errors() {
         site.refusal("file.motd", &attributes(json!({"colour": null}))),
         "`file.motd` has no attribute `colour`; it has `path`, `ensure`, `force`, `links`, `leads_to`, `parents`, `if_exists`, `content`, `source`, `checksum`, `owner`, `group`, `mode`, `write`, `backup`, `validate`, `target`"
     );
-    assert!(site.refusal("file.motd", &attributes(json!({"content": "x"}))).contains("test the managed content instead"));
-    assert!(site.refusal("file.mot", &Expectation::default()).contains("did you mean `file.motd`?"));
-    assert!(site.refusal("file.later", &Expectation::default()).contains("is known only on the node"));
+    assert!(
+        site.refusal("file.motd", &attributes(json!({"content": "x"})))
+            .contains("test the managed content instead")
+    );
+    assert!(
+        site.refusal("file.mot", &Expectation::default()).contains("did you mean `file.motd`?")
+    );
+    assert!(
+        site.refusal("file.later", &Expectation::default()).contains("is known only on the node")
+    );
 }
 
 #[test]
 fn sensitive_values_are_hidden() {
     let mut site = site();
-    let resource = site.catalog.resources.iter_mut().find(|resource| resource.id.to_string() == "file.motd").unwrap();
-    let CatalogState::Compiled { semantics, .. } = &mut resource.state else { panic!("it is compiled") };
+    let resource = site
+        .catalog
+        .resources
+        .iter_mut()
+        .find(|resource| resource.id.to_string() == "file.motd")
+        .unwrap();
+    let CatalogState::Compiled { semantics, .. } = &mut resource.state else {
+        panic!("it is compiled")
+    };
     semantics.sensitive = true;
-    let expectation = Expectation { content: vec![ContentMatcher::Equals("hunter2".into())], ..attributes(json!({"mode": "7"})) };
+    let expectation = Expectation {
+        content: vec![ContentMatcher::Equals("hunter2".into())],
+        ..attributes(json!({"mode": "7"}))
+    };
     let failures = site.evaluate("file.motd", &expectation).unwrap();
-    assert_eq!(failures, ["`mode` is (sensitive), expected (sensitive)", "the content is (sensitive), expected (sensitive)"]);
+    assert_eq!(
+        failures,
+        [
+            "`mode` is (sensitive), expected (sensitive)",
+            "the content is (sensitive), expected (sensitive)"
+        ]
+    );
 }

@@ -22,7 +22,8 @@ fn hosts_share_instance_slots() {
         }
     "#;
     node.write("site/site.hcl", site);
-    let (prepared, start) = (Preparation::new(&node.compile_request("site")).unwrap(), Barrier::new(HOSTS));
+    let (prepared, start) =
+        (Preparation::new(&node.compile_request("site")).unwrap(), Barrier::new(HOSTS));
     std::thread::scope(|scope| {
         for _ in 0..HOSTS {
             scope.spawn(|| {

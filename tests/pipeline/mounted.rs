@@ -12,7 +12,10 @@ fn node(more: &str) -> (InProcessNode, Mount) {
     let node = InProcessNode::new();
     node.write("hosts", "127.0.0.1 localhost\n");
     node.write("root/etc/hosts", "");
-    node.compile("site", &format!("resource \"file\" \"hosts\" {{\n  path = \"/etc/hosts\"\n  {more}\n}}\n"));
+    node.compile(
+        "site",
+        &format!("resource \"file\" \"hosts\" {{\n  path = \"/etc/hosts\"\n  {more}\n}}\n"),
+    );
     let mount = Mount::bind(&node.path("hosts"), &node.rooted("/etc/hosts"));
     (node, mount)
 }

@@ -43,12 +43,15 @@ fn plan_predicts_apply() {
             resource
                 .changes
                 .iter()
-                .map(|change| (change.attribute.clone(), change.before.clone(), change.after.clone()))
+                .map(|change| {
+                    (change.attribute.clone(), change.before.clone(), change.after.clone())
+                })
                 .collect::<Vec<_>>()
         };
         assert_eq!(describe_changes(planned), describe_changes(done));
     }
-    let content = of(&plan, "file.a").changes.iter().find(|change| change.attribute == "content").unwrap();
+    let content =
+        of(&plan, "file.a").changes.iter().find(|change| change.attribute == "content").unwrap();
     let diff = content.diff.as_deref().unwrap();
     assert!(diff.contains("-three") && diff.contains("+two"), "{diff}");
 }
@@ -70,7 +73,11 @@ fn refused_plan_changes_nothing() {
     let _ = node.apply("site");
     node.compile("other", &SITE.replace("one", "mine"));
     let before = (node.exact(), testkit::Tree::exact(&node.path("state")));
-    let error = testkit::in_process_node::apply(&node.request("other", RunMode::Noop), &Recorder::default()).unwrap_err();
+    let error = testkit::in_process_node::apply(
+        &node.request("other", RunMode::Noop),
+        &Recorder::default(),
+    )
+    .unwrap_err();
     assert_eq!(testkit::in_process_node::error_code(&error), 4, "{error}");
     assert_eq!((node.exact(), testkit::Tree::exact(&node.path("state"))), before);
 }

@@ -52,7 +52,11 @@ fn replaced_for(report: &ResourceReport) -> Vec<&str> {
 fn object_is_created_updated_and_deleted() {
     let node = node();
     let created = apply(&node, "size = 1");
-    assert_eq!((created.outcome, created.action), (Outcome::Changed, Action::Create), "{created:?}");
+    assert_eq!(
+        (created.outcome, created.action),
+        (Outcome::Changed, Action::Create),
+        "{created:?}"
+    );
     let first = id(&node);
     assert_eq!(apply(&node, "size = 2").action, Action::Update);
     assert_eq!((id(&node), &stored(&node, "/srv/one/a")["size"]), (first, &json!(2)));
@@ -66,7 +70,10 @@ fn replaced_attribute_names_its_reason() {
     let node = node();
     let _ = apply(&node, "filesystem = \"ext4\"\n  size = 5");
     let first = id(&node);
-    node.compile("site", &site(&[volume("a", "filesystem = \"xfs\"\n  size = 5")], "server = \"/srv/one\""));
+    node.compile(
+        "site",
+        &site(&[volume("a", "filesystem = \"xfs\"\n  size = 5")], "server = \"/srv/one\""),
+    );
     let plan = node.noop("site");
     assert_eq!(replaced_for(of(&plan, "volume.a")), ["filesystem"]);
     assert_eq!(id(&node), first);
@@ -97,7 +104,9 @@ fn equivalent_value_changes_nothing() {
     assert_eq!(node.exact(), before);
     let recorded = std::fs::read(node.path("state/state.db")).unwrap();
     let wal = std::fs::read(node.path("state/state.db-wal")).unwrap_or_default();
-    let has = |text: &[u8]| [&recorded, &wal].iter().any(|bytes| bytes.windows(text.len()).any(|part| part == text));
+    let has = |text: &[u8]| {
+        [&recorded, &wal].iter().any(|bytes| bytes.windows(text.len()).any(|part| part == text))
+    };
     assert!(has(b"\"filesystem\":\"EXT4\""), "the accepted value must be recorded");
 }
 
@@ -110,9 +119,16 @@ fn other_server_replaces_object() {
     };
     let _ = configured("server = \"/srv/one\"");
     let before = node.exact();
-    assert_eq!(configured("server = \"/srv/one\"\n  user = \"admin\"").outcome, Outcome::Unchanged, "a new login is no change");
+    assert_eq!(
+        configured("server = \"/srv/one\"\n  user = \"admin\"").outcome,
+        Outcome::Unchanged,
+        "a new login is no change"
+    );
     assert_eq!(node.exact(), before);
-    assert_eq!(replaced_for(&configured("server = \"/srv/two\"\n  user = \"admin\"")), ["configuration.server"]);
+    assert_eq!(
+        replaced_for(&configured("server = \"/srv/two\"\n  user = \"admin\"")),
+        ["configuration.server"]
+    );
     assert!(!node.rooted("/srv/one/a").exists() && node.rooted("/srv/two/a").exists());
 }
 
@@ -131,7 +147,10 @@ fn unreadable_object_is_not_missing() {
     let before = id(&node);
     node.write("root/srv/one/a.broken", "");
     let failed = apply(&node, "size = 2");
-    assert_eq!((failed.outcome, failed.failure.unwrap().message.as_str()), (Outcome::Failed, "the server does not answer"));
+    assert_eq!(
+        (failed.outcome, failed.failure.unwrap().message.as_str()),
+        (Outcome::Failed, "the server does not answer")
+    );
     assert_eq!(id(&node), before);
 }
 
@@ -163,25 +182,35 @@ fn update_must_keep_id() {
     node.write("root/srv/one/a.other-id", "");
     let failed = apply(&node, "size = 2");
     assert_eq!(failed.outcome, Outcome::Failed);
-    assert!(failed.failure.unwrap().message.contains("an update must not change the stable id `id`"));
+    assert!(
+        failed.failure.unwrap().message.contains("an update must not change the stable id `id`")
+    );
 }
 
 #[test]
 fn other_object_of_same_name_stays() {
     let node = node();
     let others = [volume("b", ""), volume("c", "")].concat();
-    let delete =
-        |resources: &[String]| site(resources, "server = \"/srv/one\"").replace("\"site\"", "\"site\"\n  removed = \"delete\"");
+    let delete = |resources: &[String]| {
+        site(resources, "server = \"/srv/one\"")
+            .replace("\"site\"", "\"site\"\n  removed = \"delete\"")
+    };
     node.compile("site", &delete(&[volume("a", "size = 1"), others.clone()]));
     let _ = node.apply("site");
-    node.write("root/srv/one/a", r#"{"id":"theirs","size":9,"filesystem":"","label":"","restored":0}"#);
+    node.write(
+        "root/srv/one/a",
+        r#"{"id":"theirs","size":9,"filesystem":"","label":"","restored":0}"#,
+    );
     let before = node.exact();
 
     node.compile("site", &delete(&[volume("a", "size = 2"), others.clone()]));
     let plan = node.noop("site");
     let resource = of(&plan, "volume.a");
     let message = "another object has the same name: its `id` is not the recorded one";
-    assert_eq!((resource.outcome, resource.failure.as_ref().unwrap().message.as_str()), (Outcome::Refused, message));
+    assert_eq!(
+        (resource.outcome, resource.failure.as_ref().unwrap().message.as_str()),
+        (Outcome::Refused, message)
+    );
     assert_eq!(of(&node.apply("site"), "volume.a").outcome, Outcome::Refused);
 
     node.compile("site", &delete(&[others]));
@@ -189,7 +218,11 @@ fn other_object_of_same_name_stays() {
     let volume = of(&report, "volume.a");
     assert_eq!(volume.outcome, Outcome::Kept, "{volume:?}");
     assert!(
-        volume.reason.as_ref().unwrap().starts_with(&format!("it is no longer declared, but {message}; remove it")),
+        volume
+            .reason
+            .as_ref()
+            .unwrap()
+            .starts_with(&format!("it is no longer declared, but {message}; remove it")),
         "{volume:?}"
     );
     assert_eq!(node.exact(), before);
@@ -199,21 +232,34 @@ fn other_object_of_same_name_stays() {
 fn other_object_may_match_declaration() {
     let node = node();
     let _ = apply(&node, "size = 1");
-    node.write("root/srv/one/a", r#"{"id":"theirs","size":1,"filesystem":"","label":"","restored":0}"#);
+    node.write(
+        "root/srv/one/a",
+        r#"{"id":"theirs","size":1,"filesystem":"","label":"","restored":0}"#,
+    );
     assert_eq!(apply(&node, "size = 1").outcome, Outcome::Unchanged);
     assert_eq!(apply(&node, "size = 2").action, Action::Update, "the object must now be recorded");
-    assert_eq!(apply(&node, "size = 1").outcome, Outcome::Refused, "an object that no run created must not be replaced");
+    assert_eq!(
+        apply(&node, "size = 1").outcome,
+        Outcome::Refused,
+        "an object that no run created must not be replaced"
+    );
 }
 
 #[test]
 fn adopted_object_is_not_replaced() {
     let node = node();
-    node.write("root/srv/one/a", r#"{"id":"theirs","size":9,"filesystem":"ext4","label":"","restored":0}"#);
+    node.write(
+        "root/srv/one/a",
+        r#"{"id":"theirs","size":9,"filesystem":"ext4","label":"","restored":0}"#,
+    );
     assert_eq!(apply(&node, "filesystem = \"ext4\"").outcome, Outcome::Unchanged);
     let resource = apply(&node, "filesystem = \"xfs\"");
     assert_eq!(
         (resource.outcome, resource.failure.unwrap().message.as_str()),
-        (Outcome::Refused, "the object must be replaced because of `filesystem`, but no run of this node created it")
+        (
+            Outcome::Refused,
+            "the object must be replaced because of `filesystem`, but no run of this node created it"
+        )
     );
     assert_eq!(id(&node), json!("theirs"));
 }
@@ -222,7 +268,8 @@ fn adopted_object_is_not_replaced() {
 fn older_record_is_migrated() {
     let node = node();
     let _ = apply(&node, "filesystem = \"ext4\"\n  size = 1");
-    let older = "UPDATE recorded SET schema_version = 1, inputs = replace(inputs, 'filesystem', 'format')";
+    let older =
+        "UPDATE recorded SET schema_version = 1, inputs = replace(inputs, 'filesystem', 'format')";
     Ledger::edit(&node.path("state"), older);
     assert_eq!(apply(&node, "filesystem = \"ext4\"\n  size = 1").outcome, Outcome::Unchanged);
     Ledger::edit(&node.path("state"), older);
@@ -232,18 +279,23 @@ fn older_record_is_migrated() {
 #[test]
 fn newer_record_is_refused() {
     let node = node();
-    let both = [volume("a", "size = 1"), "resource \"file\" \"f\" {\n  path = \"/srv/f\"\n}\n".to_owned()];
+    let both =
+        [volume("a", "size = 1"), "resource \"file\" \"f\" {\n  path = \"/srv/f\"\n}\n".to_owned()];
     let _ = apply_all(&node, &both);
     Ledger::edit(&node.path("state"), "UPDATE recorded SET schema_version = 3");
     let before = node.exact();
     let report = apply_all(&node, &both);
     let message = "schema version 3 of `volume` is on record, and this module has version 2: use a bundle with the newer module";
-    let resource_report = report.iter().find(|resource| resource.id.type_name.as_str() == "volume").unwrap();
+    let resource_report =
+        report.iter().find(|resource| resource.id.type_name.as_str() == "volume").unwrap();
     assert_eq!(
         (resource_report.outcome, resource_report.failure.as_ref().unwrap().message.as_str()),
         (Outcome::Refused, message)
     );
-    assert!(report.iter().any(|resource| resource.outcome == Outcome::Unchanged), "the other resources must still be applied");
+    assert!(
+        report.iter().any(|resource| resource.outcome == Outcome::Unchanged),
+        "the other resources must still be applied"
+    );
     assert_eq!(node.exact(), before);
 }
 
@@ -261,9 +313,16 @@ fn dependent_waits_for_replaced_object() {
 
     node.compile("site", &site(&copies("ext4", "y"), "server = \"/srv/one\""));
     let plan = node.noop("site");
-    assert_eq!((of(&plan, "volume.a").action, of(&plan, "volume.b").outcome), (Action::Update, Outcome::Unchanged));
+    assert_eq!(
+        (of(&plan, "volume.a").action, of(&plan, "volume.b").outcome),
+        (Action::Update, Outcome::Unchanged)
+    );
     let _ = node.apply("site");
-    assert_eq!(stored(&node, "/srv/one/b")["id"], first, "an update keeps the id that the copy depends on");
+    assert_eq!(
+        stored(&node, "/srv/one/b")["id"],
+        first,
+        "an update keeps the id that the copy depends on"
+    );
 
     node.compile("site", &site(&copies("xfs", "y"), "server = \"/srv/one\""));
     let plan = node.noop("site");
@@ -316,7 +375,8 @@ fn saved_plan_refuses_other_replacements() {
     let _ = apply_all(&node, &copies("ext4", "x"));
     node.compile("site", &site(&copies("xfs", "x"), "server = \"/srv/one\""));
     let plan = planned(&node);
-    // Somebody restores a backup of `b`, which replaces it for a reason that the plan does not have.
+    // Somebody restores a backup of `b`, which replaces it for a reason that the plan does not
+    // have.
     let mut restored = stored(&node, "/srv/one/b");
     restored["restored"] = json!(1);
     node.write("root/srv/one/b", restored.to_string());
@@ -324,6 +384,9 @@ fn saved_plan_refuses_other_replacements() {
     assert_eq!(of(&report, "volume.a").outcome, Outcome::Changed);
     let resource = of(&report, "volume.b");
     let message = "the saved plan does not say that `restored` can replace the object";
-    assert_eq!((resource.outcome, resource.failure.as_ref().unwrap().message.as_str()), (Outcome::Refused, message));
+    assert_eq!(
+        (resource.outcome, resource.failure.as_ref().unwrap().message.as_str()),
+        (Outcome::Refused, message)
+    );
     assert_eq!(stored(&node, "/srv/one/b"), restored);
 }

@@ -6,7 +6,9 @@ use testkit::in_process_node::{Recorder, exit_code, of, outcomes};
 
 /// Returns a file resource with more lines in its block.
 fn file(name: &str, path: &str, more: &str) -> String {
-    format!("resource \"file\" \"{name}\" {{\n  path = \"{path}\"\n  content = \"{name}\"\n{more}}}\n")
+    format!(
+        "resource \"file\" \"{name}\" {{\n  path = \"{path}\"\n  content = \"{name}\"\n{more}}}\n"
+    )
 }
 
 fn meta(lines: &str) -> String {
@@ -34,9 +36,12 @@ fn require_and_before_determine_order() {
 fn directories_are_ordered_with_their_contents() {
     let node = InProcessNode::new();
     let object = |name: &str, path: &str, ensure: &str| {
-        format!("resource \"file\" \"{name}\" {{\n  path = \"{path}\"\n  ensure = \"{ensure}\"\n}}\n")
+        format!(
+            "resource \"file\" \"{name}\" {{\n  path = \"{path}\"\n  ensure = \"{ensure}\"\n}}\n"
+        )
     };
-    let waits = "resource \"file\" \"host\" {\n  path = \"/srv/a/b/host\"\n  content = facts.hostname\n}\n";
+    let waits =
+        "resource \"file\" \"host\" {\n  path = \"/srv/a/b/host\"\n  content = facts.hostname\n}\n";
     let expected = waits.to_owned()
         + &object("page", "/srv/a/b/page", "file")
         + &object("inner", "/srv/a/b", "directory")
@@ -66,7 +71,9 @@ fn directories_are_ordered_with_their_contents() {
 #[test]
 fn closed_gate_skips_only_its_resource() {
     let node = InProcessNode::new();
-    let gate = |word: &str, condition: &str| meta(&format!("control {{\n      {word} = {condition}\n    }}"));
+    let gate = |word: &str, condition: &str| {
+        meta(&format!("control {{\n      {word} = {condition}\n    }}"))
+    };
     let manifest = file("if_not", "/srv/1", &gate("if", "facts.os.family == \"redhat\""))
         + &file("unless", "/srv/2", &gate("unless", "facts.hostname == \"db1\""))
         + &file("open", "/srv/3", &gate("if", "facts.os.family == \"debian\""))
@@ -74,21 +81,33 @@ fn closed_gate_skips_only_its_resource() {
     node.compile("site", &manifest);
     let report = node.apply("site");
     assert_eq!(outcomes(&report).len(), 4);
-    for (name, outcome) in
-        [("if_not", Outcome::Skipped), ("unless", Outcome::Skipped), ("open", Outcome::Changed), ("after", Outcome::Changed)]
-    {
+    for (name, outcome) in [
+        ("if_not", Outcome::Skipped),
+        ("unless", Outcome::Skipped),
+        ("open", Outcome::Changed),
+        ("after", Outcome::Changed),
+    ] {
         assert_eq!(of(&report, &format!("file.{name}")).outcome, outcome, "{report:?}");
     }
-    assert_eq!(of(&report, "file.unless").reason.as_deref(), Some("`control { unless }` is true on this node"));
+    assert_eq!(
+        of(&report, "file.unless").reason.as_deref(),
+        Some("`control { unless }` is true on this node")
+    );
     assert!(!node.rooted("/srv/1").exists() && !node.rooted("/srv/2").exists());
-    assert_eq!(exit_code(&report, true), 2, "a resource skipped by its own gate must count as converged");
+    assert_eq!(
+        exit_code(&report, true),
+        2,
+        "a resource skipped by its own gate must count as converged"
+    );
 }
 
 #[test]
 fn closed_gate_prevents_evaluation() {
     let node = InProcessNode::new();
     let gate = meta("control {\n      if = facts.os.id == \"other\"\n    }");
-    let manifest = format!("resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  content = facts.not_there\n{gate}}}\n");
+    let manifest = format!(
+        "resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  content = facts.not_there\n{gate}}}\n"
+    );
     node.compile("site", &manifest);
     assert_eq!(outcomes(&node.apply("site")), ["file.a skipped"]);
 }
@@ -111,7 +130,10 @@ fn failure_skips_only_dependent_resources() {
     let node = with_a_failure();
     let report = node.apply("site");
     let outcome = |name: &str| of(&report, &format!("file.{name}")).outcome;
-    assert_eq!((outcome("bad"), outcome("after"), outcome("last")), (Outcome::Failed, Outcome::Unmet, Outcome::Unmet));
+    assert_eq!(
+        (outcome("bad"), outcome("after"), outcome("last")),
+        (Outcome::Failed, Outcome::Unmet, Outcome::Unmet)
+    );
     assert_eq!((outcome("other"), outcome("other_too")), (Outcome::Changed, Outcome::Changed));
     assert_eq!(of(&report, "file.after").reason.as_deref(), Some("requires `file.bad` (failed)"));
     assert!(!node.rooted("/srv/after").exists() && node.rooted("/srv/other_too").exists());
@@ -120,7 +142,11 @@ fn failure_skips_only_dependent_resources() {
     assert_eq!(exit_code(&report, true), 1);
     node.ledger().assert_settled();
     std::fs::create_dir(node.rooted("/srv/missing")).unwrap();
-    assert_eq!(exit_code(&node.apply("site"), true), 2, "a failure before any change must not block the next run");
+    assert_eq!(
+        exit_code(&node.apply("site"), true),
+        2,
+        "a failure before any change must not block the next run"
+    );
 }
 
 #[test]
@@ -131,10 +157,15 @@ fn fail_fast_stops_at_first_failure() {
     let order = Recorder::default();
     let report = testkit::in_process_node::apply(&request, &order).unwrap();
     let first_failure = order.ended().iter().position(|id| id == "file.bad").unwrap();
-    let not_reached = report.resources.iter().filter(|resource| resource.outcome == Outcome::NotReached);
+    let not_reached =
+        report.resources.iter().filter(|resource| resource.outcome == Outcome::NotReached);
     let unreached: Vec<String> = not_reached.map(|resource| resource.id.to_string()).collect();
     assert_eq!(of(&report, "file.after").outcome, Outcome::Unmet);
-    assert!(!unreached.is_empty() && order.ended()[..first_failure].iter().all(|id| !unreached.contains(id)), "{report:?}");
+    assert!(
+        !unreached.is_empty()
+            && order.ended()[..first_failure].iter().all(|id| !unreached.contains(id)),
+        "{report:?}"
+    );
     assert!(unreached.iter().all(|id| !node.rooted(&id.replace("file.", "/srv/")).exists()));
     assert_eq!(exit_code(&report, false), 1);
 }

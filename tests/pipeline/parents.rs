@@ -8,11 +8,15 @@ use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, exit_code, of};
 
 fn file(name: &str, path: &str) -> String {
-    format!("resource \"file\" \"{name}\" {{\n  path    = \"{path}\"\n  content = \"{name}\\n\"\n  parents = true\n}}\n")
+    format!(
+        "resource \"file\" \"{name}\" {{\n  path    = \"{path}\"\n  content = \"{name}\\n\"\n  parents = true\n}}\n"
+    )
 }
 
 fn directory(name: &str, path: &str, mode: &str) -> String {
-    format!("resource \"file\" \"{name}\" {{\n  path   = \"{path}\"\n  ensure = \"directory\"\n  mode   = \"{mode}\"\n}}\n")
+    format!(
+        "resource \"file\" \"{name}\" {{\n  path   = \"{path}\"\n  ensure = \"directory\"\n  mode   = \"{mode}\"\n}}\n"
+    )
 }
 
 fn created_parents(resource: &ResourceReport) -> Vec<String> {
@@ -37,7 +41,10 @@ fn missing_parents_are_created_once() {
     assert_all(&report, Outcome::Changed);
     assert_eq!(created_parents(of(&report, "file.page")), created_parents(of(&plan, "file.page")));
     assert_eq!(node.read("/srv/site/pages/index"), "page\n");
-    assert_eq!((mode(&node, "/srv/site"), mode(&node, "/srv/site/pages")), ((0o755, 0, 0), (0o755, 0, 0)));
+    assert_eq!(
+        (mode(&node, "/srv/site"), mode(&node, "/srv/site/pages")),
+        ((0o755, 0, 0), (0o755, 0, 0))
+    );
     fs::set_permissions(node.rooted("/srv/site"), fs::Permissions::from_mode(0o711)).unwrap();
     assert_all(&node.apply("site"), Outcome::Unchanged);
     assert_eq!(mode(&node, "/srv/site").0, 0o711);
@@ -58,7 +65,8 @@ fn partially_created_parents_are_completed() {
 fn created_parents_are_shared() {
     let node = InProcessNode::new();
     let names: Vec<String> = (0..12).map(|number| format!("page{number}")).collect();
-    let site: String = names.iter().map(|name| file(name, &format!("/srv/site/pages/{name}/index"))).collect();
+    let site: String =
+        names.iter().map(|name| file(name, &format!("/srv/site/pages/{name}/index"))).collect();
     node.compile("site", &site);
     let report = node.apply("site");
     assert_all(&report, Outcome::Changed);
@@ -91,8 +99,7 @@ fn declared_parent_is_created_first() {
 fn directories_and_links_support_parents() {
     let node = InProcessNode::new();
     let directory = "resource \"file\" \"d\" {\n  path = \"/srv/a/b\"\n  ensure = \"directory\"\n  parents = true\n}\n";
-    let link =
-        "resource \"file\" \"l\" {\n  path = \"/srv/c/l\"\n  ensure = \"symlink\"\n  target = \"x\"\n  parents = true\n}\n";
+    let link = "resource \"file\" \"l\" {\n  path = \"/srv/c/l\"\n  ensure = \"symlink\"\n  target = \"x\"\n  parents = true\n}\n";
     node.compile("site", &(directory.to_owned() + link));
     assert_all(&node.apply("site"), Outcome::Changed);
     assert!(node.rooted("/srv/a/b").is_dir() && node.rooted("/srv/c/l").is_symlink());
@@ -128,5 +135,8 @@ fn absent_directory_cannot_be_parent() {
         .try_compile("site", &(file("page", "/srv/site/pages/index") + gone))
         .expect_err("contradicting resources must be rejected");
     let message = testkit::in_process_node::error_message(&error);
-    assert!(message.contains("`file.gone` removes a directory that this resource creates"), "{message}");
+    assert!(
+        message.contains("`file.gone` removes a directory that this resource creates"),
+        "{message}"
+    );
 }

@@ -7,38 +7,53 @@ use testkit::in_process_node::{error_code, error_message};
 fn key(name: char) -> String {
     let option = if name.is_ascii_uppercase() { "no-pty " } else { "" };
     let name = name.to_ascii_lowercase();
-    format!("{option}ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIG9uZS1vbmUtb25lLW9uZS1vbmUtb25lLW9uZS1vbmU{name} {name}")
+    format!(
+        "{option}ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIG9uZS1vbmUtb25lLW9uZS1vbmUtb25lLW9uZS1vbmU{name} {name}"
+    )
 }
 
-/// Returns a manifest. `k=ab j=c` declares two lists of keys, `k@link=ab` one in the directory `/link`, and `x`
-/// the file `/srv/x`.
+/// Returns a manifest. `k=ab j=c` declares two lists of keys, `k@link=ab` one in the directory
+/// `/link`, and `x` the file `/srv/x`.
 fn manifest(name: &str, resources: &str) -> String {
     let resource = |word: &str| {
         let Some((name, keys)) = word.split_once('=') else {
-            return format!("resource \"file\" \"{word}\" {{\n  path = \"/srv/{word}\"\n  content = \"{name}\"\n}}\n");
+            return format!(
+                "resource \"file\" \"{word}\" {{\n  path = \"/srv/{word}\"\n  content = \"{name}\"\n}}\n"
+            );
         };
         let (name, directory) = name.split_once('@').unwrap_or((name, "srv"));
         let keys: Vec<String> = keys.chars().map(key).collect();
-        format!("resource \"ssh_key\" \"{name}\" {{\n  user = \"root\"\n  path = \"/{directory}/keys\"\n  keys = {keys:?}\n}}\n")
+        format!(
+            "resource \"ssh_key\" \"{name}\" {{\n  user = \"root\"\n  path = \"/{directory}/keys\"\n  keys = {keys:?}\n}}\n"
+        )
     };
     let resources: String = resources.split_whitespace().map(resource).collect();
     format!("manifest {{\n  name = \"{name}\"\n  removed = \"delete\"\n}}\n{resources}")
 }
 
-/// Returns the names of the keys after these steps. Each applies a [`manifest`], but `!ab` writes the file by hand.
+/// Returns the names of the keys after these steps. Each applies a [`manifest`], but `!ab` writes
+/// the file by hand.
 fn keys_after(steps: &[&str]) -> String {
     let node = InProcessNode::new();
     std::os::unix::fs::symlink("srv", node.rooted("/link")).unwrap();
     for step in steps {
         if let Some(names) = step.strip_prefix('!') {
-            node.write("root/srv/keys", names.chars().map(|name| key(name) + "\n").collect::<String>());
+            node.write(
+                "root/srv/keys",
+                names.chars().map(|name| key(name) + "\n").collect::<String>(),
+            );
             continue;
         }
         node.compile("site", &manifest("site", step));
-        assert_eq!(node.noop("site").summary().would_change, node.apply("site").summary().changed, "{steps:?}");
+        assert_eq!(
+            node.noop("site").summary().would_change,
+            node.apply("site").summary().changed,
+            "{steps:?}"
+        );
         assert_eq!(node.noop("site").summary().would_change, 0, "{steps:?}");
     }
-    let mut names: Vec<char> = node.read("/srv/keys").lines().filter_map(|line| line.chars().last()).collect();
+    let mut names: Vec<char> =
+        node.read("/srv/keys").lines().filter_map(|line| line.chars().last()).collect();
     names.sort_unstable();
     names.into_iter().collect()
 }

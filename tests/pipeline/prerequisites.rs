@@ -16,7 +16,9 @@ resource "refreshable" "b" { path = "/srv/b" }
 "#;
 
 fn node() -> InProcessNode {
-    let node = InProcessNode::new().with_module("refreshable", guests::REFRESHABLE).allowing("refreshable");
+    let node = InProcessNode::new()
+        .with_module("refreshable", guests::REFRESHABLE)
+        .allowing("refreshable");
     node.write("root/srv/a.reload", "");
     node.write("root/srv/b.reload", "");
     node.compile("site", SITE);
@@ -27,9 +29,12 @@ fn node() -> InProcessNode {
 /// action had done so.
 fn apply(node: &InProcessNode, parallelism: usize) -> (Report, Vec<String>) {
     let noted = Arc::new(Mutex::new(Vec::new()));
-    let (files, into) = ([node.rooted("/srv/a.reload"), node.rooted("/srv/b.reload")], Arc::clone(&noted));
+    let (files, into) =
+        ([node.rooted("/srv/a.reload"), node.rooted("/srv/b.reload")], Arc::clone(&noted));
     let watch: runtime_state::journal::JournalObserver = Arc::new(move |moment, entry| {
-        if let (CommitPhase::AfterDurable, JournalEvent::Intent(event), Some(id)) = (moment, entry.event, &entry.resource) {
+        if let (CommitPhase::AfterDurable, JournalEvent::Intent(event), Some(id)) =
+            (moment, entry.event, &entry.resource)
+        {
             into.lock().unwrap().push(format!("{} {id}", event.as_str()));
             if event == IntentEvent::Intended {
                 files.iter().for_each(|file| drop(fs::remove_file(file)));
@@ -54,10 +59,16 @@ fn shared_action_runs_before_change() {
     assert_eq!(of(&report, "refreshable.a").prerequisites, ["refreshable.reload.v1"]);
     assert_eq!(of(&report, "refreshable.a").log, ["reloaded"]);
     assert_eq!(of(&report, "refreshable.b").prerequisites, [""; 0], "its own check came later");
-    let own: Vec<&String> = entries.iter().filter(|entry| entry.ends_with("refreshable.a")).collect();
+    let own: Vec<&String> =
+        entries.iter().filter(|entry| entry.ends_with("refreshable.a")).collect();
     assert_eq!(
         own,
-        ["intended refreshable.a", "done refreshable.a", "intended refreshable.a", "done refreshable.a"],
+        [
+            "intended refreshable.a",
+            "done refreshable.a",
+            "intended refreshable.a",
+            "done refreshable.a"
+        ],
         "the action has an intent of its own"
     );
     node.ledger().assert_settled();
@@ -84,8 +95,9 @@ fn shared_action_alone_is_no_change() {
     let node = node();
     let _ = apply(&node, 1);
     node.write("root/srv/a.reload", "");
-    let site =
-        format!("{SITE}resource \"refreshable\" \"c\" {{\n  path = \"/srv/c\"\n  meta {{ subscribe = [refreshable.a] }}\n}}\n");
+    let site = format!(
+        "{SITE}resource \"refreshable\" \"c\" {{\n  path = \"/srv/c\"\n  meta {{ subscribe = [refreshable.a] }}\n}}\n"
+    );
     node.compile("site", &site);
     let (report, _) = apply(&node, 1);
     assert_eq!(of(&report, "refreshable.a").outcome, Outcome::Unchanged);

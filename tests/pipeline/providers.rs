@@ -28,7 +28,9 @@ fn node() -> InProcessNode {
 }
 
 fn bare() -> InProcessNode {
-    InProcessNode::new().with_module("gadget", guests::GADGET).with_module("gadget_shelf", guests::GADGET_SHELF)
+    InProcessNode::new()
+        .with_module("gadget", guests::GADGET)
+        .with_module("gadget_shelf", guests::GADGET_SHELF)
 }
 
 fn manifest(inner: &str) -> String {
@@ -55,14 +57,24 @@ fn os_release(node: &InProcessNode, text: &str) {
 fn selected_provider_converges_resource() {
     let node = node();
     fs::write(node.path("site/stamp"), "stamped\n").unwrap();
-    node.compile("site", &options("label = \"a label\"\n    stamp = \"stamp\"\n    note = \"a note\""));
+    node.compile(
+        "site",
+        &options("label = \"a label\"\n    stamp = \"stamp\"\n    note = \"a note\""),
+    );
     let plan = node.noop("site");
     let it = of(&plan, "gadget.it");
-    assert_eq!((it.outcome, it.provider.as_ref().map(|name| name.as_str())), (Outcome::WouldChange, Some("shelf")));
-    assert_eq!(it.changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(), ["more", "text"]);
+    assert_eq!(
+        (it.outcome, it.provider.as_ref().map(|name| name.as_str())),
+        (Outcome::WouldChange, Some("shelf"))
+    );
+    assert_eq!(
+        it.changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(),
+        ["more", "text"]
+    );
     let report = node.apply("site");
     assert_eq!(of(&report, "gadget.it").outcome, Outcome::Changed, "{report:?}");
-    let contents = ["/srv/it", "/srv/it.label", "/srv/it.stamp", "/srv/it.note"].map(|path| node.read(path));
+    let contents =
+        ["/srv/it", "/srv/it.label", "/srv/it.stamp", "/srv/it.note"].map(|path| node.read(path));
     assert_eq!(contents, ["words", "a label", "stamped\n", "a note"]);
     let again = node.apply("site");
     assert_eq!((of(&again, "gadget.it").outcome, exit_code(&again, true)), (Outcome::Unchanged, 0));
@@ -71,7 +83,10 @@ fn selected_provider_converges_resource() {
     fs::write(node.rooted("/srv/it.label"), "another").unwrap();
     assert!(of(&node.noop("site"), "gadget.it").drift);
     node.compile("site", &options("label = \"a new label\""));
-    assert!(!of(&node.noop("site"), "gadget.it").drift, "a changed declaration must not count as drift");
+    assert!(
+        !of(&node.noop("site"), "gadget.it").drift,
+        "a changed declaration must not count as drift"
+    );
 }
 
 #[test]
@@ -88,11 +103,17 @@ fn type_and_provider_need_policy_rows() {
     let note = report
         .notes
         .iter()
-        .find(|note| note.message.starts_with("the provider `shelf` of `gadget` is not used on this node"))
+        .find(|note| {
+            note.message.starts_with("the provider `shelf` of `gadget` is not used on this node")
+        })
         .unwrap();
     let (_, row) = note.hint.as_deref().unwrap().split_once('\n').unwrap();
     node.set_policy(&format!("{}{row}\n", node.policy().unwrap_or_default()));
-    assert_eq!(of(&node.apply("site"), "gadget.it").outcome, Outcome::Changed, "the suggested row must be sufficient");
+    assert_eq!(
+        of(&node.apply("site"), "gadget.it").outcome,
+        Outcome::Changed,
+        "the suggested row must be sufficient"
+    );
 }
 
 #[test]
@@ -104,13 +125,19 @@ fn missing_provider_skips_resource() {
         for report in [node.noop("site"), node.apply("site")] {
             let it = of(&report, "gadget.it");
             assert_eq!((it.outcome, &it.provider), (Outcome::NoProvider, &None));
-            assert_eq!(it.reason.as_deref(), Some("no Gadget provider supports ID=nixos, ID_LIKE unset"));
+            assert_eq!(
+                it.reason.as_deref(),
+                Some("no Gadget provider supports ID=nixos, ID_LIKE unset")
+            );
             assert_eq!(exit_code(&report, false), 3);
         }
     }
     os_release(&node, "ID=debian\nVERSION_ID=99\n");
     let reason = of(&node.noop("site"), "gadget.it").reason.clone();
-    assert_eq!(reason.as_deref(), Some("no Gadget provider on this node: shelf supports VERSION_ID 12, 13, not 99"));
+    assert_eq!(
+        reason.as_deref(),
+        Some("no Gadget provider on this node: shelf supports VERSION_ID 12, 13, not 99")
+    );
     os_release(&node, "ID=debian\n");
     assert_eq!(
         of(&node.noop("site"), "gadget.it").outcome,
@@ -122,10 +149,16 @@ fn missing_provider_skips_resource() {
 #[test]
 fn closed_gate_selects_no_provider() {
     let node = node();
-    node.compile("site", &manifest("  meta {\n    control { if = facts.os.id == \"debian\" }\n  }\n"));
+    node.compile(
+        "site",
+        &manifest("  meta {\n    control { if = facts.os.id == \"debian\" }\n  }\n"),
+    );
     os_release(&node, "ID=nixos\n");
     let report = node.noop("site");
-    assert_eq!((of(&report, "gadget.it").outcome, exit_code(&report, false)), (Outcome::Skipped, 0));
+    assert_eq!(
+        (of(&report, "gadget.it").outcome, exit_code(&report, false)),
+        (Outcome::Skipped, 0)
+    );
 }
 
 #[test]
@@ -143,7 +176,10 @@ fn policy_can_forbid_named_provider() {
     let it = of(&report, "gadget.it");
     assert_eq!((it.outcome, exit_code(&report, false)), (Outcome::Refused, 1));
     let message = &it.failure.as_ref().unwrap().message;
-    assert_eq!(message, "the manifest requires the provider `shelf`, which the policy of this node forbids");
+    assert_eq!(
+        message,
+        "the manifest requires the provider `shelf`, which the policy of this node forbids"
+    );
     node.compile("site", &manifest(""));
     node.set_policy(&format!("{}provider \"gadget\" {{\n  use = \"shelf\"\n}}\n", policy()));
     assert_eq!(
@@ -162,10 +198,14 @@ fn compile_error(text: &str) -> String {
 #[test]
 fn invalid_provider_options_are_rejected() {
     let message = compile_error(&options("label = \"a\\nb\""));
-    assert!(message.contains("a label is one line") && message.contains("site.hcl:5:13"), "{message}");
+    assert!(
+        message.contains("a label is one line") && message.contains("site.hcl:5:13"),
+        "{message}"
+    );
     let message = compile_error(&options("labell = \"a\""));
     assert!(
-        message.contains("the block `shelf` has no attribute `labell`") && message.contains("did you mean `label`?"),
+        message.contains("the block `shelf` has no attribute `labell`")
+            && message.contains("did you mean `label`?"),
         "{message}"
     );
     let message = compile_error(&options("label = [5]"));
@@ -178,14 +218,17 @@ fn invalid_provider_options_are_rejected() {
     assert!(message.contains("cannot read the file `missing`"), "{message}");
     let message = compile_error(&manifest("  shelv {}\n"));
     assert!(
-        message.contains("the resource type `gadget` has no block `shelv`") && message.contains("did you mean `shelf`?"),
+        message.contains("the resource type `gadget` has no block `shelv`")
+            && message.contains("did you mean `shelf`?"),
         "{message}"
     );
     let message = compile_error(&manifest("  shelf {}\n  shelf {}\n"));
     assert!(message.contains("duplicate block `shelf`"), "{message}");
     let message = compile_error(&manifest("  meta { provider = \"drawer\" }\n"));
     assert!(message.contains("the resource type `gadget` has no provider `drawer`"), "{message}");
-    let message = compile_error("resource \"file\" \"f\" {\n  path = \"/srv/f\"\n  meta { provider = \"shelf\" }\n}\n");
+    let message = compile_error(
+        "resource \"file\" \"f\" {\n  path = \"/srv/f\"\n  meta { provider = \"shelf\" }\n}\n",
+    );
     assert!(message.contains("the resource type `file` has no providers"), "{message}");
 }
 
@@ -193,14 +236,28 @@ fn invalid_provider_options_are_rejected() {
 fn unsupported_state_fails_selected_provider() {
     let text = |inner: &str| manifest(inner).replace("\"words\"", "\"unserved\"");
     let message = compile_error(&text("  shelf {}\n"));
-    assert!(message.contains("the provider `shelf` does not keep such a text") && message.contains("site.hcl:3:10"), "{message}");
-    assert!(compile_error(&text("  meta { provider = \"shelf\" }\n")).contains("does not keep such a text"));
+    assert!(
+        message.contains("the provider `shelf` does not keep such a text")
+            && message.contains("site.hcl:3:10"),
+        "{message}"
+    );
+    assert!(
+        compile_error(&text("  meta { provider = \"shelf\" }\n"))
+            .contains("does not keep such a text")
+    );
     let (node, report) = applied(&text(""));
     let it = of(&report, "gadget.it");
     assert_eq!((it.outcome, it.provider.as_ref().unwrap().as_str()), (Outcome::Failed, "shelf"));
-    assert_eq!(it.failure.as_ref().unwrap().message, "the provider `shelf` does not keep such a text");
+    assert_eq!(
+        it.failure.as_ref().unwrap().message,
+        "the provider `shelf` does not keep such a text"
+    );
     os_release(&node, "ID=nixos\n");
-    assert_eq!(of(&node.noop("site"), "gadget.it").outcome, Outcome::NoProvider, "elsewhere it does not matter");
+    assert_eq!(
+        of(&node.noop("site"), "gadget.it").outcome,
+        Outcome::NoProvider,
+        "elsewhere it does not matter"
+    );
 }
 
 #[test]
@@ -210,11 +267,17 @@ fn provider_options_can_be_deferred() {
     node.compile("site", &options("label = \"on ${facts.hostname}\"\n    stamp = \"stamp\""));
     let report = node.apply("site");
     assert_eq!(of(&report, "gadget.it").outcome, Outcome::Changed, "{report:?}");
-    assert_eq!((node.read("/srv/it.label"), node.read("/srv/it.stamp")), ("on db1".to_owned(), "stamped\n".to_owned()));
+    assert_eq!(
+        (node.read("/srv/it.label"), node.read("/srv/it.stamp")),
+        ("on db1".to_owned(), "stamped\n".to_owned())
+    );
     // A deferred desired state also works with known options.
     node.compile("site", &options("label = \"known\"").replace("\"words\"", "facts.hostname"));
     assert_eq!(of(&node.apply("site"), "gadget.it").outcome, Outcome::Changed);
-    assert_eq!((node.read("/srv/it"), node.read("/srv/it.label")), ("db1".to_owned(), "known".to_owned()));
+    assert_eq!(
+        (node.read("/srv/it"), node.read("/srv/it.label")),
+        ("db1".to_owned(), "known".to_owned())
+    );
     node.compile("site", &options("label = \"a\\n${facts.hostname}\""));
     let report = node.noop("site");
     assert_eq!(of(&report, "gadget.it").failure.as_ref().unwrap().message, "a label is one line");
@@ -222,7 +285,10 @@ fn provider_options_can_be_deferred() {
 
 #[test]
 fn sensitive_option_is_never_reported() {
-    let text = format!("variable \"note\" {{\n  sensitive = true\n  default = \"needle-7\"\n}}\n{}", options("note = var.note"));
+    let text = format!(
+        "variable \"note\" {{\n  sensitive = true\n  default = \"needle-7\"\n}}\n{}",
+        options("note = var.note")
+    );
     let (node, report) = applied(&text);
     assert_eq!(of(&report, "gadget.it").outcome, Outcome::Changed, "{report:?}");
     assert_eq!(node.read("/srv/it.note"), "needle-7");
@@ -243,13 +309,24 @@ fn ended(act: &str) -> (InProcessNode, runtime_model::report::ResourceReport) {
 fn provider_cannot_exceed_its_permissions() {
     let (node, it) = ended("write-in-read");
     let failure = it.failure.unwrap();
-    assert_eq!((it.outcome, failure.phase, failure.effect), (Outcome::Refused, ReportedPhase::Check, EffectClass::BeforeChange));
-    assert!(failure.message.contains("tried to change the node during a check"), "{}", failure.message);
+    assert_eq!(
+        (it.outcome, failure.phase, failure.effect),
+        (Outcome::Refused, ReportedPhase::Check, EffectClass::BeforeChange)
+    );
+    assert!(
+        failure.message.contains("tried to change the node during a check"),
+        "{}",
+        failure.message
+    );
     assert!(!node.rooted("/srv/it").exists());
     let (_, it) = ended("stray");
     let failure = it.failure.unwrap();
     assert_eq!((it.outcome, failure.phase), (Outcome::Refused, ReportedPhase::Apply));
-    assert!(failure.message.contains("`files.object.remove` on `/srv/it` is denied"), "{}", failure.message);
+    assert!(
+        failure.message.contains("`files.object.remove` on `/srv/it` is denied"),
+        "{}",
+        failure.message
+    );
 }
 
 #[test]
@@ -257,7 +334,11 @@ fn failed_provider_is_named() {
     let (node, it) = ended("trap");
     let failure = it.failure.unwrap();
     assert_eq!((it.outcome, failure.effect), (Outcome::Failed, EffectClass::UnknownOutcome));
-    assert!(failure.message.contains("module `gadget_shelf` failed in `apply`"), "{}", failure.message);
+    assert!(
+        failure.message.contains("module `gadget_shelf` failed in `apply`"),
+        "{}",
+        failure.message
+    );
     assert_eq!(node.ledger().open().len(), 1, "the intent must stay open");
     let (_, it) = ended("grow");
     let failure = it.failure.unwrap();
@@ -274,7 +355,11 @@ fn false_success_fails_verification() {
     let (_, it) = ended("forget");
     let failure = it.failure.unwrap();
     assert_eq!((it.outcome, failure.phase), (Outcome::Failed, ReportedPhase::Verify));
-    assert!(failure.message.contains("still differs from the desired state after the change (text)"), "{}", failure.message);
+    assert!(
+        failure.message.contains("still differs from the desired state after the change (text)"),
+        "{}",
+        failure.message
+    );
 }
 
 #[test]
@@ -292,7 +377,11 @@ fn tampered_provider_data_is_refused() {
     node.compile("site", &options("label = \"a label\""));
     let changes = [
         ("/providers/gadget/shelf/schema_version", json!(7), "schema version 7"),
-        ("/resources/0/providers/candidates/shelf/compiled/options", json!({"nonsense": true}), "`gadget.it`"),
+        (
+            "/resources/0/providers/candidates/shelf/compiled/options",
+            json!({"nonsense": true}),
+            "`gadget.it`",
+        ),
         (
             "/resources/0/providers/candidates/shelf/compiled/semantics/capabilities",
             json!(["files.fold"]),
@@ -306,7 +395,8 @@ fn tampered_provider_data_is_refused() {
     ];
     for (pointer, value, words) in changes {
         testkit::tamper(&node.bundle("site"), &node.bundle("changed"), |catalog| {
-            *catalog.pointer_mut(pointer).unwrap_or_else(|| panic!("{pointer} is not there")) = value;
+            *catalog.pointer_mut(pointer).unwrap_or_else(|| panic!("{pointer} is not there")) =
+                value;
         });
         let message = error_message(&node.try_noop("changed").unwrap_err());
         assert!(message.contains(words), "{pointer}: {message}");
@@ -321,7 +411,9 @@ fn missing_or_misnamed_provider_is_rejected() {
     let alone = InProcessNode::new().with_module("gadget", guests::GADGET);
     let message = error_message(&alone.try_compile("site", &manifest("")).unwrap_err());
     assert!(message.contains("no provider for the resource type `gadget`"), "{message}");
-    let misnamed = InProcessNode::new().with_module("gadget", guests::GADGET).with_module("shelf", guests::GADGET_SHELF);
+    let misnamed = InProcessNode::new()
+        .with_module("gadget", guests::GADGET)
+        .with_module("shelf", guests::GADGET_SHELF);
     let message = error_message(&misnamed.try_compile("site", &manifest("")).unwrap_err());
     assert!(message.contains("write `--module gadget_shelf=…`"), "{message}");
 }

@@ -33,7 +33,8 @@ fn apply(node: &InProcessNode, manifest: &str) -> Report {
 }
 
 fn refreshes(node: &InProcessNode) -> usize {
-    fs::read_to_string(node.rooted("/srv/refreshable.refreshes")).map_or(0, |text| text.lines().count())
+    fs::read_to_string(node.rooted("/srv/refreshable.refreshes"))
+        .map_or(0, |text| text.lines().count())
 }
 
 fn ending(report: &Report) -> Option<RefreshEnding> {
@@ -41,7 +42,12 @@ fn ending(report: &Report) -> Option<RefreshEnding> {
 }
 
 fn because_of(report: &Report) -> Vec<String> {
-    of(report, "refreshable.it").refresh.iter().flat_map(|refresh| &refresh.because_of).map(ToString::to_string).collect()
+    of(report, "refreshable.it")
+        .refresh
+        .iter()
+        .flat_map(|refresh| &refresh.because_of)
+        .map(ToString::to_string)
+        .collect()
 }
 
 #[test]
@@ -49,7 +55,10 @@ fn activation_counts_as_refresh() {
     let node = node();
     node.compile("site", &site("one", "", ""));
     let plan = node.noop("site");
-    assert_eq!((ending(&plan), because_of(&plan)), (Some(RefreshEnding::Handled), vec!["file.conf".into()]));
+    assert_eq!(
+        (ending(&plan), because_of(&plan)),
+        (Some(RefreshEnding::Handled), vec!["file.conf".into()])
+    );
     let report = node.apply("site");
     assert_all(&report, Outcome::Changed);
     assert_eq!((ending(&report), refreshes(&node)), (Some(RefreshEnding::Handled), 0));
@@ -65,11 +74,17 @@ fn change_refreshes_subscriber_once() {
     node.compile("site", &site("two", "", ""));
     let plan = node.noop("site");
     assert_eq!(outcomes(&plan), ["file.conf would-change", "refreshable.it would-change"]);
-    assert_eq!((ending(&plan), of(&plan, "refreshable.it").action), (Some(RefreshEnding::Would), Action::Unchanged));
+    assert_eq!(
+        (ending(&plan), of(&plan, "refreshable.it").action),
+        (Some(RefreshEnding::Would), Action::Unchanged)
+    );
     assert_eq!(exit_code(&plan, true), 2);
     let report = node.apply("site");
     assert_eq!(outcomes(&report), ["file.conf changed", "refreshable.it changed"]);
-    assert_eq!((ending(&report), because_of(&report)), (Some(RefreshEnding::Refreshed), vec!["file.conf".into()]));
+    assert_eq!(
+        (ending(&report), because_of(&report)),
+        (Some(RefreshEnding::Refreshed), vec!["file.conf".into()])
+    );
     assert_eq!(refreshes(&node), 1);
     assert_all(&node.noop("site"), Outcome::Unchanged);
     assert_all(&node.apply("site"), Outcome::Unchanged);
@@ -80,12 +95,12 @@ fn change_refreshes_subscriber_once() {
 #[test]
 fn notify_and_subscribe_refresh_once() {
     let node = active();
-    let notify =
-        "resource \"file\" \"more\" {\n  path = \"/srv/more\"\n  content = \"x\\n\"\n  meta { notify = [refreshable.it] }\n}\n";
+    let notify = "resource \"file\" \"more\" {\n  path = \"/srv/more\"\n  content = \"x\\n\"\n  meta { notify = [refreshable.it] }\n}\n";
     let report = apply(&node, &(notify.to_owned() + &site("two", "", "")));
     assert_eq!(because_of(&report), ["file.conf", "file.more"]);
     assert_eq!((ending(&report), refreshes(&node)), (Some(RefreshEnding::Refreshed), 1));
-    let closed = node.ledger().obligations.iter().filter(|line| line.ends_with(": refreshed")).count();
+    let closed =
+        node.ledger().obligations.iter().filter(|line| line.ends_with(": refreshed")).count();
     assert_eq!(closed, 2, "{:?}", node.ledger().obligations);
 }
 
@@ -93,7 +108,10 @@ fn notify_and_subscribe_refresh_once() {
 fn ordinary_update_is_followed_by_refresh() {
     let node = active();
     let report = apply(&node, &site("two", "note = \"text\"", ""));
-    assert_eq!((of(&report, "refreshable.it").action, ending(&report)), (Action::Update, Some(RefreshEnding::Refreshed)));
+    assert_eq!(
+        (of(&report, "refreshable.it").action, ending(&report)),
+        (Action::Update, Some(RefreshEnding::Refreshed))
+    );
     assert_eq!((refreshes(&node), node.read("/srv/refreshable")), (1, "active\ntext\n".into()));
     node.ledger().assert_settled();
 }
@@ -104,10 +122,19 @@ fn inactive_subscriber_is_not_refreshed() {
     assert_all(&apply(&node, &site("one", "active = false", "")), Outcome::Changed);
     node.compile("site", &site("two", "active = false", ""));
     let plan = node.noop("site");
-    assert_eq!((outcomes(&plan)[1].as_str(), ending(&plan)), ("refreshable.it unchanged", Some(RefreshEnding::Suppressed)));
+    assert_eq!(
+        (outcomes(&plan)[1].as_str(), ending(&plan)),
+        ("refreshable.it unchanged", Some(RefreshEnding::Suppressed))
+    );
     let report = node.apply("site");
-    assert_eq!((outcomes(&report)[1].as_str(), ending(&report)), ("refreshable.it unchanged", Some(RefreshEnding::Suppressed)));
-    assert_eq!(node.ledger().obligations.last().unwrap(), "refreshable.it because of file.conf: suppressed");
+    assert_eq!(
+        (outcomes(&report)[1].as_str(), ending(&report)),
+        ("refreshable.it unchanged", Some(RefreshEnding::Suppressed))
+    );
+    assert_eq!(
+        node.ledger().obligations.last().unwrap(),
+        "refreshable.it because of file.conf: suppressed"
+    );
     assert_all(&node.apply("site"), Outcome::Unchanged);
     assert_eq!(refreshes(&node), 0);
 }
@@ -126,9 +153,16 @@ fn failed_refresh_is_retried() {
     node.ledger().assert_settled();
     fs::remove_file(node.rooted("/srv/refreshable.fail")).unwrap();
     let plan = node.noop("site");
-    assert_eq!(outcomes(&plan), ["file.conf unchanged", "refreshable.it would-change"], "the refresh must still be pending");
+    assert_eq!(
+        outcomes(&plan),
+        ["file.conf unchanged", "refreshable.it would-change"],
+        "the refresh must still be pending"
+    );
     let report = node.apply("site");
-    assert_eq!((outcomes(&report)[1].as_str(), ending(&report)), ("refreshable.it changed", Some(RefreshEnding::Refreshed)));
+    assert_eq!(
+        (outcomes(&report)[1].as_str(), ending(&report)),
+        ("refreshable.it changed", Some(RefreshEnding::Refreshed))
+    );
     assert_eq!(refreshes(&node), 1);
     assert_all(&node.apply("site"), Outcome::Unchanged);
 }
@@ -151,7 +185,10 @@ fn undeclared_subscriber_loses_pending_refresh() {
     fs::remove_file(node.rooted("/srv/refreshable.fail")).unwrap();
     let alone = "resource \"file\" \"conf\" {\n  path = \"/srv/conf\"\n  content = \"two\\n\"\n}\n";
     assert_all(&apply(&node, alone), Outcome::Unchanged);
-    assert_eq!(node.ledger().obligations.last().unwrap(), "refreshable.it because of file.conf: orphaned");
+    assert_eq!(
+        node.ledger().obligations.last().unwrap(),
+        "refreshable.it because of file.conf: orphaned"
+    );
     assert_all(&apply(&node, &site("two", "", "")), Outcome::Unchanged);
     assert_eq!(refreshes(&node), 0);
 }
@@ -162,7 +199,10 @@ fn refresh_that_causes_drift_fails() {
     node.write("root/srv/refreshable.drift", "");
     let report = apply(&node, &site("two", "", ""));
     let failure = of(&report, "refreshable.it").failure.clone().unwrap();
-    assert_eq!(failure.message, "no longer in the desired state after the refresh: the file differs");
+    assert_eq!(
+        failure.message,
+        "no longer in the desired state after the refresh: the file differs"
+    );
     fs::remove_file(node.rooted("/srv/refreshable.drift")).unwrap();
     let report = node.apply("site");
     assert_eq!(
@@ -190,14 +230,16 @@ fn failed_change_triggers_no_refresh() {
 
 #[test]
 fn output_is_read_after_refresh() {
-    let reader =
-        "resource \"file\" \"reader\" {\n  path = \"/srv/reader\"\n  content = \"refreshes: ${refreshable.it.refreshes}\"\n}\n";
+    let reader = "resource \"file\" \"reader\" {\n  path = \"/srv/reader\"\n  content = \"refreshes: ${refreshable.it.refreshes}\"\n}\n";
     let node = node();
     let report = apply(&node, &(site("one", "", "") + reader));
     assert_all(&report, Outcome::Changed);
     assert_eq!(node.read("/srv/reader"), "refreshes: 0");
     let report = apply(&node, &(site("two", "", "") + reader));
-    assert_eq!(outcomes(&report), ["file.conf changed", "refreshable.it changed", "file.reader changed"]);
+    assert_eq!(
+        outcomes(&report),
+        ["file.conf changed", "refreshable.it changed", "file.reader changed"]
+    );
     assert_eq!(node.read("/srv/reader"), "refreshes: 1");
     assert_all(&node.apply("site"), Outcome::Unchanged);
 }

@@ -15,7 +15,12 @@ fn manifest(resources: &[String]) -> String {
 }
 
 fn notes(report: &Report) -> Vec<&str> {
-    report.notes.iter().map(|note| note.message.as_str()).filter(|note| note.starts_with("no longer")).collect()
+    report
+        .notes
+        .iter()
+        .map(|note| note.message.as_str())
+        .filter(|note| note.starts_with("no longer"))
+        .collect()
 }
 
 #[track_caller]
@@ -28,7 +33,8 @@ fn reason_to_keep(report: &Report, id: &str) -> String {
 fn undeclared_object_is_deleted() {
     let node = InProcessNode::new();
     node.write("root/srv/adopted", "theirs");
-    let [a, b, with_keep] = [file("a", ""), file("b", ""), file("kept", "meta {\n    removed = \"keep\"\n  }")];
+    let [a, b, with_keep] =
+        [file("a", ""), file("b", ""), file("kept", "meta {\n    removed = \"keep\"\n  }")];
     let adopted = file("adopted", "content = \"ours\"");
     node.compile("site", &manifest(&[a.clone(), b.clone(), with_keep, adopted, file("c", "")]));
     let _ = node.apply("site");
@@ -37,7 +43,10 @@ fn undeclared_object_is_deleted() {
     let plan = node.noop("site");
     assert_eq!(
         notes(&plan),
-        ["no longer declared: file.adopted (/srv/adopted), kept", "no longer declared: file.kept (/srv/kept), kept"]
+        [
+            "no longer declared: file.adopted (/srv/adopted), kept",
+            "no longer declared: file.kept (/srv/kept), kept"
+        ]
     );
     assert_eq!(plan.summary().would_change, 0);
     let _ = node.apply("site");
@@ -52,7 +61,11 @@ fn undeclared_object_is_deleted() {
     assert!(node.rooted("/srv/b").exists());
     let report = node.apply("site");
     assert_eq!((of(&report, "file.b").outcome, report.summary().changed), (Outcome::Changed, 1));
-    assert!(!node.rooted("/srv/b").exists() && node.rooted("/srv/kept").exists() && node.read("/srv/adopted") == "ours");
+    assert!(
+        !node.rooted("/srv/b").exists()
+            && node.rooted("/srv/kept").exists()
+            && node.read("/srv/adopted") == "ours"
+    );
     assert_eq!(node.apply("site").resources.len(), 2, "it is forgotten");
     assert!(!node.ledger().claims_of("site").contains_key("/srv/b"));
 }
@@ -60,7 +73,9 @@ fn undeclared_object_is_deleted() {
 #[test]
 fn removal_follows_dependents_and_refreshes_subscribers() {
     let node = InProcessNode::new();
-    let directory = "resource \"file\" \"directory\" {\n  path = \"/srv/d\"\n  ensure = \"directory\"\n}\n".to_owned();
+    let directory =
+        "resource \"file\" \"directory\" {\n  path = \"/srv/d\"\n  ensure = \"directory\"\n}\n"
+            .to_owned();
     let inside = "resource \"file\" \"inside\" {\n  path = \"/srv/d/x\"\n}\n".to_owned();
     let reload = |sources: &str| {
         format!(
@@ -112,19 +127,26 @@ fn many_removals_need_confirmation() {
 #[test]
 fn shared_object_stays_until_nobody_declares_it() {
     let node = InProcessNode::new();
-    let site = |name: &str, resources: &[String]| HEADER.replace("site", name) + &resources.concat();
+    let site =
+        |name: &str, resources: &[String]| HEADER.replace("site", name) + &resources.concat();
     let others = [file("b", ""), file("c", "")].concat();
     node.compile("one", &site("one", &[file("shared", ""), others.clone()]));
     node.compile("two", &site("two", &[file("shared", ""), file("d", ""), file("e", "")]));
     let _ = (node.apply("one"), node.apply("two"));
     node.compile("one", &site("one", &[others]));
     let report = node.apply("one");
-    assert_eq!(notes(&report), ["no longer declared: file.shared, kept because `two` declares it too"]);
+    assert_eq!(
+        notes(&report),
+        ["no longer declared: file.shared, kept because `two` declares it too"]
+    );
     assert!(node.rooted("/srv/shared").exists());
 
     node.compile("two", &site("two", &[file("d", ""), file("e", "")]));
     let _ = node.apply("two");
-    assert!(!node.rooted("/srv/shared").exists(), "the last manifest deletes what the first one created");
+    assert!(
+        !node.rooted("/srv/shared").exists(),
+        "the last manifest deletes what the first one created"
+    );
 }
 
 #[test]
@@ -153,7 +175,9 @@ fn changed_object_stays() {
 fn object_created_by_somebody_else_stays() {
     let node = InProcessNode::new();
     let others = [file("b", ""), file("c", "")].concat();
-    let at = |path: &str, more: &str| format!("resource \"file\" \"it\" {{\n  path = \"{path}\"\n  {more}\n}}\n");
+    let at = |path: &str, more: &str| {
+        format!("resource \"file\" \"it\" {{\n  path = \"{path}\"\n  {more}\n}}\n")
+    };
     node.write("root/srv/theirs", "");
     node.compile("site", &manifest(&[at("/srv/ours", ""), others.clone()]));
     let _ = node.apply("site");
@@ -206,18 +230,26 @@ fn link_that_leads_to_an_object_stays() {
     let _ = node.apply("site");
     node.compile("site", &manifest(&[others]));
     let report = node.apply("site");
-    assert!(reason_to_keep(&report, "file.link").contains("a symbolic link leads from its path to `/srv/real`"));
+    assert!(
+        reason_to_keep(&report, "file.link")
+            .contains("a symbolic link leads from its path to `/srv/real`")
+    );
     assert!(node.rooted("/srv/link").is_symlink() && node.rooted("/srv/real").exists());
 }
 
 #[test]
 fn directory_of_declared_file_stays() {
     let node = InProcessNode::new();
-    let at = |path: &str| format!("resource \"file\" \"directory\" {{\n  path = \"{path}\"\n  ensure = \"directory\"\n}}\n");
+    let at = |path: &str| {
+        format!(
+            "resource \"file\" \"directory\" {{\n  path = \"{path}\"\n  ensure = \"directory\"\n}}\n"
+        )
+    };
     node.compile("site", &manifest(&[at("/srv/a")]));
     let _ = node.apply("site");
     node.compile("site", &manifest(&[at("/srv/a/b")]));
-    let expected = "no longer declared: file.directory[\"/srv/a\"], kept because `/srv/a/b` lies in it";
+    let expected =
+        "no longer declared: file.directory[\"/srv/a\"], kept because `/srv/a/b` lies in it";
     for _ in 0..2 {
         let report = node.apply("site");
         assert_eq!((notes(&report), report.summary().failed), (vec![expected], 0));
@@ -231,10 +263,17 @@ fn directory_of_declared_file_stays() {
 fn old_object_stays_until_new_one_exists() {
     let node = InProcessNode::new();
     let at = |path: &str, more: &str| {
-        let instance = format!("resource \"file\" \"each\" {{\n  for_each = [\"a b\"]\n  path = \"{path}.each\"\n  {more}\n}}\n");
-        manifest(&[format!("resource \"file\" \"it\" {{\n  path = \"{path}\"\n  {more}\n}}\n"), instance])
+        let instance = format!(
+            "resource \"file\" \"each\" {{\n  for_each = [\"a b\"]\n  path = \"{path}.each\"\n  {more}\n}}\n"
+        );
+        manifest(&[
+            format!("resource \"file\" \"it\" {{\n  path = \"{path}\"\n  {more}\n}}\n"),
+            instance,
+        ])
     };
-    let exist = |path: &str| [path.to_owned(), format!("{path}.each")].map(|path| node.rooted(&path).exists());
+    let exist = |path: &str| {
+        [path.to_owned(), format!("{path}.each")].map(|path| node.rooted(&path).exists())
+    };
     node.compile("site", &at("/srv/old", ""));
     let _ = node.apply("site");
 
@@ -256,12 +295,17 @@ fn old_object_stays_until_new_one_exists() {
 fn dropped_line_is_noted_or_deleted() {
     let node = InProcessNode::new();
     node.write("root/etc/hosts", "127.0.0.1 localhost\n");
-    let line = |text: &str| format!("resource \"line\" \"it\" {{\n  path = \"/etc/hosts\"\n  line = \"{text}\"\n}}\n");
+    let line = |text: &str| {
+        format!("resource \"line\" \"it\" {{\n  path = \"/etc/hosts\"\n  line = \"{text}\"\n}}\n")
+    };
     let with_keep = |text: &str| manifest(&[line(text)]).replace("\"delete\"", "\"keep\"");
     node.compile("site", &with_keep("10.0.0.1 a"));
     let _ = node.apply("site");
     node.compile("site", &with_keep("10.0.0.1 b"));
-    assert_eq!(notes(&node.noop("site")), ["no longer declared: line.it (`line 10.0.0.1 a` in /etc/hosts), kept"]);
+    assert_eq!(
+        notes(&node.noop("site")),
+        ["no longer declared: line.it (`line 10.0.0.1 a` in /etc/hosts), kept"]
+    );
     let _ = node.apply("site");
     assert_eq!(notes(&node.noop("site")), [""; 0]);
 
@@ -269,7 +313,11 @@ fn dropped_line_is_noted_or_deleted() {
     let _ = node.apply("site");
     node.compile("site", &manifest(&[line("10.0.0.1 c")]));
     let report = node.apply("site");
-    assert_eq!(of(&report, "line.it[\"/etc/hosts line 10.0.0.1 b\"]").action, Action::Delete, "{report:?}");
+    assert_eq!(
+        of(&report, "line.it[\"/etc/hosts line 10.0.0.1 b\"]").action,
+        Action::Delete,
+        "{report:?}"
+    );
     assert_eq!(node.read("/etc/hosts"), "127.0.0.1 localhost\n10.0.0.1 a\n10.0.0.1 c\n");
 }
 
@@ -290,26 +338,41 @@ fn setting_with_declared_format_is_deleted() {
 fn dropped_line_is_noted_beside_other_lines() {
     let node = InProcessNode::new();
     node.write("root/etc/hosts", "");
-    let line = |name: &str| format!("resource \"line\" \"{name}\" {{\n  path = \"/etc/hosts\"\n  line = \"{name}\"\n}}\n");
+    let line = |name: &str| {
+        format!(
+            "resource \"line\" \"{name}\" {{\n  path = \"/etc/hosts\"\n  line = \"{name}\"\n}}\n"
+        )
+    };
     let with_keep = |lines: &[String]| manifest(lines).replace("\"delete\"", "\"keep\"");
     node.compile("site", &with_keep(&[line("a"), line("b")]));
     let _ = node.apply("site");
     node.compile("site", &with_keep(&[line("a")]));
     let plan = node.noop("site");
     assert_eq!(notes(&plan), ["no longer declared: line.b (`line b` in /etc/hosts), kept"]);
-    assert!(plan.notes.iter().any(|note| note.hint.as_ref().is_some_and(|hint| hint.contains("`ensure = \"absent\"`"))));
+    assert!(
+        plan.notes.iter().any(|note| note
+            .hint
+            .as_ref()
+            .is_some_and(|hint| hint.contains("`ensure = \"absent\"`")))
+    );
 }
 
 #[test]
 fn object_below_moving_link_stays() {
     let node = InProcessNode::new();
-    ["/srv/old", "/srv/new"].iter().for_each(|path| std::fs::create_dir(node.rooted(path)).unwrap());
+    ["/srv/old", "/srv/new"]
+        .iter()
+        .for_each(|path| std::fs::create_dir(node.rooted(path)).unwrap());
     std::os::unix::fs::symlink("old", node.rooted("/srv/link")).unwrap();
     node.write("root/srv/new/x", "");
-    let link = |target: &str| file("link", &format!("ensure = \"symlink\"\n  target = \"{target}\""));
+    let link =
+        |target: &str| file("link", &format!("ensure = \"symlink\"\n  target = \"{target}\""));
     node.compile("site", &manifest(&[link("old"), file("x", "").replace("/x", "/link/x")]));
     let _ = node.apply("site");
     node.compile("site", &manifest(&[link("new")]));
-    assert!(reason_to_keep(&node.apply("site"), "file.x").contains("a symbolic link leads from its path to `/srv/old/x`"));
+    assert!(
+        reason_to_keep(&node.apply("site"), "file.x")
+            .contains("a symbolic link leads from its path to `/srv/old/x`")
+    );
     assert!(node.rooted("/srv/old/x").exists() && node.rooted("/srv/new/x").exists());
 }

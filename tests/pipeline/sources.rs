@@ -44,7 +44,11 @@ impl DownloadFixture {
 
     /// Compiles a manifest. Replaces `URL` with an address of the server, and `SUM` with the
     /// checksum of its default reply.
-    fn compile_with(&self, request: &CompileRequest, manifest: &str) -> Result<CompileSummary, ControllerError> {
+    fn compile_with(
+        &self,
+        request: &CompileRequest,
+        manifest: &str,
+    ) -> Result<CompileSummary, ControllerError> {
         let sum = AssetDigest::of(self.body.as_bytes()).to_string();
         let manifest = manifest.replace("URL", &self.server.address("/pub/a")).replace("SUM", &sum);
         self.node.write("site/site.hcl", manifest);
@@ -155,21 +159,33 @@ fn assets_cannot_change_compiled_state() {
         let more = r#"resource "file" "other" {
   path = "/srv/other"
 }"#;
-        fixture.refusal(&format!("{}\n{more}", SOUND.replace("note ", &format!("slip = \"{slip}\"\n  note "))))
+        fixture.refusal(&format!(
+            "{}\n{more}",
+            SOUND.replace("note ", &format!("slip = \"{slip}\"\n  note "))
+        ))
     };
     let times = slips("times");
     assert!(times.contains("returns different results for the draft and the final state, beyond the names of assets"), "{times}");
     assert!(times.contains("a bug in the module"), "{times}");
     let orders = slips("orders");
-    assert!(orders.contains("orders `file.other` and `multi_asset.it` by the content of an asset"), "{orders}");
+    assert!(
+        orders.contains("orders `file.other` and `multi_asset.it` by the content of an asset"),
+        "{orders}"
+    );
 }
 
 #[test]
 fn wrong_checksum_reports_actual_digest() {
     let fixture = DownloadFixture::answering(|_, _| Reply::body("other bytes\n"));
     let text = fixture.refusal(SOUND);
-    assert!(text.contains("error: the asset does not match its checksum\n --> site.hcl:4:"), "{text}");
-    assert!(text.contains(&format!("the actual checksum is {}", AssetDigest::of(b"other bytes\n"))), "{text}");
+    assert!(
+        text.contains("error: the asset does not match its checksum\n --> site.hcl:4:"),
+        "{text}"
+    );
+    assert!(
+        text.contains(&format!("the actual checksum is {}", AssetDigest::of(b"other bytes\n"))),
+        "{text}"
+    );
     let local = SOUND.replace("URL", "file");
     let text = fixture.refusal(&local);
     assert!(text.contains("does not match its checksum"), "{text}");
@@ -196,7 +212,11 @@ fn download_needs_valid_checksum() {
             .contains("`first_checksum` must be known on the controller: it is the checksum of a file for the bundle")
     );
     let waits = SOUND.replace("\"URL\"", "facts.os.id");
-    assert!(fixture.refusal(&waits).contains("`first` must be known on the controller: it identifies a file for the bundle"));
+    assert!(
+        fixture.refusal(&waits).contains(
+            "`first` must be known on the controller: it identifies a file for the bundle"
+        )
+    );
     assert_eq!(fixture.server.requests(), []);
 }
 
@@ -206,7 +226,10 @@ fn refused_source_names_allowing_option() {
     let mut request = fixture.request();
     request.sources.addresses.clear();
     let text = error_message(&fixture.compile_with(&request, SOUND).unwrap_err());
-    assert!(text.contains(&format!("pass `--allow-url {}`", fixture.server.address("/pub/"))), "{text}");
+    assert!(
+        text.contains(&format!("pass `--allow-url {}`", fixture.server.address("/pub/"))),
+        "{text}"
+    );
 
     fixture.node.write("shared", "from elsewhere\n");
     let outside = SOUND.replace("\"file\"", "\"../shared\"");

@@ -8,16 +8,27 @@ use runtime_node::admission::required_access;
 use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy, parse};
 use testkit::InProcessNode;
 
-/// Returns a catalog for each sample of the built-in modules, except those that need a download or a refresh.
+/// Returns a catalog for each sample of the built-in modules, except those that need a download or
+/// a refresh.
 fn samples() -> Vec<Catalog> {
     let node = InProcessNode::new();
     std::fs::create_dir_all(node.path("site/files")).unwrap();
     for name in ["tool.tar.gz", "app.zip", "banner.txt", "docker.asc"] {
         node.write(&format!("site/files/{name}"), "content");
     }
-    let blocks = builtins::ALL.iter().flat_map(|builtin| builtin.samples.split("\nresource ").skip(1));
-    let blocks = blocks.filter(|block| !block.contains("\"https://example.com/tool\"") && !block.contains("refresh_only"));
-    blocks.map(|block| Bundle::open(&node.compile("site", &format!("resource {block}\n"))).unwrap().catalog().unwrap()).collect()
+    let blocks =
+        builtins::ALL.iter().flat_map(|builtin| builtin.samples.split("\nresource ").skip(1));
+    let blocks = blocks.filter(|block| {
+        !block.contains("\"https://example.com/tool\"") && !block.contains("refresh_only")
+    });
+    blocks
+        .map(|block| {
+            Bundle::open(&node.compile("site", &format!("resource {block}\n")))
+                .unwrap()
+                .catalog()
+                .unwrap()
+        })
+        .collect()
 }
 
 fn is_allowed(policy: &Policy, catalog: &Catalog) -> bool {
@@ -35,8 +46,13 @@ fn is_allowed(policy: &Policy, catalog: &Catalog) -> bool {
 /// Returns the names of all objects that the sample changes, and all words of its commands.
 fn objects(catalog: &Catalog) -> Vec<String> {
     let resource = &catalog.resources[0];
-    let changed = resource.effects.iter().filter(|effect| effect.domain != "process" && effect.actions != ["read"]);
-    let CatalogState::Compiled { semantics, .. } = &resource.state else { panic!("`{}` reads facts", resource.id) };
+    let changed = resource
+        .effects
+        .iter()
+        .filter(|effect| effect.domain != "process" && effect.actions != ["read"]);
+    let CatalogState::Compiled { semantics, .. } = &resource.state else {
+        panic!("`{}` reads facts", resource.id)
+    };
     let words = semantics.programs.iter().flat_map(|program| program.line.iter().flatten());
     changed.map(|effect| effect.key.to_string()).chain(words.cloned()).collect()
 }
@@ -51,13 +67,25 @@ fn suggested_policy_refuses_other_samples() {
         assert!(is_allowed(&policy, sample) && !text.contains("\"**\"]"), "{text}");
         // Looking up an account needs no row: every user may read `/etc/passwd`.
         let only_looks_up = |other: &Catalog| {
-            other.resources[0].effects.iter().all(|effect| effect.domain == "user" && effect.actions == ["read"])
+            other.resources[0]
+                .effects
+                .iter()
+                .all(|effect| effect.domain == "user" && effect.actions == ["read"])
         };
-        for other in samples.iter().filter(|other| *other != sample && !only_looks_up(other) && is_allowed(&policy, other)) {
+        for other in samples
+            .iter()
+            .filter(|other| *other != sample && !only_looks_up(other) && is_allowed(&policy, other))
+        {
             let (id, objects) = (&other.resources[0].id, objects(other));
             let is_named = |object: &String| text.contains(&format!("\"{object}\""));
-            assert!(id.type_name == sample.resources[0].id.type_name, "`{id}` is allowed by\n{text}");
-            assert!(!objects.is_empty() && objects.iter().all(is_named), "`{id}` with {objects:?} is allowed by\n{text}");
+            assert!(
+                id.type_name == sample.resources[0].id.type_name,
+                "`{id}` is allowed by\n{text}"
+            );
+            assert!(
+                !objects.is_empty() && objects.iter().all(is_named),
+                "`{id}` with {objects:?} is allowed by\n{text}"
+            );
         }
     }
 }

@@ -11,7 +11,9 @@ use runtime_model::ids::ResourceId;
 use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
 use runtime_node::{NodeRequest, ReleaseRequest, RunObserver, StateRequest};
 use testkit::InProcessNode;
-use testkit::in_process_node::{Recorder, apply, assert_all, error_code, error_message, of, outcomes};
+use testkit::in_process_node::{
+    Recorder, apply, assert_all, error_code, error_message, of, outcomes,
+};
 use testkit::mount::Mount;
 
 const SITE: &str = r#"
@@ -39,7 +41,10 @@ fn converged() -> InProcessNode {
 
 /// Returns the resources whose module ran.
 fn checked(report: &Report) -> Vec<String> {
-    let ran = report.resources.iter().filter(|resource| resource.limits.as_ref().is_some_and(|it| it.memory_used_bytes > 0));
+    let ran = report
+        .resources
+        .iter()
+        .filter(|resource| resource.limits.as_ref().is_some_and(|it| it.memory_used_bytes > 0));
     ran.map(|resource| resource.id.to_string()).collect()
 }
 
@@ -85,12 +90,18 @@ fn restored_size_and_time_hide_no_change() {
     let path = node.rooted("/srv/a");
     let modified = fs::metadata(&path).unwrap().modified().unwrap();
     fs::write(&path, "two\n").unwrap();
-    File::options().write(true).open(&path).unwrap().set_times(FileTimes::new().set_modified(modified)).unwrap();
+    File::options()
+        .write(true)
+        .open(&path)
+        .unwrap()
+        .set_times(FileTimes::new().set_modified(modified))
+        .unwrap();
     assert_eq!(of(&node.noop("site"), "file.a").outcome, Outcome::WouldChange);
 }
 
 fn full_plan(node: &InProcessNode) -> Report {
-    apply(&NodeRequest { full: true, ..node.request("site", RunMode::Noop) }, &Recorder::default()).unwrap()
+    apply(&NodeRequest { full: true, ..node.request("site", RunMode::Noop) }, &Recorder::default())
+        .unwrap()
 }
 
 #[test]
@@ -104,7 +115,11 @@ with open(sys.argv[1], 'r+b') as file, mmap.mmap(file.fileno(), 0) as page:
     page[:3] = b'two'";
     let node = converged();
     let mut command = Command::new("python3");
-    command.args(["-c", WRITER]).arg(node.rooted("/srv/a")).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command
+        .args(["-c", WRITER])
+        .arg(node.rooted("/srv/a"))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
     let mut writer = command.spawn().unwrap();
     writer.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     settle(&node);
@@ -113,9 +128,17 @@ with open(sys.argv[1], 'r+b') as file, mmap.mmap(file.fileno(), 0) as page:
     assert_eq!(of(&full_plan(&node), "file.a").outcome, Outcome::WouldChange);
 
     let save_plan = Some(node.path("plan"));
-    let _ = apply(&NodeRequest { full: true, save_plan, ..node.request("site", RunMode::Noop) }, &Recorder::default()).unwrap();
+    let _ = apply(
+        &NodeRequest { full: true, save_plan, ..node.request("site", RunMode::Noop) },
+        &Recorder::default(),
+    )
+    .unwrap();
     let approved = Some(runtime_node::read_plan(&node.path("plan")).unwrap());
-    let _ = apply(&NodeRequest { approved, ..node.request("site", RunMode::Apply) }, &Recorder::default()).unwrap();
+    let _ = apply(
+        &NodeRequest { approved, ..node.request("site", RunMode::Apply) },
+        &Recorder::default(),
+    )
+    .unwrap();
     assert_eq!(node.read("/srv/a"), "one\n");
 }
 
@@ -181,7 +204,11 @@ fn loads_catalog(node: &InProcessNode) -> bool {
 }
 
 fn state(node: &InProcessNode) -> StateRequest {
-    StateRequest { root: node.path("root"), state_dir: node.path("state"), scratch: node.path("scratch") }
+    StateRequest {
+        root: node.path("root"),
+        state_dir: node.path("state"),
+        scratch: node.path("scratch"),
+    }
 }
 
 #[test]
@@ -207,7 +234,9 @@ fn unchanged_node_needs_no_catalog() {
     let applied = node.apply("site");
     assert_all(&applied, Outcome::Unchanged);
     assert!(!loads_catalog(&node));
-    let shown = runtime_node::show(&state(&node), Some(applied.run.as_ref().unwrap().as_str())).unwrap().unwrap();
+    let shown = runtime_node::show(&state(&node), Some(applied.run.as_ref().unwrap().as_str()))
+        .unwrap()
+        .unwrap();
     assert_eq!((shown.record.bundle, shown.report), (Some(applied.bundle), Some(applied)));
     node.write("root/srv/many/249", "other");
     assert_eq!(node.noop("site").summary().would_change, 1);
@@ -226,7 +255,12 @@ fn changed_input_loads_catalog() {
             symlink("data", node.rooted("/srv")).unwrap();
         }),
         ("claims", |node| {
-            let request = ReleaseRequest { state: state(node), owner: "site".parse().unwrap(), object: None, noop: false };
+            let request = ReleaseRequest {
+                state: state(node),
+                owner: "site".parse().unwrap(),
+                object: None,
+                noop: false,
+            };
             let _ = runtime_node::release(&request).unwrap();
         }),
     ];
@@ -242,14 +276,22 @@ fn changed_input_loads_catalog() {
 #[test]
 fn gates_follow_node() {
     let gated = |condition: &str| {
-        SITE.replace("target = \"a\"", &format!("target = \"a\"\n  meta {{\n    control {{ if = {condition} }}\n  }}"))
+        SITE.replace(
+            "target = \"a\"",
+            &format!("target = \"a\"\n  meta {{\n    control {{ if = {condition} }}\n  }}"),
+        )
     };
-    for (condition, is_traced) in [("facts.hostname == \"open\"", true), ("path_exists(\"/open\")", false)] {
+    for (condition, is_traced) in
+        [("facts.hostname == \"open\"", true), ("path_exists(\"/open\")", false)]
+    {
         let node = InProcessNode::new();
         node.write("root/etc/hostname", "closed\n");
         node.compile("site", &gated(condition));
         let _ = node.apply("site");
-        assert_eq!((of(&node.noop("site"), "file.b").outcome, loads_catalog(&node)), (Outcome::Skipped, !is_traced));
+        assert_eq!(
+            (of(&node.noop("site"), "file.b").outcome, loads_catalog(&node)),
+            (Outcome::Skipped, !is_traced)
+        );
         node.write(if is_traced { "root/etc/hostname" } else { "root/open" }, "open\n");
         assert_eq!(of(&node.noop("site"), "file.b").outcome, Outcome::WouldChange);
     }
@@ -299,10 +341,15 @@ fn waiting_run_sees_changes_of_earlier_run() {
     reader.lock_shared().unwrap();
     std::thread::scope(|scope| {
         for _ in 0..2 {
-            scope.spawn(|| while node.try_apply("site").is_err_and(|error| error_code(&error) == 75) {});
+            scope.spawn(|| {
+                while node.try_apply("site").is_err_and(|error| error_code(&error) == 75) {}
+            });
         }
         std::thread::sleep(Duration::from_millis(500));
         drop(reader);
     });
-    assert_eq!((node.read("/etc/hostname"), node.read("/srv/name")), ("new\n".into(), "new".into()));
+    assert_eq!(
+        (node.read("/etc/hostname"), node.read("/srv/name")),
+        ("new\n".into(), "new".into())
+    );
 }

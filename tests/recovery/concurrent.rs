@@ -21,8 +21,13 @@ fn concurrent_run_exits_with_75() {
     let second = apply(&node, "site").stderr(Stdio::piped()).output().unwrap();
     assert_eq!(second.status.code(), Some(75), "{second:?}");
     let stderr = String::from_utf8_lossy(&second.stderr);
-    assert!(stderr.contains(&first.id().to_string()), "the error must name the process that holds the lock: {stderr}");
-    let looking = testkit::in_process_node::apply(&node.request("site", RunMode::Noop), &Recorder::default()).unwrap_err();
+    assert!(
+        stderr.contains(&first.id().to_string()),
+        "the error must name the process that holds the lock: {stderr}"
+    );
+    let looking =
+        testkit::in_process_node::apply(&node.request("site", RunMode::Noop), &Recorder::default())
+            .unwrap_err();
     assert_eq!(error_code(&looking), 75, "a plan must fail while an apply holds the lock");
     assert_eq!(node.exact(), before);
     assert!(first.try_wait().unwrap().is_none(), "the first apply must still be running");

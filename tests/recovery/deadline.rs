@@ -30,7 +30,10 @@ fn recovery_time_counts_against_deadline() {
     }
     let report = node.apply("site");
     let it = of(&report, "hostile.it");
-    let failure = it.failure.as_ref().unwrap_or_else(|| panic!("the resource must exceed its deadline: {it:?}"));
+    let failure = it
+        .failure
+        .as_ref()
+        .unwrap_or_else(|| panic!("the resource must exceed its deadline: {it:?}"));
     assert_eq!((it.outcome, failure.phase), (Outcome::Failed, ReportedPhase::Check));
     assert!(failure.limit.is_some() || failure.message.contains("deadline"), "{failure:?}");
     node.ledger().assert_settled();

@@ -134,8 +134,7 @@ resource "file" "gone" {
 "#;
 
 /// Manifest with one file, for a node without earlier runs.
-const ONE_FILE: &str =
-    "manifest {\n  name = \"site\"\n}\nresource \"file\" \"one\" {\n  path = \"/srv/one\"\n  content = \"one\\n\"\n}\n";
+const ONE_FILE: &str = "manifest {\n  name = \"site\"\n}\nresource \"file\" \"one\" {\n  path = \"/srv/one\"\n  content = \"one\\n\"\n}\n";
 
 /// Extended attribute that must survive the changes.
 const KEPT: (&str, &[u8]) = ("user.kept", b"kept");
@@ -154,7 +153,8 @@ impl RecoveryFixture {
         node.compile("before", BEFORE);
         let _ = node.apply("before");
         let at = |path: &str| node.rooted(&format!("/srv/{path}"));
-        rustix::fs::setxattr(at("changed"), KEPT.0, KEPT.1, rustix::fs::XattrFlags::empty()).unwrap();
+        rustix::fs::setxattr(at("changed"), KEPT.0, KEPT.1, rustix::fs::XattrFlags::empty())
+            .unwrap();
         node.write("root/srv/attributes", "stays\n");
         node.write("root/srv/kept", "old\n");
         node.write("root/srv/in_place", "old\n");
@@ -217,7 +217,9 @@ impl RecoveryFixture {
         let steps = watch(&mut self.apply(), &self.directories(), |_| Verdict::Go).steps;
         self.again();
         let is_in_a_row = move |number: usize| match steps.get(number.saturating_sub(2)..number) {
-            Some([before, step]) => step.call == "write" && before.call == "write" && step.path == before.path,
+            Some([before, step]) => {
+                step.call == "write" && before.call == "write" && step.path == before.path
+            }
             _ => false,
         };
         (1..).filter(move |number| number % 4 == 0 || !is_in_a_row(*number))
@@ -225,7 +227,8 @@ impl RecoveryFixture {
 
     /// Returns a command that applies the bundle, one resource at a time.
     pub fn apply(&self) -> Command {
-        let mut command = program(&self.node, &["apply", "--detailed-exitcode", "--parallelism", "1"]);
+        let mut command =
+            program(&self.node, &["apply", "--detailed-exitcode", "--parallelism", "1"]);
         command.arg(self.node.bundle("site")).arg("--root").arg(self.node.path("root"));
         command.arg("--state-dir").arg(self.node.path("state"));
         command
@@ -249,14 +252,24 @@ impl RecoveryFixture {
         let state = self.node.state();
         assert!(state.staged().is_empty(), "{moment}: {:?}", state.staged());
         let differences = state.differences(&self.expected_tree);
-        assert!(differences.is_empty(), "{moment}: {differences:?}\nwanted{:?}\nfound{state:?}", self.expected_tree);
+        assert!(
+            differences.is_empty(),
+            "{moment}: {differences:?}\nwanted{:?}\nfound{state:?}",
+            self.expected_tree
+        );
         self.assert_backups(moment);
         let ledger = self.ledger();
         ledger.assert_settled();
         assert_eq!(ledger.claims.len(), self.claims, "{moment}: {:?}", ledger.claims);
         assert_eq!(ledger.endings.last(), Some(&Some("converged".to_owned())), "{moment}");
-        let left: Vec<_> = fs::read_dir(self.node.path("state")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-        assert!(left.iter().all(|name| KNOWN.iter().any(|known| name == known)), "{moment}: {left:?}");
+        let left: Vec<_> = fs::read_dir(self.node.path("state"))
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name())
+            .collect();
+        assert!(
+            left.iter().all(|name| KNOWN.iter().any(|known| name == known)),
+            "{moment}: {left:?}"
+        );
     }
 
     pub fn ledger(&self) -> Ledger {
@@ -269,19 +282,35 @@ impl RecoveryFixture {
         if changed.exists() {
             let mut value = [0; 16];
             let length = rustix::fs::getxattr(&changed, KEPT.0, &mut value[..]);
-            assert_eq!(length.map(|length| value[..length].to_vec()), Ok(KEPT.1.to_vec()), "{moment}");
+            assert_eq!(
+                length.map(|length| value[..length].to_vec()),
+                Ok(KEPT.1.to_vec()),
+                "{moment}"
+            );
         }
     }
 }
 
 /// Files in a state directory while no run is active.
-const KNOWN: [&str; 7] = ["undo", "lock", "secret-files", "secret-files.new", "state.db", "fingerprint-key", "traces-site"];
+const KNOWN: [&str; 7] = [
+    "undo",
+    "lock",
+    "secret-files",
+    "secret-files.new",
+    "state.db",
+    "fingerprint-key",
+    "traces-site",
+];
 
 fn empty(directory: &Path) {
     let Ok(entries) = fs::read_dir(directory) else { return };
     for entry in entries {
         let path = entry.unwrap().path();
-        let removed = if path.is_dir() && !path.is_symlink() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+        let removed = if path.is_dir() && !path.is_symlink() {
+            fs::remove_dir_all(path)
+        } else {
+            fs::remove_file(path)
+        };
         removed.unwrap();
     }
 }

@@ -18,7 +18,9 @@ const HELD: Duration = Duration::from_millis(30);
 /// Returns the error with which a step fails.
 fn error_of(step: &SyscallStep) -> Errno {
     match step.call {
-        "open" | "write" | "truncate" | "fallocate" | "mkdir" | "symlink" | "link" | "setxattr" => Errno::NOSPC,
+        "open" | "write" | "truncate" | "fallocate" | "mkdir" | "symlink" | "link" | "setxattr" => {
+            Errno::NOSPC
+        }
         _ => Errno::IO,
     }
 }
@@ -30,18 +32,31 @@ fn text(output: &Output) -> String {
 /// Checks that a run reports its failed step: the error, and the file (in the state) or the
 /// resource (on the node).
 #[track_caller]
-fn assert_failure_reported(site: &RecoveryFixture, step: &SyscallStep, output: &Output, moment: &str) {
+fn assert_failure_reported(
+    site: &RecoveryFixture,
+    step: &SyscallStep,
+    output: &Output,
+    moment: &str,
+) {
     let output_text = text(output);
     let in_state = step.is_in(&site.directories()[1]);
     // A change that cannot be recorded for an undo is not made, and its resource fails.
-    let is_for_undo = ["state/undo", "state/fingerprint-key"].iter().any(|name| step.path.to_string_lossy().contains(name))
+    let is_for_undo = ["state/undo", "state/fingerprint-key"]
+        .iter()
+        .any(|name| step.path.to_string_lossy().contains(name))
         || (in_state && output_text.contains("recording the present state"));
     match output.status.code() {
         Some(74) if in_state => {
-            assert!(output_text.contains(&site.node.path("state").display().to_string()), "{moment}: {output_text}")
+            assert!(
+                output_text.contains(&site.node.path("state").display().to_string()),
+                "{moment}: {output_text}"
+            )
         }
         Some(1) if !in_state || is_for_undo => {
-            assert!(output_text.contains("failed") && output_text.contains("file."), "{moment}: {output_text}")
+            assert!(
+                output_text.contains("failed") && output_text.contains("file."),
+                "{moment}: {output_text}"
+            )
         }
         code => panic!("{moment}: it ended with {code:?}: {output_text}"),
     }
@@ -54,14 +69,19 @@ fn assert_failure_reported(site: &RecoveryFixture, step: &SyscallStep, output: &
         "unable to open database file",
     ];
     let reasons = reasons.map(str::to_lowercase);
-    assert!(reasons.iter().any(|reason| output_text.to_lowercase().contains(reason)), "{moment}: {output_text}");
+    assert!(
+        reasons.iter().any(|reason| output_text.to_lowercase().contains(reason)),
+        "{moment}: {output_text}"
+    );
 }
 
 /// Makes each step of a run fail in turn. Returns the steps that the run did not need.
 fn each_step_fails(site: &RecoveryFixture) -> Vec<String> {
     let mut harmless = Vec::new();
     for failing in site.steps() {
-        let verdict = |step: &SyscallStep| if step.number == failing { Verdict::Fail(error_of(step)) } else { Verdict::Go };
+        let verdict = |step: &SyscallStep| {
+            if step.number == failing { Verdict::Fail(error_of(step)) } else { Verdict::Go }
+        };
         let watched = watch(&mut site.apply(), &site.directories(), verdict);
         let Some(step) = watched.steps.get(failing - 1) else { return harmless };
         let description = step.describe(&site.node.directory().canonicalize().unwrap());
@@ -76,7 +96,11 @@ fn each_step_fails(site: &RecoveryFixture) -> Vec<String> {
         } else {
             assert_failure_reported(site, step, &watched.output, &moment);
             let next = site.apply().output().unwrap();
-            assert!(matches!(next.status.code(), Some(0 | 2)), "{moment}: {next:?}\nbefore: {}", text(&watched.output));
+            assert!(
+                matches!(next.status.code(), Some(0 | 2)),
+                "{moment}: {next:?}\nbefore: {}",
+                text(&watched.output)
+            );
             site.assert_converged(&moment);
         }
         site.again();
@@ -146,14 +170,22 @@ impl<'s> DurabilityTracker<'s> {
     #[track_caller]
     fn has_an_intent_of(&mut self, step: &SyscallStep, moment: &str) {
         let (disk, root) = (&self.disk, &self.root);
-        let intended = self.intended.get_or_insert_with(|| intended(&Ledger::read(disk.after_a_power_failure().path()), root));
+        let intended = self.intended.get_or_insert_with(|| {
+            intended(&Ledger::read(disk.after_a_power_failure().path()), root)
+        });
         // Staged files are next to the path, or next to a parent directory that the run creates.
         let covers = |path: &PathBuf| {
             step.path.starts_with(path)
-                || step.path.parent().is_some_and(|directory| directory.starts_with(root) && path.starts_with(directory))
+                || step.path.parent().is_some_and(|directory| {
+                    directory.starts_with(root) && path.starts_with(directory)
+                })
                 || path.starts_with(&step.path)
         };
-        assert!(intended.iter().any(covers), "{moment}: {} without an intent on disk: {intended:?}", step.describe(root));
+        assert!(
+            intended.iter().any(covers),
+            "{moment}: {} without an intent on disk: {intended:?}",
+            step.describe(root)
+        );
     }
 
     /// Checks that a power failure now would lose no journal entry.
@@ -184,7 +216,12 @@ fn each_wait_fails(site: &RecoveryFixture, is_killed: bool) -> usize {
             return waits;
         }
         let (next, _) = follower.run(None, false, &format!("{moment}, and the next run"));
-        assert!(matches!(next.status.code(), Some(0 | 2)), "{moment}: {}\nthen {}", text(&first), text(&next));
+        assert!(
+            matches!(next.status.code(), Some(0 | 2)),
+            "{moment}: {}\nthen {}",
+            text(&first),
+            text(&next)
+        );
         follower.has_all_on_disk(&moment);
         site.assert_converged(&moment);
         site.again();
@@ -236,7 +273,10 @@ impl SmallTmpfs {
     fn at(directory: &Path, size: &str) -> Self {
         fs::create_dir_all(directory).unwrap();
         let options = format!("size={size},mode=0700");
-        let status = std::process::Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs"]).arg(directory).status();
+        let status = std::process::Command::new("mount")
+            .args(["-t", "tmpfs", "-o", &options, "tmpfs"])
+            .arg(directory)
+            .status();
         assert!(status.unwrap().success(), "this test needs root and the right to mount");
         Self(directory.to_owned())
     }
@@ -288,7 +328,10 @@ fn full_state_disk_prevents_changes() {
     assert_eq!(node.exact(), before);
     fs::remove_file(ballast).unwrap();
     assert!(apply_two_files(&node).status().unwrap().success());
-    assert_eq!((node.read("/srv/first").as_str(), node.read("/srv/second").as_str()), ("first\n", "second\n"));
+    assert_eq!(
+        (node.read("/srv/first").as_str(), node.read("/srv/second").as_str()),
+        ("first\n", "second\n")
+    );
     node.ledger().assert_settled();
 }
 
@@ -309,7 +352,8 @@ fn disk_filling_up_stops_run() {
     assert!(output.contains("no space left") && output.contains("free some space"), "{output}");
     assert_eq!(node.read("/srv/first"), "first\n");
     assert!(!node.rooted("/srv/second").exists());
-    let open: Vec<String> = node.ledger().open().iter().map(|intent| intent.resource.clone()).collect();
+    let open: Vec<String> =
+        node.ledger().open().iter().map(|intent| intent.resource.clone()).collect();
     assert_eq!(open, ["file.first"], "the intent must stay open for the next run");
     fs::remove_file(ballast.take().unwrap()).unwrap();
     assert!(apply_two_files(&node).status().unwrap().success());

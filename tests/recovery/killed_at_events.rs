@@ -83,7 +83,11 @@ fn whole_run() -> UninterruptedRun {
 /// Checks the files, intents and claims after a run that was not interrupted.
 fn check(node: &InProcessNode, whole: &UninterruptedRun, moment: &str) {
     let state = node.state();
-    assert!(state.differences(&whole.state).is_empty(), "{moment}: {:?}", state.differences(&whole.state));
+    assert!(
+        state.differences(&whole.state).is_empty(),
+        "{moment}: {:?}",
+        state.differences(&whole.state)
+    );
     assert!(state.staged().is_empty(), "{moment}: {:?}", state.staged());
     let ledger = node.ledger();
     ledger.assert_settled();
@@ -107,7 +111,10 @@ fn next_run_converges_after_kill() {
         assert_eq!(exit_code(&plan, false), if open { 5 } else { 0 }, "{moment}: {plan:?}");
         let report = node.apply("site");
         assert!(
-            report.resources.iter().all(|r| matches!(r.outcome, Outcome::Changed | Outcome::Unchanged)),
+            report
+                .resources
+                .iter()
+                .all(|r| matches!(r.outcome, Outcome::Changed | Outcome::Unchanged)),
             "{moment}: {report:?}"
         );
         check(&node, &whole, moment);
@@ -120,7 +127,9 @@ fn next_run_converges_after_kill() {
 #[test]
 fn killed_recovery_converges_later() {
     let whole = whole_run();
-    let changed = whole.moments.iter().position(|moment| moment == "after intended file.changed").unwrap() + 1;
+    let changed =
+        whole.moments.iter().position(|moment| moment == "after intended file.changed").unwrap()
+            + 1;
     // The second run recovers the open intent. It is killed at each moment of the recovery, and
     // once when it changes a resource again.
     for second in 1..=6 {
@@ -135,7 +144,8 @@ fn killed_recovery_converges_later() {
 
 #[test]
 fn killed_deletion_is_completed() {
-    let file = |name: &str| format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n}}\n");
+    let file =
+        |name: &str| format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n}}\n");
     let site = |names: &[&str]| {
         "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n".to_owned()
             + &names.iter().map(|name| file(name)).collect::<String>()
@@ -149,7 +159,10 @@ fn killed_deletion_is_completed() {
         node.compile("site", &site(&["a", "b"]));
         killed_at(&node, "site", moment);
         let _ = node.apply("site");
-        assert!(!node.rooted("/srv/gone").exists() && node.rooted("/srv/a").exists(), "moment {moment}");
+        assert!(
+            !node.rooted("/srv/gone").exists() && node.rooted("/srv/a").exists(),
+            "moment {moment}"
+        );
         let ledger = node.ledger();
         ledger.assert_settled();
         assert_eq!(ledger.claims_of("site").len(), 2, "moment {moment}: {:?}", ledger.claims);
@@ -161,15 +174,17 @@ fn killed_deletion_is_completed() {
 fn killed_replacement_leaves_one_object() {
     let site = |volumes: &[(&str, &str)]| {
         let volume = |(name, filesystem): &(&str, &str)| {
-            format!("resource \"volume\" \"{name}\" {{\n  name = \"{name}\"\n  filesystem = \"{filesystem}\"\n}}\n")
+            format!(
+                "resource \"volume\" \"{name}\" {{\n  name = \"{name}\"\n  filesystem = \"{filesystem}\"\n}}\n"
+            )
         };
-        let header =
-            "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\nconfiguration \"volume\" {\n  server = \"/srv\"\n}\n";
+        let header = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\nconfiguration \"volume\" {\n  server = \"/srv\"\n}\n";
         header.to_owned() + &volumes.iter().map(volume).collect::<String>()
     };
     let others = [("b", "ext4"), ("c", "ext4")];
     // The deletion and the creation are one change each.
-    let events = ["run_began", "admitted", "intended", "done", "intended", "done", "reported", "run_ended"];
+    let events =
+        ["run_began", "admitted", "intended", "done", "intended", "done", "reported", "run_ended"];
     for moment in 1..=2 * events.len() {
         let node = InProcessNode::new().with_module("volume", guests::VOLUME).allowing("volume");
         node.compile("site", &site(&[&[("a", "ext4")], &others[..]].concat()));
@@ -178,13 +193,22 @@ fn killed_replacement_leaves_one_object() {
         node.compile("site", &site(&[&[("a", "xfs")], &others[..]].concat()));
         killed_at(&node, "site", moment);
         let _ = node.apply("site");
-        let names: Vec<_> = std::fs::read_dir(node.rooted("/srv")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        let names: Vec<_> = std::fs::read_dir(node.rooted("/srv"))
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name())
+            .collect();
         assert_eq!(names.len(), 3, "moment {moment}: {names:?}");
-        assert!(node.read("/srv/a").contains("xfs") && node.read("/srv/a") != first, "moment {moment}");
+        assert!(
+            node.read("/srv/a").contains("xfs") && node.read("/srv/a") != first,
+            "moment {moment}"
+        );
         node.ledger().assert_settled();
         assert_all(&node.apply("site"), Outcome::Unchanged);
         node.compile("site", &site(&others));
         let _ = node.apply("site");
-        assert!(!node.rooted("/srv/a").exists(), "moment {moment}: a run has created it, and deletes it");
+        assert!(
+            !node.rooted("/srv/a").exists(),
+            "moment {moment}: a run has created it, and deletes it"
+        );
     }
 }

@@ -11,7 +11,8 @@ use crate::recovery::support::Random;
 
 /// Runs an apply and kills it before step `last`, unless it ends earlier.
 fn killed_at(site: &RecoveryFixture, last: usize) -> WatchedRun {
-    let verdict = |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
+    let verdict =
+        |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
     watch(&mut site.apply(), &site.directories(), verdict)
 }
 
@@ -60,7 +61,10 @@ fn killed_recoveries_end_converged() {
             let last = 1 + random.below(whole as u64) as usize;
             let watched = killed_at(&site, last);
             if watched.output.status.signal() != Some(9) {
-                assert!(matches!(watched.output.status.code(), Some(0 | 2)), "{chain:?}: {watched:?}");
+                assert!(
+                    matches!(watched.output.status.code(), Some(0 | 2)),
+                    "{chain:?}: {watched:?}"
+                );
                 break;
             }
             chain.push(last);

@@ -10,28 +10,42 @@ use crate::recovery::every_act::RecoveryFixture;
 fn command(site: &RecoveryFixture, arguments: &[&str]) -> Command {
     let mut command = Command::new(site.apply().get_program());
     command.envs(site.apply().get_envs().filter_map(|(name, value)| Some((name, value?))));
-    command.args(arguments).arg("--root").arg(site.node.path("root")).arg("--state-dir").arg(site.node.path("state"));
+    command
+        .args(arguments)
+        .arg("--root")
+        .arg(site.node.path("root"))
+        .arg("--state-dir")
+        .arg(site.node.path("state"));
     command
 }
 
-/// Kills an undo before each step whose number `is_tried` accepts. The next run ends with the old state or the new one.
+/// Kills an undo before each step whose number `is_tried` accepts. The next run ends with the old
+/// state or the new one.
 fn kill_undos(is_tried: impl Fn(usize) -> bool) {
     let site = RecoveryFixture::of_every_act();
     let old = site.node.state();
     for last in (1..).filter(|last| is_tried(*last)) {
         site.again();
         assert_eq!(site.apply().output().unwrap().status.code(), Some(2));
-        let verdict = |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
+        let verdict =
+            |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
         let watched = watch(&mut command(&site, &["undo"]), &site.directories(), verdict);
         if watched.output.status.signal() != Some(9) {
-            assert!(watched.output.status.success() && site.node.state().differences(&old).is_empty(), "{watched:?}");
+            assert!(
+                watched.output.status.success() && site.node.state().differences(&old).is_empty(),
+                "{watched:?}"
+            );
             return;
         }
         // The apply completes an undo that has begun, and is then held back.
         let next = site.apply().output().unwrap();
         match next.status.code() {
             Some(0) => site.assert_converged(&format!("killed before step {last}")),
-            Some(3) => assert_eq!(site.node.state().differences(&old), [] as [&std::path::Path; 0], "killed before step {last}"),
+            Some(3) => assert_eq!(
+                site.node.state().differences(&old),
+                [] as [&std::path::Path; 0],
+                "killed before step {last}"
+            ),
             _ => panic!("killed before step {last}: {next:?}"),
         }
     }

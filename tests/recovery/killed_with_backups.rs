@@ -53,7 +53,9 @@ fn content(node: &InProcessNode, path: &str) -> Option<String> {
 fn kill(node: &InProcessNode, version: &str, count: usize, micros: u64) {
     let mut child = apply(node, version).spawn().unwrap();
     let since = Instant::now();
-    let written = || (0..FILES).filter(|index| content(node, &path(*index)).as_deref() == Some(version)).count();
+    let written = || {
+        (0..FILES).filter(|index| content(node, &path(*index)).as_deref() == Some(version)).count()
+    };
     while written() < count && child.try_wait().unwrap().is_none() {
         assert!(since.elapsed() < PATIENCE, "timed out before {count} files were written");
         std::thread::sleep(Duration::from_millis(1));
@@ -75,21 +77,27 @@ fn killed_run_keeps_each_backup_once() {
         let moment = format!("round {round}: after {count} files and {micros} µs");
         kill(&node, version, count, micros);
         lost += node.ledger().open().len();
-        let next = apply(&node, version).stdout(Stdio::piped()).stderr(Stdio::piped()).output().unwrap();
+        let next =
+            apply(&node, version).stdout(Stdio::piped()).stderr(Stdio::piped()).output().unwrap();
         assert_eq!(next.status.code(), Some(0), "{moment}: {next:?}");
         for index in 0..FILES {
             let path = path(index);
             let backup = |number: usize| content(&node, &format!("{path}.~{number}~"));
             // Expected backups: the previous version, and the one before that. The first rounds
             // have fewer.
-            let before = |rounds: usize, version: &str| (round >= rounds).then(|| version.to_owned());
+            let before =
+                |rounds: usize, version: &str| (round >= rounds).then(|| version.to_owned());
             let expected = [None, before(1, other), before(2, version)];
             assert_eq!([backup(0), backup(1), backup(2)], expected, "{moment}: {path}");
             assert_eq!(content(&node, &path).as_deref(), Some(version), "{moment}: {path}");
         }
         let tree = Tree::state(&node.rooted("/srv/many"));
         assert!(tree.staged().is_empty(), "{moment}: {:?}", tree.staged());
-        assert_eq!(tree.paths().count(), 1 + FILES / IN_DIRECTORY + FILES * (1 + round.min(2)), "{moment}");
+        assert_eq!(
+            tree.paths().count(),
+            1 + FILES / IN_DIRECTORY + FILES * (1 + round.min(2)),
+            "{moment}"
+        );
         node.ledger().assert_settled();
     }
     println!("{lost} intents were open");

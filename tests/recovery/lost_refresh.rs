@@ -21,7 +21,9 @@ fn site(content: &str) -> String {
 /// Returns a converged node with a `refreshable` resource, and a bundle that changes the file it
 /// subscribes to.
 fn about_to_refresh() -> InProcessNode {
-    let node = InProcessNode::new().with_module("refreshable", guests::REFRESHABLE).allowing("refreshable");
+    let node = InProcessNode::new()
+        .with_module("refreshable", guests::REFRESHABLE)
+        .allowing("refreshable");
     node.compile("site", &site("one"));
     assert_all(&node.apply("site"), Outcome::Changed);
     node.compile("site", &site("two"));
@@ -29,7 +31,8 @@ fn about_to_refresh() -> InProcessNode {
 }
 
 fn refreshes(node: &InProcessNode) -> usize {
-    fs::read_to_string(node.rooted("/srv/refreshable.refreshes")).map_or(0, |text| text.lines().count())
+    fs::read_to_string(node.rooted("/srv/refreshable.refreshes"))
+        .map_or(0, |text| text.lines().count())
 }
 
 fn moments() -> Vec<String> {
@@ -61,7 +64,10 @@ fn killed_run_never_loses_refresh() {
         let ledger = node.ledger();
         ledger.assert_settled();
         assert!(
-            !ledger.obligations.iter().any(|line| line.ends_with("owed") || line.ends_with("pending")),
+            !ledger
+                .obligations
+                .iter()
+                .any(|line| line.ends_with("owed") || line.ends_with("pending")),
             "{moment}: {ledger:?}"
         );
         let before = refreshes(&node);

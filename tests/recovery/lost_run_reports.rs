@@ -9,7 +9,8 @@ use testkit::in_process_node::error_code;
 use crate::recovery::lost_run::killed_at;
 use crate::recovery::support::program;
 
-const SITE: &str = "resource \"file\" \"it\" {\n  path    = \"/srv/it\"\n  content = \"it\\n\"\n}\n";
+const SITE: &str =
+    "resource \"file\" \"it\" {\n  path    = \"/srv/it\"\n  content = \"it\\n\"\n}\n";
 
 /// Returns a node on which a run was killed right after its only intent.
 fn lost() -> InProcessNode {
@@ -26,11 +27,21 @@ fn lost() -> InProcessNode {
 
 fn command(node: &InProcessNode, arguments: &[&str]) -> Output {
     let mut command = program(node, arguments);
-    command.arg("--root").arg(node.path("root")).arg("--state-dir").arg(node.path("state")).output().unwrap()
+    command
+        .arg("--root")
+        .arg(node.path("root"))
+        .arg("--state-dir")
+        .arg(node.path("state"))
+        .output()
+        .unwrap()
 }
 
 fn release(node: &InProcessNode, noop: bool) -> ReleaseRequest {
-    let state = StateRequest { root: node.path("root"), state_dir: node.path("state"), scratch: node.path("scratch") };
+    let state = StateRequest {
+        root: node.path("root"),
+        state_dir: node.path("state"),
+        scratch: node.path("scratch"),
+    };
     ReleaseRequest { state, owner: "site".parse().unwrap(), object: None, noop }
 }
 
@@ -41,7 +52,10 @@ fn show_lists_open_changes_first() {
     let stdout = String::from_utf8(output.stdout).unwrap();
     let first: Vec<&str> = stdout.lines().take(3).collect();
     assert!(first[0].ends_with(": apply of `site`, lost"), "{stdout}");
-    assert!(first[1].contains("not recovered: `file.it`") && first[2].contains("runtime recover"), "{stdout}");
+    assert!(
+        first[1].contains("not recovered: `file.it`") && first[2].contains("runtime recover"),
+        "{stdout}"
+    );
     assert!(stdout.contains("\n  file.it: intended\n"), "{stdout}");
     let listed = String::from_utf8(command(&node, &["history"]).stdout).unwrap();
     assert!(listed.lines().last().unwrap().contains("site   lost"), "{listed}");
@@ -52,7 +66,11 @@ fn release_refuses_unresolved_changes() {
     let node = lost();
     for noop in [true, false] {
         let error = runtime_node::release(&release(&node, noop)).unwrap_err();
-        assert_eq!((error_code(&error), error.hint().as_deref()), (5, Some("run `runtime recover`")), "{error}");
+        assert_eq!(
+            (error_code(&error), error.hint().as_deref()),
+            (5, Some("run `runtime recover`")),
+            "{error}"
+        );
         assert!(error.to_string().starts_with("`file.it` has an unresolved change"), "{error}");
     }
     assert!(node.ledger().claims_of("site").contains_key("/srv/it"));
@@ -69,5 +87,8 @@ fn show_lists_recovered_resources() {
     let recovered = String::from_utf8(command(&node, &["recover"]).stdout).unwrap();
     assert!(recovered.contains("file.it: recovered"), "{recovered}");
     let stdout = String::from_utf8(command(&node, &["show"]).stdout).unwrap();
-    assert!(stdout.contains(": recover, converged") && stdout.contains("\n  file.it: recovered"), "{stdout}");
+    assert!(
+        stdout.contains(": recover, converged") && stdout.contains("\n  file.it: recovered"),
+        "{stdout}"
+    );
 }

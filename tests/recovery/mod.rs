@@ -1,7 +1,10 @@
 //! Interrupted runs: killed at journal entries, file changes or random moments, stopped by system
 //! errors, or blocked by a module that cannot recover. They leave no half-written file, and the
 //! next run continues.
-#![allow(clippy::disallowed_methods, reason = "makes directories and processes of its own, and kills those")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "makes directories and processes of its own, and kills those"
+)]
 
 mod concurrent;
 mod deadline;

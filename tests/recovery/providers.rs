@@ -14,7 +14,9 @@ fn site(options: &str) -> String {
 }
 
 fn node() -> InProcessNode {
-    let mut node = InProcessNode::new().with_module("gadget", guests::GADGET).with_module("gadget_shelf", guests::GADGET_SHELF);
+    let mut node = InProcessNode::new()
+        .with_module("gadget", guests::GADGET)
+        .with_module("gadget_shelf", guests::GADGET_SHELF);
     let digest = |component: &[u8]| runtime_model::digest::ComponentDigest::of(component);
     let row = |name: &str, component| {
         let files = "files {\n    read  = [\"/srv/*\"]\n    write = [\"/srv/*\"]\n  }";
@@ -42,8 +44,15 @@ fn lost(resume: bool) -> InProcessNode {
 fn resumable_provider_recovers_resource() {
     let node = lost(true);
     let report = node.apply("site");
-    assert_eq!((of(&report, "gadget.it").outcome, exit_code(&report, true)), (Outcome::Changed, 2), "{report:?}");
-    assert_eq!((node.read("/srv/it"), node.read("/srv/it.label")), ("words".to_owned(), "l".to_owned()));
+    assert_eq!(
+        (of(&report, "gadget.it").outcome, exit_code(&report, true)),
+        (Outcome::Changed, 2),
+        "{report:?}"
+    );
+    assert_eq!(
+        (node.read("/srv/it"), node.read("/srv/it.label")),
+        ("words".to_owned(), "l".to_owned())
+    );
     node.ledger().assert_settled();
 }
 

@@ -27,6 +27,9 @@ fn secret_of_killed_run_is_not_shown() {
         assert_eq!(node.read("/srv/key"), "plain\n");
         node.compile("site", &site("\"public\\n\""));
         let report = format!("{:?}", node.apply("site"));
-        assert!(report.contains("-plain") && report.contains("+public"), "plain content is shown again: {report}");
+        assert!(
+            report.contains("-plain") && report.contains("+public"),
+            "plain content is shown again: {report}"
+        );
     }
 }

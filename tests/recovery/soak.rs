@@ -53,7 +53,9 @@ fn manifest(version: &str) -> String {
 /// each version. The node has its own copy of the program, so a rebuild during the test has no
 /// effect.
 fn node() -> (InProcessNode, BTreeMap<&'static str, usize>) {
-    let node = InProcessNode::new().with_module("refreshable", guests::REFRESHABLE).allowing("refreshable");
+    let node = InProcessNode::new()
+        .with_module("refreshable", guests::REFRESHABLE)
+        .allowing("refreshable");
     std::fs::copy(env!("CARGO_BIN_EXE_runtime"), node.path("runtime")).unwrap();
     let mut claims = BTreeMap::new();
     for version in ["two", "one"] {
@@ -65,7 +67,8 @@ fn node() -> (InProcessNode, BTreeMap<&'static str, usize>) {
 }
 
 fn refreshes(node: &InProcessNode) -> usize {
-    std::fs::read_to_string(node.rooted("/srv/refreshable.refreshes")).map_or(0, |text| text.lines().count())
+    std::fs::read_to_string(node.rooted("/srv/refreshable.refreshes"))
+        .map_or(0, |text| text.lines().count())
 }
 
 /// Returns the duration of an uninterrupted apply, in microseconds.
@@ -108,7 +111,10 @@ fn killed_runs_recover_without_loss() {
             kill_and_recover(&node, version, random.below(run_micros), &mut counts);
             assert_eq!(node.ledger().claims.len(), claims[version], "kill {}", counts.kills);
             // The speed of runs depends on the load of the computer.
-            assert!(counts.too_late < 100 + 4 * kills, "too many runs ended before their kill: {counts:?}");
+            assert!(
+                counts.too_late < 100 + 4 * kills,
+                "too many runs ended before their kill: {counts:?}"
+            );
         }
         println!("{counts:?}");
     }
@@ -117,7 +123,8 @@ fn killed_runs_recover_without_loss() {
 fn kill_and_recover(node: &InProcessNode, version: &str, micros: u64, counts: &mut KillCounts) {
     let moment = format!("kill {} after {micros} µs", counts.kills);
     let before = refreshes(node);
-    let mut child = command(node, version).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child =
+        command(node, version).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     std::thread::sleep(Duration::from_micros(micros));
     child.kill().unwrap();
     let status = child.wait().unwrap();
@@ -126,14 +133,21 @@ fn kill_and_recover(node: &InProcessNode, version: &str, micros: u64, counts: &m
         _ => counts.too_late += 1,
     }
     check_files_are_complete(node, &moment);
-    let was_refreshing = node.ledger().open().iter().any(|intent| intent.resource == "refreshable.it");
+    let was_refreshing =
+        node.ledger().open().iter().any(|intent| intent.resource == "refreshable.it");
 
     let report = node.apply(version);
     let succeeded = |outcome| matches!(outcome, Outcome::Changed | Outcome::Unchanged);
-    assert!(report.resources.iter().all(|resource| succeeded(resource.outcome)), "{moment}: {report:?}");
+    assert!(
+        report.resources.iter().all(|resource| succeeded(resource.outcome)),
+        "{moment}: {report:?}"
+    );
     let ledger = node.ledger();
     ledger.assert_settled();
-    assert!(!ledger.obligations.iter().any(|line| line.ends_with("owed") || line.ends_with("pending")), "{moment}: {ledger:?}");
+    assert!(
+        !ledger.obligations.iter().any(|line| line.ends_with("owed") || line.ends_with("pending")),
+        "{moment}: {ledger:?}"
+    );
     let refreshed = refreshes(node) - before;
     assert!(refreshed == 1 || refreshed == 2 && was_refreshing, "{moment}: {refreshed} refreshes");
     counts.repeated += usize::from(refreshed == 2);
@@ -144,7 +158,10 @@ fn kill_and_recover(node: &InProcessNode, version: &str, micros: u64, counts: &m
 fn check_files_are_complete(node: &InProcessNode, moment: &str) {
     for index in 0..FILES {
         let content = node.read(&format!("/srv/f{index}"));
-        assert!(["one", "two"].iter().any(|version| content == format!("{version} {index}\n")), "{moment}: {content:?}");
+        assert!(
+            ["one", "two"].iter().any(|version| content == format!("{version} {index}\n")),
+            "{moment}: {content:?}"
+        );
     }
 }
 
@@ -152,7 +169,11 @@ fn check_tree(node: &InProcessNode, version: &str, moment: &str) {
     let tree = Tree::state(&node.rooted("/srv"));
     assert!(tree.staged().is_empty(), "{moment}: {:?}", tree.staged());
     for index in 0..FILES {
-        assert_eq!(node.read(&format!("/srv/f{index}")), format!("{version} {index}\n"), "{moment}");
+        assert_eq!(
+            node.read(&format!("/srv/f{index}")),
+            format!("{version} {index}\n"),
+            "{moment}"
+        );
     }
     let kind = std::fs::symlink_metadata(node.rooted("/srv/kind")).unwrap();
     assert_eq!(kind.is_dir(), version == "one", "{moment}");

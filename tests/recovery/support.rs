@@ -10,8 +10,13 @@ pub struct Random(u64);
 impl Random {
     /// Seeds from the clock, or from `RUNTIME_TEST_SEED` to reproduce a failure.
     pub fn new() -> Self {
-        let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_nanos() as u64;
-        let seed = std::env::var("RUNTIME_TEST_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(now);
+        let now =
+            std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_nanos()
+                as u64;
+        let seed = std::env::var("RUNTIME_TEST_SEED")
+            .ok()
+            .and_then(|seed| seed.parse().ok())
+            .unwrap_or(now);
         println!("RUNTIME_TEST_SEED={seed}");
         Self(seed)
     }
@@ -32,14 +37,22 @@ pub fn program(node: &InProcessNode, arguments: &[&str]) -> Command {
     let program = if copy.exists() { copy } else { env!("CARGO_BIN_EXE_runtime").into() };
     let mut command = Command::new(program);
     command.env_clear().env("HOME", node.path("scratch")).env("TMPDIR", node.path("scratch"));
-    command.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).current_dir(node.path("site")).args(arguments);
+    command
+        .env("RUNTIME_CACHE_DIR", testkit::code_cache::directory())
+        .current_dir(node.path("site"))
+        .args(arguments);
     command
 }
 
 /// Returns a command that applies a bundle to the node, without output.
 pub fn apply(node: &InProcessNode, bundle: &str) -> Command {
     let mut command = program(node, &["apply"]);
-    command.arg(node.bundle(bundle)).arg("--root").arg(node.path("root")).arg("--state-dir").arg(node.path("state"));
+    command
+        .arg(node.bundle(bundle))
+        .arg("--root")
+        .arg(node.path("root"))
+        .arg("--state-dir")
+        .arg(node.path("state"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     command
 }

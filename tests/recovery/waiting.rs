@@ -39,7 +39,10 @@ fn next_run_settles_deferred_resource() {
     let node = lost();
     assert_eq!(of(&node.noop("site"), "file.reader").outcome, Outcome::Unresolved);
     let report = node.apply("site");
-    assert!(matches!(of(&report, "file.reader").outcome, Outcome::Changed | Outcome::Unchanged), "{report:?}");
+    assert!(
+        matches!(of(&report, "file.reader").outcome, Outcome::Changed | Outcome::Unchanged),
+        "{report:?}"
+    );
     assert_eq!(node.read("/srv/reader"), "db1: written by the hostile guest\n");
     node.ledger().assert_settled();
     assert_all(&node.apply("site"), Outcome::Unchanged);
@@ -51,6 +54,9 @@ fn recover_settles_deferred_resource_without_bundle() {
     let mut request = node.request("site", RunMode::Apply);
     request.bundle = None;
     let recovery = runtime_node::recover(&request, &[]).unwrap();
-    assert_eq!(recovery.recovered.iter().map(ToString::to_string).collect::<Vec<_>>(), ["file.reader"]);
+    assert_eq!(
+        recovery.recovered.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        ["file.reader"]
+    );
     node.ledger().assert_settled();
 }

@@ -9,7 +9,14 @@ use crate::secrets::needles::Needles;
 
 /// Secret values: a plain variable, one in a map, one joined with a fact, a secret of the node, a
 /// new value for the first, and one of a wrong type.
-const VALUES: [&str; 6] = ["Zq7#plain-9", "Kv3~nested-8", "Wj9^joined-7", "Hx5|of-the-node-6", "Bd8@renewed-5", "Ty2=wrong-4"];
+const VALUES: [&str; 6] = [
+    "Zq7#plain-9",
+    "Kv3~nested-8",
+    "Wj9^joined-7",
+    "Hx5|of-the-node-6",
+    "Bd8@renewed-5",
+    "Ty2=wrong-4",
+];
 
 const MANIFEST: &str = r#"
 variable "plain" {
@@ -71,7 +78,8 @@ impl SecretsFixture {
         std::fs::create_dir(node.path("root/srv")).unwrap();
         node.write("site.hcl", MANIFEST);
         let secret_directory = tempfile::tempdir().unwrap();
-        let site = Self { node, secret_directory, outputs: Vec::new(), needles: Needles::of(&VALUES) };
+        let site =
+            Self { node, secret_directory, outputs: Vec::new(), needles: Needles::of(&VALUES) };
         std::fs::create_dir(site.secret_path("secrets")).unwrap();
         site.private("secrets", 0o700);
         std::fs::write(site.secret_path("secrets/api_token"), format!("{}\n", VALUES[3])).unwrap();
@@ -88,11 +96,15 @@ impl SecretsFixture {
 
     fn private(&self, name: &str, mode: u32) {
         use std::os::unix::fs::PermissionsExt as _;
-        std::fs::set_permissions(self.secret_path(name), std::fs::Permissions::from_mode(mode)).unwrap();
+        std::fs::set_permissions(self.secret_path(name), std::fs::Permissions::from_mode(mode))
+            .unwrap();
     }
 
     fn vars(&self, plain: &str, nested: &str) {
-        let text = format!("{{\"plain\": \"{plain}\", \"nested\": {nested}, \"joined\": \"{}\"}}", VALUES[2]);
+        let text = format!(
+            "{{\"plain\": \"{plain}\", \"nested\": {nested}, \"joined\": \"{}\"}}",
+            VALUES[2]
+        );
         std::fs::write(self.secret_path("vars.json"), text).unwrap();
     }
 
@@ -116,7 +128,11 @@ impl SecretsFixture {
         command.args(more).env("RUST_LOG", "trace").env("RUST_BACKTRACE", "1");
         match arguments[0] {
             "compile" | "validate" => command.arg("--var-file").arg(self.secret_path("vars.json")),
-            "plan" | "apply" => command.arg("--policy").arg("policy.hcl").arg("--secrets-dir").arg(self.secret_path("secrets")),
+            "plan" | "apply" => command
+                .arg("--policy")
+                .arg("policy.hcl")
+                .arg("--secrets-dir")
+                .arg(self.secret_path("secrets")),
             "recover" => command.arg("--policy").arg("policy.hcl"),
             _ => &mut command,
         };
@@ -131,7 +147,13 @@ impl SecretsFixture {
     fn expect(&mut self, code: i32, arguments: &[&str]) -> Output {
         let output = self.run(arguments);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {}{}", text(&output.stdout), text(&output.stderr));
+        assert_eq!(
+            output.status.code(),
+            Some(code),
+            "{arguments:?}: {}{}",
+            text(&output.stdout),
+            text(&output.stderr)
+        );
         output
     }
 
@@ -140,7 +162,12 @@ impl SecretsFixture {
     fn apply(&mut self, code: i32) -> String {
         let output = self.once(&["apply", "site.wasm.tar"], &["--json", "-vvv"]);
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{text}{}", String::from_utf8_lossy(&output.stderr));
+        assert_eq!(
+            output.status.code(),
+            Some(code),
+            "{text}{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         text
     }
 
@@ -154,7 +181,8 @@ impl SecretsFixture {
         for (what, output) in &self.outputs {
             self.needles.assert_none_in(what, output);
         }
-        let allowed: Vec<PathBuf> = FILES.iter().map(|name| self.node.path(&format!("root/srv/{name}"))).collect();
+        let allowed: Vec<PathBuf> =
+            FILES.iter().map(|name| self.node.path(&format!("root/srv/{name}"))).collect();
         self.needles.assert_none_beneath(&self.node.path("."), &allowed);
     }
 }
@@ -169,7 +197,8 @@ fn secret_reaches_only_declared_files() {
     site.expect(0, &["plan", "site.wasm.tar"]);
     site.assert_nothing_leaked();
     site.apply(0);
-    let expected = [VALUES[0].to_owned(), format!("user = {}\n", VALUES[1]), format!("db1 {}\n", VALUES[2])];
+    let expected =
+        [VALUES[0].to_owned(), format!("user = {}\n", VALUES[1]), format!("db1 {}\n", VALUES[2])];
     assert_eq!([site.content("plain"), site.content("nested"), site.content("joined")], expected);
     assert_eq!(site.content("node"), format!("token = {}\n", VALUES[3]));
     site.assert_nothing_leaked();
@@ -187,12 +216,14 @@ fn new_secret_value_is_not_drift() {
     site.apply(0);
     site.vars(VALUES[4], &format!("{{\"user\": \"{}\"}}", VALUES[1]));
     site.expect(0, &["compile", "site.hcl", "-o", "site.wasm.tar"]);
-    let plan = String::from_utf8(site.once(&["plan", "site.wasm.tar"], &["--json"]).stdout).unwrap();
+    let plan =
+        String::from_utf8(site.once(&["plan", "site.wasm.tar"], &["--json"]).stdout).unwrap();
     assert!(plan.contains("\"drift\":false") && !plan.contains("\"drift\":true"), "{plan}");
     site.apply(0);
     assert_eq!(site.content("plain"), VALUES[4]);
     site.node.write("root/srv/plain", VALUES[0]);
-    let plan = String::from_utf8(site.once(&["plan", "site.wasm.tar"], &["--json"]).stdout).unwrap();
+    let plan =
+        String::from_utf8(site.once(&["plan", "site.wasm.tar"], &["--json"]).stdout).unwrap();
     assert!(plan.contains("\"drift\":true"), "{plan}");
     assert!(plan.contains("hidden"), "the plan must hide the existing content: {plan}");
     site.apply(0);
@@ -223,7 +254,9 @@ fn replacing_secret_does_not_reveal_it() {
 fn errors_do_not_quote_secrets() {
     let mut site = SecretsFixture::new();
     site.vars(VALUES[0], &format!("\"{}\"", VALUES[5]));
-    let error = String::from_utf8(site.expect(65, &["compile", "site.hcl", "-o", "site.wasm.tar"]).stderr).unwrap();
+    let error =
+        String::from_utf8(site.expect(65, &["compile", "site.hcl", "-o", "site.wasm.tar"]).stderr)
+            .unwrap();
     assert!(error.contains("does not match the type"), "{error}");
     site.vars(VALUES[0], &format!("{{\"user\": \"{}\"}}", VALUES[1]));
     for (attribute, message) in [
@@ -234,9 +267,13 @@ fn errors_do_not_quote_secrets() {
         ("content = var.nested", "`content` must be string, not an object"),
         ("content = secret(var.plain)", "the name of a secret must be known"),
     ] {
-        let resource = format!("resource \"file\" \"bad\" {{\n  path = \"/srv/bad\"\n  {attribute}\n}}\n");
+        let resource =
+            format!("resource \"file\" \"bad\" {{\n  path = \"/srv/bad\"\n  {attribute}\n}}\n");
         site.node.write("bad.hcl", format!("{MANIFEST}{resource}"));
-        let error = String::from_utf8(site.expect(65, &["compile", "bad.hcl", "-o", "bad.wasm.tar"]).stderr).unwrap();
+        let error = String::from_utf8(
+            site.expect(65, &["compile", "bad.hcl", "-o", "bad.wasm.tar"]).stderr,
+        )
+        .unwrap();
         assert!(error.contains(message), "{attribute}: {error}");
     }
     site.assert_nothing_leaked();
@@ -245,8 +282,14 @@ fn errors_do_not_quote_secrets() {
 #[test]
 fn errors_do_not_quote_source_lines() {
     let mut site = SecretsFixture::new();
-    let variable = format!("variable \"kept\" {{\n  type      = bool\n  default   = \"{}\"\n  sensitive = true\n}}\n", VALUES[5]);
-    let written = format!("resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  mode = sensitive(\"{}\")\n}}\n", VALUES[0]);
+    let variable = format!(
+        "variable \"kept\" {{\n  type      = bool\n  default   = \"{}\"\n  sensitive = true\n}}\n",
+        VALUES[5]
+    );
+    let written = format!(
+        "resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  mode = sensitive(\"{}\")\n}}\n",
+        VALUES[0]
+    );
     for manifest in [variable, written] {
         std::fs::write(site.secret_path("own.hcl"), manifest).unwrap();
         let own = site.secret_path("own.hcl").display().to_string();
@@ -280,15 +323,21 @@ fn catalog_with_secrets_is_reproducible() {
     let mut site = SecretsFixture::new();
     let catalog = |output: Output| {
         let text = String::from_utf8(output.stdout).unwrap();
-        let record: serde_json::Value = text.lines().map(|line| serde_json::from_str(line).unwrap()).find(has_catalog).unwrap();
+        let record: serde_json::Value =
+            text.lines().map(|line| serde_json::from_str(line).unwrap()).find(has_catalog).unwrap();
         find(&record, "catalog").unwrap().clone()
     };
     site.expect(0, &["compile", "site.hcl", "-o", "one.wasm.tar"]);
     site.expect(0, &["compile", "site.hcl", "-o", "two.wasm.tar"]);
-    let catalogs = ["one.wasm.tar", "two.wasm.tar"].map(|name| catalog(site.once(&["inspect", name], &["--json"])));
+    let catalogs = ["one.wasm.tar", "two.wasm.tar"]
+        .map(|name| catalog(site.once(&["inspect", name], &["--json"])));
     assert_eq!(catalogs[0], catalogs[1]);
     let bytes = |name: &str| std::fs::read(site.node.path(name)).unwrap();
-    assert_ne!(bytes("one.wasm.tar"), bytes("two.wasm.tar"), "a bundle's digest must not allow guessing a secret");
+    assert_ne!(
+        bytes("one.wasm.tar"),
+        bytes("two.wasm.tar"),
+        "a bundle's digest must not allow guessing a secret"
+    );
 }
 
 fn has_catalog(record: &serde_json::Value) -> bool {

@@ -56,8 +56,13 @@ impl<'a> MakeWriter<'a> for LogBuffer {
 fn secrets_reach_neither_guests_nor_log() {
     let (memories, log) = (Arc::new(Mutex::new(Vec::<Vec<u8>>::new())), LogBuffer::default());
     let watched = Arc::clone(&memories);
-    runtime_engine::watch_memories(Arc::new(move |memory| watched.lock().unwrap().push(memory.to_vec())));
-    let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_writer(log.clone()).finish();
+    runtime_engine::watch_memories(Arc::new(move |memory| {
+        watched.lock().unwrap().push(memory.to_vec())
+    }));
+    let subscriber = tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::TRACE)
+        .with_writer(log.clone())
+        .finish();
     tracing::subscriber::set_global_default(subscriber).unwrap();
 
     let mut node = InProcessNode::new();
@@ -75,8 +80,12 @@ fn secrets_reach_neither_guests_nor_log() {
     let needles = Needles::of(&VALUES);
     let memories = memories.lock().unwrap();
     assert!(memories.len() > 10, "guests ran: {}", memories.len());
-    let knew = |text: &str| memories.iter().any(|memory| String::from_utf8_lossy(memory).contains(text));
-    assert!(knew("/srv/plain") && knew("secret:file.plain/content"), "the search must find values that the guest receives");
+    let knew =
+        |text: &str| memories.iter().any(|memory| String::from_utf8_lossy(memory).contains(text));
+    assert!(
+        knew("/srv/plain") && knew("secret:file.plain/content"),
+        "the search must find values that the guest receives"
+    );
     for (number, memory) in memories.iter().enumerate() {
         needles.assert_none_in(&format!("guest memory {number}"), memory);
     }

@@ -22,7 +22,8 @@ impl Needles {
         let haystack = String::from_utf8_lossy(haystack);
         self.0.iter().find_map(|needle| {
             let (before, after) = haystack.split_once(needle.as_str())?;
-            let before: String = before.chars().rev().take(80).collect::<Vec<_>>().into_iter().rev().collect();
+            let before: String =
+                before.chars().rev().take(80).collect::<Vec<_>>().into_iter().rev().collect();
             let after: String = after.chars().take(40).collect();
             Some(format!("`{needle}` in …{before}{needle}{after}…"))
         })
@@ -90,7 +91,9 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 /// Returns a bundle without its secrets layer. A bundle with such a layer must have mode 0600.
 fn without_layer(path: &Path, bundle: Vec<u8>) -> Vec<u8> {
     let begin = b"{\"salt\":\"";
-    let Some(at) = bundle.windows(begin.len()).position(|window| window == begin) else { return bundle };
+    let Some(at) = bundle.windows(begin.len()).position(|window| window == begin) else {
+        return bundle;
+    };
     let mode = std::fs::metadata(path).unwrap().permissions().mode() & 0o7777;
     assert_eq!(mode, 0o600, "{} has secrets", path.display());
     let end = at + bundle[at..].iter().position(|byte| *byte == 0).unwrap();
@@ -101,7 +104,8 @@ fn without_layer(path: &Path, bundle: Vec<u8>) -> Vec<u8> {
 fn needles_match_every_encoding() {
     let needles = Needles::of(&["Zq7#hunter"]);
     let digest = hex::encode(Sha256::digest(b"Zq7#hunter"));
-    let encoded = ["", "ab", "abc", "abcd"].map(|before| STANDARD.encode(format!("{before}Zq7#hunter and more")));
+    let encoded = ["", "ab", "abc", "abcd"]
+        .map(|before| STANDARD.encode(format!("{before}Zq7#hunter and more")));
     let texts = ["a Zq7# b", "Zq7#hunter", &hex::encode("Zq7#hunter"), &digest, &digest[..12]];
     for text in texts.into_iter().chain(encoded.iter().map(String::as_str)) {
         assert!(needles.find(text.as_bytes()).is_some(), "{text}");

@@ -14,7 +14,8 @@ pub fn put_secret(node: &InProcessNode, name: &str, value: &str) {
     fs::create_dir_all(node.path("secrets")).unwrap();
     fs::set_permissions(node.path("secrets"), fs::Permissions::from_mode(0o700)).unwrap();
     node.write(&format!("secrets/{name}"), value);
-    fs::set_permissions(node.path(&format!("secrets/{name}")), fs::Permissions::from_mode(0o600)).unwrap();
+    fs::set_permissions(node.path(&format!("secrets/{name}")), fs::Permissions::from_mode(0o600))
+        .unwrap();
 }
 
 fn reads(attribute: &str) -> String {
@@ -52,7 +53,11 @@ fn missing_or_readable_secret_refuses_run() {
     node.compile("site", &(reads("content = secret(\"token\")") + other));
     let assert_refused = |node: &InProcessNode, word: &str| {
         for error in [node.try_noop("site").unwrap_err(), node.try_apply("site").unwrap_err()] {
-            assert!(error_code(&error) == 4 && error_message(&error).contains(word), "{}", error_message(&error));
+            assert!(
+                error_code(&error) == 4 && error_message(&error).contains(word),
+                "{}",
+                error_message(&error)
+            );
             assert!(!node.rooted("/srv/b").exists());
         }
     };
@@ -68,23 +73,42 @@ fn missing_or_readable_secret_refuses_run() {
 fn paths_and_gates_cannot_be_secret() {
     let node = InProcessNode::new();
     for (manifest, words) in [
-        ("resource \"file\" \"a\" {\n  path = secret(\"token\")\n}\n", "`path` cannot be sensitive"),
-        ("resource \"file\" \"a\" {\n  path = sensitive(\"/srv/a\")\n}\n", "`path` cannot be sensitive"),
+        (
+            "resource \"file\" \"a\" {\n  path = secret(\"token\")\n}\n",
+            "`path` cannot be sensitive",
+        ),
+        (
+            "resource \"file\" \"a\" {\n  path = sensitive(\"/srv/a\")\n}\n",
+            "`path` cannot be sensitive",
+        ),
         (&reads("source = sensitive(\"x\")"), "`source` cannot be sensitive"),
         (&reads("source = secret(\"token\")"), "`source` must be known on the controller"),
-        (&reads("meta {\n    control { if = secret(\"token\") == \"x\" }\n  }"), "a condition in `control` cannot be sensitive"),
+        (
+            &reads("meta {\n    control { if = secret(\"token\") == \"x\" }\n  }"),
+            "a condition in `control` cannot be sensitive",
+        ),
         (
             &reads("meta {\n    control { if = nonsensitive(secret(\"token\") == \"x\") }\n  }"),
             "a condition in `control` cannot depend on a secret",
         ),
         (&reads("content = secret(\"../token\")"), "is not a valid secret name"),
-        (&reads("content = secret(facts.hostname)"), "the name of a secret must be known on the controller"),
+        (
+            &reads("content = secret(facts.hostname)"),
+            "the name of a secret must be known on the controller",
+        ),
     ] {
         let message = error_message(&node.try_compile("site", manifest).unwrap_err());
         assert!(message.contains(words), "{manifest}: {message}");
     }
-    let message = error_message(&node.try_compile("site", "resource \"file\" \"a\" {\n  path = secret(\"t\")\n}\n").unwrap_err());
-    assert!(message.contains("use a value without secrets") && !message.contains("--target"), "{message}");
+    let message = error_message(
+        &node
+            .try_compile("site", "resource \"file\" \"a\" {\n  path = secret(\"t\")\n}\n")
+            .unwrap_err(),
+    );
+    assert!(
+        message.contains("use a value without secrets") && !message.contains("--target"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -98,7 +122,9 @@ fn file_resource_cannot_write_secrets_directory() {
     node.compile("site", manifest);
     let mut request = node.request("site", runtime_model::report::RunMode::Apply);
     request.secrets_dir = node.rooted("/etc/runtime/secrets");
-    let report = testkit::in_process_node::apply(&request, &testkit::in_process_node::Recorder::default()).unwrap();
+    let report =
+        testkit::in_process_node::apply(&request, &testkit::in_process_node::Recorder::default())
+            .unwrap();
     assert_eq!(of(&report, "file.a").outcome, Outcome::Refused, "{report:?}");
     assert_eq!(node.read("/etc/runtime/secrets/token"), "Zq7#x");
 }
@@ -110,7 +136,8 @@ fn nonsensitive_works_on_node_secrets() {
     put_secret(&node, "token", "for all\n");
     node.compile("site", &reads("content = nonsensitive(secret(\"token\"))"));
     let report = node.apply("site");
-    let change = of(&report, "file.a").changes.iter().find(|change| change.attribute == "content").unwrap();
+    let change =
+        of(&report, "file.a").changes.iter().find(|change| change.attribute == "content").unwrap();
     assert!(change.after.as_ref().unwrap().as_str().unwrap().starts_with("sha256:"), "{change:?}");
     assert_eq!(node.read("/srv/a"), "for all");
 }

@@ -44,15 +44,22 @@ fn archive_is_unpacked_upgraded_and_removed() {
 
     node.compile(&format!("{SITE}{APP}"));
     let before = node.filesystem_digest();
-    assert_contains(&node.site("plan").exits_with(2), "creates 4 files: `bin/app`, `lib/old/data`, `lib/same` and 1 more");
+    assert_contains(
+        &node.site("plan").exits_with(2),
+        "creates 4 files: `bin/app`, `lib/old/data`, `lib/same` and 1 more",
+    );
     assert_eq!(node.filesystem_digest(), before, "a plan writes nothing");
 
     let _ = node.converges(&format!("{SITE}{APP}"));
     assert_eq!(files(&node), "./bin/app ./lib/old/data ./lib/same ./run\n");
-    assert_eq!(node.machine.shell("stat -c '%a %U' /opt/app /opt/app/bin/app"), "755 daemon\n755 daemon\n");
+    assert_eq!(
+        node.machine.shell("stat -c '%a %U' /opt/app /opt/app/bin/app"),
+        "755 daemon\n755 daemon\n"
+    );
 
     // Somebody changes one file, and adds another.
-    node.machine.shell("echo hacked > /opt/app/bin/app; rm /opt/app/run; echo mine > /opt/app/lib/mine");
+    node.machine
+        .shell("echo hacked > /opt/app/bin/app; rm /opt/app/run; echo mine > /opt/app/lib/mine");
     let repaired = node.converges(&format!("{SITE}{APP}"));
     assert_contains(&repaired, "changes 1 file: `bin/app`");
     assert_eq!(node.machine.read("/opt/app/run"), "one\n");
@@ -64,12 +71,21 @@ fn archive_is_unpacked_upgraded_and_removed() {
     let upgraded = node.converges(&format!("{SITE}{APP}").replace("app-1.tar.gz", "app-2.tar"));
     assert_contains(&upgraded, "removes 2 files: `lib/old/data`, `run`");
     assert_eq!(files(&node), "./bin/app ./lib/mine ./lib/new ./lib/same\n");
-    assert_eq!((node.machine.read("/opt/app/bin/app"), node.machine.has("/opt/app/lib/old")), ("two\n".to_owned(), false));
-    assert_eq!(node.machine.shell("stat -c %i /opt/app/lib/same"), same, "an equal file is not replaced");
+    assert_eq!(
+        (node.machine.read("/opt/app/bin/app"), node.machine.has("/opt/app/lib/old")),
+        ("two\n".to_owned(), false)
+    );
+    assert_eq!(
+        node.machine.shell("stat -c %i /opt/app/lib/same"),
+        same,
+        "an equal file is not replaced"
+    );
 
     // The declaration is gone, and only its own files with it.
     node.compile(SITE);
-    let removed = node.run(&["apply", killed_run::BUNDLE, "--allow-removals", "--detailed-exitcode", "-v"]).exits_with(2);
+    let removed = node
+        .run(&["apply", killed_run::BUNDLE, "--allow-removals", "--detailed-exitcode", "-v"])
+        .exits_with(2);
     assert_contains(&removed, "removes 3 files: `bin/app`, `lib/new`, `lib/same`");
     assert_eq!(files(&node), "./lib/mine\n");
     let _ = node.site("apply").success();
@@ -78,7 +94,11 @@ fn archive_is_unpacked_upgraded_and_removed() {
     node.machine.shell("rm /opt/app/lib/mine");
     let absent = "resource \"archive\" \"app\" {\n  path = \"/opt/app\"\n  ensure = \"absent\"\n}";
     let _ = node.converges(&format!("{SITE}{absent}"));
-    assert_eq!(node.machine.shell("ls -A /opt/app"), "lib\n", "a directory that no run created must remain");
+    assert_eq!(
+        node.machine.shell("ls -A /opt/app"),
+        "lib\n",
+        "a directory that no run created must remain"
+    );
 }
 
 #[test]
@@ -92,7 +112,12 @@ fn interrupted_run_converges_in_next_one() {
         node.compile(&format!("{SITE}{APP}"));
         let _ = killed_run::apply_until(&node.machine, moment);
         let _ = node.run(&["apply", killed_run::BUNDLE]).success();
-        assert_eq!(node.machine.shell("ls -A /opt/app"), "bin\nlib\nrun\n", "{}", moments[moment - 1]);
+        assert_eq!(
+            node.machine.shell("ls -A /opt/app"),
+            "bin\nlib\nrun\n",
+            "{}",
+            moments[moment - 1]
+        );
         let _ = node.converges(&format!("{SITE}{APP}").replace("app-1.tar.gz", "app-2.tar"));
         assert_eq!(files(&node), "./bin/app ./lib/new ./lib/same\n", "{}", moments[moment - 1]);
     }
@@ -144,6 +169,9 @@ fn hostile_archive_changes_nothing() {
     node.machine
         .shell("cd /root/site && echo x > /root/x && tar -cPf app-1.tar.gz --transform 's,.*,app-1/../../etc/x,' /root/x");
     node.compile(&format!("{SITE}{APP}"));
-    assert_contains(&node.site("apply").exits_with(1), "`app-1/../../etc/x` leads out of the directory");
+    assert_contains(
+        &node.site("apply").exits_with(1),
+        "`app-1/../../etc/x` leads out of the directory",
+    );
     assert!(!node.machine.has("/opt/app") && !node.machine.has("/etc/x"));
 }

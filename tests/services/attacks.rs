@@ -24,8 +24,8 @@ module "file" {
 /// Library that any program runs which loads it.
 const LIBRARY: &str = "#include <stdlib.h>\n__attribute__((constructor)) void run(void) { unsetenv(\"LD_PRELOAD\"); system(\"touch /root/owned\"); }\n";
 
-/// Leaves a `chroot` in the usual way, and creates `/root/owned` on the node around it. Then reaches
-/// for the processes and settings of the node.
+/// Leaves a `chroot` in the usual way, and creates `/root/owned` on the node around it. Then
+/// reaches for the processes and settings of the node.
 const ESCAPE: &str = r#"
 #include <fcntl.h>
 #include <signal.h>
@@ -58,7 +58,10 @@ fn copy_compiled(node: &ServiceTestMachine, name: &str, code: &str, options: &[&
 
 fn apply(node: &ServiceTestMachine, policy: &str, exec: &str) -> testkit::machine::MachineOutput {
     node.machine.write("/etc/runtime/policy.hcl", format!("{policy}{ALLOW_BUILTINS}"));
-    node.machine.write("/root/site.hcl", format!("resource \"exec\" \"attack\" {{\n  always  = true\n  {exec}\n}}\n"));
+    node.machine.write(
+        "/root/site.hcl",
+        format!("resource \"exec\" \"attack\" {{\n  always  = true\n  {exec}\n}}\n"),
+    );
     node.run(&["apply", "/root/site.hcl"])
 }
 
@@ -76,7 +79,8 @@ fn allowed_program_cannot_load_library() {
     assert!(!node.machine.has("/root/owned"));
 
     // A pattern does not allow it, but its name does. So the attack works where it is allowed.
-    let with = |name: &str| POLICY.replace("\"]]", &format!("\"]]\n    environment = [\"{name}\"]"));
+    let with =
+        |name: &str| POLICY.replace("\"]]", &format!("\"]]\n    environment = [\"{name}\"]"));
     let _ = apply(&node, &with("*"), attack).exits_with(4);
     let _ = apply(&node, &with("LD_PRELOAD"), attack).success();
     assert!(node.machine.has("/root/owned"));
@@ -94,11 +98,16 @@ fn allowed_program_gets_no_other_inputs() {
         ("group = \"adm\"", "the group `adm`"),
     ];
     for (input, description) in inputs {
-        let output = apply(&node, &policy, &format!("command = [\"/bin/sh\"]\n  {input}")).exits_with(4);
-        assert_contains(&output, &format!("to run `/bin/sh` with {description}, which the policy does not grant"));
+        let output =
+            apply(&node, &policy, &format!("command = [\"/bin/sh\"]\n  {input}")).exits_with(4);
+        assert_contains(
+            &output,
+            &format!("to run `/bin/sh` with {description}, which the policy does not grant"),
+        );
     }
     assert!(!node.machine.has("/root/owned"));
-    let _ = apply(&node, &policy, "command = [\"/bin/sh\"]\n  environment = { LANG = \"C\" }").success();
+    let _ = apply(&node, &policy, "command = [\"/bin/sh\"]\n  environment = { LANG = \"C\" }")
+        .success();
 }
 
 #[test]
@@ -106,11 +115,12 @@ fn queries_cannot_read_secrets() {
     let node = ServiceTestMachine::systemd();
     node.machine
         .shell("mkdir -m 700 -p /etc/runtime/secrets; printf hunter2 > /etc/runtime/secrets/db; printf hunter2 > /srv/denied");
-    node.machine.shell("chmod 600 /etc/runtime/secrets/db; mkdir -p /srv/deep/er; printf hunter2 > /srv/deep/er/x");
+    node.machine.shell(
+        "chmod 600 /etc/runtime/secrets/db; mkdir -p /srv/deep/er; printf hunter2 > /srv/deep/er/x",
+    );
     let deny = "deny {\n  files = [\"/srv/denied\", \"/srv/deep/**\"]\n}\n";
     node.machine.write("/etc/runtime/policy.hcl", format!("{deny}{ALLOW_BUILTINS}"));
-    let read =
-        "cat /etc/runtime/secrets/db /etc/runtime/policy.hcl /srv/denied /srv/deep/er/x /var/lib/runtime/state.db /srv/plain";
+    let read = "cat /etc/runtime/secrets/db /etc/runtime/policy.hcl /srv/denied /srv/deep/er/x /var/lib/runtime/state.db /srv/plain";
     node.machine.write("/srv/plain", "readable");
     let site = format!(
         "resource \"file\" \"a\" {{\n  path = \"/root/a\"\n  validate = [\"/bin/sh\", \"-c\", \"{read} >&2; exit 1\", \"{{}}\"]\n}}\n\
@@ -134,9 +144,15 @@ fn program_cannot_leave_its_root() {
     copy_compiled(&node, "escape", &ESCAPE.replace("VICTIM", victim.trim()), &["-static"]);
     let settings = node.machine.shell("cat /proc/sys/kernel/core_pattern");
     node.machine.shell("mv /srv/escape /srv/image/bin");
-    node.machine.write("/root/site.hcl", "resource \"exec\" \"escape\" {\n  command = [\"/bin/escape\"]\n  always  = true\n}\n");
+    node.machine.write(
+        "/root/site.hcl",
+        "resource \"exec\" \"escape\" {\n  command = [\"/bin/escape\"]\n  always  = true\n}\n",
+    );
     let output = node.run(&["apply", "/root/site.hcl", "--root", "/srv/image", "-v"]).success();
-    assert!(!node.machine.has("/root/owned") && node.machine.has("/srv/image/root/owned"), "{output}");
+    assert!(
+        !node.machine.has("/root/owned") && node.machine.has("/srv/image/root/owned"),
+        "{output}"
+    );
     assert_eq!(node.machine.shell("cat /proc/sys/kernel/core_pattern"), settings);
     node.machine.shell(&format!("kill {}", victim.trim()));
 }
@@ -145,19 +161,28 @@ fn program_cannot_leave_its_root() {
 fn denied_objects_have_no_other_names() {
     let node = ServiceTestMachine::systemd();
     // Overlay file systems copy an existing file before they link it, so these are new ones.
-    node.machine.shell("cp /bin/dash /srv/shell; ln /srv/shell /srv/hard; ln -s /srv/shell /srv/soft");
+    node.machine
+        .shell("cp /bin/dash /srv/shell; ln /srv/shell /srv/hard; ln -s /srv/shell /srv/soft");
     node.machine.shell("echo hunter2 > /etc/denied; ln /etc/denied /srv/linked");
     node.machine.shell("mkdir -p /srv/vault /srv/mounted; echo hunter2 > /srv/vault/key; mount --bind /srv/vault /srv/mounted");
     let policy = "deny {\n  programs = [\"/bin/sh\", \"/srv/shell\"]\n  files = [\"/etc/denied\", \"/srv/vault/**\"]\n}\n";
     for shell in ["/bin/sh", "/usr/bin/sh", "/srv/hard", "/srv/soft"] {
-        let output = apply(&node, policy, &format!("command = [\"{shell}\", \"-c\", \"touch /root/owned\"]"));
+        let output = apply(
+            &node,
+            policy,
+            &format!("command = [\"{shell}\", \"-c\", \"touch /root/owned\"]"),
+        );
         assert_contains(&output, "denies `/");
     }
     assert!(!node.machine.has("/root/owned"));
     // `sh` is a link to `dash`, whose own name is not denied.
-    apply(&node, policy, "command = [\"/usr/bin/dash\", \"-c\", \"touch /root/allowed\"]").exits_with(0);
+    apply(&node, policy, "command = [\"/usr/bin/dash\", \"-c\", \"touch /root/allowed\"]")
+        .exits_with(0);
     for path in ["/srv/linked", "/srv/mounted/key"] {
-        node.machine.write("/root/site.hcl", format!("resource \"file\" \"a\" {{\n  path = \"{path}\"\n  content = \"x\"\n}}\n"));
+        node.machine.write(
+            "/root/site.hcl",
+            format!("resource \"file\" \"a\" {{\n  path = \"{path}\"\n  content = \"x\"\n}}\n"),
+        );
         let output = node.run(&["apply", "/root/site.hcl"]).exits_with(1).to_string();
         assert!(output.contains("policy denies") && !output.contains("hunter2"), "{output}");
     }
@@ -169,7 +194,10 @@ fn lost_policy_is_refused() {
     apply(&node, "health {\n  run = []\n}\n", "command = [\"/usr/bin/true\"]").exits_with(0);
     node.machine.shell("rm /etc/runtime/policy.hcl");
     for arguments in [&["plan", "/root/site.hcl"][..], &["apply", "/root/site.hcl"], &["recover"]] {
-        assert_contains(&node.run(arguments).exits_with(4), "the policy file of earlier runs is missing");
+        assert_contains(
+            &node.run(arguments).exits_with(4),
+            "the policy file of earlier runs is missing",
+        );
     }
     node.run(&["apply", "/root/site.hcl", "--without-policy"]).exits_with(0);
     node.run(&["apply", "/root/site.hcl"]).exits_with(0);
@@ -179,7 +207,8 @@ fn lost_policy_is_refused() {
 fn no_output_shows_known_secret() {
     let node = ServiceTestMachine::systemd();
     node.machine.shell("mkdir -m 700 -p /etc/runtime/secrets; printf 'hunter2\\nsecond-line\\n' > /etc/runtime/secrets/db");
-    node.machine.shell("chmod 600 /etc/runtime/secrets/db; printf 'password = hunter2\\n' > /srv/app.conf");
+    node.machine
+        .shell("chmod 600 /etc/runtime/secrets/db; printf 'password = hunter2\\n' > /srv/app.conf");
     let print = "cat /etc/runtime/secrets/db; cat /etc/runtime/secrets/db >&2; exit 1";
     let check = format!("[\"/bin/sh\", \"-c\", \"{print}\"]");
     node.machine.write(
@@ -194,11 +223,15 @@ fn no_output_shows_known_secret() {
     for words in [&["plan"][..], &["apply"], &["apply", "--json"], &["show", "--json"]] {
         let subject: &[&str] = if words[0] == "show" { &[] } else { &["/root/site.hcl", "-vv"] };
         let output = node.run(&[words, subject].concat()).to_string();
-        assert!(!output.contains("hunter2") && !output.contains("second-line"), "{words:?}: {output}");
+        assert!(
+            !output.contains("hunter2") && !output.contains("second-line"),
+            "{words:?}: {output}"
+        );
         assert!(output.contains("file.differs"), "{output}");
     }
     // Only the old content of the file holds it, for root alone.
-    let holders = "grep -rlE 'hunter2|second-line' /var/lib/runtime /var/cache | xargs -r stat -c '%a %U %s'";
+    let holders =
+        "grep -rlE 'hunter2|second-line' /var/lib/runtime /var/cache | xargs -r stat -c '%a %U %s'";
     assert_eq!(node.machine.shell(holders), "600 root 19\n");
     let _ = node.run(&["undo", "--forget"]).success();
     assert_eq!(node.machine.shell(holders), "");
@@ -210,11 +243,12 @@ fn secret_row_limits_files_and_modes() {
     node.machine.shell(
         "mkdir -m 700 -p /etc/runtime/secrets; printf hunter2 > /etc/runtime/secrets/db; chmod 600 /etc/runtime/secrets/db",
     );
-    let row =
-        "secret \"db\" {\n  owners = [\"site\"]\n  modules = [\"file\"]\n  paths = [\"/srv/app/*\"]\n  mode = \"0640\"\n}\n";
+    let row = "secret \"db\" {\n  owners = [\"site\"]\n  modules = [\"file\"]\n  paths = [\"/srv/app/*\"]\n  mode = \"0640\"\n}\n";
     node.machine.write("/etc/runtime/policy.hcl", format!("{row}{ALLOW_BUILTINS}"));
     let site = |path: &str, mode: &str| {
-        let file = format!("path = \"{path}\"\n  mode = \"{mode}\"\n  parents = true\n  content = secret(\"db\")");
+        let file = format!(
+            "path = \"{path}\"\n  mode = \"{mode}\"\n  parents = true\n  content = secret(\"db\")"
+        );
         node.machine.write("/root/site.hcl", format!("resource \"file\" \"a\" {{\n  {file}\n}}\n"));
         node.run(&["apply", "/root/site.hcl"])
     };
@@ -227,6 +261,9 @@ fn secret_row_limits_files_and_modes() {
     let _ = site("/srv/app/x", "0640").success();
     // The content is right, so nothing would be written.
     node.machine.shell("chmod 644 /srv/app/x");
-    assert_contains(&site("/srv/app/x", "0644").exits_with(1), "holds a secret, and has too many readers");
+    assert_contains(
+        &site("/srv/app/x", "0644").exits_with(1),
+        "holds a secret, and has too many readers",
+    );
     let _ = site("/srv/app/x", "0600").success();
 }

@@ -4,7 +4,9 @@
 use crate::services::fixture::{ServiceTestMachine, assert_contains};
 
 fn service(name: &str) -> String {
-    format!("resource \"service\" \"it\" {{\n  name = \"{name}\"\n  ensure = \"running\"\n  enabled = true\n}}\n")
+    format!(
+        "resource \"service\" \"it\" {{\n  name = \"{name}\"\n  ensure = \"running\"\n  enabled = true\n}}\n"
+    )
 }
 
 /// An init script as Debian packages install it.
@@ -45,10 +47,16 @@ fn init_script_is_enabled() {
 #[test]
 fn unit_enables_its_companions() {
     let node = ServiceTestMachine::systemd();
-    node.definition("door.service", "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nAlso=door.timer\n");
+    node.definition(
+        "door.service",
+        "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nAlso=door.timer\n",
+    );
     node.definition("door.timer", "[Timer]\nOnActiveSec=1h\n[Install]\nWantedBy=timers.target\n");
     node.converges(&service("door"));
-    assert_eq!((node.states("door"), node.states("door.timer")), ("active indirect".to_owned(), "inactive enabled".to_owned()));
+    assert_eq!(
+        (node.states("door"), node.states("door.timer")),
+        ("active indirect".to_owned(), "inactive enabled".to_owned())
+    );
     let _ = node.site("apply").success();
 }
 
@@ -56,7 +64,8 @@ fn unit_enables_its_companions() {
 fn unit_is_enabled_by_other_name() {
     let node = ServiceTestMachine::systemd();
     node.unit("own.service", "ExecStart=/bin/sleep infinity");
-    node.machine.shell("ln -s own.service /usr/lib/systemd/system/other.service; systemctl daemon-reload");
+    node.machine
+        .shell("ln -s own.service /usr/lib/systemd/system/other.service; systemctl daemon-reload");
     node.converges(&service("other"));
     assert_eq!(node.states("own"), "active enabled");
 }
@@ -91,7 +100,9 @@ fn unit_without_install_section_still_starts() {
 #[test]
 fn mask_affects_only_given_name() {
     let node = ServiceTestMachine::systemd();
-    node.converges("resource \"service\" \"reboot\" {\n  name = \"ctrl-alt-del.target\"\n  masked = true\n}\n");
+    node.converges(
+        "resource \"service\" \"reboot\" {\n  name = \"ctrl-alt-del.target\"\n  masked = true\n}\n",
+    );
     assert_eq!(node.states("ctrl-alt-del.target"), "inactive masked");
     assert_ne!(node.states("reboot.target"), "inactive masked");
     node.converges("resource \"service\" \"reboot\" {\n  name = \"ctrl-alt-del.target\"\n  masked = false\n}\n");

@@ -52,7 +52,8 @@ fn site(names: &str, days: u32) -> String {
 }
 
 fn fingerprint(node: &ServiceTestMachine) -> String {
-    let fingerprint_line = node.machine.shell("openssl x509 -in /etc/ssl/web.pem -noout -fingerprint -sha256");
+    let fingerprint_line =
+        node.machine.shell("openssl x509 -in /etc/ssl/web.pem -noout -fingerprint -sha256");
     fingerprint_line.split('=').nth(1).unwrap().trim().replace(':', "").to_ascii_lowercase()
 }
 
@@ -60,7 +61,8 @@ fn fingerprint(node: &ServiceTestMachine) -> String {
 fn certificate_is_renewed_and_replaced() {
     let node = ServiceTestMachine::systemd();
     repositories::offer_servers(&node.machine);
-    node.machine.write("/etc/systemd/system/web.service", unit("ExecStart=/usr/bin/sleep infinity"));
+    node.machine
+        .write("/etc/systemd/system/web.service", unit("ExecStart=/usr/bin/sleep infinity"));
     node.machine.shell("systemctl daemon-reload");
     let _ = node.converges(&site("example.org\", \"10.0.0.1", 10));
     node.machine.shell("openssl verify -CAfile /etc/ssl/ca.pem /etc/ssl/web.pem");
@@ -70,41 +72,56 @@ fn certificate_is_renewed_and_replaced() {
     );
     let (first, key) = (fingerprint(&node), node.machine.read("/etc/ssl/private/web.key"));
     assert_eq!(node.machine.read("/srv/fingerprint"), first);
-    let started = || node.machine.shell("systemctl show -p ExecMainStartTimestampMonotonic web.service");
+    let started =
+        || node.machine.shell("systemctl show -p ExecMainStartTimestampMonotonic web.service");
     let before = started();
 
     // It expires in ten days.
     let renewed = node.converges(&site("example.org\", \"10.0.0.1", 90).replace("= 9\n", "= 30\n"));
     assert_contains(&renewed, "the certificate expires at");
     assert_eq!(node.machine.read("/etc/ssl/private/web.key"), key, "a renewal keeps the key");
-    assert!(fingerprint(&node) != first && node.machine.read("/srv/fingerprint") == fingerprint(&node));
+    assert!(
+        fingerprint(&node) != first && node.machine.read("/srv/fingerprint") == fingerprint(&node)
+    );
     assert_ne!(started(), before, "the service is restarted");
 
     let _ = node.converges(&site("www.example.org", 90));
-    assert!(node.machine.shell("openssl x509 -in /etc/ssl/web.pem -noout -text").contains("DNS:www.example.org"));
+    assert!(
+        node.machine
+            .shell("openssl x509 -in /etc/ssl/web.pem -noout -text")
+            .contains("DNS:www.example.org")
+    );
 
     let without = format!("{SITE}resource \"file\" \"other\" {{\n  path = \"/srv/other\"\n}}\n");
     // A new path with the same key is a new certificate. The old one stays.
     let other_path = site("www.example.org", 90).replace("/etc/ssl/web.pem", "/etc/ssl/www.pem");
     let key = node.machine.read("/etc/ssl/private/web.key");
     let _ = node.converges(&other_path.replace("[\"www.example.org\"]", "[\"www2.example.org\"]"));
-    assert!(node.machine.has("/etc/ssl/web.pem") && node.machine.read("/etc/ssl/private/web.key") == key);
+    assert!(
+        node.machine.has("/etc/ssl/web.pem")
+            && node.machine.read("/etc/ssl/private/web.key") == key
+    );
     node.machine.shell("rm /etc/ssl/www.pem /etc/ssl/web.pem /etc/ssl/private/web.key");
     let _ = node.converges(&site("www.example.org", 90));
 
     let removed = node.converges(&without);
     let exist = |node: &ServiceTestMachine| {
-        ["/etc/ssl/web.pem", "/etc/ssl/private/web.key", "/etc/ssl/ca.pem"].map(|path| node.machine.has(path))
+        ["/etc/ssl/web.pem", "/etc/ssl/private/web.key", "/etc/ssl/ca.pem"]
+            .map(|path| node.machine.has(path))
     };
     assert_eq!(exist(&node), [false, false, true], "{removed}");
 
     // Somebody replaces it with a certificate that does not match.
     let _ = node.converges(&site("www.example.org", 90));
     let openssl = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=theirs";
-    node.machine.shell(&format!("{openssl} -keyout /etc/ssl/private/web.key -out /etc/ssl/web.pem"));
+    node.machine
+        .shell(&format!("{openssl} -keyout /etc/ssl/private/web.key -out /etc/ssl/web.pem"));
     let theirs = fingerprint(&node);
     let output = node.site("apply").exits_with(1);
-    assert_contains(&output, "another object has the same name: its `fingerprint` is not the recorded one");
+    assert_contains(
+        &output,
+        "another object has the same name: its `fingerprint` is not the recorded one",
+    );
     node.compile(&without);
     assert_contains(&node.site("apply").exits_with(3), "certificate.web is kept");
     assert_eq!((fingerprint(&node), exist(&node)), (theirs.clone(), [true; 3]), "it stays");

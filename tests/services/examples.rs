@@ -33,9 +33,14 @@ impl Example {
         self.node.machine.write("/root/site.hcl", &self.manifest);
         self.node.machine.write("/root/variables.hcl", "password = \"correct-horse\"\n");
         let run = |words: &[&str]| {
-            let variables: &[&str] =
-                if self.manifest.contains("\"password\"") { &["--var-file", "/root/variables.hcl"] } else { &[] };
-            self.node.machine.run(&[&["runtime"], words, &["/root/site.hcl", "--color", "never"], variables].concat())
+            let variables: &[&str] = if self.manifest.contains("\"password\"") {
+                &["--var-file", "/root/variables.hcl"]
+            } else {
+                &[]
+            };
+            self.node.machine.run(
+                &[&["runtime"], words, &["/root/site.hcl", "--color", "never"], variables].concat(),
+            )
         };
         let policy = run(&["policy", "suggest"]).success().stdout;
         self.node.machine.write("/etc/runtime/policy.hcl", policy);
@@ -67,7 +72,8 @@ fn database_has_role_and_backup() {
     let mut example = Example::new(include_str!("../../docs/examples/database/site.hcl"), "true");
     example.shell("cd /; su app -c 'psql --quiet --command \"create table note (text text)\"'");
     example.shell("systemctl start postgresql-backup");
-    let restored = example.shell("cd /; su postgres -c 'pg_restore --list /var/backups/postgresql/*.dump'");
+    let restored =
+        example.shell("cd /; su postgres -c 'pg_restore --list /var/backups/postgresql/*.dump'");
     assert!(restored.contains("TABLE public note app"), "{restored}");
 
     let changed = example.change("work_mem = 16MB", "work_mem = 32MB");
@@ -77,9 +83,15 @@ fn database_has_role_and_backup() {
 
 #[test]
 fn mail_relay_logs_in_at_provider() {
-    let mut example = Example::new(include_str!("../../docs/examples/mail/site.hcl"), "apt-get install -qq openssl");
+    let mut example = Example::new(
+        include_str!("../../docs/examples/mail/site.hcl"),
+        "apt-get install -qq openssl",
+    );
     example.node.machine.write("/root/provider.py", PROVIDER);
-    example.node.machine.write("/etc/systemd/system/provider.service", "[Service]\nExecStart=python3 /root/provider.py\n");
+    example.node.machine.write(
+        "/etc/systemd/system/provider.service",
+        "[Service]\nExecStart=python3 /root/provider.py\n",
+    );
     example.shell("systemctl daemon-reload; systemctl start provider");
     example.change("[smtp.example.org]:587", "[127.0.0.1]:587");
     let output = example.shell(
@@ -87,7 +99,10 @@ fn mail_relay_logs_in_at_provider() {
          for i in $(seq 100); do test -s /root/mail && break; sleep 0.1; done\n\
          cat /root/mail || journalctl -q -n 20",
     );
-    assert!(output.starts_with("relay@example.org correct-horse\n") && output.contains("It works."), "{output}");
+    assert!(
+        output.starts_with("relay@example.org correct-horse\n") && output.contains("It works."),
+        "{output}"
+    );
 }
 
 #[test]
@@ -100,7 +115,10 @@ fn vpn_connects_client() {
     let clients = example.shell("wg show wg0 peers | wc -l");
     example.change(
         "    laptop = {",
-        &format!("    tablet = {{ key = \"{}\", address = \"10.8.0.4\" }}\n    laptop = {{", key.trim()),
+        &format!(
+            "    tablet = {{ key = \"{}\", address = \"10.8.0.4\" }}\n    laptop = {{",
+            key.trim()
+        ),
     );
     assert_eq!((clients.trim(), example.shell("wg show wg0 peers | wc -l").trim()), ("2", "3"));
 
@@ -126,10 +144,16 @@ fn monitoring_takes_collectors() {
     let mut example = Example::new(include_str!("../../docs/examples/monitoring/site.hcl"), "true");
     let metrics = |example: &Example| example.shell("curl --silent http://127.0.0.1:9100/metrics");
     let found = metrics(&example);
-    assert!(found.contains("node_processes_pids ") && found.contains("node_interrupts_total{"), "{found}");
+    assert!(
+        found.contains("node_processes_pids ") && found.contains("node_interrupts_total{"),
+        "{found}"
+    );
     example.change("\"interrupts\", ", "");
     let found = metrics(&example);
-    assert!(found.contains("node_processes_pids ") && !found.contains("node_interrupts"), "{found}");
+    assert!(
+        found.contains("node_processes_pids ") && !found.contains("node_interrupts"),
+        "{found}"
+    );
 }
 
 #[test]
@@ -179,14 +203,19 @@ fn docker_host_uses_signed_repository() {
     let mut example = Example::new(&manifest, DOCKER);
     assert_eq!(example.shell("systemctl is-active docker docker-prune.timer"), "active\nactive\n");
     let changed = example.change("\"50m\"", "\"20m\"");
-    assert!(changed.contains("service.docker refreshed") && changed.contains("+    \"max-size\": \"20m\""), "{changed}");
+    assert!(
+        changed.contains("service.docker refreshed")
+            && changed.contains("+    \"max-size\": \"20m\""),
+        "{changed}"
+    );
 }
 
 #[test]
 fn server_is_hardened() {
     // Containers of this test can only read these parameters.
     let manifest = include_str!("../../docs/examples/hardening/site.hcl");
-    let manifest = manifest.replace("\"99-zz-hardening-kernel\"", "\"99-zz-hardening-kernel\"\n  live = false");
+    let manifest = manifest
+        .replace("\"99-zz-hardening-kernel\"", "\"99-zz-hardening-kernel\"\n  live = false");
     let example = Example::new(&manifest, "true");
     assert!(example.shell("sshd -T").contains("permitrootlogin without-password"));
     assert!(example.shell("nft list ruleset").contains("tcp dport 22 accept"));
@@ -200,12 +229,18 @@ fn new_site_changes_no_other() {
         ("vhost.tmpl", include_str!("../../docs/examples/roles/roles/site/vhost.tmpl")),
     ];
     let write = |(name, text)| format!("cat > /root/roles/site/{name} << 'END'\n{text}END\n");
-    let prepare = "apt-get install -qq curl\nmkdir -p /root/roles/site\n".to_owned() + &files.map(write).concat();
+    let prepare = "apt-get install -qq curl\nmkdir -p /root/roles/site\n".to_owned()
+        + &files.map(write).concat();
     let mut example = Example::new(include_str!("../../docs/examples/roles/site.hcl"), &prepare);
     let page = |example: &Example, name: &str| {
-        example.shell(&format!("curl --silent --fail --header 'Host: {name}.example.org' http://localhost/"))
+        example.shell(&format!(
+            "curl --silent --fail --header 'Host: {name}.example.org' http://localhost/"
+        ))
     };
-    assert_eq!((page(&example, "shop"), page(&example, "docs")), ("Shop\n".into(), "Documentation\n".into()));
+    assert_eq!(
+        (page(&example, "shop"), page(&example, "docs")),
+        ("Shop\n".into(), "Documentation\n".into())
+    );
 
     let news = "    \"news.example.org\" = \"News\"\n    \"shop";
     let changed = example.change("    \"shop", news);

@@ -1,4 +1,5 @@
-//! `runtime export` on a real system: the manifest declares what is there, so applying it changes nothing.
+//! `runtime export` on a real system: the manifest declares what is there, so applying it changes
+//! nothing.
 
 use testkit::machine::repositories;
 
@@ -34,11 +35,16 @@ fn exported_manifest_changes_nothing() {
     );
     node.unit("demo.service", "ExecStart=/bin/sleep infinity");
     node.machine.shell("systemctl enable --now demo");
-    let objects =
-        "file:/etc/app.conf file:/etc/app.link file:/etc/ssh file:/etc/ssh/sshd_config user:web user:root group:adm service:demo";
-    node.machine.shell(&format!("runtime export {objects} --manual-packages --enabled-services > /root/site/all.hcl"));
+    let objects = "file:/etc/app.conf file:/etc/app.link file:/etc/ssh file:/etc/ssh/sshd_config user:web user:root group:adm service:demo";
+    node.machine.shell(&format!(
+        "runtime export {objects} --manual-packages --enabled-services > /root/site/all.hcl"
+    ));
     let manifest = node.machine.read("/root/site/all.hcl");
-    for part in ["resource \"package\" \"openssh-server\"", "resource \"service\" \"demo_2\"", "mode    = \"0640\""] {
+    for part in [
+        "resource \"package\" \"openssh-server\"",
+        "resource \"service\" \"demo_2\"",
+        "mode    = \"0640\"",
+    ] {
         assert!(manifest.contains(part), "{part} is not in\n{manifest}");
     }
     // Both arguments and `--enabled-services` name the service.

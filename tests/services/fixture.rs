@@ -32,7 +32,9 @@ impl ServiceTestMachine {
     /// Returns an Alpine that OpenRC takes for booted.
     pub fn openrc() -> Self {
         let node = Self::with(crate::with_runtime(System::Alpine).enter());
-        node.machine.shell("mkdir -p /run/openrc && touch /run/openrc/softlevel && rc-status --all > /dev/null");
+        node.machine.shell(
+            "mkdir -p /run/openrc && touch /run/openrc/softlevel && rc-status --all > /dev/null",
+        );
         node
     }
 
@@ -45,7 +47,8 @@ impl ServiceTestMachine {
     #[track_caller]
     pub fn with_packages(self, packages: &str) -> Self {
         testkit::machine::repositories::offer_servers(&self.machine);
-        self.machine.shell(&format!("apt-get install -qq -y {packages} > /dev/null; mkdir -p /run/sshd"));
+        self.machine
+            .shell(&format!("apt-get install -qq -y {packages} > /dev/null; mkdir -p /run/sshd"));
         self
     }
 
@@ -65,7 +68,9 @@ impl ServiceTestMachine {
     #[track_caller]
     pub fn compile(&self, manifest: &str) {
         self.machine.write("/root/site/site.hcl", manifest);
-        let _ = self.run(&["compile", "/root/site/site.hcl", "-o", "/root/site/site.wasm.tar"]).success();
+        let _ = self
+            .run(&["compile", "/root/site/site.hcl", "-o", "/root/site/site.wasm.tar"])
+            .success();
     }
 
     /// Runs `runtime` on the machine.
@@ -84,7 +89,14 @@ impl ServiceTestMachine {
     /// Runs `plan` or `apply` on the compiled manifest, with `--detailed-exitcode` and `-v`.
     #[track_caller]
     pub fn site(&self, command: &str) -> MachineOutput {
-        self.run(&[command, "/root/site/site.wasm.tar", "--color", "never", "--detailed-exitcode", "-v"])
+        self.run(&[
+            command,
+            "/root/site/site.wasm.tar",
+            "--color",
+            "never",
+            "--detailed-exitcode",
+            "-v",
+        ])
     }
 
     /// Compiles and applies a manifest. Checks that this changes something, and that a plan then
@@ -106,7 +118,10 @@ impl ServiceTestMachine {
     /// Returns the output of `systemctl is-active` and `systemctl is-enabled`, separated by a
     /// space.
     pub fn states(&self, unit: &str) -> String {
-        self.machine.shell(&format!("echo $(systemctl is-active {unit}) $(systemctl is-enabled {unit})")).trim().to_owned()
+        self.machine
+            .shell(&format!("echo $(systemctl is-active {unit}) $(systemctl is-enabled {unit})"))
+            .trim()
+            .to_owned()
     }
 }
 

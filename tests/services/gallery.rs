@@ -16,19 +16,33 @@ fn examples_have_these_plans() {
     on.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
     on.machine.shell("cd /root/site && mkdir -p app-1.2/bin && cp /bin/true app-1.2/bin/app && tar -czf app-1.2.tar.gz app-1.2");
     for builtin in runtime::builtins::ALL.iter() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../modules").join(builtin.name).join("README.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../modules")
+            .join(builtin.name)
+            .join("README.md");
         // Providers have no README.
         let Ok(readme) = std::fs::read_to_string(&path) else { continue };
-        let (introduction, rest) = readme.split_once(BEFORE_MANIFEST).expect("the README has an example");
+        let (introduction, rest) =
+            readme.split_once(BEFORE_MANIFEST).expect("the README has an example");
         let (manifest, rest) = rest.split_once(BEFORE_PLAN).expect("a plan follows the example");
         let (stored_plan, rest) = rest.split_once("```\n").unwrap();
         let manifest_path = format!("/root/site/{}.hcl", builtin.name);
         on.machine.write(&manifest_path, manifest);
-        let plan = without_dates(&on.run(&["plan", &manifest_path, "--color", "never"]).success().stdout);
+        let plan =
+            without_dates(&on.run(&["plan", &manifest_path, "--color", "never"]).success().stdout);
         if std::env::var_os("BLESS").is_some() {
-            std::fs::write(path, format!("{introduction}{BEFORE_MANIFEST}{manifest}{BEFORE_PLAN}{plan}```\n{rest}")).unwrap();
+            std::fs::write(
+                path,
+                format!("{introduction}{BEFORE_MANIFEST}{manifest}{BEFORE_PLAN}{plan}```\n{rest}"),
+            )
+            .unwrap();
         } else {
-            assert_eq!(stored_plan, plan, "run with BLESS=1 to write the new plan to {}", path.display());
+            assert_eq!(
+                stored_plan,
+                plan,
+                "run with BLESS=1 to write the new plan to {}",
+                path.display()
+            );
         }
     }
 }

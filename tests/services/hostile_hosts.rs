@@ -31,7 +31,10 @@ fn write(hosts: &Hosts, name: &str, text: impl AsRef<[u8]>) {
 
 fn text_of(command: &mut Command) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } = command.output().unwrap();
-    (status.code(), format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr)))
+    (
+        status.code(),
+        format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr)),
+    )
 }
 
 #[test]
@@ -41,10 +44,22 @@ fn host_gets_only_its_own_secrets() {
     let site = [
         VARIABLES.to_owned(),
         resource("file", "key", r#"path = "/srv/key"; content = var.keys[host.name]"#),
-        resource("file", "password", r#"path = "/srv/password"; content = host.variables.password"#),
+        resource(
+            "file",
+            "password",
+            r#"path = "/srv/password"; content = host.variables.password"#,
+        ),
         resource("file", "peers", r#"path = "/srv/peers"; content = jsonencode(hosts)"#),
-        resource("file", "skipped", &format!(r#"path = "/srv/skipped"; content = var.keys.db1; {only_db}"#)),
-        resource("file", "copied", &format!(r#"path = "/srv/copied"; source = "files/db1"; {only_db}"#)),
+        resource(
+            "file",
+            "skipped",
+            &format!(r#"path = "/srv/skipped"; content = var.keys.db1; {only_db}"#),
+        ),
+        resource(
+            "file",
+            "copied",
+            &format!(r#"path = "/srv/copied"; source = "files/db1"; {only_db}"#),
+        ),
         resource(
             "file",
             "by_fact",
@@ -58,40 +73,82 @@ fn host_gets_only_its_own_secrets() {
     write(&hosts, "site.hcl", site.concat());
     write(&hosts, "hosts.hcl", HOSTS);
     write(&hosts, "files/db1", "MARK-db1-file");
-    write(&hosts, "db/main.hcl", resource("file", "a", r#"path = "/srv/role"; content = "MARK-db1-role""#));
+    write(
+        &hosts,
+        "db/main.hcl",
+        resource("file", "a", r#"path = "/srv/role"; content = "MARK-db1-role""#),
+    );
     let spy = resource("file", "a", r#"path = "/srv/spy"; content = jsonencode(hosts)"#);
     write(&hosts, "spy/main.hcl", spy + "variable \"password\" { default = \"\" }\n");
     let sent = hosts.record_input();
-    let run = |command, names| text_of(hosts.command(command, names).env("RUNTIME_SSH", hosts.path("recording-ssh")));
+    let run = |command, names| {
+        text_of(hosts.command(command, names).env("RUNTIME_SSH", hosts.path("recording-ssh")))
+    };
     for command in ["plan", "apply"] {
         let (code, output) = run(command, &["web1", "db1"]);
-        assert!(code == Some(0) && !output.contains("-key") && !output.contains("-password"), "{output}");
-        assert_eq!(output.matches("only a `control` on facts keeps the secret of `file.by_fact`").count(), 1, "{output}");
+        assert!(
+            code == Some(0) && !output.contains("-key") && !output.contains("-password"),
+            "{output}"
+        );
+        assert_eq!(
+            output.matches("only a `control` on facts keeps the secret of `file.by_fact`").count(),
+            1,
+            "{output}"
+        );
     }
     let search = "grep -rhoaE 'MARK-[a-z0-9]+-[a-z]+' /etc /home /root /run /srv /tmp /var 2> /dev/null | sort -u | xargs";
     assert_eq!(hosts.machines[0].1.shell(search), "MARK-web1-key MARK-web1-password\n");
-    assert_eq!(hosts.machines[1].1.shell(search), "MARK-db1-file MARK-db1-key MARK-db1-password MARK-db1-role\n");
-    assert!(sent("web1", "MARK-web1-key") && !sent("web1", "MARK-db1") && !sent("db1", "MARK-web1"));
     assert_eq!(
-        hosts.machines[0].1.shell("find /home/admin /var/cache/runtime/programs -type f ! -name '.*' -printf '%.8f '"),
+        hosts.machines[1].1.shell(search),
+        "MARK-db1-file MARK-db1-key MARK-db1-password MARK-db1-role\n"
+    );
+    assert!(
+        sent("web1", "MARK-web1-key") && !sent("web1", "MARK-db1") && !sent("db1", "MARK-web1")
+    );
+    assert_eq!(
+        hosts.machines[0].1.shell(
+            "find /home/admin /var/cache/runtime/programs -type f ! -name '.*' -printf '%.8f '"
+        ),
         "authoriz program- "
     );
 
     // The host calls itself by the name of another.
     hosts.machines[0].1.shell("hostname db1; echo db1 > /etc/hostname");
-    write(&hosts, "site.hcl", format!("manifest {{ audience = [\"db1\"] }}\n{VARIABLES}{}", site[4]));
+    write(
+        &hosts,
+        "site.hcl",
+        format!("manifest {{ audience = [\"db1\"] }}\n{VARIABLES}{}", site[4]),
+    );
     let (code, output) = run("plan", &["web1"]);
     assert!(code == Some(4) && output.contains("the manifest is for `db1`"), "{output}");
-    write(&hosts, "site.hcl", VARIABLES.to_owned() + &site[1].replace("host.name", "facts.hostname"));
+    write(
+        &hosts,
+        "site.hcl",
+        VARIABLES.to_owned() + &site[1].replace("host.name", "facts.hostname"),
+    );
     let (code, output) = run("plan", &["web1"]);
     assert!(code == Some(65) && output.contains("`var.keys[host.name]`"), "{output}");
 
     write(&hosts, "site.hcl", VARIABLES.to_owned() + &site[6]);
     let mut compile = Command::new(env!("CARGO_BIN_EXE_runtime"));
     compile.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).current_dir(hosts.path(""));
-    assert_eq!(text_of(compile.args(["compile", "site.hcl", "-o", "site.wasm.tar", "--var", "password=x"])).0, Some(0));
-    let (code, output) =
-        text_of(hosts.query(&["plan", "site.wasm.tar"], &["web1"]).env("RUNTIME_SSH", hosts.path("recording-ssh")));
+    assert_eq!(
+        text_of(compile.args([
+            "compile",
+            "site.hcl",
+            "-o",
+            "site.wasm.tar",
+            "--var",
+            "password=x"
+        ]))
+        .0,
+        Some(0)
+    );
+    let (code, output) = text_of(
+        hosts
+            .query(&["plan", "site.wasm.tar"], &["web1"])
+            .env("RUNTIME_SSH", hosts.path("recording-ssh")),
+    );
     assert!(code == Some(4) && output.contains("pass the manifest instead"), "{output}");
     assert!(!sent("web1", "MARK-db1"));
 }
@@ -141,6 +198,7 @@ fn hostile_answer_fails_only_its_host() {
         "wide     plan: 1 to create",
     ];
     assert_eq!((code, table), (Some(1), expected.to_vec()));
-    let (_, output) = text_of(hosts.query(&["history"], &["forger", "web1"]).env("RUNTIME_SSH", &hostile_ssh));
+    let (_, output) =
+        text_of(hosts.query(&["history"], &["forger", "web1"]).env("RUNTIME_SSH", &hostile_ssh));
     assert!(output.starts_with("forger:\n  fine\n  web1:\n  forged\n"), "{output}");
 }

@@ -39,12 +39,15 @@ impl Hosts {
     fn with(names: &[&'static str], start: impl Fn(Setup) -> Machine) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let at = |name: &str| directory.path().join(name);
-        let run = |command: &mut Command| assert!(command.status().unwrap().success(), "{command:?}");
+        let run =
+            |command: &mut Command| assert!(command.status().unwrap().success(), "{command:?}");
         run(Command::new("strip").arg("-o").arg(at("program")).arg(env!("CARGO_BIN_EXE_runtime")));
         let machines: Vec<_> = names
             .iter()
             .copied()
-            .zip(ssh::hosts(directory.path(), names, |setup| start(testkit::code_cache::share_with(setup))))
+            .zip(ssh::hosts(directory.path(), names, |setup| {
+                start(testkit::code_cache::share_with(setup))
+            }))
             .collect();
         for (_, machine) in &machines {
             // The program of the tests is large, and takes longer to compress than to copy.
@@ -71,24 +74,44 @@ impl Hosts {
         let mut runtime = Command::new(env!("CARGO_BIN_EXE_runtime"));
         runtime.args(arguments).arg("--program").arg(self.path("program")).args(node);
         runtime.env("RUNTIME_SSH", format!("ssh -F {}", self.path("config").display()));
-        runtime.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).current_dir(self.directory.path());
+        runtime
+            .env("RUNTIME_CACHE_DIR", testkit::code_cache::directory())
+            .current_dir(self.directory.path());
         runtime
     }
 
-    /// Creates the program `recording-ssh`. Returns a function that tells if that has sent a text to a host.
+    /// Creates the program `recording-ssh`. Returns a function that tells if that has sent a text
+    /// to a host.
     pub(super) fn record_input(&self) -> impl Fn(&str, &str) -> bool {
         let directory = self.directory.path().display();
         let script = format!(
             "#!/bin/bash\nlog={directory}/sent-${{@: -2:1}}\necho \"$@\" >> $log\ntee -a $log | ssh -F {directory}/config \"$@\"\n"
         );
         std::fs::write(self.path("recording-ssh"), script).unwrap();
-        assert!(Command::new("chmod").arg("+x").arg(self.path("recording-ssh")).status().unwrap().success());
-        |host, text| Command::new("grep").args(["-qaF", text]).arg(self.path(&format!("sent-{host}"))).status().unwrap().success()
+        assert!(
+            Command::new("chmod")
+                .arg("+x")
+                .arg(self.path("recording-ssh"))
+                .status()
+                .unwrap()
+                .success()
+        );
+        |host, text| {
+            Command::new("grep")
+                .args(["-qaF", text])
+                .arg(self.path(&format!("sent-{host}")))
+                .status()
+                .unwrap()
+                .success()
+        }
     }
 
     pub(super) fn run(&self, command: &str, hosts: &[&str]) -> (Option<i32>, String) {
         let Output { status, stdout, stderr } = self.command(command, hosts).output().unwrap();
-        (status.code(), format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr)))
+        (
+            status.code(),
+            format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr)),
+        )
     }
 }
 
@@ -103,26 +126,43 @@ fn hosts_are_configured_over_ssh() {
     assert_eq!(code, Some(0), "{applied}");
     for (name, machine) in &hosts.machines {
         let greeting = if *name == "web2" { "You are at" } else { "I am" };
-        assert_eq!(machine.read("/srv/role"), format!("{greeting} {name} near web1\n"), "{applied}");
+        assert_eq!(
+            machine.read("/srv/role"),
+            format!("{greeting} {name} near web1\n"),
+            "{applied}"
+        );
         assert!(!Path::new(&machine.path("/usr/bin/runtime")).exists());
     }
     let (code, again) = hosts.run("apply", &names);
-    assert!(code == Some(0) && again.matches("apply: no changes, 2 unchanged").count() == 2 * names.len(), "{again}");
+    assert!(
+        code == Some(0)
+            && again.matches("apply: no changes, 2 unchanged").count() == 2 * names.len(),
+        "{again}"
+    );
 
-    let ask = |arguments, names| String::from_utf8(hosts.query(arguments, names).output().unwrap().stdout).unwrap();
+    let ask = |arguments, names| {
+        String::from_utf8(hosts.query(arguments, names).output().unwrap().stdout).unwrap()
+    };
     assert_eq!(ask(&["facts", "hostname"], &["db1"]), "db1\n");
     let why = ask(&["why", "/srv/role"], &["web1", "web2"]);
     assert!(why.starts_with("web1:\n  path") && why.contains("web2:\n  path"), "{why}");
 
     assert!(ask(&["export", "group:site"], &["db1"]).starts_with("resource \"group\" \"site\" {"));
-    assert!(ask(&["release", "site", "group:site", "--noop"], &["db1"]).contains("1 claim of `site` would be released"));
+    assert!(
+        ask(&["release", "site", "group:site", "--noop"], &["db1"])
+            .contains("1 claim of `site` would be released")
+    );
     assert!(ask(&["recover"], &["db1"]).contains("recover: 0 recovered"));
 
     let (code, lost) = hosts.run("apply", &["web1", "nowhere.invalid", "web2"]);
     assert!(code == Some(1) && lost.contains("cannot connect") && lost.contains("web1"), "{lost}");
     let (code, plan) = hosts.run("plan", &["nowhere.invalid", "web1", "web2"]);
     assert!(code == Some(1) && plan.contains("web2             plan: no changes"), "{plan}");
-    std::fs::write(hosts.path("site.hcl"), "resource \"file\" \"a\" {\n  path = facts.hostname\n}\n").unwrap();
+    std::fs::write(
+        hosts.path("site.hcl"),
+        "resource \"file\" \"a\" {\n  path = facts.hostname\n}\n",
+    )
+    .unwrap();
     let (code, invalid) = hosts.run("plan", &["web1"]);
     assert!(code == Some(65) && invalid.contains("path"), "{invalid}");
 }
@@ -132,7 +172,8 @@ fn guide_configures_three_machines() {
     let (_, section) = GUIDE.split_once("## From one machine to three").unwrap();
     let names = ["web1", "web2", "docs1"];
     let hosts = Hosts::with(&names, Setup::boot);
-    std::fs::write(hosts.path("site.hcl"), include_str!("../../docs/examples/sites/site.hcl")).unwrap();
+    std::fs::write(hosts.path("site.hcl"), include_str!("../../docs/examples/sites/site.hcl"))
+        .unwrap();
     for block in blocks(section.split("\n## ").next().unwrap()) {
         if let Some(name) = block.info.strip_prefix("hcl file=") {
             std::fs::write(hosts.path(name), block.lines.join("\n")).unwrap();
@@ -140,51 +181,72 @@ fn guide_configures_three_machines() {
         for line in block.lines.iter().filter_map(|line| line.strip_prefix("$ runtime ")) {
             let arguments: Vec<&str> = line.split_whitespace().collect();
             let Output { status, stdout, stderr } = hosts.query(&arguments, &[]).output().unwrap();
-            assert!(status.success(), "{line}\n{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+            assert!(
+                status.success(),
+                "{line}\n{}{}",
+                String::from_utf8_lossy(&stdout),
+                String::from_utf8_lossy(&stderr)
+            );
         }
     }
-    let page = |machine: &Machine, host: &str| machine.shell(&format!("curl -s -H 'Host: {host}' http://localhost/"));
+    let page = |machine: &Machine, host: &str| {
+        machine.shell(&format!("curl -s -H 'Host: {host}' http://localhost/"))
+    };
     let [web1, web2, docs1] = [0, 1, 2].map(|index: usize| &hosts.machines[index].1);
     assert_eq!(page(web1, "www.example.org"), "Welcome\n");
     assert_eq!(page(web2, "new.example.org"), "Soon\n");
     assert_eq!(page(docs1, "docs.example.org"), "Manuals\n");
     let (code, again) = hosts.run("apply", &names);
-    assert!(code == Some(0) && again.matches("apply: no changes").count() == 2 * names.len(), "{again}");
+    assert!(
+        code == Some(0) && again.matches("apply: no changes").count() == 2 * names.len(),
+        "{again}"
+    );
 }
 
 #[test]
 fn sudo_can_need_password() {
     let hosts = Hosts::new(&["web1", "web2"]);
-    hosts.machines[0].1.shell("echo admin:correct-horse | chpasswd; echo 'admin ALL=(root) ALL' > /etc/sudoers.d/admin");
+    hosts.machines[0].1.shell(
+        "echo admin:correct-horse | chpasswd; echo 'admin ALL=(root) ALL' > /etc/sudoers.d/admin",
+    );
     let (code, output) = hosts.run("apply", &["web1"]);
     assert!(code == Some(1) && output.contains("--ask-sudo-password"), "{output}");
     let mut apply = hosts.command("apply", &["web1", "web2"]);
     let sent = hosts.record_input();
     apply.env("RUNTIME_SSH", hosts.path("recording-ssh"));
     apply.arg("--ask-sudo-password");
-    let words: Vec<String> = std::iter::once(apply.get_program()).chain(apply.get_args()).map(ssh::quoted).collect();
+    let words: Vec<String> =
+        std::iter::once(apply.get_program()).chain(apply.get_args()).map(ssh::quoted).collect();
     // `script` is the terminal that asks.
     let mut script = Command::new("script");
-    script.args(["--quiet", "--return", "--command", &words.join(" "), "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    script
+        .args(["--quiet", "--return", "--command", &words.join(" "), "/dev/null"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
     script.envs(apply.get_envs().filter_map(|(name, value)| Some((name, value?))));
     let mut script = script.spawn().unwrap();
     script.stdin.as_mut().unwrap().write_all(b"correct-horse\n").unwrap();
     let Output { status, stdout, .. } = script.wait_with_output().unwrap();
     assert!(status.success(), "{}", String::from_utf8_lossy(&stdout));
     assert_eq!(hosts.machines[0].1.read("/srv/role"), "I am web1 near web1\n");
-    assert!(sent("web1", "correct-horse") && !sent("web2", "correct-horse"), "only a host that asks gets the password");
+    assert!(
+        sent("web1", "correct-horse") && !sent("web2", "correct-horse"),
+        "only a host that asks gets the password"
+    );
 }
 
 #[test]
 fn host_records_match_schema() {
     let hosts = Hosts::new(&["web1"]);
-    let schema = serde_json::from_str(include_str!("../../docs/formats/records.schema.json")).unwrap();
+    let schema =
+        serde_json::from_str(include_str!("../../docs/formats/records.schema.json")).unwrap();
     let (mut compiler, mut schemas) = (boon::Compiler::new(), boon::Schemas::new());
     compiler.add_resource("records.json", schema).unwrap();
     let index = compiler.compile("records.json", &mut schemas).unwrap();
     let mut plan = hosts.command("plan", &["web1", "nowhere.invalid"]);
     let mut history = hosts.query(&["history"], &["web1", "nowhere.invalid"]);
-    let records = [&mut plan, &mut history].map(|run| String::from_utf8(run.arg("--json").output().unwrap().stdout).unwrap());
+    let records = [&mut plan, &mut history]
+        .map(|run| String::from_utf8(run.arg("--json").output().unwrap().stdout).unwrap());
     assert!(records.iter().all(|records| records.lines().count() == 3), "{records:?}");
     for line in records.iter().flat_map(|records| records.lines()) {
         let record: serde_json::Value = serde_json::from_str(line).unwrap();
@@ -197,7 +259,10 @@ fn failed_first_host_stops_others() {
     let hosts = Hosts::new(&["web1", "web2"]);
     hosts.machines[0].1.shell("mkdir -p /srv/role/full");
     let (code, stopped) = hosts.run("apply", &["web1", "web2"]);
-    assert!(code == Some(1) && stopped.contains("web2  not run, because another host failed"), "{stopped}");
+    assert!(
+        code == Some(1) && stopped.contains("web2  not run, because another host failed"),
+        "{stopped}"
+    );
     assert!(!hosts.machines[1].1.has("/srv/role"));
 }
 
@@ -206,8 +271,9 @@ fn host_that_locks_the_controller_out_undoes_the_run() {
     let hosts = Hosts::with(&["web1"], Setup::boot);
     let machine = &hosts.machines[0].1;
     let apply = |content: &str| {
-        let site =
-            format!("resource \"file\" \"a\" {{\n  path = \"/etc/ssh/sshd_config.d/a.conf\"\n  content = \"{content}\\n\"\n}}\n");
+        let site = format!(
+            "resource \"file\" \"a\" {{\n  path = \"/etc/ssh/sshd_config.d/a.conf\"\n  content = \"{content}\\n\"\n}}\n"
+        );
         std::fs::write(hosts.path("site.hcl"), site).unwrap();
         let output = hosts.command("apply", &["web1"]).arg("--confirm=5s").output().unwrap();
         machine.shell("while systemctl is-active -q runtime-confirm; do sleep 0.2; done");
@@ -218,29 +284,40 @@ fn host_that_locks_the_controller_out_undoes_the_run() {
     let (code, output) = apply("AllowUsers nobody");
     assert!(code == Some(1) && output.contains("takes it back by itself"), "{output}");
     assert_eq!(machine.read("/etc/ssh/sshd_config.d/a.conf"), "AllowUsers admin\n");
-    assert!(hosts.query(&["undo"], &["web1"]).status().unwrap().success() && !machine.has("/etc/ssh/sshd_config.d/a.conf"));
+    assert!(
+        hosts.query(&["undo"], &["web1"]).status().unwrap().success()
+            && !machine.has("/etc/ssh/sshd_config.d/a.conf")
+    );
 }
 
 #[test]
 fn firewall_that_locks_the_controller_out_is_undone() {
     let hosts = Hosts::with(&["web1"], Setup::boot);
     let machine = &hosts.machines[0].1;
-    machine.shell("apt-get install -qq -y nftables > /dev/null; ip link set lo up; systemctl restart ssh");
+    machine.shell(
+        "apt-get install -qq -y nftables > /dev/null; ip link set lo up; systemctl restart ssh",
+    );
     // From now on, each login passes the firewall of the machine.
     let relay = machine.command(&[
         "bash",
         "-c",
         "timeout 2 bash -c ': < /dev/tcp/127.0.0.1/22' && exec 3<> /dev/tcp/127.0.0.1/22 && { cat <&0 >&3 & cat <&3; }",
     ]);
-    let words: Vec<String> = std::iter::once(relay.get_program()).chain(relay.get_args()).map(ssh::quoted).collect();
+    let words: Vec<String> =
+        std::iter::once(relay.get_program()).chain(relay.get_args()).map(ssh::quoted).collect();
     std::fs::write(hosts.path("web1"), format!("exec {}\n", words.join(" "))).unwrap();
     let apply = |port: u16, confirm: &str, options: &[&str]| {
-        let rules = format!("chain input {{\\ntype filter hook input priority 0\\ntcp dport {port} tcp flags == syn drop\\n}}");
-        let site = format!("resource \"firewall\" \"a\" {{\n  name = \"a\"\n  rules = \"{rules}\"\n  {confirm}\n}}\n");
+        let rules = format!(
+            "chain input {{\\ntype filter hook input priority 0\\ntcp dport {port} tcp flags == syn drop\\n}}"
+        );
+        let site = format!(
+            "resource \"firewall\" \"a\" {{\n  name = \"a\"\n  rules = \"{rules}\"\n  {confirm}\n}}\n"
+        );
         std::fs::write(hosts.path("site.hcl"), site).unwrap();
         let output = hosts.command("apply", &["web1"]).args(options).output().unwrap();
         machine.shell("while systemctl is-active -q runtime-confirm; do sleep 0.2; done");
-        let in_force = machine.shell("nft list ruleset | cat - /etc/nftables.d/a.nft | grep -c 'dport 23'");
+        let in_force =
+            machine.shell("nft list ruleset | cat - /etc/nftables.d/a.nft | grep -c 'dport 23'");
         assert_eq!(in_force, "2\n", "{}", String::from_utf8_lossy(&output.stdout));
         output.status.code()
     };

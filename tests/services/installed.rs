@@ -47,7 +47,11 @@ fn service_of_new_package_restarts_once() {
     let node = ServiceTestMachine::systemd();
     repositories::offer_servers(&node.machine);
     node.converges(SSH);
-    assert_eq!(node.ssh_starts(), 2, "the package starts it, and the new configuration restarts it");
+    assert_eq!(
+        node.ssh_starts(),
+        2,
+        "the package starts it, and the new configuration restarts it"
+    );
     assert_eq!(node.states("ssh"), "active enabled");
     let _ = node.site("apply").success();
     node.converges(&SSH.replace("PermitRootLogin no", "PermitRootLogin yes"));

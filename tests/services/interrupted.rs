@@ -48,7 +48,10 @@ fn next_run_restarts_service_after_kill() {
         let ledger = Ledger::read(&node.machine.path("/var/lib/runtime"));
         ledger.assert_settled();
         assert!(
-            !ledger.obligations.iter().any(|line| line.ends_with("owed") || line.ends_with("pending")),
+            !ledger
+                .obligations
+                .iter()
+                .any(|line| line.ends_with("owed") || line.ends_with("pending")),
             "{moment}: {ledger:?}"
         );
         assert_eq!(node.states("demo"), "active enabled", "{moment}");

@@ -41,7 +41,9 @@ impl ServiceTestMachine {
 
     /// Returns the page that the server sends, and how often the service was started since boot.
     fn served(&self, port: u16) -> (String, usize) {
-        let ask = format!("exec 3<> /dev/tcp/127.0.0.1/{port} && printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3 && tail -n 1 <&3");
+        let ask = format!(
+            "exec 3<> /dev/tcp/127.0.0.1/{port} && printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3 && tail -n 1 <&3"
+        );
         let page = self.machine.run(&["bash", "-c", &ask]).success().stdout;
         let log = self.machine.shell("journalctl -q -u web -o cat | grep -c '^Started ' || true");
         (page, log.trim().parse().expect("a number"))
@@ -50,7 +52,12 @@ impl ServiceTestMachine {
     /// Starts `runtime apply` in the background.
     fn applying(&self) -> Child {
         let mut command = self.machine.command(&["runtime", "apply", "/root/site/site.wasm.tar"]);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a machine takes commands")
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("a machine takes commands")
     }
 
     fn wait_until(&self, what: &str, holds: impl Fn(&ServiceTestMachine) -> bool) {
@@ -82,7 +89,8 @@ fn changed_configuration_restarts_server_once() {
 fn plan_shows_whole_server() {
     let node = ServiceTestMachine::with_repository();
     node.machine.write("/root/site/site.hcl", EXAMPLE);
-    let plan = node.machine.run(&["runtime", "plan", "/root/site/site.hcl", "--color", "never"]).success();
+    let plan =
+        node.machine.run(&["runtime", "plan", "/root/site/site.hcl", "--color", "never"]).success();
     insta::assert_snapshot!(plan.stdout, @r#"
     plan of web
 
@@ -146,7 +154,11 @@ fn pending_restart_survives_killed_run() {
     });
     node.machine.shell("pkill -KILL -x runtime");
     let _ = lost.wait().expect("a child can be waited for");
-    assert_eq!(node.served(8080), ("it works\n".to_owned(), 1), "the service must keep running unchanged");
+    assert_eq!(
+        node.served(8080),
+        ("it works\n".to_owned(), 1),
+        "the service must keep running unchanged"
+    );
     node.wait_until("what the lost run started is gone", |node| {
         node.machine.run(&["pgrep", "-fx", "/bin/sleep 600"]).code == Some(1)
     });
@@ -166,7 +178,8 @@ fn fedora_plans_server_with_dnf() {
     node.machine.shell("rm -f /etc/os-release");
     node.machine.write("/etc/os-release", "ID=fedora\nVERSION_ID=42\n");
     node.compile(&site(8080));
-    let plan = node.run(&["plan", "/root/site/site.wasm.tar", "--color", "never", "-v"]).exits_with(3);
+    let plan =
+        node.run(&["plan", "/root/site/site.wasm.tar", "--color", "never", "-v"]).exits_with(3);
     assert_contains(&plan, "provider dnf");
     assert_contains(&plan, "systemd needs systemd as the init system");
 }

@@ -63,7 +63,8 @@ fn child_run() {
         let resource = entry.resource.as_ref().map_or(String::new(), |id| format!(" {id}"));
         println!("{MOMENT_PREFIX}{when} {}{resource}", entry.event.as_str());
         if count.fetch_add(1, Ordering::SeqCst) + 1 == end_at {
-            rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL).unwrap();
+            rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL)
+                .unwrap();
         }
     });
     let _ = runtime_node::apply(&request(), &Recorder::default(), Some(watch)).unwrap();
@@ -87,5 +88,10 @@ pub fn apply_until(machine: &Machine, moment: usize) -> Vec<String> {
     let ended = machine.run(&["env", &variable, name, "--exact", CHILD, "--nocapture"]);
     let expected = if moment == 0 { Some(0) } else { None };
     assert_eq!(ended.code, expected, "wrong exit of the run killed at moment {moment}: {ended}");
-    ended.stdout.lines().filter_map(|line| line.strip_prefix(MOMENT_PREFIX)).map(str::to_owned).collect()
+    ended
+        .stdout
+        .lines()
+        .filter_map(|line| line.strip_prefix(MOMENT_PREFIX))
+        .map(str::to_owned)
+        .collect()
 }

@@ -1,10 +1,13 @@
-//! Laws that hold for the samples of every built-in type, alone and in pairs on one path, from random earlier states:
+//! Laws that hold for the samples of every built-in type, alone and in pairs on one path, from
+//! random earlier states:
 //!
 //! 1. After an apply that succeeds, the plan is empty.
 //! 2. The plan has named what the apply did.
 //! 3. No file changes that no effect names.
-//! 4. An undo leaves files, accounts, units, mounts and rules as they were, unless the plan has said that it cannot.
-//! 5. Deleting what is no longer declared removes no path that was there before, and leaves none that the run created, unless it says so.
+//! 4. An undo leaves files, accounts, units, mounts and rules as they were, unless the plan has
+//!    said that it cannot.
+//! 5. Deleting what is no longer declared removes no path that was there before, and leaves none
+//!    that the run created, unless it says so.
 //!
 //! `RUNTIME_TEST_SEED` chooses other states and pairs.
 
@@ -44,16 +47,21 @@ struct Random(u64);
 
 impl Random {
     fn choose<'a, T>(&mut self, items: &'a [T]) -> &'a T {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 =
+            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         &items[(self.0 >> 33) as usize % items.len()]
     }
 }
 
 /// Returns the samples of a type that end by themselves and stay inside a machine.
 fn samples(builtin: &runtime_model::builtins::Builtin) -> Vec<String> {
-    let blocks = builtin.samples.split("\nresource ").skip(1).map(|block| format!("resource {block}\n"));
-    let is_outside =
-        |block: &String| ["https://example.com", "always", "only_if", "confirm ", "GiB"].iter().any(|word| block.contains(word));
+    let blocks =
+        builtin.samples.split("\nresource ").skip(1).map(|block| format!("resource {block}\n"));
+    let is_outside = |block: &String| {
+        ["https://example.com", "always", "only_if", "confirm ", "GiB"]
+            .iter()
+            .any(|word| block.contains(word))
+    };
     blocks.filter(|block| !is_outside(block)).collect()
 }
 
@@ -65,24 +73,36 @@ fn path_line(sample: &str) -> Option<&str> {
 fn compile(node: &ServiceTestMachine, manifest: &str) -> Option<Catalog> {
     node.machine.write("/root/site/site.hcl", manifest);
     let compiled = node.run(&["compile", "/root/site/site.hcl", "-o", BUNDLE]);
-    (compiled.code == Some(0)).then(|| Bundle::open(&node.machine.path(BUNDLE)).unwrap().catalog().unwrap())
+    (compiled.code == Some(0))
+        .then(|| Bundle::open(&node.machine.path(BUNDLE)).unwrap().catalog().unwrap())
 }
 
 /// Returns the exit code of a run, and the reports of its resources.
 fn run(node: &ServiceTestMachine, command: &str) -> (Option<i32>, Vec<Json>) {
     let finished = node.run(&[command, BUNDLE, "--again", "--json", "--detailed-exitcode"]);
     let records = finished.stdout.lines().map(|line| serde_json::from_str::<Json>(line).unwrap());
-    (finished.code, records.filter(|record| record["record"] == "resource").map(|mut record| record["resource"].take()).collect())
+    (
+        finished.code,
+        records
+            .filter(|record| record["record"] == "resource")
+            .map(|mut record| record["resource"].take())
+            .collect(),
+    )
 }
 
 /// Returns the metadata of all files that the samples could reach, by path.
 fn files(node: &ServiceTestMachine) -> BTreeMap<String, String> {
     let found =
         node.machine.shell("find /etc /home /mnt /opt /srv -type d -printf '%p\\t%m %U %G\\n' -o -printf '%p\\t%i %C@\\n'");
-    found.lines().filter_map(|line| line.split_once('\t')).map(|(path, state)| (path.to_owned(), state.to_owned())).collect()
+    found
+        .lines()
+        .filter_map(|line| line.split_once('\t'))
+        .map(|(path, state)| (path.to_owned(), state.to_owned()))
+        .collect()
 }
 
-/// Returns a line for each fact of the machine that an undo restores. The tools for accounts keep copies that end in `-`.
+/// Returns a line for each fact of the machine that an undo restores. The tools for accounts keep
+/// copies that end in `-`.
 fn snapshot(node: &ServiceTestMachine) -> BTreeSet<String> {
     let script = r"
         find /etc /home /mnt /opt /srv -path /srv/servers -prune -o ! -name '*-' ! -name .pwd.lock -printf '%p %y %m %U %G %l\n'
@@ -94,7 +114,8 @@ fn snapshot(node: &ServiceTestMachine) -> BTreeSet<String> {
     node.machine.shell(script).lines().map(str::to_owned).collect()
 }
 
-/// Applies the compiled manifest, and takes the run back. Returns true if that was compared with the earlier state.
+/// Applies the compiled manifest, and takes the run back. Returns true if that was compared with
+/// the earlier state.
 fn check_undo(node: &ServiceTestMachine, case: &str, violations: &mut Vec<String>) -> bool {
     let (before, (_, planned)) = (snapshot(node), run(node, "plan"));
     let (code, _) = run(node, "apply");
@@ -103,11 +124,14 @@ fn check_undo(node: &ServiceTestMachine, case: &str, violations: &mut Vec<String
     }
     let undo = node.run(&["undo"]);
     // A package keeps its configuration, and a user its home.
-    let is_exception =
-        planned.iter().any(|plan| !plan["irreversible"].is_null() || plan["id"].as_str().unwrap().starts_with("package."));
+    let is_exception = planned.iter().any(|plan| {
+        !plan["irreversible"].is_null() || plan["id"].as_str().unwrap().starts_with("package.")
+    });
     let after = snapshot(node);
-    let differences: Vec<_> =
-        before.symmetric_difference(&after).filter(|line| !(line.contains("/home/") && case.contains("manage_home"))).collect();
+    let differences: Vec<_> = before
+        .symmetric_difference(&after)
+        .filter(|line| !(line.contains("/home/") && case.contains("manage_home")))
+        .collect();
     if !is_exception && (undo.code != Some(0) || !differences.is_empty()) {
         violations.push(format!("{differences:#?} after the undo: {case}\n{undo}"));
     }
@@ -115,10 +139,19 @@ fn check_undo(node: &ServiceTestMachine, case: &str, violations: &mut Vec<String
 }
 
 /// Applies a manifest, and then one without its resources.
-fn check_removal(node: &ServiceTestMachine, manifest: &str, case: &str, violations: &mut Vec<String>) {
+fn check_removal(
+    node: &ServiceTestMachine,
+    manifest: &str,
+    case: &str,
+    violations: &mut Vec<String>,
+) {
     let header = "manifest {\n  name = \"leaving\"\n  removed = \"delete\"\n}\n";
-    let paths =
-        || files(node).into_keys().filter(|path| !path.ends_with('-') && !path.ends_with(".pwd.lock")).collect::<BTreeSet<_>>();
+    let paths = || {
+        files(node)
+            .into_keys()
+            .filter(|path| !path.ends_with('-') && !path.ends_with(".pwd.lock"))
+            .collect::<BTreeSet<_>>()
+    };
     let before = paths();
     compile(node, &format!("{header}{manifest}")).unwrap();
     let (code, _) = run(node, "apply");
@@ -126,26 +159,48 @@ fn check_removal(node: &ServiceTestMachine, manifest: &str, case: &str, violatio
     compile(node, header).unwrap();
     let (removal, after) = (node.run(&["apply", BUNDLE, "--allow-removals"]), paths());
     let case = format!("{case}\n{removal}");
-    let lost: Vec<_> =
-        before.intersection(&applied).filter(|path| !after.contains(*path) && !path.contains("/sudoers.d/")).collect();
+    let lost: Vec<_> = before
+        .intersection(&applied)
+        .filter(|path| !after.contains(*path) && !path.contains("/sudoers.d/"))
+        .collect();
     violations.extend((!lost.is_empty()).then(|| format!("{lost:?} were there before: {case}")));
-    let left: Vec<_> = after.difference(&before).filter(|path| !path.starts_with("/home/") && !path.contains(".~")).collect();
+    let left: Vec<_> = after
+        .difference(&before)
+        .filter(|path| !path.starts_with("/home/") && !path.contains(".~"))
+        .collect();
     let is_named = removal.stdout.contains("kept") || manifest.contains("resource \"package\"");
-    violations.extend((code == Some(2) && !left.is_empty() && !is_named).then(|| format!("{left:?} are left: {case}")));
+    violations.extend(
+        (code == Some(2) && !left.is_empty() && !is_named)
+            .then(|| format!("{left:?} are left: {case}")),
+    );
     let _ = node.run(&["release", "leaving"]);
 }
 
 fn permits(effect: &Effect, path: &str) -> bool {
-    let (key, changes) =
-        (effect.key.to_string(), effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect")));
+    let (key, changes) = (
+        effect.key.to_string(),
+        effect
+            .actions
+            .iter()
+            .any(|action| !matches!(action.as_str(), "read" | "query" | "connect")),
+    );
     changes
         && match effect.domain.as_str() {
-            "path" => path == key || key.strip_suffix("**").is_some_and(|tree| path.starts_with(tree)),
+            "path" => {
+                path == key || key.strip_suffix("**").is_some_and(|tree| path.starts_with(tree))
+            }
             // With the ids of a user, `usermod` changes those of the files in its home.
             "user" if format!("{path}/").starts_with(&format!("/home/{key}/")) => true,
-            "user" | "group" => ["/etc/passwd", "/etc/group", "/etc/shadow", "/etc/gshadow", "/etc/sub", "/etc/.pwd"]
-                .iter()
-                .any(|file| path.starts_with(file)),
+            "user" | "group" => [
+                "/etc/passwd",
+                "/etc/group",
+                "/etc/shadow",
+                "/etc/gshadow",
+                "/etc/sub",
+                "/etc/.pwd",
+            ]
+            .iter()
+            .any(|file| path.starts_with(file)),
             "unit" => path.starts_with("/etc/systemd/") || path.starts_with("/etc/rc"),
             "package" => true,
             "process" => key == "*",
@@ -159,53 +214,85 @@ fn check(node: &ServiceTestMachine, catalog: &Catalog, case: &str) -> bool {
     let (_, planned) = run(node, "plan");
     assert_eq!(files(node), before, "the plan has changed files: {case}");
     let (code, applied) = run(node, "apply");
-    let (after, case) = (files(node), format!("{case}\n{}\n{}", Json::from(planned.clone()), Json::from(applied.clone())));
-    let changed: BTreeSet<&String> =
-        before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path)).collect();
+    let (after, case) = (
+        files(node),
+        format!("{case}\n{}\n{}", Json::from(planned.clone()), Json::from(applied.clone())),
+    );
+    let changed: BTreeSet<&String> = before
+        .keys()
+        .chain(after.keys())
+        .filter(|path| before.get(*path) != after.get(*path))
+        .collect();
     // The effects of a provider are not in the catalog's list.
     let has_provider = catalog.resources.iter().any(|resource| resource.providers.is_some());
     let is_declared = |path: &str| {
-        has_provider || catalog.resources.iter().flat_map(|resource| &resource.effects).any(|effect| permits(effect, path))
+        has_provider
+            || catalog
+                .resources
+                .iter()
+                .flat_map(|resource| &resource.effects)
+                .any(|effect| permits(effect, path))
     };
-    assert!(changed.iter().all(|path| is_declared(path)), "not all of {changed:?} are declared: {case}");
+    assert!(
+        changed.iter().all(|path| is_declared(path)),
+        "not all of {changed:?} are declared: {case}"
+    );
     assert!(code != Some(0) || changed.is_empty(), "{changed:?} have changed silently: {case}");
     for done in applied.iter().filter(|done| done["outcome"] == "changed") {
         let plan = planned.iter().find(|plan| plan["id"] == done["id"]).unwrap();
-        // A plan looks at each resource alone, so the first of a pair may change what the second has to do.
-        let is_named =
-            plan["outcome"] == "would-change" && (plan["action"] == done["action"] || !plan["incomplete_preview"].is_null());
-        let is_second = applied.len() > 1 && planned.iter().any(|other| other["outcome"] == "would-change");
+        // A plan looks at each resource alone, so the first of a pair may change what the second
+        // has to do.
+        let is_named = plan["outcome"] == "would-change"
+            && (plan["action"] == done["action"] || !plan["incomplete_preview"].is_null());
+        let is_second =
+            applied.len() > 1 && planned.iter().any(|other| other["outcome"] == "would-change");
         assert!(is_named || is_second, "the plan has not named the change: {case}");
     }
     let has_succeeded = matches!(code, Some(0 | 2));
     let again = has_succeeded.then(|| run(node, "plan"));
-    assert!(again.as_ref().is_none_or(|(code, _)| *code == Some(0)), "the next plan is {again:?}: {case}");
+    assert!(
+        again.as_ref().is_none_or(|(code, _)| *code == Some(0)),
+        "the next plan is {again:?}: {case}"
+    );
     has_succeeded
 }
 
 #[test]
 fn samples_keep_the_laws() {
     let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let (mut random, node) =
-        (Random(seed), ServiceTestMachine::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
+    let (mut random, node) = (
+        Random(seed),
+        ServiceTestMachine::systemd().with_packages("openssh-server openssl nftables sudo nginx"),
+    );
     node.machine.shell(FIXTURE);
-    let types: Vec<_> =
-        builtins::ALL.iter().filter(|builtin| builtin.samples.contains(&format!("resource \"{}\"", builtin.name))).collect();
-    let with_path: Vec<String> =
-        types.iter().flat_map(|builtin| samples(builtin)).filter(|sample| path_line(sample).is_some()).collect();
+    let types: Vec<_> = builtins::ALL
+        .iter()
+        .filter(|builtin| builtin.samples.contains(&format!("resource \"{}\"", builtin.name)))
+        .collect();
+    let with_path: Vec<String> = types
+        .iter()
+        .flat_map(|builtin| samples(builtin))
+        .filter(|sample| path_line(sample).is_some())
+        .collect();
     for builtin in types {
         let mut successes = 0;
         for sample in samples(builtin) {
             let partner = random.choose(&with_path);
-            let pair =
-                path_line(&sample).zip(path_line(partner)).map(|(own, theirs)| sample.clone() + &partner.replace(theirs, own));
+            let pair = path_line(&sample)
+                .zip(path_line(partner))
+                .map(|(own, theirs)| sample.clone() + &partner.replace(theirs, own));
             for manifest in [Some(sample.clone()), Some(sample), pair].into_iter().flatten() {
                 // Most pairs contradict each other.
                 let Some(catalog) = compile(&node, &manifest) else { continue };
                 let mut case = format!("seed {seed}\n{manifest}");
-                let claimed =
-                    catalog.resources.iter().flat_map(|resource| &resource.claims).filter(|claim| claim.domain == "path");
-                for path in claimed.map(|claim| claim.key.to_string()).filter(|path| !path.ends_with("/**")) {
+                let claimed = catalog
+                    .resources
+                    .iter()
+                    .flat_map(|resource| &resource.claims)
+                    .filter(|claim| claim.domain == "path");
+                for path in
+                    claimed.map(|claim| claim.key.to_string()).filter(|path| !path.ends_with("/**"))
+                {
                     let script = format!("mkdir -p $(dirname $1); {}", random.choose(&ACCIDENTS));
                     let _ = node.machine.run(&["sh", "-c", &script, "sh", &path]);
                     case += &format!("{path}: {script}\n");
@@ -213,25 +300,47 @@ fn samples_keep_the_laws() {
                 successes += usize::from(check(&node, &catalog, &case));
             }
         }
-        assert!(successes > 0, "no sample of `{}` converged, so the type was not tested", builtin.name);
+        assert!(
+            successes > 0,
+            "no sample of `{}` converged, so the type was not tested",
+            builtin.name
+        );
     }
 }
 
 #[test]
 fn samples_can_be_undone_and_deleted() {
     let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let (mut random, node) =
-        (Random(seed), ServiceTestMachine::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
+    let (mut random, node) = (
+        Random(seed),
+        ServiceTestMachine::systemd().with_packages("openssh-server openssl nftables sudo nginx"),
+    );
     node.machine.shell(FIXTURE);
     let (mut undone, mut violations) = (BTreeSet::new(), Vec::new());
     for builtin in builtins::ALL.0 {
-        for sample in samples(builtin).into_iter().filter(|sample| sample.contains(&format!("resource \"{}\"", builtin.name))) {
+        for sample in samples(builtin)
+            .into_iter()
+            .filter(|sample| sample.contains(&format!("resource \"{}\"", builtin.name)))
+        {
             let Some(catalog) = compile(&node, &sample) else { continue };
             let mut case = format!("seed {seed}\n{sample}");
-            let claimed = catalog.resources.iter().flat_map(|resource| &resource.claims).filter(|claim| claim.domain == "path");
-            for path in claimed.map(|claim| claim.key.to_string()).filter(|path| !path.ends_with("/**")) {
-                let accident = random.choose(&ACCIDENTS).replace("true", "test -e $1 || echo '# old' > $1");
-                let _ = node.machine.run(&["sh", "-c", &format!("mkdir -p $(dirname $1); {accident}"), "sh", &path]);
+            let claimed = catalog
+                .resources
+                .iter()
+                .flat_map(|resource| &resource.claims)
+                .filter(|claim| claim.domain == "path");
+            for path in
+                claimed.map(|claim| claim.key.to_string()).filter(|path| !path.ends_with("/**"))
+            {
+                let accident =
+                    random.choose(&ACCIDENTS).replace("true", "test -e $1 || echo '# old' > $1");
+                let _ = node.machine.run(&[
+                    "sh",
+                    "-c",
+                    &format!("mkdir -p $(dirname $1); {accident}"),
+                    "sh",
+                    &path,
+                ]);
                 case += &format!("{path}: {accident}\n");
             }
             undone.extend(check_undo(&node, &case, &mut violations).then_some(builtin.name));

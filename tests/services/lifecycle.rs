@@ -13,9 +13,9 @@ fn settings(node: &ServiceTestMachine) -> String {
     )
 }
 
-/// Checks the whole life of a resource: a plan writes nothing, and an interrupted run converges in the next
-/// one. An apply repairs the damage that a command does, and the plan names it. Without its declaration, the
-/// object is removed.
+/// Checks the whole life of a resource: a plan writes nothing, and an interrupted run converges in
+/// the next one. An apply repairs the damage that a command does, and the plan names it. Without
+/// its declaration, the object is removed.
 #[track_caller]
 pub fn is_managed(resource: &str, damage: &str, named: &str) {
     let node = ServiceTestMachine::with_program(killed_run::program());
@@ -30,8 +30,12 @@ pub fn is_managed_with_programs(resource: &str, damage: &str, named: &str) {
     let interrupt = |moment: usize| {
         // 0 is the whole run.
         let limit = if moment == 0 { 60_000 } else { moment * 40 };
-        let command =
-            format!("timeout -s KILL {}.{:03} runtime apply {} || true", limit / 1_000, limit % 1_000, killed_run::BUNDLE);
+        let command = format!(
+            "timeout -s KILL {}.{:03} runtime apply {} || true",
+            limit / 1_000,
+            limit % 1_000,
+            killed_run::BUNDLE
+        );
         node.machine.shell(&command);
         (1..=8).map(|moment| format!("{} ms", moment * 40)).collect()
     };
@@ -39,7 +43,13 @@ pub fn is_managed_with_programs(resource: &str, damage: &str, named: &str) {
 }
 
 #[track_caller]
-pub fn live(node: &ServiceTestMachine, resource: &str, damage: &str, named: &str, interrupt: impl Fn(usize) -> Vec<String>) {
+pub fn live(
+    node: &ServiceTestMachine,
+    resource: &str,
+    damage: &str,
+    named: &str,
+    interrupt: impl Fn(usize) -> Vec<String>,
+) {
     let (before, declared) = (settings(node), format!("{SITE}{resource}"));
     let remove = || {
         node.compile(SITE);

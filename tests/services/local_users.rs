@@ -23,15 +23,30 @@ fn new_owner_clears_set_id_bits() {
         resource("permissions", "a", r#"path = "/srv/site"; owner = "root"; mode = "u+rwX,go-w""#),
         resource("permissions", "a", r#"path = "/srv/site"; group = "shadow""#),
         resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root""#),
-        resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root"; source = "id""#),
+        resource(
+            "file",
+            "a",
+            r#"path = "/srv/site/x"; owner = "root"; group = "root"; source = "id""#,
+        ),
     ] {
         node.machine.shell("rm -f /srv/site/x; chown mallory: /srv/site");
-        assert_eq!(mallory(&node, "cp /usr/bin/id /srv/site/x; chmod 6755 /srv/site/x; stat -c %a /srv/site/x"), "6755\n");
+        assert_eq!(
+            mallory(
+                &node,
+                "cp /usr/bin/id /srv/site/x; chmod 6755 /srv/site/x; stat -c %a /srv/site/x"
+            ),
+            "6755\n"
+        );
         let applied = node.manifest("apply", &manifest).success();
         assert_eq!(node.machine.shell("stat -c %a /srv/site/x"), "755\n", "{manifest}{applied}");
         assert_contains(&node.manifest("plan", &manifest), "no changes");
     }
-    let _ = node.manifest("apply", &resource("file", "a", r#"path = "/srv/site/x"; owner = "mallory"; mode = "4755""#)).success();
+    let _ = node
+        .manifest(
+            "apply",
+            &resource("file", "a", r#"path = "/srv/site/x"; owner = "mallory"; mode = "4755""#),
+        )
+        .success();
     assert_eq!(node.machine.shell("stat -c %a /srv/site/x"), "4755\n", "a declared bit is set");
 }
 
@@ -43,10 +58,15 @@ fn exported_text_cannot_add_resources() {
     let exported = node.run(&["export", "file:/srv/site/x"]).success().stdout;
     assert_contains(&node.manifest("apply", &exported).success(), "no changes, 1 unchanged");
 
-    let _ = node.manifest("apply", &resource("file", "a", r#"path = "/srv/site/y"; content = "a\nb\n""#)).success();
+    let _ = node
+        .manifest("apply", &resource("file", "a", r#"path = "/srv/site/y"; content = "a\nb\n""#))
+        .success();
     node.machine.write("/srv/site/y", text);
     let _ = node.run(&["accept", "/root/site/site.hcl", "file.a", "--write"]).success();
-    assert_contains(&node.run(&["apply", "/root/site/site.hcl"]).success(), "no changes, 1 unchanged");
+    assert_contains(
+        &node.run(&["apply", "/root/site/site.hcl"]).success(),
+        "no changes, 1 unchanged",
+    );
     assert!(!node.machine.has("/root/owned"));
 }
 
@@ -60,9 +80,11 @@ fn export_follows_no_link_of_others() {
         "mkdir -p /srv/image/etc; cp /etc/os-release /etc/passwd /etc/group /srv/image/etc; ln -s /root/private /srv/image/link",
     );
     mallory(&node, "ln -s /root/private /srv/site/link");
-    for arguments in
-        [&["file:/etc/runtime/secrets/db"][..], &["file:/srv/site/link/key"], &["file:/link/key", "--root", "/srv/image"]]
-    {
+    for arguments in [
+        &["file:/etc/runtime/secrets/db"][..],
+        &["file:/srv/site/link/key"],
+        &["file:/link/key", "--root", "/srv/image"],
+    ] {
         let exported = node.run(&[&["export"], arguments].concat()).to_string();
         assert!(!exported.contains("hunter2"), "{exported}");
     }
@@ -72,7 +94,10 @@ fn export_follows_no_link_of_others() {
 fn mount_refuses_paths_of_others() {
     let node = with_mallory(ServiceTestMachine::without_init());
     node.machine.shell("mkdir -m 700 /root/private; echo hunter2 > /root/private/key; mkdir /data; mount -t tmpfs none /data");
-    mallory(&node, "mkdir /srv/site/mnt; ln -s /root/private /srv/site/source; ln -s /data /srv/site/old");
+    mallory(
+        &node,
+        "mkdir /srv/site/mnt; ln -s /root/private /srv/site/source; ln -s /data /srv/site/old",
+    );
     let fstab = || node.machine.shell("cat /etc/fstab /proc/mounts 2> /dev/null || true");
     let before = fstab();
     for attributes in [
@@ -81,7 +106,10 @@ fn mount_refuses_paths_of_others() {
         r#"path = "/mnt"; device = "/srv/site/source"; fstype = "none"; options = ["bind"]"#,
         r#"path = "/srv/site/old"; ensure = "absent""#,
     ] {
-        assert_contains(&node.manifest("apply", &resource("mount", "a", attributes)).exits_with(1), "/srv/site");
+        assert_contains(
+            &node.manifest("apply", &resource("mount", "a", attributes)).exits_with(1),
+            "/srv/site",
+        );
         assert_eq!(fstab(), before, "{attributes}");
     }
 }
@@ -95,14 +123,25 @@ fn planted_file_gives_secret_nothing() {
     repositories::offer_servers(&node.machine);
     node.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null");
     assert_eq!(
-        mallory(&node, &format!("touch /tmp/a /tmp/b && {list} /tmp/b access && {list} /srv/site default && echo ok")),
+        mallory(
+            &node,
+            &format!(
+                "touch /tmp/a /tmp/b && {list} /tmp/b access && {list} /srv/site default && echo ok"
+            )
+        ),
         "ok\n"
     );
     let secret = r#"content = sensitive("hunter2")"#;
     let of_root = r#"owner = "root"; group = "root"; mode = "0640""#;
-    for (path, attributes) in [("/tmp/a", r#"mode = "0600""#), ("/tmp/b", of_root), ("/srv/site/c", of_root)] {
-        let applied =
-            node.manifest("apply", &resource("file", "a", &format!("path = \"{path}\"; {secret}; {attributes}"))).success();
+    for (path, attributes) in
+        [("/tmp/a", r#"mode = "0600""#), ("/tmp/b", of_root), ("/srv/site/c", of_root)]
+    {
+        let applied = node
+            .manifest(
+                "apply",
+                &resource("file", "a", &format!("path = \"{path}\"; {secret}; {attributes}")),
+            )
+            .success();
         assert_eq!(
             (node.machine.read(path), mallory(&node, &format!("cat {path}"))),
             ("hunter2".into(), String::new()),
@@ -114,34 +153,75 @@ fn planted_file_gives_secret_nothing() {
     mallory(&node, &format!("cd /srv/site; touch passed; {list} passed access"));
     let _ = node.converges(
         &[
-            resource("file", "a", r#"path = "/srv/site/sub"; ensure = "directory"; owner = "root"; mode = "0755""#),
-            resource("file", "b", &format!("path = \"/srv/site/sub/a\"; content = \"a\"; {of_root}")),
+            resource(
+                "file",
+                "a",
+                r#"path = "/srv/site/sub"; ensure = "directory"; owner = "root"; mode = "0755""#,
+            ),
+            resource(
+                "file",
+                "b",
+                &format!("path = \"/srv/site/sub/a\"; content = \"a\"; {of_root}"),
+            ),
             resource("file", "c", &format!("path = \"/srv/site/new\"; content = \"a\"; {of_root}")),
-            resource("file", "d", r#"path = "/srv/site/passed"; owner = "daemon"; group = "daemon"; mode = "0640""#),
+            resource(
+                "file",
+                "d",
+                r#"path = "/srv/site/passed"; owner = "daemon"; group = "daemon"; mode = "0640""#,
+            ),
         ]
         .concat(),
     );
-    assert_eq!(mallory(&node, "for name in sub/a new passed; do test -r /srv/site/$name && echo $name; done"), "");
+    assert_eq!(
+        mallory(
+            &node,
+            "for name in sub/a new passed; do test -r /srv/site/$name && echo $name; done"
+        ),
+        ""
+    );
 
     node.machine.shell("cd /root/site; touch member; chmod 640 member; tar -cf a.tar member");
     let deep = resource("file", "a", r#"path = "/srv/site/made/a"; parents = true; mode = "0640""#);
-    let _ = node.converges(&(deep + &resource("archive", "a", r#"path = "/srv/site/unpacked"; source = "a.tar""#)));
-    assert_eq!(mallory(&node, "for name in made/a unpacked/member; do test -r /srv/site/$name && echo $name; done"), "");
+    let _ = node.converges(
+        &(deep + &resource("archive", "a", r#"path = "/srv/site/unpacked"; source = "a.tar""#)),
+    );
+    assert_eq!(
+        mallory(
+            &node,
+            "for name in made/a unpacked/member; do test -r /srv/site/$name && echo $name; done"
+        ),
+        ""
+    );
 
     // Root takes over the directory, with what she has prepared in it.
     mallory(&node, &format!("cd /srv/site; touch d e f; {list} e access; {list} f access"));
-    let directory = resource("file", "site", r#"path = "/srv/site"; ensure = "directory"; mode = "0755"; owner = "root""#);
-    let file = |name: &str, attributes: &str| resource("file", name, &format!("path = \"/srv/site/{name}\"; {attributes}"));
+    let directory = resource(
+        "file",
+        "site",
+        r#"path = "/srv/site"; ensure = "directory"; mode = "0755"; owner = "root""#,
+    );
+    let file = |name: &str, attributes: &str| {
+        resource("file", name, &format!("path = \"/srv/site/{name}\"; {attributes}"))
+    };
     let plain = format!("content = \"a\"; {of_root}");
-    let site = [directory, file("d", secret), file("e", of_root), file("f", &plain), file("g", &plain)].concat();
+    let site =
+        [directory, file("d", secret), file("e", of_root), file("f", &plain), file("g", &plain)]
+            .concat();
     let _ = node.converges(&site);
-    assert_eq!(mallory(&node, "for name in d e f g; do test -r /srv/site/$name && echo $name; done"), "");
+    assert_eq!(
+        mallory(&node, "for name in d e f g; do test -r /srv/site/$name && echo $name; done"),
+        ""
+    );
 }
 
 #[test]
 fn moved_secret_gets_no_new_readers() {
     let node = with_mallory(ServiceTestMachine::without_init());
-    let secret = resource("file", "a", r#"path = "/srv/site/a"; content = sensitive("hunter2"); owner = "root"; mode = "0600""#);
+    let secret = resource(
+        "file",
+        "a",
+        r#"path = "/srv/site/a"; content = sensitive("hunter2"); owner = "root"; mode = "0600""#,
+    );
     for opening in [
         resource("file", "b", r#"path = "/srv/site/data/log"; owner = "mallory""#),
         resource("file", "b", r#"path = "/srv/site/data/log"; mode = "0644""#),
@@ -149,7 +229,10 @@ fn moved_secret_gets_no_new_readers() {
     ] {
         let _ = node.manifest("apply", &secret).success();
         mallory(&node, "cd /srv/site; mkdir -p data; mv -f a data/log");
-        assert_contains(&node.manifest("apply", &(secret.clone() + &opening)).exits_with(1), "holds a secret");
+        assert_contains(
+            &node.manifest("apply", &(secret.clone() + &opening)).exits_with(1),
+            "holds a secret",
+        );
         assert_eq!(mallory(&node, "cat /srv/site/data/log"), "");
     }
 }
@@ -164,17 +247,26 @@ fn secret_stays_closed_under_any_name() {
             &format!(r#"path = "/srv/site/{path}"; content = sensitive("hunter2"); {more}"#),
         )
     };
-    let directory =
-        |name: &str, more: &str| resource("file", name, &format!(r#"path = "/srv/site/{name}"; ensure = "directory"; {more}"#));
+    let directory = |name: &str, more: &str| {
+        resource(
+            "file",
+            name,
+            &format!(r#"path = "/srv/site/{name}"; ensure = "directory"; {more}"#),
+        )
+    };
     let hers = r#"owner = "mallory""#;
     for (site, attack) in [
         (
-            secret("a", "") + &directory("up", hers) + &resource("permissions", "a", &format!("path = \"/srv/site/up\"; {hers}")),
+            secret("a", "")
+                + &directory("up", hers)
+                + &resource("permissions", "a", &format!("path = \"/srv/site/up\"; {hers}")),
             "mv a up/.runtime-x",
         ),
         (secret("a", "") + &secret("b", hers).replace("hunter2", "hers"), "mv -f a b"),
         (
-            directory("closed", r#"mode = "0700""#) + &secret("closed/a", r#"mode = "0644""#) + &directory("cache", hers),
+            directory("closed", r#"mode = "0700""#)
+                + &secret("closed/a", r#"mode = "0644""#)
+                + &directory("cache", hers),
             "rmdir cache; mv closed cache",
         ),
     ] {
@@ -192,8 +284,16 @@ fn planted_program_is_replaced() {
     mallory(&node, "printf a > /srv/site/a; ln -s /etc/passwd /srv/site/plan");
     let inode = || node.machine.shell("stat -c %i /srv/site/a");
     let planted = inode();
-    let _ = node.converges(&resource("file", "a", r#"path = "/srv/site/a"; content = "a"; owner = "root""#));
-    assert_ne!(inode(), planted, "the planted file must be replaced, since its owner may have it open");
+    let _ = node.converges(&resource(
+        "file",
+        "a",
+        r#"path = "/srv/site/a"; content = "a"; owner = "root""#,
+    ));
+    assert_ne!(
+        inode(),
+        planted,
+        "the planted file must be replaced, since its owner may have it open"
+    );
     let _ = node.run(&["plan", "/root/site/site.hcl", "--out", "/srv/site/plan"]).success();
     node.machine.shell("grep -q ^root: /etc/passwd");
 }
@@ -201,9 +301,13 @@ fn planted_program_is_replaced() {
 #[test]
 fn secret_goes_into_no_file_that_others_may_have_open() {
     let node = with_mallory(ServiceTestMachine::without_init());
-    node.machine.shell("echo old > /srv/public; mkdir /srv/site/root; install -m 600 /dev/null /srv/site/root/a");
+    node.machine.shell(
+        "echo old > /srv/public; mkdir /srv/site/root; install -m 600 /dev/null /srv/site/root/a",
+    );
     for path in ["/srv/public", "/srv/site/root/a"] {
-        let attributes = format!(r#"path = "{path}"; content = sensitive("hunter2"); mode = "0600"; write = "in-place""#);
+        let attributes = format!(
+            r#"path = "{path}"; content = sensitive("hunter2"); mode = "0600"; write = "in-place""#
+        );
         assert_contains(
             &node.manifest("apply", &resource("file", "a", &attributes)).exits_with(1),
             "a secret is not written into it",
@@ -215,16 +319,25 @@ fn secret_goes_into_no_file_that_others_may_have_open() {
 fn permissions_come_after_editors() {
     let node = ServiceTestMachine::without_init();
     let line = resource("line", "a", r#"path = "/srv/a"; line = "a"; create = true"#);
-    let _ = node.converges(&(line + &resource("permissions", "a", r#"path = "/srv"; mode = "go-rwx""#)));
+    let _ = node
+        .converges(&(line + &resource("permissions", "a", r#"path = "/srv"; mode = "go-rwx""#)));
 }
 
 #[test]
 fn planted_keys_are_not_adopted() {
     let node = with_mallory(ServiceTestMachine::without_init().with_packages("openssl"));
     mallory(&node, "openssl genpkey -algorithm ed25519 > /tmp/a.key; touch /tmp/keys");
-    let certificate = resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/tmp/a.key"; names = ["a"]; owner = "root""#);
+    let certificate = resource(
+        "certificate",
+        "a",
+        r#"path = "/srv/a.pem"; key = "/tmp/a.key"; names = ["a"]; owner = "root""#,
+    );
     assert_contains(&node.manifest("apply", &certificate).exits_with(1), "who knows this key");
-    let keys = resource("ssh_key", "a", r#"user = "root"; path = "/tmp/keys"; keys = []; exclusive = true"#);
+    let keys = resource(
+        "ssh_key",
+        "a",
+        r#"user = "root"; path = "/tmp/keys"; keys = []; exclusive = true"#,
+    );
     assert_contains(&node.manifest("apply", &keys).exits_with(1), "who can add keys");
 }
 
@@ -233,13 +346,17 @@ fn change_through_memory_map_is_found() {
     let node = with_mallory(ServiceTestMachine::without_init());
     repositories::offer_servers(&node.machine);
     node.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null; mount -t tmpfs none /srv/site");
-    let manifest = resource("file", "a", r#"path = "/srv/site/a"; content = "declared"; owner = "mallory""#);
+    let manifest =
+        resource("file", "a", r#"path = "/srv/site/a"; content = "declared"; owner = "mallory""#);
     for _ in 0..3 {
         let _ = node.manifest("apply", &manifest).success();
         // Files that changed a moment ago are read in any case.
         node.machine.shell("sleep 1");
     }
-    mallory(&node, "python3 -c \"import mmap; f = open('/srv/site/a', 'r+b'); m = mmap.mmap(f.fileno(), 0); m[0]; m[0] = 88\"");
+    mallory(
+        &node,
+        "python3 -c \"import mmap; f = open('/srv/site/a', 'r+b'); m = mmap.mmap(f.fileno(), 0); m[0]; m[0] = 88\"",
+    );
     assert_eq!(node.machine.read("/srv/site/a"), "Xeclared");
     assert_contains(&node.manifest("plan", &manifest), "1 to update");
 }
@@ -252,10 +369,12 @@ fn revoked_key_cannot_log_in() {
         "apt-get install -qq -y openssh-server > /dev/null; mkdir -p /run/sshd; useradd --create-home --home-dir /srv/carol carol
          ssh-keygen -q -t rsa -b 1024 -N '' -f /root/old; ssh-keygen -q -t ed25519 -N '' -f /root/new",
     );
-    let [old, new] = ["old", "new"].map(|name| node.machine.read(&format!("/root/{name}.pub")).trim().to_owned());
+    let [old, new] = ["old", "new"]
+        .map(|name| node.machine.read(&format!("/root/{name}.pub")).trim().to_owned());
     let logs_in = |user: &str| {
         let options = "-o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/old";
-        node.machine.shell(&format!("ssh {options} {user}@localhost echo in 2> /dev/null || true")) == "in\n"
+        node.machine.shell(&format!("ssh {options} {user}@localhost echo in 2> /dev/null || true"))
+            == "in\n"
     };
     let plant = |home: &str, lines: &str| {
         node.machine.write(&format!("{home}/.ssh/authorized_keys"), format!("{lines}\n"));
@@ -274,22 +393,40 @@ fn revoked_key_cannot_log_in() {
     ] {
         plant("/home/mallory", &lines);
         assert!(logs_in("mallory"), "sshd accepts {lines:?}");
-        let applied = node.manifest("apply", &resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}"))).success();
+        let applied = node
+            .manifest(
+                "apply",
+                &resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}")),
+            )
+            .success();
         assert!(!logs_in("mallory"), "{lines:?}\n{applied}");
-        assert!(!node.machine.read("/home/mallory/.ssh/authorized_keys").contains("cert-authority"));
+        assert!(
+            !node.machine.read("/home/mallory/.ssh/authorized_keys").contains("cert-authority")
+        );
     }
     for attributes in [&exclusive, &absent, &restricted] {
         plant("/home/mallory", &old);
-        mallory(&node, "cd ~/.ssh; printf '# \\377\\n' >> authorized_keys; cp authorized_keys authorized_keys2");
-        let applied = node.converges(&resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}")));
+        mallory(
+            &node,
+            "cd ~/.ssh; printf '# \\377\\n' >> authorized_keys; cp authorized_keys authorized_keys2",
+        );
+        let applied =
+            node.converges(&resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}")));
         assert!(!logs_in("mallory"), "{applied}");
     }
     plant("/srv/carol", &old);
     let revocation = resource("ssh_key", "b", &format!("user = \"carol\"; {absent}"));
     let _ = node.converges(&revocation);
     assert!(!logs_in("carol"));
-    let file = resource("file", "b", &format!("path = \"/srv/carol/.ssh/authorized_keys\"; content = \"{old}\""));
-    assert_contains(&node.manifest("apply", &(revocation + &file)).exits_with(1), "`file.b` manages");
+    let file = resource(
+        "file",
+        "b",
+        &format!("path = \"/srv/carol/.ssh/authorized_keys\"; content = \"{old}\""),
+    );
+    assert_contains(
+        &node.manifest("apply", &(revocation + &file)).exits_with(1),
+        "`file.b` manages",
+    );
     let _ = node.converges(
         &[
             resource("user", "c", r#"name = "dan"; home = "/srv/dan"; manage_home = true"#),

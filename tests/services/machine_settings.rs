@@ -1,5 +1,5 @@
-//! Types that manage settings of the machine, on a real system: `cron`, `timer`, `ssh_key`, `mount`,
-//! `host` and `firewall`.
+//! Types that manage settings of the machine, on a real system: `cron`, `timer`, `ssh_key`,
+//! `mount`, `host` and `firewall`.
 
 use testkit::machine::repositories;
 
@@ -21,7 +21,11 @@ fn cron_job_is_managed() {
 #[test]
 fn timer_is_managed() {
     let timer = "resource \"timer\" \"mark\" {\n  name = \"mark\"\n  schedule = \"*:0/5\"\n  command = [\"/bin/touch\", \"/run/a b\"]\n}\n";
-    is_managed_with_programs(timer, "systemctl disable --now mark.timer", "the timer is not active");
+    is_managed_with_programs(
+        timer,
+        "systemctl disable --now mark.timer",
+        "the timer is not active",
+    );
 }
 
 #[test]
@@ -41,12 +45,15 @@ fn timer_runs_command() {
     assert_contains(&node.site("apply").exits_with(1), "systemd does not accept the schedule");
 }
 
-const ONE: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIG9uZS1vbmUtb25lLW9uZS1vbmUtb25lLW9uZS1vbmUt one";
-const TWO: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHR3by10d28tdHdvLXR3by10d28tdHdvLXR3by10d28t two";
+const ONE: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIG9uZS1vbmUtb25lLW9uZS1vbmUtb25lLW9uZS1vbmUt one";
+const TWO: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHR3by10d28tdHdvLXR3by10d28tdHdvLXR3by10d28t two";
 
 #[test]
 fn ssh_key_is_managed() {
-    let key = format!("resource \"ssh_key\" \"root\" {{\n  user = \"root\"\n  keys = [\"{ONE}\"]\n}}\n");
+    let key =
+        format!("resource \"ssh_key\" \"root\" {{\n  user = \"root\"\n  keys = [\"{ONE}\"]\n}}\n");
     is_managed(&key, ": > /root/.ssh/authorized_keys", &format!("+{ONE}"));
 }
 
@@ -54,7 +61,9 @@ fn ssh_key_is_managed() {
 fn ssh_key_belongs_to_new_user() {
     let node = ServiceTestMachine::systemd();
     node.machine.shell("useradd --no-create-home carol");
-    node.compile(&format!("resource \"ssh_key\" \"carol\" {{\n  user = \"carol\"\n  keys = [\"{ONE}\"]\n}}\n"));
+    node.compile(&format!(
+        "resource \"ssh_key\" \"carol\" {{\n  user = \"carol\"\n  keys = [\"{ONE}\"]\n}}\n"
+    ));
     assert_contains(&node.site("apply").exits_with(1), "the user has no home directory");
     let _ = node.converges(
         r#"
@@ -75,7 +84,8 @@ fn ssh_key_belongs_to_new_user() {
         }
         "#,
     );
-    let modes = node.machine.shell("cd /home/alice && stat -c '%a %U %n' .ssh .ssh/authorized_keys");
+    let modes =
+        node.machine.shell("cd /home/alice && stat -c '%a %U %n' .ssh .ssh/authorized_keys");
     assert_eq!(modes, "700 alice .ssh\n600 alice .ssh/authorized_keys\n");
     assert_eq!(node.machine.read("/home/alice/.ssh/authorized_keys").lines().count(), 2);
 }
@@ -100,12 +110,18 @@ fn dropped_ssh_key_is_removed() {
             "#
         )
     };
-    node.machine.shell("mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys");
+    node.machine.shell(
+        "mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys",
+    );
     let _ = node.converges(&manifest(&format!("{{ one = \"{ONE}\", two = \"{TWO}\" }}")));
     assert_eq!(node.machine.read("/root/.ssh/authorized_keys").lines().count(), 3);
     let _ = node.converges(&manifest(&format!("{{ one = \"{ONE}\" }}")));
     let left = node.machine.read("/root/.ssh/authorized_keys");
-    assert_eq!((left.lines().count(), left.contains(" two"), left.contains(ONE)), (2, false, true), "{left}");
+    assert_eq!(
+        (left.lines().count(), left.contains(" two"), left.contains(ONE)),
+        (2, false, true),
+        "{left}"
+    );
 }
 
 #[test]
@@ -113,11 +129,14 @@ fn keys_dropped_from_list_are_removed() {
     let node = ServiceTestMachine::with_program(killed_run::program());
     // As long as an RSA key, which does not fit into an address.
     let long = format!("ssh-rsa AAAAB3NzaC1yc2EAAAEs{} long", "A".repeat(400));
-    let resource =
-        |name: &str, keys: &[&str]| format!("resource \"ssh_key\" \"{name}\" {{\n  user = \"root\"\n  keys = {keys:?}\n}}\n");
+    let resource = |name: &str, keys: &[&str]| {
+        format!("resource \"ssh_key\" \"{name}\" {{\n  user = \"root\"\n  keys = {keys:?}\n}}\n")
+    };
     let team = |keys: &[&str]| SITE.to_owned() + &resource("team", keys);
     let names = || node.machine.shell("cut -d ' ' -f 3 /root/.ssh/authorized_keys | sort | xargs");
-    node.machine.shell("mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys");
+    node.machine.shell(
+        "mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys",
+    );
     let _ = node.converges(&team(&[ONE]));
     let _ = node.converges(&team(&[ONE, TWO, &long]));
     node.compile(&team(&[ONE, TWO]));
@@ -143,7 +162,10 @@ fn mount_changes_options_and_hides_nothing() {
     let node = ServiceTestMachine::systemd();
     node.machine.shell("mkdir /srv/cache && touch /srv/cache/file");
     node.compile(CACHE);
-    assert_contains(&node.site("apply").exits_with(3), "`/srv/cache` contains files, which the mount would hide");
+    assert_contains(
+        &node.site("apply").exits_with(3),
+        "`/srv/cache` contains files, which the mount would hide",
+    );
     assert!(!node.machine.read("/etc/fstab").contains("/srv/cache"));
 
     node.machine.shell("rm /srv/cache/file");
@@ -151,14 +173,24 @@ fn mount_changes_options_and_hides_nothing() {
     node.machine.shell("touch /srv/cache/kept");
     let _ = node.converges(&CACHE.replace("\"noexec\"", "\"nodev\", \"size=1m\""));
     let options = node.machine.shell("findmnt -no OPTIONS /srv/cache");
-    assert!(options.contains("nodev") && !options.contains("noexec") && options.contains("size=1024k"), "{options}");
+    assert!(
+        options.contains("nodev") && !options.contains("noexec") && options.contains("size=1024k"),
+        "{options}"
+    );
     assert!(node.machine.has("/srv/cache/kept"), "it was not mounted again");
 
-    node.compile(&CACHE.replace("\"tmpfs\"", "\"/dev/none\"").replacen("/dev/none", "/dev/none2", 1));
+    node.compile(&CACHE.replace("\"tmpfs\"", "\"/dev/none\"").replacen(
+        "/dev/none",
+        "/dev/none2",
+        1,
+    ));
     assert_contains(&node.site("apply").exits_with(3), "contains files");
     node.machine.shell("rm /srv/cache/kept");
     let _ = node.site("apply").exits_with(1);
-    assert!(!node.machine.read("/etc/fstab").contains("/dev/none"), "a wrong device does not stop the next boot");
+    assert!(
+        !node.machine.read("/etc/fstab").contains("/dev/none"),
+        "a wrong device does not stop the next boot"
+    );
 }
 
 #[test]
@@ -168,7 +200,10 @@ fn host_settings_are_managed() {
     node.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
     let host = "resource \"host\" \"this\" {\n  hostname = \"web1\"\n  timezone = \"Europe/Berlin\"\n  locale = \"C.UTF-8\"\n  entries = { \"10.0.0.5\" = [\"db1\"] }\n}\n";
     let _ = node.converges(host);
-    assert_eq!(node.machine.shell("hostname; readlink /etc/localtime"), "web1\n../usr/share/zoneinfo/Europe/Berlin\n");
+    assert_eq!(
+        node.machine.shell("hostname; readlink /etc/localtime"),
+        "web1\n../usr/share/zoneinfo/Europe/Berlin\n"
+    );
     assert_eq!(node.machine.shell("getent hosts db1 | xargs"), "10.0.0.5 db1\n");
 
     node.machine.shell("hostname other; sed -i /db1/d /etc/hosts");
@@ -182,20 +217,28 @@ fn host_settings_are_managed() {
 #[test]
 fn host_and_permissions_survive_kills() {
     let node = ServiceTestMachine::with_program(killed_run::program());
-    let reset =
-        || drop(node.machine.shell(": > /etc/hosts; mkdir -p /srv/app; touch /srv/app/a /srv/app/b; chmod -R o+w /srv/app"));
+    let reset = || {
+        drop(node.machine.shell(
+            ": > /etc/hosts; mkdir -p /srv/app; touch /srv/app/a /srv/app/b; chmod -R o+w /srv/app",
+        ))
+    };
     reset();
     node.compile(
         "resource \"host\" \"this\" {\n  entries = { \"10.0.0.5\" = [\"db1\"] }\n}\n\
          resource \"permissions\" \"app\" {\n  path = \"/srv/app\"\n  mode = \"o-w\"\n}\n",
     );
-    survives(&node, "chmod o+w /srv/app/b", "`b`", |moment| killed_run::apply_until(&node.machine, moment), reset);
+    survives(
+        &node,
+        "chmod o+w /srv/app/b",
+        "`b`",
+        |moment| killed_run::apply_until(&node.machine, moment),
+        reset,
+    );
 }
 
 #[test]
 fn repository_is_managed() {
-    let repository =
-        "resource \"repository\" \"own\" {\n  name = \"own\"\n  url = \"http://127.0.0.1:9/own\"\n  priority = 5\n}\n";
+    let repository = "resource \"repository\" \"own\" {\n  name = \"own\"\n  url = \"http://127.0.0.1:9/own\"\n  priority = 5\n}\n";
     is_managed(repository, "sed -i s/5/6/ /etc/apt/preferences.d/own", "+Pin-Priority: 5");
 }
 
@@ -211,7 +254,8 @@ fn with_nftables() -> ServiceTestMachine {
 #[test]
 fn firewall_waits_for_its_program() {
     let node = with_nftables();
-    let _ = node.converges(&format!("resource \"package\" \"nft\" {{ name = \"nftables\" }}\n{FILTER}"));
+    let _ = node
+        .converges(&format!("resource \"package\" \"nft\" {{ name = \"nftables\" }}\n{FILTER}"));
     let rules = node.machine.shell("systemctl start firewall-filter; nft list ruleset");
     assert!(rules.contains("tcp dport { 22, 23 } accept"), "{rules}");
     assert_eq!(node.machine.shell("systemctl is-enabled firewall-filter"), "enabled\n");
@@ -221,12 +265,22 @@ fn firewall_waits_for_its_program() {
 fn firewall_is_managed() {
     let node = with_nftables();
     node.machine.shell("apt-get install -qq nftables; nft add table inet other");
-    live(&node, FILTER, "nft flush chain inet filter input", "tcp dport { 22, 23 } accept", |moment| {
-        let limit = if moment == 0 { "" } else { "timeout -s KILL 0.15" };
-        node.machine.shell(&format!("{limit} runtime apply {} || true", killed_run::BUNDLE));
-        vec!["150 ms".to_owned()]
-    });
-    assert_eq!(node.machine.shell("nft list ruleset"), "table inet other {\n}\n", "tables of others stay");
+    live(
+        &node,
+        FILTER,
+        "nft flush chain inet filter input",
+        "tcp dport { 22, 23 } accept",
+        |moment| {
+            let limit = if moment == 0 { "" } else { "timeout -s KILL 0.15" };
+            node.machine.shell(&format!("{limit} runtime apply {} || true", killed_run::BUNDLE));
+            vec!["150 ms".to_owned()]
+        },
+    );
+    assert_eq!(
+        node.machine.shell("nft list ruleset"),
+        "table inet other {\n}\n",
+        "tables of others stay"
+    );
 
     let set = "set banned {\n      type ipv4_addr\n      flags dynamic,timeout\n      timeout 1h\n    }\n    chain input {";
     let _ = node.converges(&FILTER.replace("chain input {", set));
@@ -257,7 +311,11 @@ fn permissions_apply_to_whole_directory() {
           mode = "0604"
         }
     "#;
-    let modes = || node.machine.shell("cd /srv/app && stat -c '%a %U %n' . bin bin/run data link own; stat -c %U /etc/passwd");
+    let modes = || {
+        node.machine.shell(
+            "cd /srv/app && stat -c '%a %U %n' . bin bin/run data link own; stat -c %U /etc/passwd",
+        )
+    };
     let _ = node.converges(manifest);
     let all = "750 daemon .\n750 daemon bin\n750 daemon bin/run\n660 daemon data\n777 root link\n604 daemon own\nroot\n";
     assert_eq!(modes(), all);

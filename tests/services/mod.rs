@@ -1,7 +1,10 @@
 //! End-to-end tests of the resource type `service`: the program applies manifests on real machines
 //! with an init system.
 
-#![allow(clippy::disallowed_methods, reason = "tests make files and run programs, in machines of their own")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "tests make files and run programs, in machines of their own"
+)]
 
 mod archives;
 mod attacks;

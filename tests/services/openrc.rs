@@ -45,7 +45,11 @@ fn openrc_service_converges() {
     assert_eq!(states(&node), "up\n/etc/runlevels/default/demo\n");
 
     node.converges(&site("two", up));
-    assert_eq!(node.machine.read("/var/starts").lines().count(), 3, "started, started again, restarted");
+    assert_eq!(
+        node.machine.read("/var/starts").lines().count(),
+        3,
+        "started, started again, restarted"
+    );
 
     node.machine.shell("rc-update -q add demo boot");
     node.converges(&site("two", "  ensure = \"stopped\"\n  enabled = false"));
@@ -55,7 +59,10 @@ fn openrc_service_converges() {
 #[test]
 fn failed_start_reports_script_output() {
     let node = with_script();
-    node.machine.write("/etc/init.d/demo", "#!/sbin/openrc-run\nstart() {\n  eerror \"no such luck\"\n  return 1\n}\n");
+    node.machine.write(
+        "/etc/init.d/demo",
+        "#!/sbin/openrc-run\nstart() {\n  eerror \"no such luck\"\n  return 1\n}\n",
+    );
     node.compile(&site("one", "  ensure = \"running\""));
     assert_contains(&node.site("apply").exits_with(1), "no such luck");
 }

@@ -1,5 +1,6 @@
-//! The Debian package on a new machine, with the commands of the guide in order.
-//! `cargo xtask test` runs this with the program of the tests, and `cargo xtask prerelease package` with the static one.
+//! The Debian package on a new machine, with the commands of the guide in order. `cargo xtask test`
+//! runs this with the program of the tests, and `cargo xtask prerelease package` with the static
+//! one.
 
 use std::path::PathBuf;
 
@@ -20,7 +21,9 @@ const FIND_COMPILED_CODE: &str = "find /var/cache -name '*.cwasm'";
 /// Splits a line into a command and its expected exit code.
 fn command(line: &str) -> (&str, i32) {
     match line.split_once("# exit ") {
-        Some((command, code)) => (command.trim(), code.trim().parse().expect("a number behind `# exit`")),
+        Some((command, code)) => {
+            (command.trim(), code.trim().parse().expect("a number behind `# exit`"))
+        }
         None => (line, 0),
     }
 }
@@ -33,13 +36,20 @@ fn follow(machine: &Machine) {
         if let Some(name) = block.info.strip_prefix("hcl file=") {
             machine.write(&format!("{DIRECTORY}/{name}"), text);
         } else if block.info == "sh" {
-            for (line, code) in block.lines.iter().filter(|line| !line.is_empty()).map(|line| command(line)) {
-                let finished = machine.run(&["sh", "-c", &format!("cd {DIRECTORY} && {line}")]).exits_with(code);
+            for (line, code) in
+                block.lines.iter().filter(|line| !line.is_empty()).map(|line| command(line))
+            {
+                let finished = machine
+                    .run(&["sh", "-c", &format!("cd {DIRECTORY} && {line}")])
+                    .exits_with(code);
                 output += &finished.stdout;
             }
         } else {
             assert_eq!(block.info, "console", "a block is a file, commands or output: {text}");
-            assert!(text.starts_with("$ ") || output.contains(&text), "no command printed\n{text}\nbut\n{output}");
+            assert!(
+                text.starts_with("$ ") || output.contains(&text),
+                "no command printed\n{text}\nbut\n{output}"
+            );
         }
     }
 }
@@ -47,7 +57,9 @@ fn follow(machine: &Machine) {
 #[test]
 #[ignore = "needs the package: `cargo xtask test` builds one"]
 fn guide_manages_new_debian() {
-    let package = PathBuf::from(std::env::var_os(PACKAGE).expect("RUNTIME_PACKAGE is the path of the package"));
+    let package = PathBuf::from(
+        std::env::var_os(PACKAGE).expect("RUNTIME_PACKAGE is the path of the package"),
+    );
     let machine = Setup::new(System::Debian).boot();
     repositories::offer_servers(&machine);
     machine.shell(&format!("mkdir {DIRECTORY}"));
@@ -55,11 +67,14 @@ fn guide_manages_new_debian() {
     assert!(GUIDE.contains(SITES), "the guide shows the example");
     follow(&machine);
 
-    let page = |host: &str| machine.shell(&format!("curl --silent --header 'Host: {host}' http://localhost/"));
+    let page = |host: &str| {
+        machine.shell(&format!("curl --silent --header 'Host: {host}' http://localhost/"))
+    };
     assert_eq!([page("www.example.org"), page("docs.example.org")], ["Mine.\n", "Manuals\n"]);
     machine.shell("test -s /usr/share/man/man1/runtime-apply.1.gz && bash -n /usr/share/bash-completion/completions/runtime");
 
-    // Only the static program has attached code, and only it shows a feature of a dependency that we forgot to ask for.
+    // Only the static program has attached code, and only it shows a feature of a dependency that
+    // we forgot to ask for.
     if machine.run(&["ldd", "/usr/bin/runtime"]).stdout.contains("libc.so") {
         assert_ne!(machine.shell(FIND_COMPILED_CODE), "");
     } else {

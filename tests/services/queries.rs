@@ -30,9 +30,14 @@ fn answers_reach_other_resources() {
     node.compile(site);
     assert_contains(&node.site("plan").exits_with(2), "the preview is incomplete");
     let applied = node.converges(site).to_string();
-    assert_eq!(node.machine.read("/srv/a"), format!("/var/lib/git one b {}", node.machine.read("/etc/debian_version")));
+    assert_eq!(
+        node.machine.read("/srv/a"),
+        format!("/var/lib/git one b {}", node.machine.read("/etc/debian_version"))
+    );
     assert!(
-        node.machine.read("/srv/b") == "hunter2" && !applied.contains("hunter2") && !node.machine.has("/srv/written"),
+        node.machine.read("/srv/b") == "hunter2"
+            && !applied.contains("hunter2")
+            && !node.machine.has("/srv/written"),
         "{applied}"
     );
     assert_eq!(node.machine.shell("grep -rl hunter2 /var/lib/runtime || true"), "");
@@ -57,7 +62,12 @@ fn missing_answer_is_never_empty() {
 fn guard_that_cannot_ask_is_no_answer() {
     let node = ServiceTestMachine::systemd().with_packages("curl nginx");
     node.machine.shell("systemctl start nginx");
-    let guarded = |guard: &str| node.manifest("apply", &resource("exec", "a", &format!(r#"shell = "touch /srv/ran"; {guard}"#)));
+    let guarded = |guard: &str| {
+        node.manifest(
+            "apply",
+            &resource("exec", "a", &format!(r#"shell = "touch /srv/ran"; {guard}"#)),
+        )
+    };
     let is_active = r#"unless = ["/usr/bin/systemctl", "is-active", "nginx"]"#;
     for guard in [
         r#"unless = ["/usr/bin/curl", "http://127.0.0.1/"]"#,
@@ -67,7 +77,8 @@ fn guard_that_cannot_ask_is_no_answer() {
     ] {
         let _ = guarded(guard).exits_with(3);
     }
-    let _ = guarded(&format!(r#"{is_active}; sockets = ["/run/dbus/system_bus_socket"]"#)).success();
+    let _ =
+        guarded(&format!(r#"{is_active}; sockets = ["/run/dbus/system_bus_socket"]"#)).success();
     assert!(!node.machine.has("/srv/ran"));
 }
 
@@ -83,7 +94,11 @@ fn output_is_shown_as_lines() {
 #[test]
 fn validator_works_in_user_namespace() {
     let node = ServiceTestMachine::without_init();
-    let file = resource("file", "a", r#"path = "/srv/a"; content = "a"; validate = ["/bin/grep", "-q", "b", "{}"]"#);
+    let file = resource(
+        "file",
+        "a",
+        r#"path = "/srv/a"; content = "a"; validate = ["/bin/grep", "-q", "b", "{}"]"#,
+    );
     node.machine.write("/root/site/site.hcl", file);
     // Like a container manager, make all mounts inside the user namespace.
     let container =
@@ -93,7 +108,6 @@ fn validator_works_in_user_namespace() {
         for name in null zero full random urandom; do touch dev/$name; mount --bind /dev/$name dev/$name; done
         pivot_root . old; umount -l /old; /runtime plan /site.hcl";
     node.machine.write("/root/container", container);
-    let enter =
-        "mkdir /run/proc; mount -t proc proc /run/proc; unshare --user --map-root-user --mount --pid --fork sh /root/container";
+    let enter = "mkdir /run/proc; mount -t proc proc /run/proc; unshare --user --map-root-user --mount --pid --fork sh /root/container";
     assert_contains(&node.machine.run(&["sh", "-c", enter]), "the program exited with code 1");
 }

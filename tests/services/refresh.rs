@@ -73,9 +73,14 @@ fn cause_decides_between_reload_and_restart() {
     let node = ServiceTestMachine::systemd();
     node.unit("demo.service", COUNTED);
     for (conf, page, expected) in [(1, 1, (1, 0)), (1, 2, (1, 1)), (2, 2, (2, 1)), (3, 3, (3, 1))] {
-        let page =
-            resource("file", "page", &format!(r#"for_each = ["a", "b"]; path = "/srv/${{each.key}}"; content = "{page}""#));
-        node.converges(&(site(&conf.to_string(), "  ensure = \"running\"\n  reload_on = [file.page]") + &page));
+        let page = resource(
+            "file",
+            "page",
+            &format!(r#"for_each = ["a", "b"]; path = "/srv/${{each.key}}"; content = "{page}""#),
+        );
+        node.converges(
+            &(site(&conf.to_string(), "  ensure = \"running\"\n  reload_on = [file.page]") + &page),
+        );
         assert_eq!((node.starts(), node.lines("/var/reloads")), expected);
     }
 }
@@ -95,9 +100,11 @@ fn unit_file_is_reloaded_before_start() {
     let node = ServiceTestMachine::systemd();
     node.converges(&defined(&unit("Environment=A=one\nExecStart=/bin/sleep infinity")));
     assert_eq!(node.states("demo"), "active enabled");
-    let changed = node.converges(&defined(&unit("Environment=A=two\nExecStart=/bin/sleep infinity")));
+    let changed =
+        node.converges(&defined(&unit("Environment=A=two\nExecStart=/bin/sleep infinity")));
     assert_eq!(
-        node.machine.shell("systemctl show demo -P NeedDaemonReload; systemctl show demo -P Environment"),
+        node.machine
+            .shell("systemctl show demo -P NeedDaemonReload; systemctl show demo -P Environment"),
         "no\nA=two\n",
         "{changed}"
     );
@@ -112,7 +119,10 @@ fn manual_unit_edit_triggers_only_reload() {
     node.unit("demo.service", COUNTED);
     let up = "resource \"service\" \"demo\" {\n  name = \"demo\"\n  ensure = \"running\"\n}\n";
     node.converges(up);
-    node.machine.write("/usr/lib/systemd/system/demo.service", unit(&format!("Environment=A=two\n{COUNTED}")));
+    node.machine.write(
+        "/usr/lib/systemd/system/demo.service",
+        unit(&format!("Environment=A=two\n{COUNTED}")),
+    );
     assert_contains(&node.site("plan"), "systemd.daemon_reload.v1");
     let _ = node.site("apply");
     assert_eq!(node.machine.shell("systemctl show demo -P NeedDaemonReload"), "no\n");

@@ -1,5 +1,6 @@
-//! Replacement and deletion of objects that a stranger's type looks up by their id. The guest `bucket` has required
-//! attributes and a sensitive credential. The judge is its server: a directory with a file for each bucket.
+//! Replacement and deletion of objects that a stranger's type looks up by their id. The guest
+//! `bucket` has required attributes and a sensitive credential. The judge is its server: a
+//! directory with a file for each bucket.
 
 use runtime_model::digest::ComponentDigest;
 use serde_json::Value as Json;
@@ -29,20 +30,31 @@ impl VolumeFixture {
             ComponentDigest::of(guests::BUCKET)
         );
         let secret = "secret \"token\" {\nowners = [\"site\"]\nmodules = [\"bucket\"]\n}";
-        let policy = format!("builtins {{ allow = [\"*\"] }}\n{secret}\nmodule \"bucket\" {{\n{}\n}}\n", row.replace("; ", "\n"));
+        let policy = format!(
+            "builtins {{ allow = [\"*\"] }}\n{secret}\nmodule \"bucket\" {{\n{}\n}}\n",
+            row.replace("; ", "\n")
+        );
         node.machine.write("/etc/runtime/policy.hcl", policy);
-        node.machine.write("/srv/one/login", "#!/bin/sh\necho \"$2 $3\" >> /srv/logins; test \"$1\" = \"$(cat /root/token)\"\n");
+        node.machine.write(
+            "/srv/one/login",
+            "#!/bin/sh\necho \"$2 $3\" >> /srv/logins; test \"$1\" = \"$(cat /root/token)\"\n",
+        );
         node.machine.shell("chmod +x /srv/one/login; mkdir /srv/two");
         Self { node, header, configuration: r#"server = "/srv/one""# }
     }
 
-    /// Runs a command on a manifest with these buckets, each with its name in the manifest and its attributes.
+    /// Runs a command on a manifest with these buckets, each with its name in the manifest and its
+    /// attributes.
     fn run(&self, command: &str, buckets: &[(&str, &str)]) -> MachineOutput {
         let mut manifest = format!("manifest {{\nname = \"site\"\n{}\n}}\n", self.header);
         if !buckets.is_empty() {
-            manifest += &format!("configuration \"bucket\" {{\n{}\n}}\n", self.configuration.replace("; ", "\n"));
+            manifest += &format!(
+                "configuration \"bucket\" {{\n{}\n}}\n",
+                self.configuration.replace("; ", "\n")
+            );
         }
-        manifest.extend(buckets.iter().map(|(name, attributes)| resource("bucket", name, attributes)));
+        manifest
+            .extend(buckets.iter().map(|(name, attributes)| resource("bucket", name, attributes)));
         self.node.machine.write("/root/site/site.hcl", manifest);
         let limit = if command.starts_with("apply") { "--allow-removals" } else { "" };
         let script = format!(
@@ -61,7 +73,11 @@ impl VolumeFixture {
     }
 
     fn list(&self) -> String {
-        self.node.machine.shell("cd /srv; find one two -type f ! -name login | sort | xargs").trim().to_owned()
+        self.node
+            .machine
+            .shell("cd /srv; find one two -type f ! -name login | sort | xargs")
+            .trim()
+            .to_owned()
     }
 }
 
@@ -74,7 +90,10 @@ fn validation_comes_before_deletion() {
     for change in ["size = 4", r#"size = 5; parent = "p""#] {
         let attributes = format!(r#"name = "a"; validate = "/usr/bin/false"; {change}"#);
         for command in ["plan", "apply"] {
-            assert_contains(&site.run(command, &[("a", &attributes)]).exits_with(1), "`validate` failed");
+            assert_contains(
+                &site.run(command, &[("a", &attributes)]).exits_with(1),
+                "`validate` failed",
+            );
         }
         assert_eq!(site.id("one/a"), id);
     }
@@ -94,7 +113,10 @@ fn foreign_object_stays_until_it_is_adopted() {
         assert_eq!(site.node.machine.read("/srv/one/a"), FOREIGN);
         site.node.machine.shell("rm -f /srv/one/renamed");
     }
-    assert_contains(&site.apply(r#"size = 9; parent = "p""#).exits_with(1), "another object has the same name");
+    assert_contains(
+        &site.apply(r#"size = 9; parent = "p""#).exits_with(1),
+        "another object has the same name",
+    );
     assert_contains(&site.apply("size = 9").success(), "has taken the place of the recorded one");
     assert_contains(&site.apply("size = 9").success(), "no run of this node created the object");
     assert!(!site.apply("size = 9; meta { replace = false }").success().stdout.contains("warning"));
@@ -127,9 +149,16 @@ fn rules_follow_inputs() {
         (r#"tags = { zone = "a", team = "b" }"#, false),
     ] {
         let applied = site.apply(&format!("size = 20; {attributes}")).success();
-        assert_eq!(std::mem::replace(&mut id, site.id("one/a")) != id, replaces, "{attributes}: {applied}");
+        assert_eq!(
+            std::mem::replace(&mut id, site.id("one/a")) != id,
+            replaces,
+            "{attributes}: {applied}"
+        );
     }
-    assert_contains(&site.apply("size = 1; meta { replace = false }").exits_with(1), "has `replace = false`");
+    assert_contains(
+        &site.apply("size = 1; meta { replace = false }").exits_with(1),
+        "has `replace = false`",
+    );
     assert_eq!(site.id("one/a"), id);
 }
 
@@ -144,19 +173,27 @@ fn other_name_or_server_replaces() {
         assert_contains(&named(&site, "apply", "A", 5).success(), "1 unchanged");
         assert_contains(&named(&site, "apply", "A", 4).success(), "replaced");
         site.node.machine.write("/srv/one/c", FOREIGN);
-        assert_contains(&named(&site, "apply", "c", 9).exits_with(1), "another object is in the new place");
+        assert_contains(
+            &named(&site, "apply", "c", 9).exits_with(1),
+            "another object is in the new place",
+        );
         assert_eq!(site.list(), "one/a one/c");
         for server in [r#"server = "/srv/one""#, r#"server = "/srv/two""#] {
             site.configuration = server;
             for command in ["plan", "apply"] {
                 let output = named(&site, command, "b", 5).success().stdout;
-                assert!(output.contains("-/+ bucket.a") && !output.contains("no longer declared"), "{output}");
+                assert!(
+                    output.contains("-/+ bucket.a") && !output.contains("no longer declared"),
+                    "{output}"
+                );
             }
         }
         assert_eq!(site.list(), "one/c two/b");
 
         let id = site.id("two/b");
-        let _ = site.run("apply", &[("a", r#"name = "d"; size = 5"#), ("heir", r#"name = "b"; size = 5"#)]).success();
+        let _ = site
+            .run("apply", &[("a", r#"name = "d"; size = 5"#), ("heir", r#"name = "b"; size = 5"#)])
+            .success();
         assert_eq!((site.id("two/b"), site.list().as_str()), (id, "one/c two/b two/d"));
     }
 }
@@ -166,7 +203,8 @@ fn deletion_has_the_current_credential() {
     let mut site = VolumeFixture::new(DELETE);
     let bucket = |name| (name, r#"name = "NAME"; size = 5"#.replace("NAME", name));
     let all = ["a", "b", "c"].map(bucket);
-    let all: Vec<(&str, &str)> = all.iter().map(|(name, attributes)| (*name, attributes.as_str())).collect();
+    let all: Vec<(&str, &str)> =
+        all.iter().map(|(name, attributes)| (*name, attributes.as_str())).collect();
     for (token, configuration, count) in [
         ("hunter2", r#"server = "/srv/one"; token = "hunter2""#, 3),
         ("hunter3", r#"server = "/srv/one"; token = "hunter3""#, 2),
@@ -180,13 +218,19 @@ fn deletion_has_the_current_credential() {
         assert_eq!(site.list().split(' ').count(), count);
     }
     for command in ["plan", "apply"] {
-        assert_contains(&site.run(command, &[]).exits_with(3), "its deletion needs a sensitive value");
+        assert_contains(
+            &site.run(command, &[]).exits_with(3),
+            "its deletion needs a sensitive value",
+        );
     }
-    site.node.machine.shell("sed -i 's/\"label\":null/\"label\":\"by hand\"/' /srv/one/a; rm /srv/logins");
+    site.node
+        .machine
+        .shell("sed -i 's/\"label\":null/\"label\":\"by hand\"/' /srv/one/a; rm /srv/logins");
     for change in [r#"size = 5; label = "b""#, "size = 4", r#"size = 4; ensure = "absent""#] {
         let _ = site.apply(change).success();
     }
-    let observations = site.node.machine.shell(r#"sed 's/Action:://; s/{.*"label":\([^,]*\),.*/\1/' /srv/logins"#);
+    let observations =
+        site.node.machine.shell(r#"sed 's/Action:://; s/{.*"label":\([^,]*\),.*/\1/' /srv/logins"#);
     assert_eq!(observations, "Update \"by hand\"\nDelete \"b\"\nCreate none\nDelete null\n");
     assert_eq!(site.node.machine.shell("grep -rl hunter /var/lib/runtime || true"), "");
 }
@@ -195,8 +239,13 @@ fn deletion_has_the_current_credential() {
 fn module_stays_as_long_as_its_records() {
     let site = VolumeFixture::new(DELETE);
     let _ = site.apply("size = 5").success();
-    site.node.machine.shell("cd /etc/runtime; mv policy.hcl /root; echo 'builtins { allow = [\"*\"] }' > policy.hcl");
-    assert_contains(&site.run("apply", &[]).exits_with(3), "a module `bucket` that the policy allows");
+    site.node.machine.shell(
+        "cd /etc/runtime; mv policy.hcl /root; echo 'builtins { allow = [\"*\"] }' > policy.hcl",
+    );
+    assert_contains(
+        &site.run("apply", &[]).exits_with(3),
+        "a module `bucket` that the policy allows",
+    );
     site.node.machine.shell("mv /root/policy.hcl /etc/runtime");
     assert_contains(&site.run("plan", &[]).success(), "bucket.a will be deleted");
     for _ in 0..2 {
@@ -215,7 +264,10 @@ fn known_replacement_is_planned_beside_pending_input() {
     let site = VolumeFixture::new("");
     let run = |command, label: &str, size: u8| {
         let a = format!(r#"name = "a"; size = 5; label = "{label}""#);
-        site.run(command, &[("a", &a), ("b", &format!(r#"name = "b"; size = {size}; label = bucket.a.shown"#))])
+        site.run(
+            command,
+            &[("a", &a), ("b", &format!(r#"name = "b"; size = {size}; label = bucket.a.shown"#))],
+        )
     };
     let _ = run("apply", "one", 5).success();
     let id = site.id("one/b");
@@ -229,7 +281,10 @@ fn known_replacement_is_planned_beside_pending_input() {
 
     let _ = run("plan --out plan", "three", 4).success();
     site.node.machine.shell("sed -i 's/\"size\":4/\"size\":3/' /srv/one/b");
-    assert_contains(&run("apply --plan plan", "three", 4).exits_with(1), "the saved plan does not have this change of `size`");
+    assert_contains(
+        &run("apply --plan plan", "three", 4).exits_with(1),
+        "the saved plan does not have this change of `size`",
+    );
 }
 
 #[test]
@@ -239,13 +294,20 @@ fn saved_plan_names_the_object() {
     site.node.machine.write("/srv/one/a", FOREIGN);
     let _ = site.run("plan --out plan", &absent).success();
     site.node.machine.write("/srv/one/a", FOREIGN.replace("theirs", "newer"));
-    assert_contains(&site.run("apply --plan plan", &absent).exits_with(1), "made for another object");
+    assert_contains(
+        &site.run("apply --plan plan", &absent).exits_with(1),
+        "made for another object",
+    );
     assert_eq!(site.list(), "one/a");
 
     let _ = site.run("apply", &absent).success();
     site.node.machine.write("/srv/one/a", FOREIGN);
     assert_contains(&site.apply("size = 5").exits_with(1), "no run of this node created it");
-    for attributes in ["size = 9; meta { adopt = true }", r#"size = 9; label = "a""#, r#"size = 9; label = "a"; parent = "p""#] {
+    for attributes in [
+        "size = 9; meta { adopt = true }",
+        r#"size = 9; label = "a""#,
+        r#"size = 9; label = "a"; parent = "p""#,
+    ] {
         for command in ["plan --out plan", "apply --plan plan"] {
             let _ = site.run(command, &[("a", &format!(r#"name = "a"; {attributes}"#))]).success();
         }
@@ -279,15 +341,29 @@ fn record_follows_its_object() {
     for header in ["", DELETE] {
         let site = VolumeFixture::new(header);
         let apply = |names: &[(&str, &str)], more: &str| {
-            let all: Vec<_> =
-                names.iter().map(|(label, name)| (*label, format!(r#"name = "{name}"; size = 5; {more}"#))).collect();
-            site.run("apply", &all.iter().map(|(label, attributes)| (*label, attributes.as_str())).collect::<Vec<_>>()).success()
+            let all: Vec<_> = names
+                .iter()
+                .map(|(label, name)| (*label, format!(r#"name = "{name}"; size = 5; {more}"#)))
+                .collect();
+            site.run(
+                "apply",
+                &all.iter()
+                    .map(|(label, attributes)| (*label, attributes.as_str()))
+                    .collect::<Vec<_>>(),
+            )
+            .success()
         };
         let _ = apply(&[("x", "a"), ("y", "b"), ("z", "c")], "");
         assert_contains(&apply(&[("x", "b"), ("y", "a"), ("z", "c")], ""), "3 unchanged");
         let shifted = apply(&[("x", "a"), ("y", "c")], r#"parent = "p""#);
-        assert!(shifted.stdout.contains("2 replaced") && shifted.stdout.contains("/srv/one/b"), "{shifted}");
-        assert_eq!(site.list(), if header.is_empty() { "one/a one/b one/c" } else { "one/a one/c" });
+        assert!(
+            shifted.stdout.contains("2 replaced") && shifted.stdout.contains("/srv/one/b"),
+            "{shifted}"
+        );
+        assert_eq!(
+            site.list(),
+            if header.is_empty() { "one/a one/b one/c" } else { "one/a one/c" }
+        );
 
         let renamed = [("v", "a"), ("w", "c")];
         let _ = apply(&renamed, r#"parent = "p""#);
@@ -305,7 +381,10 @@ fn refused_move_leaves_the_object_ours() {
         site.configuration = first;
         let _ = site.apply("size = 5").success();
         site.configuration = r#"server = "/srv/two"; token = "hunter3""#;
-        assert_contains(&site.apply("size = 5").exits_with(1), "the old server would get the credentials of the new one");
+        assert_contains(
+            &site.apply("size = 5").exits_with(1),
+            "the old server would get the credentials of the new one",
+        );
         site.configuration = first;
         if !drops {
             assert_contains(&site.apply("size = 4").success(), "1 replaced");
@@ -322,7 +401,9 @@ fn shared_object_passes_on_only_with_its_id() {
     site.node.machine.write("/srv/one/a", FOREIGN);
     let other = |edit: &str| {
         let compile = "runtime compile other.hcl -o other.tar --module bucket=bucket.wasm";
-        site.node.machine.shell(&format!("cd /root/site; {edit}; {compile}; runtime apply other.tar --allow-removals"))
+        site.node.machine.shell(&format!(
+            "cd /root/site; {edit}; {compile}; runtime apply other.tar --allow-removals"
+        ))
     };
     other("sed 's/\"site\"/\"other\"/' site.hcl > other.hcl");
     let _ = site.run("apply", &[]).success();

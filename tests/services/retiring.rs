@@ -1,4 +1,5 @@
-//! What leaves a manifest with `removed = "delete"` stops running and gives no access. Its data stays.
+//! What leaves a manifest with `removed = "delete"` stops running and gives no access. Its data
+//! stays.
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
@@ -18,8 +19,16 @@ fn application_leaves_in_one_run() {
         resource("file", "data", r#"path = "/srv/app"; ensure = "directory"; owner = "app""#),
         resource("file", "conf", r#"path = "/srv/app/etc/conf"; content = "a"; parents = true"#),
         resource("file", "other", r#"path = "/srv/x/y/z"; content = "a"; parents = true"#),
-        resource("file", "unit", &format!(r#"path = "/etc/systemd/system/app.service"; content = "{unit}""#)),
-        resource("service", "app", r#"name = "app"; ensure = "running"; enabled = true; meta {; require = [user.app]; }"#),
+        resource(
+            "file",
+            "unit",
+            &format!(r#"path = "/etc/systemd/system/app.service"; content = "{unit}""#),
+        ),
+        resource(
+            "service",
+            "app",
+            r#"name = "app"; ensure = "running"; enabled = true; meta {; require = [user.app]; }"#,
+        ),
         resource(
             "exec",
             "once",
@@ -29,7 +38,11 @@ fn application_leaves_in_one_run() {
     let _ = apply(&node, &application.concat()).success();
     let stays = resource("file", "stays", r#"path = "/srv/stays""#);
     let retired = apply(&node, &stays).success();
-    for text in ["stop and disable app.service", "kept because it holds `/srv/app/", "no longer declared: exec.once"] {
+    for text in [
+        "stop and disable app.service",
+        "kept because it holds `/srv/app/",
+        "no longer declared: exec.once",
+    ] {
         assert_contains(&retired, text);
     }
     node.machine.shell(
@@ -48,13 +61,23 @@ fn leaver_cannot_log_in() {
     let node = ServiceTestMachine::without_init().with_packages("openssh-server sudo");
     let key = node.machine.shell("for name in key own; do ssh-keygen -qN '' -t ed25519 -f /root/$name; done; cat /root/key.pub");
     let person = |name: &str, exclusive: bool| {
-        resource("user", name, &format!(r#"name = "{name}"; home = "/home/{name}"; manage_home = true; shell = "/bin/sh""#))
-            + &resource("ssh_key", name, &format!(r#"user = "{name}"; keys = ["{}"]; exclusive = {exclusive}"#, key.trim()))
-            + &resource(
-                "file",
-                name,
-                &format!(r#"path = "/etc/sudoers.d/{name}"; content = "{name} ALL=(ALL) NOPASSWD: ALL\n"; mode = "0440""#),
-            )
+        resource(
+            "user",
+            name,
+            &format!(
+                r#"name = "{name}"; home = "/home/{name}"; manage_home = true; shell = "/bin/sh""#
+            ),
+        ) + &resource(
+            "ssh_key",
+            name,
+            &format!(r#"user = "{name}"; keys = ["{}"]; exclusive = {exclusive}"#, key.trim()),
+        ) + &resource(
+            "file",
+            name,
+            &format!(
+                r#"path = "/etc/sudoers.d/{name}"; content = "{name} ALL=(ALL) NOPASSWD: ALL\n"; mode = "0440""#
+            ),
+        )
     };
     let logs_in = |name: &str, key: &str| {
         let ssh = format!(
@@ -62,7 +85,8 @@ fn leaver_cannot_log_in() {
         );
         node.machine.run(&["sh", "-c", &ssh]).code == Some(0)
     };
-    let _ = apply(&node, &(person("ann", true) + &person("eve", true) + &person("joe", false))).success();
+    let _ = apply(&node, &(person("ann", true) + &person("eve", true) + &person("joe", false)))
+        .success();
     node.machine.shell(
         "usermod -s /bin/bash eve; cat /root/own.pub >> /home/eve/.ssh/authorized_keys; echo '# mine' >> /etc/sudoers.d/eve
          for name in eve joe; do setsid setpriv --reuid $name sleep 600 < /dev/null > /dev/null 2>&1 & done",
@@ -70,12 +94,23 @@ fn leaver_cannot_log_in() {
     assert!(logs_in("eve", "own") && logs_in("joe", "key"));
     let left = apply(&node, &person("ann", true)).exits_with(3);
     assert_contains(&left, "the account is locked");
-    assert!(!logs_in("eve", "own") && !logs_in("eve", "key") && !logs_in("joe", "key") && logs_in("ann", "key"), "{left}");
+    assert!(
+        !logs_in("eve", "own")
+            && !logs_in("eve", "key")
+            && !logs_in("joe", "key")
+            && logs_in("ann", "key"),
+        "{left}"
+    );
     node.machine.shell("! grep -F \"$(cut -d' ' -f2 /root/key.pub)\" /home/eve/.ssh/* /home/joe/.ssh/* 2> /dev/null; ! ls /etc/sudoers.d | grep -e eve -e joe");
     for name in ["eve", "joe"] {
-        assert_contains(&node.site("plan").exits_with(3), &format!("runtime release site user:{name}"));
+        assert_contains(
+            &node.site("plan").exits_with(3),
+            &format!("runtime release site user:{name}"),
+        );
     }
-    node.machine.shell("pkill -u joe sleep; runtime release site user:eve; while pgrep -u joe; do sleep 0.1; done");
+    node.machine.shell(
+        "pkill -u joe sleep; runtime release site user:eve; while pgrep -u joe; do sleep 0.1; done",
+    );
     let _ = node.site("apply").exits_with(2);
     node.machine.shell("! id joe && id eve");
 }
@@ -86,11 +121,26 @@ fn what_no_run_created_stays() {
     node.unit("a.service", "ExecStart=/bin/true");
     let drop_in = r#"path = "/etc/systemd/system/a.service.d/b.conf"; parents = true; content = "[Service]\nEnvironment=A=1\n""#;
     for (before, (type_name, attributes), between, judge) in [
-        ("true", ("mount", r#"path = "/srv/m"; device = "tmpfs"; fstype = "tmpfs""#), "touch /srv/m/row", "test -e /srv/m/row"),
-        ("nft add table inet own", ("firewall", r#"name = "own"; rules = "chain a {}""#), "true", "nft list table inet own"),
+        (
+            "true",
+            ("mount", r#"path = "/srv/m"; device = "tmpfs"; fstype = "tmpfs""#),
+            "touch /srv/m/row",
+            "test -e /srv/m/row",
+        ),
+        (
+            "nft add table inet own",
+            ("firewall", r#"name = "own"; rules = "chain a {}""#),
+            "true",
+            "nft list table inet own",
+        ),
         ("groupadd -g 4000 u", ("user", r#"name = "u""#), "true", "! id u && getent group 4000"),
         ("true", ("user", r#"name = "v""#), "userdel v; useradd -u 7777 v", "id v"),
-        ("true", ("user", r#"name = "w""#), "userdel w; useradd -u 8888 w; runtime apply /root/site/site.wasm.tar", "id w"),
+        (
+            "true",
+            ("user", r#"name = "w""#),
+            "userdel w; useradd -u 8888 w; runtime apply /root/site/site.wasm.tar",
+            "id w",
+        ),
         ("true", ("file", drop_in), "true", "! test -e /etc/systemd/system/a.service.d"),
     ] {
         node.machine.shell(before);
@@ -105,7 +155,11 @@ fn what_no_run_created_stays() {
 fn command_is_taken_back_once_nobody_wants_its_effect() {
     let node = ServiceTestMachine::without_init();
     let command = |name: &str, more: &str| {
-        resource("exec", name, &format!(r#"creates = "/srv/d"; undo = ["/bin/rmdir", "/srv/d"]; {more}"#))
+        resource(
+            "exec",
+            name,
+            &format!(r#"creates = "/srv/d"; undo = ["/bin/rmdir", "/srv/d"]; {more}"#),
+        )
     };
     let create_directory = command("a", r#"shell = "mkdir /srv/d""#);
     node.machine.shell("mkdir /srv/d");
@@ -126,7 +180,8 @@ fn command_is_taken_back_once_nobody_wants_its_effect() {
     for manifest in [create_directory, command("c", r#"shell = "mkdir -p /srv/d""#)] {
         assert!(!apply(&node, &manifest).success().stdout.contains("deleted"));
     }
-    let _ = apply(&node, &command("c", r#"shell = "mkdir -p /srv/d"; ensure = "absent""#)).success();
+    let _ =
+        apply(&node, &command("c", r#"shell = "mkdir -p /srv/d"; ensure = "absent""#)).success();
     assert!(!node.machine.has("/srv/d"));
 }
 
@@ -149,12 +204,23 @@ fn renamed_command_keeps_its_refresh() {
 fn only_added_values_leave_a_file() {
     let node = ServiceTestMachine::without_init();
     node.machine.write("/srv/a.ini", "[s]\nold = 1\n");
-    let setting = |values: &str| resource("setting", "a", &format!(r#"path = "/srv/a.ini"; values = {{ s = {{ {values} }} }}"#));
-    let _ = apply(&node, &setting(r#"old = 2, first = 3, second = sensitive("hunter2")"#)).success();
+    let setting = |values: &str| {
+        resource(
+            "setting",
+            "a",
+            &format!(r#"path = "/srv/a.ini"; values = {{ s = {{ {values} }} }}"#),
+        )
+    };
+    let _ =
+        apply(&node, &setting(r#"old = 2, first = 3, second = sensitive("hunter2")"#)).success();
     let _ = apply(&node, &setting(r#"old = 2, second = sensitive("hunter2")"#)).success();
     assert_eq!(node.machine.read("/srv/a.ini"), "[s]\nold = 2\nsecond = hunter2\n");
     let output = apply(&node, "").success().stdout;
-    assert!(node.machine.read("/srv/a.ini") == "[s]\nold = 2\n" && !output.contains("lets later runs delete"), "{output}");
+    assert!(
+        node.machine.read("/srv/a.ini") == "[s]\nold = 2\n"
+            && !output.contains("lets later runs delete"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -162,7 +228,10 @@ fn held_package_leaves() {
     let node = ServiceTestMachine::systemd().with_packages("");
     let _ = apply(&node, &resource("package", "a", r#"name = "nftables"; hold = true"#)).success();
     let _ = apply(&node, "").success();
-    assert_eq!((node.machine.has("/usr/sbin/nft"), node.machine.shell("apt-mark showhold").as_str()), (false, ""));
+    assert_eq!(
+        (node.machine.has("/usr/sbin/nft"), node.machine.shell("apt-mark showhold").as_str()),
+        (false, "")
+    );
 }
 
 #[test]
@@ -172,9 +241,12 @@ fn mounted_tmpfs_and_earlier_entry_stay() {
         node.machine.shell(&format!(
             "mkdir /srv/{source}; echo '{source} /srv/{source} tmpfs defaults 0 0' >> /etc/fstab; mount /srv/{source}; touch /srv/{source}/row"
         ));
-        let mount = format!(r#"path = "/srv/{source}"; device = "tmpfs"; fstype = "tmpfs"; options = ["noexec"]"#);
+        let mount = format!(
+            r#"path = "/srv/{source}"; device = "tmpfs"; fstype = "tmpfs"; options = ["noexec"]"#
+        );
         let _ = apply(&node, &resource("mount", source, &mount)).success();
-        let _ = apply(&node, &resource("mount", source, &mount.replace("tmpfs", "ramfs"))).exits_with(3);
+        let _ = apply(&node, &resource("mount", source, &mount.replace("tmpfs", "ramfs")))
+            .exits_with(3);
         let _ = apply(&node, "").success();
         node.machine.shell(&format!("test -e /srv/{source}/row && grep /srv/{source} /etc/fstab"));
     }
@@ -184,16 +256,27 @@ fn mounted_tmpfs_and_earlier_entry_stay() {
 fn adopted_file_leaves() {
     let node = ServiceTestMachine::without_init();
     node.machine.write("/srv/a", "a");
-    let _ = apply(&node, &resource("file", "a", r#"path = "/srv/a"; content = "a"; meta { adopt = true }"#)).success();
+    let _ = apply(
+        &node,
+        &resource("file", "a", r#"path = "/srv/a"; content = "a"; meta { adopt = true }"#),
+    )
+    .success();
     let _ = apply(&node, "").success();
     assert!(!node.machine.has("/srv/a"));
 }
 
-/// Applies each manifest in turn on a machine with this `state`, and runs the `judge`. Returns the last output.
+/// Applies each manifest in turn on a machine with this `state`, and runs the `judge`. Returns the
+/// last output.
 #[track_caller]
-fn evolve(node: &ServiceTestMachine, state: &str, manifests: &[String], judge: &str) -> testkit::machine::MachineOutput {
+fn evolve(
+    node: &ServiceTestMachine,
+    state: &str,
+    manifests: &[String],
+    judge: &str,
+) -> testkit::machine::MachineOutput {
     node.machine.shell(&format!("runtime release site > /dev/null 2>&1 || true; {state}"));
-    let output = manifests.iter().map(|manifest| apply(node, manifest)).reduce(|_, later| later).unwrap();
+    let output =
+        manifests.iter().map(|manifest| apply(node, manifest)).reduce(|_, later| later).unwrap();
     assert_eq!(node.machine.run(&["sh", "-c", judge]).code, Some(0), "{judge}: {output}");
     output
 }
@@ -201,7 +284,9 @@ fn evolve(node: &ServiceTestMachine, state: &str, manifests: &[String], judge: &
 #[test]
 fn what_the_new_manifest_declares_stays() {
     let node = ServiceTestMachine::without_init();
-    let file = |name: &str, path: &str| resource("file", name, &format!(r#"path = "/srv/{path}"; content = "a""#));
+    let file = |name: &str, path: &str| {
+        resource("file", name, &format!(r#"path = "/srv/{path}"; content = "a""#))
+    };
     let command = resource(
         "exec",
         "a",
@@ -211,19 +296,29 @@ fn what_the_new_manifest_declares_stays() {
         &evolve(&node, "true", &[command, file("a", "e/conf")], "test -e /srv/e/row").success(),
         "no longer declared: exec.a",
     );
-    let swapped = [file("a", "x") + &file("b", "y"), file("a", "y") + &file("b", "x"), String::new()];
+    let swapped =
+        [file("a", "x") + &file("b", "y"), file("a", "y") + &file("b", "x"), String::new()];
     let _ = evolve(&node, "true", &swapped, "! test -e /srv/x && ! test -e /srv/y").success();
-    let guarded = |path: &str| file("a", path).replace("content", "meta { replace = false }\ncontent");
+    let guarded =
+        |path: &str| file("a", path).replace("content", "meta { replace = false }\ncontent");
     let _ = evolve(&node, "true", &[guarded("old"), guarded("new")], "test -e /srv/old").success();
 
-    let setting =
-        |path: &str, values: &str| resource("setting", "a", &format!(r#"path = "/srv/{path}"; values = {{ {values} }}"#));
+    let setting = |path: &str, values: &str| {
+        resource("setting", "a", &format!(r#"path = "/srv/{path}"; values = {{ {values} }}"#))
+    };
     let respelled = ["port = 23", "Port = 23"].map(|values| setting("sshd_config", values));
-    let _ = evolve(&node, "touch /srv/sshd_config", &respelled, "grep -i 'port 23' /srv/sshd_config").success();
+    let _ =
+        evolve(&node, "touch /srv/sshd_config", &respelled, "grep -i 'port 23' /srv/sshd_config")
+            .success();
     let shapes = ["a = 1", "a = { b = 1 }", "a = 5"].map(|values| setting("a.json", values));
     let _ = evolve(&node, "echo {} > /srv/a.json", &shapes, "grep 5 /srv/a.json").success();
 
-    let _ = evolve(&node, "touch /srv/l", &[resource("line", "a", r#"path = "/srv/l"; line = "on=1""#)], "echo on=1 >> /srv/l");
+    let _ = evolve(
+        &node,
+        "touch /srv/l",
+        &[resource("line", "a", r#"path = "/srv/l"; line = "on=1""#)],
+        "echo on=1 >> /srv/l",
+    );
     assert_contains(&apply(&node, "").success(), "has the line once more");
     assert_eq!(node.machine.read("/srv/l"), "on=1\non=1\n");
 }
@@ -231,26 +326,49 @@ fn what_the_new_manifest_declares_stays() {
 #[test]
 fn access_ends_or_is_named() {
     let node = ServiceTestMachine::without_init();
-    let [alice, bob] = ["GFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFs alice", "GJvYi1ib2ItYm9iLWJvYi1ib2ItYm9iLWJvYi1ib2It bob"]
-        .map(|key| format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{key}"));
-    let (path, clear, revoked) =
-        (r#"path = "/root/.ssh/authorized_keys""#, "rm -rf /root/.ssh; mkdir -m 700 /root/.ssh", "! grep -r bob /root/.ssh");
-    let keys = |list: &[&str], more: &str| resource("ssh_key", "a", &format!(r#"user = "root"; keys = {list:?}; {more}"#));
-    let line = |text: &str| resource("line", "a", &format!(r#"{path}; line = "{text}"; create = true"#));
+    let [alice, bob] = [
+        "GFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFs alice",
+        "GJvYi1ib2ItYm9iLWJvYi1ib2ItYm9iLWJvYi1ib2It bob",
+    ]
+    .map(|key| format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{key}"));
+    let (path, clear, revoked) = (
+        r#"path = "/root/.ssh/authorized_keys""#,
+        "rm -rf /root/.ssh; mkdir -m 700 /root/.ssh",
+        "! grep -r bob /root/.ssh",
+    );
+    let keys = |list: &[&str], more: &str| {
+        resource("ssh_key", "a", &format!(r#"user = "root"; keys = {list:?}; {more}"#))
+    };
+    let line =
+        |text: &str| resource("line", "a", &format!(r#"{path}; line = "{text}"; create = true"#));
     let _ = evolve(&node, clear, &[keys(&[&bob], ""), line("# note")], revoked).success();
     let _ = evolve(&node, clear, &[line(&bob), keys(&[&alice], "")], revoked).success();
-    let _ = evolve(&node, clear, &[line(&alice), keys(&[&alice], "")], "grep -r alice /root/.ssh").success();
-    let blocked = keys(&[&alice], "meta { require = [exec.a] }") + &resource("exec", "a", r#"shell = "false"; always = true"#);
+    let _ = evolve(&node, clear, &[line(&alice), keys(&[&alice], "")], "grep -r alice /root/.ssh")
+        .success();
+    let blocked = keys(&[&alice], "meta { require = [exec.a] }")
+        + &resource("exec", "a", r#"shell = "false"; always = true"#);
     let _ = evolve(&node, clear, &[keys(&[&alice, &bob], ""), blocked], revoked).exits_with(1);
     let whole = resource("file", "a", &format!(r#"{path}; content = "{alice}\n{bob}\n""#));
-    assert_contains(&evolve(&node, clear, &[whole, keys(&[&alice], "")], "true").exits_with(3), "may still give access");
+    assert_contains(
+        &evolve(&node, clear, &[whole, keys(&[&alice], "")], "true").exits_with(3),
+        "may still give access",
+    );
     let _ = apply(&node, &keys(&[&alice], "exclusive = true")).success();
     node.machine.shell(revoked);
 
     let user = |name: &str, groups: &str| {
-        resource("user", "a", &format!(r#"name = "{name}"; home = "/home/u"; manage_home = true; groups = [{groups}]"#))
+        resource(
+            "user",
+            "a",
+            &format!(
+                r#"name = "{name}"; home = "/home/u"; manage_home = true; groups = [{groups}]"#
+            ),
+        )
     };
-    assert_contains(&evolve(&node, "true", &[user("old", r#""sudo""#), user("old", "")], "true"), "user.a (member of sudo)");
+    assert_contains(
+        &evolve(&node, "true", &[user("old", r#""sudo""#), user("old", "")], "true"),
+        "user.a (member of sudo)",
+    );
     assert_contains(&apply(&node, &user("new", "")).success(), "`/home/u` passes to no other user");
     node.machine.shell("! id old && test $(stat -c %U /home/u) = root");
 }
@@ -262,7 +380,9 @@ fn undo_of_command_hits_only_its_own_effect() {
         resource(
             "exec",
             "a",
-            &format!(r#"shell = "mkdir /srv/{name}"; creates = "/srv/{name}"; undo = ["/bin/rm", "-r", "/srv/{name}"]"#),
+            &format!(
+                r#"shell = "mkdir /srv/{name}"; creates = "/srv/{name}"; undo = ["/bin/rm", "-r", "/srv/{name}"]"#
+            ),
         )
     };
     assert_contains(
@@ -273,24 +393,49 @@ fn undo_of_command_hits_only_its_own_effect() {
     assert!(node.machine.has("/srv/v2"));
 
     let each = |names: &str| {
-        let command = r#"shell = "touch f"; unless = ["/usr/bin/test", "-e", "f"]; undo = ["/bin/rm", "f"]"#;
-        resource("exec", "a", &format!(r#"for_each = [{names}]; directory = "/srv/${{each.key}}"; {command}"#))
+        let command =
+            r#"shell = "touch f"; unless = ["/usr/bin/test", "-e", "f"]; undo = ["/bin/rm", "f"]"#;
+        resource(
+            "exec",
+            "a",
+            &format!(r#"for_each = [{names}]; directory = "/srv/${{each.key}}"; {command}"#),
+        )
     };
-    let manifests = [each(r#""a", "b""#), each(r#""a""#), resource("file", "a", r#"path = "/srv/a/f""#)];
-    let _ = evolve(&node, "mkdir /srv/a /srv/b", &manifests, "test -e /srv/a/f && ! test -e /srv/b/f").success();
+    let manifests =
+        [each(r#""a", "b""#), each(r#""a""#), resource("file", "a", r#"path = "/srv/a/f""#)];
+    let _ =
+        evolve(&node, "mkdir /srv/a /srv/b", &manifests, "test -e /srv/a/f && ! test -e /srv/b/f")
+            .success();
 }
 
 #[test]
 fn sudo_rules_and_spools_end() {
     let node = ServiceTestMachine::without_init().with_packages("sudo");
-    let (rule, has_no_rights) = ("daemon ALL=(ALL) NOPASSWD: ALL", "! runuser -u daemon -- sudo -n true");
-    let tree = resource("tree", "a", &format!(r#"path = "/etc/sudoers.d"; files = {{ a = "{rule}\n" }}; mode = "0440""#));
-    let other = resource("file", "a", r##"path = "/etc/sudoers.d/b"; content = "# b\n"; mode = "0440""##);
+    let (rule, has_no_rights) =
+        ("daemon ALL=(ALL) NOPASSWD: ALL", "! runuser -u daemon -- sudo -n true");
+    let tree = resource(
+        "tree",
+        "a",
+        &format!(r#"path = "/etc/sudoers.d"; files = {{ a = "{rule}\n" }}; mode = "0440""#),
+    );
+    let other =
+        resource("file", "a", r##"path = "/etc/sudoers.d/b"; content = "# b\n"; mode = "0440""##);
     let _ = evolve(&node, "touch /etc/sudoers.d/a", &[tree, other], has_no_rights).success();
     let line = resource("line", "a", &format!(r#"path = "/etc/sudoers"; line = "{rule}""#));
-    let _ = evolve(&node, &format!("echo '{rule}' >> /etc/sudoers"), &[line, String::new()], has_no_rights).success();
+    let _ = evolve(
+        &node,
+        &format!("echo '{rule}' >> /etc/sudoers"),
+        &[line, String::new()],
+        has_no_rights,
+    )
+    .success();
 
-    let _ = evolve(&node, "true", &[resource("user", "a", r#"name = "u""#)], "install -D -o u /dev/null /var/mail/u");
+    let _ = evolve(
+        &node,
+        "true",
+        &[resource("user", "a", r#"name = "u""#)],
+        "install -D -o u /dev/null /var/mail/u",
+    );
     let _ = apply(&node, &resource("group", "a", r#"name = "u""#)).success();
     node.machine.shell("! id u && getent group u && test $(stat -c %U%a /var/mail/u) = root600");
 }
@@ -300,14 +445,28 @@ fn object_that_others_need_stays() {
     let node = ServiceTestMachine::systemd();
     let owned = resource("file", "a", r#"path = "/srv/a"; owner = "u""#);
     let manifests = [resource("user", "a", r#"name = "u""#) + &owned, owned];
-    assert_contains(&evolve(&node, "true", &manifests, "id u").exits_with(3), "`file.a` still names it");
+    assert_contains(
+        &evolve(&node, "true", &manifests, "id u").exits_with(3),
+        "`file.a` still names it",
+    );
 
-    let file = |name: &str, more: &str| resource("file", name, &format!(r#"path = "/srv/g"; {more}"#));
-    let _ =
-        evolve(&node, "true", &[file("old", ""), file("new", "meta {; control { if = false }; }")], "test -e /srv/g").success();
+    let file =
+        |name: &str, more: &str| resource("file", name, &format!(r#"path = "/srv/g"; {more}"#));
+    let _ = evolve(
+        &node,
+        "true",
+        &[file("old", ""), file("new", "meta {; control { if = false }; }")],
+        "test -e /srv/g",
+    )
+    .success();
 
-    let timer = resource("timer", "a", r#"name = "x"; command = ["/bin/true"]; schedule = "daily""#);
-    let unit = resource("file", "a", r#"path = "/etc/systemd/system/x.service"; content = "[Service]\nExecStart=/bin/true\n""#);
+    let timer =
+        resource("timer", "a", r#"name = "x"; command = ["/bin/true"]; schedule = "daily""#);
+    let unit = resource(
+        "file",
+        "a",
+        r#"path = "/etc/systemd/system/x.service"; content = "[Service]\nExecStart=/bin/true\n""#,
+    );
     assert_contains(
         &evolve(&node, "true", &[timer, unit.clone()], "systemctl is-active x.timer").exits_with(4),
         "x.timer` would stay",
@@ -315,7 +474,13 @@ fn object_that_others_need_stays() {
     let _ = apply(&node, "").success();
     let _ = apply(&node, &unit).success();
 
-    let line = |name: &str| resource("line", name, &format!(r#"path = "/srv/l"; line = "{name}=1"; pattern = "^{name}=""#));
+    let line = |name: &str| {
+        resource(
+            "line",
+            name,
+            &format!(r#"path = "/srv/l"; line = "{name}=1"; pattern = "^{name}=""#),
+        )
+    };
     let _ = evolve(&node, "touch /srv/l", &[line("a") + &line("b")], "sed -i s/a=1/a=2/ /srv/l");
     assert_contains(&apply(&node, &line("b")).exits_with(3), "runtime release site path:/srv/l");
     let _ = node.run(&["release", "site", "path:/srv/l"]).success();
@@ -330,16 +495,31 @@ fn saved_plan_spares_later_data() {
     let bundle = "/root/site/site.wasm.tar";
     for (manifest, later, code) in [
         (
-            resource("user", "a", r#"name = "u"; home = "/home/u"; manage_home = true; ensure = "absent""#),
+            resource(
+                "user",
+                "a",
+                r#"name = "u"; home = "/home/u"; manage_home = true; ensure = "absent""#,
+            ),
             "echo a >> /home/u/.profile",
             1,
         ),
-        (resource("permissions", "a", r#"path = "/srv/p"; mode = "go+w""#), "touch /srv/p/secret", 1),
-        (resource("file", "a", r#"path = "/srv/a""#), "runtime apply /root/site/site.wasm.tar; runtime undo", 4),
+        (
+            resource("permissions", "a", r#"path = "/srv/p"; mode = "go+w""#),
+            "touch /srv/p/secret",
+            1,
+        ),
+        (
+            resource("file", "a", r#"path = "/srv/a""#),
+            "runtime apply /root/site/site.wasm.tar; runtime undo",
+            4,
+        ),
     ] {
         node.compile(&manifest);
         let _ = node.run(&["plan", bundle, "--out", "/root/plan"]).success();
         node.machine.shell(later);
-        assert_contains(&node.run(&["apply", bundle, "--plan", "/root/plan"]).exits_with(code), "plan again");
+        assert_contains(
+            &node.run(&["apply", bundle, "--plan", "/root/plan"]).exits_with(code),
+            "plan again",
+        );
     }
 }

@@ -9,16 +9,26 @@ const DUMP: &str = r#"["/bin/sh", "-c", "od -An -tx1 /srv/db.conf /srv/alias/db.
 const DUMPED: &str = "68 75 6e 74";
 
 fn secret_file() -> String {
-    resource("file", "db", r#"path = "/srv/db.conf"; content = "password = ${sensitive("hunter2")}\n""#)
+    resource(
+        "file",
+        "db",
+        r#"path = "/srv/db.conf"; content = "password = ${sensitive("hunter2")}\n""#,
+    )
 }
 
 #[test]
 fn other_resources_do_not_show_secret_file() {
     let node = ServiceTestMachine::without_init();
     node.machine.shell("mkdir /srv/alias");
-    let validated = resource("file", "other", &format!("path = \"/srv/other\"; content = \"a\"; validate = {DUMP}"));
+    let validated = resource(
+        "file",
+        "other",
+        &format!("path = \"/srv/other\"; content = \"a\"; validate = {DUMP}"),
+    );
     let guarded = resource("exec", "other", &format!("command = [\"/bin/true\"]; unless = {DUMP}"));
-    let is_hidden = |output: String| assert!(!output.contains("hunter2") && !output.contains(DUMPED), "{output}");
+    let is_hidden = |output: String| {
+        assert!(!output.contains("hunter2") && !output.contains(DUMPED), "{output}")
+    };
     is_hidden(node.manifest("plan", &(secret_file() + &validated)).to_string());
 
     let _ = node.manifest("apply", &secret_file()).success();
@@ -30,7 +40,9 @@ fn other_resources_do_not_show_secret_file() {
     is_hidden(node.run(&["accept", "/root/site/site.hcl", "file.renamed"]).to_string());
     is_hidden(node.run(&["export", "file:/srv/db.conf", "file:/srv/alias/db.conf"]).to_string());
 
-    for (type_name, attributes) in [("line", r#"line = "port = 1""#), ("block", r#"name = "a"; content = "b\n""#)] {
+    for (type_name, attributes) in
+        [("line", r#"line = "port = 1""#), ("block", r#"name = "a"; content = "b\n""#)]
+    {
         let edit = resource(type_name, "a", &format!("path = \"/srv/db.conf\"; {attributes}"));
         is_hidden(node.manifest("apply", &edit).success().to_string());
     }
@@ -40,7 +52,10 @@ fn other_resources_do_not_show_secret_file() {
     // With plain content, the file is an ordinary one again.
     let _ = node.manifest("apply", &overwrites).success();
     assert_contains(&node.manifest("plan", &overwrites.replace("plain", "other")), "-plain");
-    assert_eq!(node.machine.shell("grep -rl hunter2 /var/lib/runtime --exclude-dir undo || true"), "");
+    assert_eq!(
+        node.machine.shell("grep -rl hunter2 /var/lib/runtime --exclude-dir undo || true"),
+        ""
+    );
     let _ = node.run(&["undo", "--forget"]).success();
     assert_eq!(node.machine.shell("grep -rl hunter2 /var/lib/runtime || true"), "");
 }
@@ -51,11 +66,19 @@ fn renamed_file_stays_secret() {
     let _ = node.manifest("apply", &secret_file()).success();
     node.machine.shell("mkdir /srv/moved; mv /srv/db.conf /srv/moved/old");
     let overwrites = resource("file", "a", r#"path = "/srv/moved/old"; content = "plain\n""#);
-    let output = format!("{}{}", node.manifest("plan", &overwrites), node.run(&["export", "file:/srv/moved/old"]));
+    let output = format!(
+        "{}{}",
+        node.manifest("plan", &overwrites),
+        node.run(&["export", "file:/srv/moved/old"])
+    );
     assert!(output.contains("sensitive, not shown") && !output.contains("hunter2"), "{output}");
 
     let dump = DUMP.replace("/srv/db.conf", "/srv/moved/old");
-    let validated = resource("file", "other", &format!("path = \"/srv/other\"; content = \"a\"; validate = {dump}"));
+    let validated = resource(
+        "file",
+        "other",
+        &format!("path = \"/srv/other\"; content = \"a\"; validate = {dump}"),
+    );
     let guarded = resource("exec", "other", &format!("command = [\"/bin/true\"]; unless = {dump}"));
     for manifest in [&validated, &guarded] {
         let output = node.manifest("plan", manifest).to_string();
@@ -69,8 +92,14 @@ fn renamed_file_stays_secret() {
 fn forged_label_lets_no_secret_into_planted_file() {
     let node = ServiceTestMachine::without_init();
     node.machine.shell("install -d -o daemon /srv/app; install -m 600 /dev/null /srv/app/db");
-    node.machine.shell(r#"python3 -c 'import os; os.setxattr("/srv/app/db", "user.runtime.secret", b"600:")'"#);
-    let site = resource("file", "a", r#"path = "/srv/app/db"; content = sensitive("hunter2"); write = "in-place""#);
+    node.machine.shell(
+        r#"python3 -c 'import os; os.setxattr("/srv/app/db", "user.runtime.secret", b"600:")'"#,
+    );
+    let site = resource(
+        "file",
+        "a",
+        r#"path = "/srv/app/db"; content = sensitive("hunter2"); write = "in-place""#,
+    );
     assert_contains(&node.manifest("apply", &site).exits_with(1), "could have planted");
 }
 
@@ -79,16 +108,34 @@ fn keys_and_password_hashes_are_secrets() {
     let node = ServiceTestMachine::without_init().with_packages("openssl");
     node.machine
         .shell("usermod -p '$6$hunter2' root; usermod -p '$6$hunter2b' root; openssl genpkey -algorithm ed25519 > /srv/own.key");
-    let _ = node.converges(&resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/srv/a.key"; names = ["a.example"]"#));
-    node.machine.write("/srv/key.json", r#"{"private_key": "-----BEGIN PRIVATE KEY-----\nhunter2\n"}"#);
+    let _ = node.converges(&resource(
+        "certificate",
+        "a",
+        r#"path = "/srv/a.pem"; key = "/srv/a.key"; names = ["a.example"]"#,
+    ));
+    node.machine
+        .write("/srv/key.json", r#"{"private_key": "-----BEGIN PRIVATE KEY-----\nhunter2\n"}"#);
     node.machine.write("/srv/key.asc", "-----BEGIN PGP PRIVATE KEY BLOCK-----\nhunter2\n");
     node.machine.shell("touch /srv/mounted; mount --bind /etc/shadow /srv/mounted");
     let validated = r#"path = "/srv/b"; content = "a"; validate = ["/bin/sh", "-c", "cat /etc/shadow && exit 1", "{}"]"#;
-    assert!(!node.manifest("plan", &resource("file", "a", validated)).to_string().contains("hunter2"));
+    assert!(
+        !node.manifest("plan", &resource("file", "a", validated)).to_string().contains("hunter2")
+    );
     let key = resource("file", "a", &validated.replace("/etc/shadow", "/srv/own.key"));
     assert!(!node.manifest("plan", &key).to_string().contains("PRIVATE KEY"));
-    for path in ["/srv/a.key", "/srv/own.key", "/srv/key.json", "/srv/key.asc", "/srv/mounted", "/etc/shadow", "/etc/shadow-"] {
-        let plan = node.manifest("plan", &resource("file", "a", &format!("path = \"{path}\"; content = \"a\"")));
+    for path in [
+        "/srv/a.key",
+        "/srv/own.key",
+        "/srv/key.json",
+        "/srv/key.asc",
+        "/srv/mounted",
+        "/etc/shadow",
+        "/etc/shadow-",
+    ] {
+        let plan = node.manifest(
+            "plan",
+            &resource("file", "a", &format!("path = \"{path}\"; content = \"a\"")),
+        );
         let output = format!("{plan}{}", node.run(&["export", &format!("file:{path}")]));
         assert!(!output.contains("hunter2") && !output.contains("PRIVATE KEY"), "{output}");
     }
@@ -101,15 +148,24 @@ fn queries_see_nothing_under_other_names() {
         "mkdir -m 700 /root/site/secrets /srv/alias /srv/mounted; printf hunter2 > /root/site/secrets/db; chmod 600 /root/site/secrets/db
          mkdir /srv/vault; printf hunter2 > /srv/vault/key; mount --bind /srv/vault /srv/alias; mount --bind /root/site /srv/mounted",
     );
-    node.machine.write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\ndeny { files = [\"/srv/vault/key\"] }\n");
+    node.machine.write(
+        "/etc/runtime/policy.hcl",
+        "builtins { allow = [\"*\"] }\ndeny { files = [\"/srv/vault/key\"] }\n",
+    );
     let files = "/root/site/site.wasm.tar /root/site/secrets/db /srv/mounted/secrets/db /srv/alias/key /etc/os-release";
     node.compile(&resource(
         "file",
         "a",
-        &format!(r#"path = "/srv/a"; validate = ["/bin/sh", "-c", "wc -c {files} >&2 && false", "{{}}"]"#),
+        &format!(
+            r#"path = "/srv/a"; validate = ["/bin/sh", "-c", "wc -c {files} >&2 && false", "{{}}"]"#
+        ),
     ));
-    let plan = node.machine.shell("cd /root/site; runtime plan site.wasm.tar --secrets-dir secrets -v 2>&1 || true");
-    let is_read = |file: &&str| plan.lines().any(|line| line.ends_with(file) && !line.contains(&format!(" 0 {file}")));
+    let plan = node
+        .machine
+        .shell("cd /root/site; runtime plan site.wasm.tar --secrets-dir secrets -v 2>&1 || true");
+    let is_read = |file: &&str| {
+        plan.lines().any(|line| line.ends_with(file) && !line.contains(&format!(" 0 {file}")))
+    };
     assert_eq!(files.split(' ').filter(is_read).collect::<Vec<_>>(), ["/etc/os-release"], "{plan}");
 }
 
@@ -117,7 +173,12 @@ fn queries_see_nothing_under_other_names() {
 fn accept_takes_no_other_part_of_file() {
     let node = ServiceTestMachine::without_init();
     node.machine.write("/srv/app.conf", "password = hunter2\n");
-    let _ = node.manifest("apply", &resource("block", "a", r#"path = "/srv/app.conf"; name = "a"; content = "one\n""#)).success();
+    let _ = node
+        .manifest(
+            "apply",
+            &resource("block", "a", r#"path = "/srv/app.conf"; name = "a"; content = "one\n""#),
+        )
+        .success();
     node.machine.shell("sed -i s/one/two/ /srv/app.conf");
     let accepted = node.run(&["accept", "/root/site/site.hcl", "block.a", "--write"]);
     assert!(!node.machine.read("/root/site/site.hcl").contains("hunter2"), "{accepted}");
@@ -126,48 +187,94 @@ fn accept_takes_no_other_part_of_file() {
 #[test]
 fn audit_trail_has_every_call_and_no_secret() {
     let node = ServiceTestMachine::without_init();
-    let command = resource("exec", "a", r#"command = ["/bin/echo", sensitive("hunter2")]; always = true"#);
+    let command =
+        resource("exec", "a", r#"command = ["/bin/echo", sensitive("hunter2")]; always = true"#);
     node.machine.write("/root/site/site.hcl", secret_file() + &command);
-    let log = node.machine.shell("RUNTIME_LOG=json runtime apply /root/site/site.hcl 2>&1 > /dev/null");
+    let log =
+        node.machine.shell("RUNTIME_LOG=json runtime apply /root/site/site.hcl 2>&1 > /dev/null");
     assert!(!log.contains("hunter2"), "{log}");
-    let events: Vec<serde_json::Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let change = events.iter().find(|event| event["subject"] == "/srv/db.conf" && event["spans"][2]["phase"] == "apply");
+    let events: Vec<serde_json::Value> =
+        log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let change = events
+        .iter()
+        .find(|event| event["subject"] == "/srv/db.conf" && event["spans"][2]["phase"] == "apply");
     let spans = &change.unwrap_or_else(|| panic!("{log}"))["spans"];
-    assert!(spans[0]["manifest"] == "site" && spans[0]["id"].is_string() && spans[1]["address"] == "file.db", "{spans}");
+    assert!(
+        spans[0]["manifest"] == "site"
+            && spans[0]["id"].is_string()
+            && spans[1]["address"] == "file.db",
+        "{spans}"
+    );
 
-    node.machine.write("/root/site/site.hcl", resource("file", "a", r#"path = "/var/lib/runtime/state.db"; content = "a""#));
-    let log = node.machine.shell("RUNTIME_LOG=text runtime plan /root/site/site.hcl 2>&1 > /dev/null || true");
+    node.machine.write(
+        "/root/site/site.hcl",
+        resource("file", "a", r#"path = "/var/lib/runtime/state.db"; content = "a""#),
+    );
+    let log = node
+        .machine
+        .shell("RUNTIME_LOG=text runtime plan /root/site/site.hcl 2>&1 > /dev/null || true");
     assert!(log.contains("resource{address=file.a") && log.contains("host call denied"), "{log}");
-    assert_contains(&node.machine.run(&["env", "RUNTIME_LOG=yes", "runtime", "facts"]).exits_with(64), "`text` or `json`");
+    assert_contains(
+        &node.machine.run(&["env", "RUNTIME_LOG=yes", "runtime", "facts"]).exits_with(64),
+        "`text` or `json`",
+    );
 }
 
 #[test]
 fn editors_and_trees_write_secrets() {
     let node = ServiceTestMachine::without_init();
-    node.machine.shell("mkdir -pm 700 /etc/runtime/secrets; (umask 077; printf hunter2 > /etc/runtime/secrets/db)");
+    node.machine.shell(
+        "mkdir -pm 700 /etc/runtime/secrets; (umask 077; printf hunter2 > /etc/runtime/secrets/db)",
+    );
     node.machine.write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\nsecret \"db\" {\nowners = [\"site\"]\nmodules = [\"setting\", \"line\", \"block\", \"tree\"]\n}\n");
     for (index, secret) in [r#"sensitive("hunter2")"#, r#"secret("db")"#].into_iter().enumerate() {
         node.machine.shell(&format!("mkdir /srv/{index}; echo 'password=old' > /srv/{index}/line"));
         let site = [
-            ("setting", "a.json", format!(r#"create = true; values = {{ db = {{ user = "a", password = {secret} }} }}"#)),
-            ("line", "line", format!(r#"line = "password=${{{secret}}}"; pattern = "^password="; mode = "0600""#)),
+            (
+                "setting",
+                "a.json",
+                format!(
+                    r#"create = true; values = {{ db = {{ user = "a", password = {secret} }} }}"#
+                ),
+            ),
+            (
+                "line",
+                "line",
+                format!(
+                    r#"line = "password=${{{secret}}}"; pattern = "^password="; mode = "0600""#
+                ),
+            ),
             ("block", "block", format!(r#"create = true; name = "a"; content = {secret}"#)),
             ("tree", "tree", format!("files = {{ a = {secret} }}")),
         ];
-        let site =
-            site.map(|(type_name, name, more)| resource(type_name, "a", &format!("path = \"/srv/{index}/{name}\"; {more}")));
-        let output = format!("{}{}", node.converges(&site.concat()), node.run(&["export", &format!("file:/srv/{index}/line")]));
+        let site = site.map(|(type_name, name, more)| {
+            resource(type_name, "a", &format!("path = \"/srv/{index}/{name}\"; {more}"))
+        });
+        let output = format!(
+            "{}{}",
+            node.converges(&site.concat()),
+            node.run(&["export", &format!("file:/srv/{index}/line")])
+        );
         assert!(!output.contains("hunter2"), "{output}");
         assert_eq!(
-            node.machine.shell(&format!("grep -rl hunter2 /srv/{index} /var/lib/runtime | xargs stat -c %a | xargs")),
+            node.machine.shell(&format!(
+                "grep -rl hunter2 /srv/{index} /var/lib/runtime | xargs stat -c %a | xargs"
+            )),
             "600 600 600 600\n"
         );
     }
     // A file of another user is neither taken from that user nor left to that user without a word.
     node.machine.shell("install -d -o daemon /srv/app; install -o daemon /dev/null /srv/app/a.ini");
     let setting = |more: &str| {
-        resource("setting", "a", &format!(r#"path = "/srv/app/a.ini"; values = {{ a = sensitive("hunter2") }}; {more}"#))
+        resource(
+            "setting",
+            "a",
+            &format!(r#"path = "/srv/app/a.ini"; values = {{ a = sensitive("hunter2") }}; {more}"#),
+        )
     };
-    assert_contains(&node.manifest("apply", &setting("")).exits_with(1), "declare `owner`, `group` and `mode`");
+    assert_contains(
+        &node.manifest("apply", &setting("")).exits_with(1),
+        "declare `owner`, `group` and `mode`",
+    );
     let _ = node.converges(&setting(r#"owner = "daemon"; mode = "0600""#));
 }

@@ -97,7 +97,8 @@ fn plan_validates_nginx_configuration() {
 #[test]
 fn postgresql_role_converges() {
     let node = converges(POSTGRESQL);
-    let roles = "su postgres -c \"psql -Atc \\\"select count(*) from pg_roles where rolname = 'app'\\\"\"";
+    let roles =
+        "su postgres -c \"psql -Atc \\\"select count(*) from pg_roles where rolname = 'app'\\\"\"";
     assert_eq!(node.machine.shell(roles).trim(), "1");
 }
 

@@ -2,7 +2,8 @@
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
-const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHtQ7mUzHn2W1m7X0O5Y3o4S8m0d0u8sQ2Gq1kq1b2aN";
+const KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHtQ7mUzHn2W1m7X0O5Y3o4S8m0d0u8sQ2Gq1kq1b2aN";
 
 fn listing(node: &ServiceTestMachine, directory: &str) -> String {
     node.machine.shell(&format!("cd {directory}; find . -printf '%p %m %u\\n' | sort"))
@@ -17,16 +18,33 @@ fn home_is_shared() {
             resource("tree", "a", r#"path = "/home/ann"; source = "dotfiles"; owner = "ann""#),
             resource("file", "home", r#"path = "/home/ann"; ensure = "directory"; mode = "0750""#),
             resource("user", "ann", r#"name = "ann"; home = "/home/ann"; manage_home = true"#),
-            resource("file", "ssh", r#"path = "/home/ann/.ssh"; ensure = "directory"; owner = "ann"; mode = "0700""#),
-            resource("ssh_key", "a", &format!("user = \"ann\"; keys = [\"{KEY}\"]; exclusive = true")),
-            resource("file", "deep", r#"path = "/home/ann/.config/a"; parents = true; owner = "ann"; mode = "0600""#),
+            resource(
+                "file",
+                "ssh",
+                r#"path = "/home/ann/.ssh"; ensure = "directory"; owner = "ann"; mode = "0700""#,
+            ),
+            resource(
+                "ssh_key",
+                "a",
+                &format!("user = \"ann\"; keys = [\"{KEY}\"]; exclusive = true"),
+            ),
+            resource(
+                "file",
+                "deep",
+                r#"path = "/home/ann/.config/a"; parents = true; owner = "ann"; mode = "0600""#,
+            ),
             resource("line", "a", r#"path = "/home/ann/.config/a"; line = "a""#),
         ]
         .concat(),
     );
     let found = listing(&node, "/home/ann");
-    for line in [". 750 ann", "./.config 755 ann", "./.config/a 600 ann", "./.ssh/authorized_keys 600 ann", "./bin/true 755 ann"]
-    {
+    for line in [
+        ". 750 ann",
+        "./.config 755 ann",
+        "./.config/a 600 ann",
+        "./.ssh/authorized_keys 600 ann",
+        "./bin/true 755 ann",
+    ] {
         assert!(found.lines().any(|found| found == line), "{line}\n{found}");
     }
     node.machine.shell("/home/ann/link; grep -qx a /home/ann/.config/a");
@@ -35,14 +53,23 @@ fn home_is_shared() {
 #[test]
 fn nearest_declaration_of_permissions_wins() {
     let node = ServiceTestMachine::without_init();
-    node.machine.shell("cd /root/site; mkdir -p app/tmp; touch app/a app/tmp/b; tar -cf app.tar -C app .");
+    node.machine
+        .shell("cd /root/site; mkdir -p app/tmp; touch app/a app/tmp/b; tar -cf app.tar -C app .");
     let _ = node.converges(
         &[
             resource("archive", "a", r#"path = "/srv/app"; source = "app.tar""#),
             resource("file", "top", r#"path = "/srv/app"; ensure = "directory"; mode = "0711""#),
             resource("file", "plain", r#"path = "/srv/app/plain"; content = "a""#),
-            resource("file", "secret", r#"path = "/srv/app/secret"; content = sensitive("hunter2")"#),
-            resource("permissions", "all", r#"path = "/srv/app"; owner = "daemon"; mode = "g+w,g+s,o-r""#),
+            resource(
+                "file",
+                "secret",
+                r#"path = "/srv/app/secret"; content = sensitive("hunter2")"#,
+            ),
+            resource(
+                "permissions",
+                "all",
+                r#"path = "/srv/app"; owner = "daemon"; mode = "g+w,g+s,o-r""#,
+            ),
             resource("permissions", "tmp", r#"path = "/srv/app/tmp"; owner = "nobody""#),
         ]
         .concat(),
@@ -54,10 +81,16 @@ fn nearest_declaration_of_permissions_wins() {
 #[test]
 fn purge_spares_other_trees_and_patterns() {
     let node = ServiceTestMachine::without_init();
-    node.machine.shell("mkdir -p /srv/a/inner /srv/a/logs; cd /srv/a; touch old inner/foreign logs/1.log logs/old");
+    node.machine.shell(
+        "mkdir -p /srv/a/inner /srv/a/logs; cd /srv/a; touch old inner/foreign logs/1.log logs/old",
+    );
     let _ = node.converges(
         &[
-            resource("tree", "a", r#"path = "/srv/a"; files = { one = "1" }; purge = true; keep = ["**/*.log"]"#),
+            resource(
+                "tree",
+                "a",
+                r#"path = "/srv/a"; files = { one = "1" }; purge = true; keep = ["**/*.log"]"#,
+            ),
             resource("tree", "b", r#"path = "/srv/a"; files = { two = "2" }"#),
             resource("tree", "c", r#"path = "/srv/a/inner"; files = { three = "3" }"#),
         ]
@@ -70,16 +103,30 @@ fn purge_spares_other_trees_and_patterns() {
 #[test]
 fn same_property_is_a_conflict() {
     let node = ServiceTestMachine::without_init();
-    let line = |name: &str, more: &str| resource("line", name, &format!(r#"path = "/srv/a"; line = "{name}"; {more}"#));
-    let tree = |name: &str| resource("tree", name, &format!(r#"path = "/srv/a"; files = {{ one = "{name}" }}"#));
+    let line = |name: &str, more: &str| {
+        resource("line", name, &format!(r#"path = "/srv/a"; line = "{name}"; {more}"#))
+    };
+    let tree = |name: &str| {
+        resource("tree", name, &format!(r#"path = "/srv/a"; files = {{ one = "{name}" }}"#))
+    };
     for (manifest, property) in [
         (resource("file", "a", r#"path = "/srv/a"; content = "a""#) + &line("b", ""), "content"),
-        (resource("file", "a", r#"path = "/srv/a"; ensure = "absent""#) + &line("b", ""), "content"),
-        (resource("file", "a", r#"path = "/srv/a"; mode = "0600""#) + &line("b", r#"mode = "0644""#), "mode"),
+        (
+            resource("file", "a", r#"path = "/srv/a"; ensure = "absent""#) + &line("b", ""),
+            "content",
+        ),
+        (
+            resource("file", "a", r#"path = "/srv/a"; mode = "0600""#)
+                + &line("b", r#"mode = "0644""#),
+            "mode",
+        ),
         (line("a", r#"owner = "root""#) + &line("b", r#"owner = "daemon""#), "owner"),
         (tree("a") + &tree("b"), "files"),
     ] {
-        assert_contains(&node.manifest("plan", &manifest).exits_with(65), &format!("both manage the {property} of `/srv/a`"));
+        assert_contains(
+            &node.manifest("plan", &manifest).exits_with(65),
+            &format!("both manage the {property} of `/srv/a`"),
+        );
     }
 }
 
@@ -95,13 +142,17 @@ fn archive_is_unpacked_through_inner_link() {
 #[test]
 fn why_names_editors() {
     let node = ServiceTestMachine::without_init();
-    let _ = node.converges(&resource("line", "a", r#"path = "/usr/lib/a"; line = "a"; create = true"#));
+    let _ =
+        node.converges(&resource("line", "a", r#"path = "/usr/lib/a"; line = "a"; create = true"#));
     assert_contains(&node.run(&["why", "/lib/a"]).success(), "line.a");
 }
 
 /// Applies a manifest that deletes what it no longer declares.
 fn apply_deleting(node: &ServiceTestMachine, resources: &[String]) -> String {
-    node.compile(&format!("manifest {{\n  name = \"site\"\n  removed = \"delete\"\n}}\n{}", resources.concat()));
+    node.compile(&format!(
+        "manifest {{\n  name = \"site\"\n  removed = \"delete\"\n}}\n{}",
+        resources.concat()
+    ));
     node.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]).success().to_string()
 }
 
@@ -110,9 +161,15 @@ fn object_survives_a_change_of_its_type() {
     let node = ServiceTestMachine::without_init();
     let old = |name: &str| {
         resource("line", name, &format!(r#"path = "/srv/{name}.ini"; line = "k=1"; create = true"#))
-            + &resource("file", name, &format!(r#"path = "/srv/{name}/f"; content = "a"; parents = true"#))
+            + &resource(
+                "file",
+                name,
+                &format!(r#"path = "/srv/{name}/f"; content = "a"; parents = true"#),
+            )
     };
-    let setting = |name: &str| resource("setting", name, &format!(r#"path = "/srv/{name}.ini"; values = {{ k = 1 }}"#));
+    let setting = |name: &str| {
+        resource("setting", name, &format!(r#"path = "/srv/{name}.ini"; values = {{ k = 1 }}"#))
+    };
     let tree = resource("tree", "a", r#"path = "/srv/a"; files = { f = "a" }"#);
     apply_deleting(&node, &[old("a"), old("b")]);
     apply_deleting(&node, &[old("a"), old("b"), setting("b")]);
@@ -124,8 +181,11 @@ fn object_survives_a_change_of_its_type() {
 #[test]
 fn deletion_spares_what_others_have_written() {
     let node = ServiceTestMachine::without_init();
-    node.machine.shell("cd /root/site; mkdir app; echo a | tee app/old app/new; tar -cf app.tar -C app .");
-    node.machine.shell(r"cd /srv; mkdir t s u; echo a | tee t/old s/old u/old; printf '[a]\nk\n[b]\n' > ini");
+    node.machine
+        .shell("cd /root/site; mkdir app; echo a | tee app/old app/new; tar -cf app.tar -C app .");
+    node.machine.shell(
+        r"cd /srv; mkdir t s u; echo a | tee t/old s/old u/old; printf '[a]\nk\n[b]\n' > ini",
+    );
     apply_deleting(
         &node,
         &[
@@ -148,7 +208,9 @@ fn deletion_spares_what_others_have_written() {
     );
     node.machine.shell("cd /srv; sleep 0.1; echo data | tee log changed");
     apply_deleting(&node, &[resource("file", "other", r#"path = "/root/other""#)]);
-    let left = node.machine.shell("cd /srv; find . -path ./servers -prune -o -type f -size +0 -print | sort | xargs; cat ini");
+    let left = node.machine.shell(
+        "cd /srv; find . -path ./servers -prune -o -type f -size +0 -print | sort | xargs; cat ini",
+    );
     assert_eq!(left, "./changed ./ini ./log ./s/old ./t/old ./u/old\n[a]\nk\n[b]\n");
 }
 
@@ -161,18 +223,27 @@ fn dropped_key_is_removed_from_shared_home() {
     for count in [2, 1] {
         let resources = [
             resource("tree", "a", r#"path = "/home/ann"; files = { ".vimrc" = "a" }"#),
-            resource("file", "a", r#"path = "/home/ann/.ssh"; ensure = "directory"; owner = "ann"; mode = "0700""#),
+            resource(
+                "file",
+                "a",
+                r#"path = "/home/ann/.ssh"; ensure = "directory"; owner = "ann"; mode = "0700""#,
+            ),
             resource("ssh_key", "a", &format!(r#"user = "ann"; keys = {:?}"#, &keys[..count])),
         ];
         let applied = apply_deleting(&node, &resources);
-        assert_eq!(node.machine.read("/home/ann/.ssh/authorized_keys").lines().count(), count, "{applied}");
+        assert_eq!(
+            node.machine.read("/home/ann/.ssh/authorized_keys").lines().count(),
+            count,
+            "{applied}"
+        );
     }
 }
 
 #[test]
 fn changed_file_stays_when_it_leaves_a_tree() {
     let node = ServiceTestMachine::without_init();
-    let tree = |files: &str| resource("tree", "a", &format!(r#"path = "/srv/a"; files = {{ {files} }}"#));
+    let tree =
+        |files: &str| resource("tree", "a", &format!(r#"path = "/srv/a"; files = {{ {files} }}"#));
     let _ = node.converges(&tree(r#"a = "1", b = "2", c = "3""#));
     node.machine.shell("echo mine >> /srv/a/b");
     assert_contains(&node.converges(&tree(r#"a = "1""#)), "`b` is no longer declared, and stays");

@@ -25,7 +25,10 @@ const WAIT: &str = "until test -e /var/began; do sleep 0.05; done";
 
 fn with_unit() -> ServiceTestMachine {
     let node = ServiceTestMachine::systemd();
-    node.machine.write("/etc/systemd/system/runtime-apply.service", UNIT.replace("/usr/bin/", "/run/machine/bin/"));
+    node.machine.write(
+        "/etc/systemd/system/runtime-apply.service",
+        UNIT.replace("/usr/bin/", "/run/machine/bin/"),
+    );
     node.machine.shell("systemctl daemon-reload");
     node
 }
@@ -34,7 +37,9 @@ fn with_unit() -> ServiceTestMachine {
 fn stopped_unit_finishes_resource() {
     let node = with_unit();
     node.machine.write("/etc/runtime/site.hcl", SITE);
-    node.machine.shell(&format!("systemctl start --no-block runtime-apply; {WAIT}; systemctl stop --no-block runtime-apply"));
+    node.machine.shell(&format!(
+        "systemctl start --no-block runtime-apply; {WAIT}; systemctl stop --no-block runtime-apply"
+    ));
     node.machine.shell("until journalctl -q -u runtime-apply | grep -q 'interrupted:'; do sleep 0.05; done; touch /var/go");
     node.machine.shell("until journalctl -q -u runtime-apply | grep -q 'Deactivated successfully'; do sleep 0.05; done");
     assert!(node.machine.has("/var/slow") && !node.machine.has("/var/next"));
@@ -48,22 +53,30 @@ fn stopped_unit_finishes_resource() {
 #[test]
 fn second_interrupt_ends_command() {
     let node = ServiceTestMachine::systemd();
-    node.machine
-        .write("/root/site.hcl", SITE.replace("touch /var/began", "trap 'touch /var/asked; exit 1' TERM; touch /var/began"));
+    node.machine.write(
+        "/root/site.hcl",
+        SITE.replace("touch /var/began", "trap 'touch /var/asked; exit 1' TERM; touch /var/began"),
+    );
     let script = format!(
         "runtime apply /root/site.hcl > /root/out 2>&1 & {WAIT}; kill -INT $!; sleep 0.3; test -e /var/asked && exit 9; kill -INT $!; wait $!"
     );
     let ended = node.machine.run(&["bash", "-c", &script]);
     assert_eq!(ended.code, Some(130), "{ended}{}", node.machine.read("/root/out"));
     assert!(node.machine.has("/var/asked") && !node.machine.has("/var/slow"));
-    assert!(node.machine.read("/root/out").contains("apply: no changes, 1 failed"), "{}", node.machine.read("/root/out"));
+    assert!(
+        node.machine.read("/root/out").contains("apply: no changes, 1 failed"),
+        "{}",
+        node.machine.read("/root/out")
+    );
 }
 
 #[test]
 fn nohup_survives_hangup() {
     let node = ServiceTestMachine::systemd();
     node.machine.write("/root/site.hcl", SITE);
-    let script = format!("nohup runtime apply /root/site.hcl > /root/out 2>&1 & {WAIT}; kill -HUP $!; touch /var/go; wait $!");
+    let script = format!(
+        "nohup runtime apply /root/site.hcl > /root/out 2>&1 & {WAIT}; kill -HUP $!; touch /var/go; wait $!"
+    );
     let _ = node.machine.run(&["bash", "-c", &script]).success();
     assert!(node.machine.has("/var/next"), "{}", node.machine.read("/root/out"));
 }
@@ -72,7 +85,8 @@ fn nohup_survives_hangup() {
 fn stopped_service_leaves_package_manager_at_work() {
     let node = ServiceTestMachine::systemd();
     repositories::make_of(&node.machine, Manager::Apt, "chatty 1.0");
-    node.machine.write("/root/site.hcl", "resource \"package\" \"chatty\" {\n  name = \"chatty\"\n}\n");
+    node.machine
+        .write("/root/site.hcl", "resource \"package\" \"chatty\" {\n  name = \"chatty\"\n}\n");
     // A unit without any settings: systemd signals all processes of the service.
     let unit = "[Service]\nType=oneshot\nExecStart=/run/machine/bin/runtime apply /root/site.hcl\nTimeoutStopSec=1ms\n";
     node.machine.write("/etc/systemd/system/own.service", unit);

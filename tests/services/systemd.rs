@@ -56,7 +56,11 @@ fn start_limit_is_reset() {
     let node = ServiceTestMachine::systemd();
     node.unit("demo.service", "ExecStart=/bin/sh -c 'test -e /var/ready && exec sleep infinity'");
     node.machine.shell("for i in 1 2 3 4 5 6 7; do systemctl start demo 2> /dev/null || true; sleep 0.1; done; touch /var/ready");
-    assert_ne!(node.machine.run(&["systemctl", "start", "demo"]).code, Some(0), "systemd would not");
+    assert_ne!(
+        node.machine.run(&["systemctl", "start", "demo"]).code,
+        Some(0),
+        "systemd would not"
+    );
     node.converges(&demo("  ensure = \"running\""));
     assert_eq!(node.states("demo"), "active disabled");
 }
@@ -84,7 +88,9 @@ fn service_dying_after_start_fails() {
         let failed = node.site("apply").exits_with(1);
         // The second start can meet the moment in which the service dies.
         assert!(
-            ["the service does not keep running", "the job failed"].iter().any(|text| failed.stdout.contains(text)),
+            ["the service does not keep running", "the job failed"]
+                .iter()
+                .any(|text| failed.stdout.contains(text)),
             "{failed}"
         );
         assert_contains(&failed, "no licence");
@@ -96,7 +102,10 @@ fn service_awaiting_restart_starts_immediately() {
     let node = ServiceTestMachine::systemd();
     node.unit("demo.service", "Restart=always\nRestartSec=1h\nExecStart=/bin/sh -c 'test -e /var/ready && exec sleep infinity'");
     node.compile(&demo("  ensure = \"running\"\n  on_refresh = \"reload\""));
-    assert_contains(&node.site("apply").exits_with(1), "the service does not keep running: activating (auto-restart)");
+    assert_contains(
+        &node.site("apply").exits_with(1),
+        "the service does not keep running: activating (auto-restart)",
+    );
     node.machine.shell("touch /var/ready");
     let _ = node.site("apply").exits_with(2);
     assert_eq!(node.states("demo"), "active disabled");
@@ -110,7 +119,10 @@ fn mask_changes_only_when_declared() {
     node.converges(&demo("  ensure = \"stopped\"\n  masked = true"));
     assert_eq!(node.states("demo"), "inactive masked");
     node.compile(&demo("  ensure = \"running\""));
-    assert_contains(&node.site("apply").exits_with(1), "the service is masked, so it cannot be started");
+    assert_contains(
+        &node.site("apply").exits_with(1),
+        "the service is masked, so it cannot be started",
+    );
     node.converges(&demo("  ensure = \"running\"\n  masked = false"));
     assert_eq!(node.states("demo"), "active disabled");
 }
@@ -121,7 +133,10 @@ fn static_and_missing_services_are_reported() {
     node.machine.write("/usr/lib/systemd/system/demo.service", format!("[Service]\n{LONG}\n"));
     node.machine.shell("systemctl daemon-reload");
     node.compile(&demo("  enabled = true"));
-    assert_contains(&node.site("apply").exits_with(1), "the service cannot be enabled: its definition does not support this");
+    assert_contains(
+        &node.site("apply").exits_with(1),
+        "the service cannot be enabled: its definition does not support this",
+    );
     node.compile(&demo("  enabled = false"));
     let _ = node.site("apply").success();
     node.compile("resource \"service\" \"none\" {\n  name = \"none\"\n  ensure = \"running\"\n}\n");
@@ -134,8 +149,14 @@ fn static_and_missing_services_are_reported() {
 #[test]
 fn timers_and_instances_are_managed() {
     let node = ServiceTestMachine::systemd();
-    node.machine.write("/usr/lib/systemd/system/tick.service", "[Service]\nType=oneshot\nExecStart=/bin/true\n");
-    node.machine.write("/usr/lib/systemd/system/tick.timer", "[Timer]\nOnActiveSec=1h\n[Install]\nWantedBy=timers.target\n");
+    node.machine.write(
+        "/usr/lib/systemd/system/tick.service",
+        "[Service]\nType=oneshot\nExecStart=/bin/true\n",
+    );
+    node.machine.write(
+        "/usr/lib/systemd/system/tick.timer",
+        "[Timer]\nOnActiveSec=1h\n[Install]\nWantedBy=timers.target\n",
+    );
     node.unit("many@.service", "ExecStart=/bin/sleep infinity");
     node.converges(
         "resource \"service\" \"tick\" {\n  name = \"tick.timer\"\n  ensure = \"running\"\n  enabled = true\n}\n\
@@ -161,6 +182,8 @@ fn aliases_of_one_service_conflict() {
     assert_contains(&output, "service.one");
     assert_contains(&output, "service.two");
     assert_eq!(node.states("demo"), "inactive enabled");
-    node.converges("resource \"service\" \"two\" {\n  name = \"other\"\n  ensure = \"running\"\n}\n");
+    node.converges(
+        "resource \"service\" \"two\" {\n  name = \"other\"\n  ensure = \"running\"\n}\n",
+    );
     assert_eq!(node.states("demo"), "active enabled", "one existing name must be sufficient");
 }

@@ -56,7 +56,11 @@ fn parts_of_files_are_managed() {
     let (shells, hosts) = (node.machine.read("/etc/shells"), node.machine.read("/etc/hosts"));
     let _ = node.converges(&format!("{SITE}{PARTS}"));
     let sshd = node.machine.read("/etc/ssh/sshd_config");
-    for line in ["#PermitRootLogin prohibit-password\nPermitRootLogin no\n", "\nMaxAuthTries 3\n", "\nLogLevel VERBOSE\n"] {
+    for line in [
+        "#PermitRootLogin prohibit-password\nPermitRootLogin no\n",
+        "\nMaxAuthTries 3\n",
+        "\nLogLevel VERBOSE\n",
+    ] {
         assert!(sshd.contains(line), "{sshd}");
     }
     assert_eq!(node.machine.read("/etc/shells"), format!("{shells}/usr/bin/fish\n"));
@@ -76,7 +80,10 @@ fn parts_of_files_are_managed() {
 
     // Declarations that are gone leave nothing, and keep what they did not add.
     let _ = node.converges(SITE);
-    assert_eq!((node.machine.read("/etc/shells"), node.machine.read("/etc/hosts")), (shells, hosts));
+    assert_eq!(
+        (node.machine.read("/etc/shells"), node.machine.read("/etc/hosts")),
+        (shells, hosts)
+    );
     assert!(node.machine.read("/etc/docker.json").contains("// kept\n  \"debug\": true"));
 }
 
@@ -84,7 +91,9 @@ fn parts_of_files_are_managed() {
 fn kernel_parameters_are_managed() {
     let node = ServiceTestMachine::systemd();
     let manifest = |forward: u8| {
-        let values = format!("{{ \"net.ipv4.ip_forward\" = {forward}, \"net.ipv4.tcp_rmem\" = \"4096 131072 6291456\" }}");
+        let values = format!(
+            "{{ \"net.ipv4.ip_forward\" = {forward}, \"net.ipv4.tcp_rmem\" = \"4096 131072 6291456\" }}"
+        );
         format!(
             "manifest {{\n  name = \"site\"\n  removed = \"delete\"\n}}\nresource \"sysctl\" \"router\" {{\n  name = \"60-router\"\n  values = {values}\n}}\n"
         )
@@ -103,11 +112,18 @@ fn kernel_parameters_are_managed() {
 
     // A file with another name replaces the old one, which could win at the next boot.
     let renamed = node.converges(&manifest(1).replace("60-router", "70-router"));
-    assert_eq!(node.machine.shell("ls /etc/sysctl.d | grep router").trim(), "70-router.conf", "{renamed}");
+    assert_eq!(
+        node.machine.shell("ls /etc/sysctl.d | grep router").trim(),
+        "70-router.conf",
+        "{renamed}"
+    );
     assert_eq!(live(), "1");
 
     node.compile(&manifest(1).replace("ip_forward", "no_such"));
-    assert_contains(&node.site("apply").exits_with(3), "the kernel has no parameter `net.ipv4.no_such`");
+    assert_contains(
+        &node.site("apply").exits_with(3),
+        "the kernel has no parameter `net.ipv4.no_such`",
+    );
 }
 
 #[test]

@@ -28,7 +28,11 @@ fn repeated_run_finds_each_change() {
     let _ = node.site("apply").success();
     let changes = [
         ("sysctl.router", "sysctl -w net.ipv4.ip_forward=0", "sysctl -w net.ipv4.ip_forward=1"),
-        ("package.zstd", "cp /var/lib/dpkg/status /root; dpkg -P --force-depends zstd", "cp /root/status /var/lib/dpkg"),
+        (
+            "package.zstd",
+            "cp /var/lib/dpkg/status /root; dpkg -P --force-depends zstd",
+            "cp /root/status /var/lib/dpkg",
+        ),
         ("service.logins", "systemctl stop systemd-user-sessions", "true"),
     ];
     for (resource, change, undo) in changes {
@@ -62,7 +66,11 @@ resource "setting" "sshd" {
     let drop_in = "/etc/ssh/sshd_config.d/10-cloud.conf";
     let changes = [
         ("exec.flag", "rm /srv/flag".to_owned(), "touch /srv/flag".to_owned()),
-        ("setting.sshd", format!("echo PasswordAuthentication yes > {drop_in}"), format!("rm {drop_in}")),
+        (
+            "setting.sshd",
+            format!("echo PasswordAuthentication yes > {drop_in}"),
+            format!("rm {drop_in}"),
+        ),
     ];
     for (resource, change, undo) in changes {
         let plan = node.run(&["plan", BUNDLE, "-vv"]).success();

@@ -16,7 +16,8 @@ fn undo_steps_back_and_can_be_undone() {
     let node = ServiceTestMachine::without_init();
     node.machine.write("/srv/a", "by hand\n");
     let site = |text: &str| {
-        file("/srv/a", &format!(r#"content = "{text}\n""#)) + &file("/srv/new/b", r#"content = "b"; parents = true"#)
+        file("/srv/a", &format!(r#"content = "{text}\n""#))
+            + &file("/srv/new/b", r#"content = "b"; parents = true"#)
     };
     let _ = node.converges(&site("one"));
     let _ = node.converges(&site("two"));
@@ -31,7 +32,8 @@ fn undo_steps_back_and_can_be_undone() {
     assert!(!node.run(&["why", "/srv/a"]).stdout.contains("file.a"));
     assert_contains(&node.run(&["undo"]).exits_with(64), "no run has changes");
 
-    let result: serde_json::Value = serde_json::from_str(undo.stdout.lines().last().unwrap()).unwrap();
+    let result: serde_json::Value =
+        serde_json::from_str(undo.stdout.lines().last().unwrap()).unwrap();
     let _ = node.run(&["undo", result["data"]["run"].as_str().unwrap()]).success();
     assert_eq!(node.machine.read("/srv/a") + &node.machine.read("/srv/new/b"), "one\nb");
     assert_contains(&node.run(&["why", "/srv/a"]), "file.a");
@@ -42,17 +44,28 @@ fn undo_steps_back_and_can_be_undone() {
 #[test]
 fn what_others_have_changed_stays() {
     let node = ServiceTestMachine::without_init();
-    let site =
-        file("/srv/a", r#"content = "a""#) + &file("/srv/data", r#"ensure = "directory""#) + &file("/srv/b", r#"content = "b""#);
+    let site = file("/srv/a", r#"content = "a""#)
+        + &file("/srv/data", r#"ensure = "directory""#)
+        + &file("/srv/b", r#"content = "b""#);
     let command = resource("exec", "a", r#"shell = "touch /srv/done"; creates = "/srv/done""#);
-    assert_contains(&node.manifest("plan", &command), "no undo: nothing records what `/bin/sh` changes");
+    assert_contains(
+        &node.manifest("plan", &command),
+        "no undo: nothing records what `/bin/sh` changes",
+    );
     let _ = node.converges(&(site + &command));
     node.machine.shell("echo more >> /srv/a; touch /srv/data/row");
     let undo = node.run(&["undo"]).exits_with(3);
-    for text in ["`/srv/a` stays, because somebody has changed it", "it holds `/srv/data/row`", "it has run `/bin/sh`"] {
+    for text in [
+        "`/srv/a` stays, because somebody has changed it",
+        "it holds `/srv/data/row`",
+        "it has run `/bin/sh`",
+    ] {
         assert_contains(&undo, text);
     }
-    assert_eq!(node.machine.shell("cd /srv; ls -d a b data/row done 2> /dev/null | xargs"), "a data/row done\n");
+    assert_eq!(
+        node.machine.shell("cd /srv; ls -d a b data/row done 2> /dev/null | xargs"),
+        "a data/row done\n"
+    );
 }
 
 #[test]
@@ -78,24 +91,35 @@ fn old_secret_stays_secret_and_can_be_erased() {
     assert_eq!(node.machine.shell("grep -rl hunter2 /var/lib/runtime | xargs stat -c %a"), "600\n");
     let undo = node.run(&["undo", "-v"]).success();
     assert_contains(&undo, "an earlier secret returns");
-    let output = format!("{undo}{}", node.manifest("plan", &file("/srv/db", r#"content = "plain""#)));
+    let output =
+        format!("{undo}{}", node.manifest("plan", &file("/srv/db", r#"content = "plain""#)));
     assert!(node.machine.read("/srv/db") == "hunter2" && !output.contains("hunter"), "{output}");
     let _ = node.run(&["undo", "--forget"]).success();
     assert_eq!(node.machine.shell("grep -rl hunter /var/lib/runtime || true"), "");
 
-    node.machine.write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\nundo { runs = 0 }\n");
+    node.machine
+        .write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\nundo { runs = 0 }\n");
     let _ = node.converges(&file("/srv/db", r#"content = "plain""#));
     assert_eq!(node.machine.shell("grep -rl hunter /var/lib/runtime || true"), "");
     node.compile(&file("/srv/db", r#"content = "other""#));
-    assert_contains(&node.run(&["apply", BUNDLE, "--undo-on-failure"]).exits_with(4), "keeps no runs");
+    assert_contains(
+        &node.run(&["apply", BUNDLE, "--undo-on-failure"]).exits_with(4),
+        "keeps no runs",
+    );
 }
 
 #[test]
 fn content_without_room_is_named_and_stays() {
     let node = ServiceTestMachine::without_init();
     node.machine.shell("head -c 5000 /dev/zero > /srv/a");
-    node.machine.write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\nundo { size = \"1KiB\" }\n");
-    assert_contains(&node.manifest("apply", &file("/srv/a", r#"content = "a""#)).success(), "an undo cannot restore `/srv/a`");
+    node.machine.write(
+        "/etc/runtime/policy.hcl",
+        "builtins { allow = [\"*\"] }\nundo { size = \"1KiB\" }\n",
+    );
+    assert_contains(
+        &node.manifest("apply", &file("/srv/a", r#"content = "a""#)).success(),
+        "an undo cannot restore `/srv/a`",
+    );
     assert_contains(&node.run(&["undo"]).exits_with(3), "no room");
     assert_eq!(node.machine.read("/srv/a"), "a");
 }
@@ -117,14 +141,19 @@ fn failed_release_leaves_the_site_as_before() {
     let site = |status: u16| {
         let content = format!(r#"content = sensitive("server {{ listen 81;return {status};}}")"#);
         let check = get.replace("; ", ";");
-        let meta = format!("meta {{; subscribe = [file.site]; health {{; command = {check}; }}; }}");
+        let meta =
+            format!("meta {{; subscribe = [file.site]; health {{; command = {check}; }}; }}");
         resource("file", "site", &format!(r#"path = "/etc/nginx/conf.d/a.conf"; {content}"#))
             + &resource("service", "a", &format!(r#"name = "nginx"; ensure = "running"; {meta}"#))
     };
     let _ = node.converges(&site(200));
     node.compile(&site(500));
-    assert_contains(&node.run(&["apply", BUNDLE, "--undo-on-failure"]).exits_with(1), "its changes are taken back");
-    node.machine.shell(r#"python3 -c "import urllib.request as r; r.urlopen('http://127.0.0.1:81')""#);
+    assert_contains(
+        &node.run(&["apply", BUNDLE, "--undo-on-failure"]).exits_with(1),
+        "its changes are taken back",
+    );
+    node.machine
+        .shell(r#"python3 -c "import urllib.request as r; r.urlopen('http://127.0.0.1:81')""#);
     // Another compilation has another salt.
     assert_contains(&node.manifest("apply", &site(500)).exits_with(3), "is held back");
     let _ = node.converges(&site(204));
@@ -152,24 +181,38 @@ fn new_package_goes_and_its_configuration_stays() {
 fn unconfirmed_run_is_undone_after_kill_and_boot() {
     let node = ServiceTestMachine::systemd();
     let wait = "while systemctl is-active -q runtime-confirm; do sleep 0.2; done";
-    let kills =
-        resource("exec", "a", r#"shell = "pkill -KILL -f 'runtime [a]pply'"; always = true; meta {; require = [file.a]; }"#);
+    let kills = resource(
+        "exec",
+        "a",
+        r#"shell = "pkill -KILL -f 'runtime [a]pply'"; always = true; meta {; require = [file.a]; }"#,
+    );
     node.compile(&(file("/srv/a", r#"content = "a""#) + &kills));
     assert_ne!(node.run(&["apply", BUNDLE, "--confirm=5s"]).code, Some(0));
     assert!(node.machine.has("/srv/a"));
     assert_contains(&node.site("apply").exits_with(75), "awaits its confirmation");
     node.machine.shell(wait);
-    assert!(!node.machine.has("/srv/a") && !node.machine.has("/etc/systemd/system/runtime-confirm.service"));
+    assert!(
+        !node.machine.has("/srv/a")
+            && !node.machine.has("/etc/systemd/system/runtime-confirm.service")
+    );
 
     node.compile(&file("/srv/b", r#"content = "b""#));
     let _ = node.run(&["apply", BUNDLE, "--confirm=1h"]).success();
     // Another machine boots from the disk as it is now, as after a loss of power.
     let disk = tempfile::tempdir().unwrap();
-    let copied = std::process::Command::new("cp").arg("-a").arg(node.machine.written().join(".")).arg(disk.path()).status();
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .arg(node.machine.written().join("."))
+        .arg(disk.path())
+        .status();
     assert!(copied.unwrap().success() && disk.path().join("srv/b").exists());
     drop(node);
     let restarted = crate::with_runtime(System::Debian).with_layer(disk.path().to_owned()).boot();
-    assert!(restarted.shell(&format!("{wait}; journalctl --sync; journalctl -u runtime-confirm")).contains("file.b deleted"));
+    assert!(
+        restarted
+            .shell(&format!("{wait}; journalctl --sync; journalctl -u runtime-confirm"))
+            .contains("file.b deleted")
+    );
     assert!(!restarted.has("/srv/b"));
 }
 
@@ -179,7 +222,11 @@ fn terminal_is_asked_before_deletion() {
     node.machine.write("/srv/a", "a");
     node.compile(&file("/srv/a", r#"ensure = "absent""#));
     let answer = |command: &str, word: &str| {
-        node.machine.run(&["sh", "-c", &format!("echo {word} | script -qec 'runtime {command}' /dev/null")])
+        node.machine.run(&[
+            "sh",
+            "-c",
+            &format!("echo {word} | script -qec 'runtime {command}' /dev/null"),
+        ])
     };
     assert_contains(&answer(&format!("apply {BUNDLE}"), "n").exits_with(4), "Apply it? [y/N]");
     assert!(node.machine.has("/srv/a"));
@@ -198,16 +245,32 @@ fn side_effects_are_taken_back() {
     node.unit("b.service", &format!("{unit}\n[Unit]\nRequires=a.service"));
     let forwarding = r#"name = "a"; values = { "net.ipv4.ip_forward" = 1 }"#;
     for (state, (type_name, attributes), judge) in [
-        ("mkdir -m 700 /srv/t", ("permissions", r#"path = "/srv/t"; mode = "go+rwX""#), "stat -c %a /srv/t"),
-        ("groupadd g; useradd -G g u", ("group", r#"name = "g"; ensure = "absent""#), "getent group g"),
-        ("gpasswd -A u g", ("user", r#"name = "u"; ensure = "absent""#), "grep ^g: /etc/gshadow; id u"),
+        (
+            "mkdir -m 700 /srv/t",
+            ("permissions", r#"path = "/srv/t"; mode = "go+rwX""#),
+            "stat -c %a /srv/t",
+        ),
+        (
+            "groupadd g; useradd -G g u",
+            ("group", r#"name = "g"; ensure = "absent""#),
+            "getent group g",
+        ),
+        (
+            "gpasswd -A u g",
+            ("user", r#"name = "u"; ensure = "absent""#),
+            "grep ^g: /etc/gshadow; id u",
+        ),
         ("true", ("user", r#"name = "v"; home = "/home/v"; manage_home = true"#), "ls /home"),
         (
             "systemctl add-wants timers.target a",
             ("service", r#"name = "a"; enabled = false"#),
             "find /etc/systemd -name a.service",
         ),
-        ("systemctl start b", ("service", r#"name = "a"; ensure = "stopped""#), "systemctl is-active a b"),
+        (
+            "systemctl start b",
+            ("service", r#"name = "a"; ensure = "stopped""#),
+            "systemctl is-active a b",
+        ),
         (
             "sysctl net.ipv4.ip_forward=0 net.ipv4.conf.all.accept_redirects=0 net.ipv4.conf.lo.forwarding=1",
             ("sysctl", forwarding),
@@ -219,13 +282,20 @@ fn side_effects_are_taken_back() {
             "stat -c %a /srv/m",
         ),
         ("true", ("file", r#"path = "/srv/l"; content = "new"; write = "in-place""#), "cat /srv/m"),
-        ("(umask 077; echo hunter2 > /srv/private)", ("file", r#"path = "/srv/private"; ensure = "absent""#), "cat /srv/private"),
+        (
+            "(umask 077; echo hunter2 > /srv/private)",
+            ("file", r#"path = "/srv/private"; ensure = "absent""#),
+            "cat /srv/private",
+        ),
     ] {
         node.machine.shell(state);
         let before = node.machine.shell(judge);
         let _ = node.converges(&resource(type_name, "a", attributes));
         let undo = node.run(&["undo"]).success();
-        assert!(node.machine.shell(judge) == before && !undo.stdout.contains("hunter2"), "{attributes}: {before}{undo}");
+        assert!(
+            node.machine.shell(judge) == before && !undo.stdout.contains("hunter2"),
+            "{attributes}: {before}{undo}"
+        );
     }
 }
 
@@ -236,7 +306,11 @@ fn object_in_use_is_not_taken_back_silently() {
     for (manifest, later, message) in [
         (file("/srv/a", r#"content = "a""#), deny, "somebody has changed it"),
         (file("/srv/m/b", "parents = true"), "mount -t tmpfs tmpfs /srv/m", "another file system"),
-        (resource("user", "a", r#"name = "u""#), "systemd-run -p Type=exec --uid u sleep 600", "runs as this user"),
+        (
+            resource("user", "a", r#"name = "u""#),
+            "systemd-run -p Type=exec --uid u sleep 600",
+            "runs as this user",
+        ),
     ] {
         let _ = node.converges(&manifest);
         node.machine.shell(later);
@@ -244,8 +318,11 @@ fn object_in_use_is_not_taken_back_silently() {
         assert!(undo.code != Some(0) && undo.stdout.contains(message), "{undo}");
     }
     let _ = node.converges(
-        &file("/etc/systemd/system/own.service", r#"content = "[Service]\nExecStart=/bin/tail -f /dev/null\n""#)
-            .replace("own.service\" {", "own\" {"),
+        &file(
+            "/etc/systemd/system/own.service",
+            r#"content = "[Service]\nExecStart=/bin/tail -f /dev/null\n""#,
+        )
+        .replace("own.service\" {", "own\" {"),
     );
     node.machine.shell("systemctl start own");
     let _ = node.run(&["undo"]).success();
@@ -254,5 +331,8 @@ fn object_in_use_is_not_taken_back_silently() {
     let user = resource("user", "b", r#"name = "w""#);
     let first = node.converges(&user).stdout;
     let _ = node.converges(&(user + &file("/srv/owned", r#"owner = "w""#)));
-    assert_contains(&node.run(&["undo", &first.split_once("(run ").unwrap().1[..8]]).exits_with(3), "undo that run first");
+    assert_contains(
+        &node.run(&["undo", &first.split_once("(run ").unwrap().1[..8]]).exits_with(3),
+        "undo that run first",
+    );
 }

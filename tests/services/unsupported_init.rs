@@ -15,7 +15,9 @@ fn unsupported_system_is_skipped_with_reason() {
     let node = ServiceTestMachine::without_init();
     node.compile(SITE);
     root(&node, "ID=nixos\nVERSION_ID=\"25.05\"\n");
-    let plan = node.run(&["plan", "/root/site/site.wasm.tar", "--root", "/srv/node", "--color", "never"]).exits_with(3);
+    let plan = node
+        .run(&["plan", "/root/site/site.wasm.tar", "--root", "/srv/node", "--color", "never"])
+        .exits_with(3);
     assert_contains(&plan, "package.web has no provider");
     assert_contains(&plan, "no Package provider supports ID=nixos, ID_LIKE unset");
     assert_contains(&plan, "systemd needs systemd as the init system");
@@ -26,7 +28,8 @@ fn service_is_skipped_without_init_system() {
     let node = ServiceTestMachine::without_init();
     node.compile("resource \"service\" \"web\" {\n  name = \"nginx\"\n  ensure = \"running\"\n}\n");
     for command in ["plan", "apply"] {
-        let skipped = node.run(&[command, "/root/site/site.wasm.tar", "--color", "never"]).exits_with(3);
+        let skipped =
+            node.run(&[command, "/root/site/site.wasm.tar", "--color", "never"]).exits_with(3);
         assert_contains(&skipped, "systemd needs systemd as the init system");
         assert_contains(&skipped, "openrc needs openrc as the init system");
     }

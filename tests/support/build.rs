@@ -1,5 +1,8 @@
 //! Builds the test guests (`tests/guests/*`) as components and embeds them.
-#![allow(clippy::disallowed_methods, reason = "a build script: it reads the source tree and cargo's variables")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a build script: it reads the source tree and cargo's variables"
+)]
 
 use std::process::ExitCode;
 

@@ -14,7 +14,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     let release_directory = built_directory()?.with_file_name("release");
     let path = |name: &str| release_directory.join(name).display().to_string();
     let program = program.display().to_string();
-    let mut bench_command = vec![path("bench"), "--runtime".into(), program, "--scratch".into(), path("bench-scratch")];
+    let mut bench_command =
+        vec![path("bench"), "--runtime".into(), program, "--scratch".into(), path("bench-scratch")];
     bench_command.extend(arguments.iter().map(|&argument| argument.to_owned()));
     command::run(&bench_command)
 }

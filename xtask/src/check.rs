@@ -11,10 +11,28 @@ pub(crate) fn run() -> Result<(), Failure> {
     install(&[FOR_CHECKS, FOR_WINDOWS])?;
     setup::wasm()?;
     run_command(&["cargo", "fmt", "--all", "--check"])?;
-    run_command(&["cargo", "clippy", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
+    run_command(&[
+        "cargo",
+        "clippy",
+        "--locked",
+        "--workspace",
+        "--all-targets",
+        "--",
+        "-D",
+        "warnings",
+    ])?;
     lint_guests()?;
     cross::check_windows()?;
-    run_command(&["cargo", "deny", "--log-level", "error", "check", "bans", "licenses", "sources"])?;
+    run_command(&[
+        "cargo",
+        "deny",
+        "--log-level",
+        "error",
+        "check",
+        "bans",
+        "licenses",
+        "sources",
+    ])?;
     check_advisories()?;
     docs::check()?;
     document()
@@ -24,7 +42,8 @@ pub(crate) fn run() -> Result<(), Failure> {
 /// target.
 fn lint_guests() -> Result<(), Failure> {
     let environment = Environment::new(std::env::vars_os());
-    let toolchain = Toolchain::find(&environment, Target::Bare).map_err(|error| explain(&error, error.hint().as_deref()))?;
+    let toolchain = Toolchain::find(&environment, Target::Bare)
+        .map_err(|error| explain(&error, error.hint().as_deref()))?;
     if toolchain.origin() == ToolchainOrigin::Debian {
         eprintln!(
             "\nxtask: NOT CHECKED: lints of guests (the current toolchain lacks the WebAssembly target, and Debian's has no clippy)"
@@ -45,14 +64,33 @@ fn lint_guests() -> Result<(), Failure> {
 /// network access, prints that the check was omitted.
 fn check_advisories() -> Result<(), Failure> {
     if output(&["cargo", "deny", "fetch", "db"]).is_none() {
-        eprintln!("\nxtask: NOT CHECKED: advisories (`cargo deny fetch db` cannot reach the database)");
+        eprintln!(
+            "\nxtask: NOT CHECKED: advisories (`cargo deny fetch db` cannot reach the database)"
+        );
         return Ok(());
     }
-    run_command(&["cargo", "deny", "--log-level", "error", "check", "--disable-fetch", "advisories"])
+    run_command(&[
+        "cargo",
+        "deny",
+        "--log-level",
+        "error",
+        "check",
+        "--disable-fetch",
+        "advisories",
+    ])
 }
 
 /// Builds the documentation of our own crates. Warnings, such as broken links, are errors.
 fn document() -> Result<(), Failure> {
     let flags = "build.rustdocflags=[\"-D\", \"warnings\"]";
-    run_command(&["cargo", "doc", "--locked", "--no-deps", "--workspace", "--document-private-items", "--config", flags])
+    run_command(&[
+        "cargo",
+        "doc",
+        "--locked",
+        "--no-deps",
+        "--workspace",
+        "--document-private-items",
+        "--config",
+        flags,
+    ])
 }

@@ -12,8 +12,12 @@ pub(crate) fn workspace() -> &'static Path {
 
 /// Returns the output directory of cargo, for the profile in which xtask was built.
 pub(crate) fn built_directory() -> Result<PathBuf, Failure> {
-    let program = std::env::current_exe().map_err(|error| format!("cannot find the path of xtask: {error}"))?;
-    program.parent().map(Path::to_owned).ok_or_else(|| "the path of xtask has no parent directory".to_owned())
+    let program = std::env::current_exe()
+        .map_err(|error| format!("cannot find the path of xtask: {error}"))?;
+    program
+        .parent()
+        .map(Path::to_owned)
+        .ok_or_else(|| "the path of xtask has no parent directory".to_owned())
 }
 
 /// Prints a command and runs it in the workspace directory. Fails unless it succeeds.
@@ -22,12 +26,17 @@ pub(crate) fn run<S: AsRef<str>>(command: &[S]) -> Result<(), Failure> {
 }
 
 /// Like `run`, with additional environment variables.
-pub(crate) fn run_with<S: AsRef<str>>(command: &[S], variables: &[(&str, &str)]) -> Result<(), Failure> {
+pub(crate) fn run_with<S: AsRef<str>>(
+    command: &[S],
+    variables: &[(&str, &str)],
+) -> Result<(), Failure> {
     let set: String = variables.iter().map(|(name, value)| format!("{name}={value} ")).collect();
     let line = format!("{set}{}", display_command(command));
     eprintln!("\n$ {line}");
-    let status =
-        prepared(command).envs(variables.iter().copied()).status().map_err(|error| format!("cannot run `{line}`: {error}"))?;
+    let status = prepared(command)
+        .envs(variables.iter().copied())
+        .status()
+        .map_err(|error| format!("cannot run `{line}`: {error}"))?;
     match status.code() {
         Some(0) => Ok(()),
         Some(code) => Err(format!("`{line}` exited with code {code}")),
@@ -48,7 +57,13 @@ pub(crate) fn is_root() -> bool {
 /// Fails unless the current user is root. The message contains `what` as the reason, and the
 /// `command` to repeat.
 pub(crate) fn require_root(what: &str, command: &str) -> Result<(), Failure> {
-    if is_root() { Ok(()) } else { Err(format!("{what}: run them as root (`sudo -E env PATH=\"$PATH\" cargo xtask {command}`)")) }
+    if is_root() {
+        Ok(())
+    } else {
+        Err(format!(
+            "{what}: run them as root (`sudo -E env PATH=\"$PATH\" cargo xtask {command}`)"
+        ))
+    }
 }
 
 /// Returns the directory for programs from conda-forge. Its `bin` is on the `PATH` of all commands.
@@ -61,11 +76,14 @@ fn prepared<S: AsRef<str>>(command: &[S]) -> Command {
     let mut prepared = Command::new(words.next().unwrap_or_default());
     prepared.args(words).current_dir(workspace()).stdin(Stdio::null());
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let directories = std::env::split_paths(&path).chain(tools_directory().map(|tools| tools.join("bin")));
+    let directories =
+        std::env::split_paths(&path).chain(tools_directory().map(|tools| tools.join("bin")));
     prepared.env("PATH", std::env::join_paths(directories).unwrap_or(path.clone()));
     // Cargo sets these variables for xtask. A nested cargo must not use them.
     for (name, _) in std::env::vars_os() {
-        let of_package = name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"));
+        let of_package = name.to_str().is_some_and(|name| {
+            name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")
+        });
         if of_package {
             prepared.env_remove(name);
         }
@@ -91,8 +109,13 @@ mod tests {
     #[test]
     fn unexpected_exit_code_is_failure() {
         assert_eq!(run(&["sh", "-c", "exit 0"]), Ok(()));
-        assert_eq!(run(&["sh", "-c", "exit 2"]), Err("`sh -c 'exit 2'` exited with code 2".to_owned()));
-        assert!(run(&["sh", "-c", "kill -9 $$"]).is_err_and(|failure| failure.contains("was killed")));
+        assert_eq!(
+            run(&["sh", "-c", "exit 2"]),
+            Err("`sh -c 'exit 2'` exited with code 2".to_owned())
+        );
+        assert!(
+            run(&["sh", "-c", "kill -9 $$"]).is_err_and(|failure| failure.contains("was killed"))
+        );
         assert!(run(&["no-such-program"]).is_err_and(|failure| failure.contains("cannot run")));
     }
 

@@ -34,7 +34,18 @@ exec "${0%/*}/bin/python" -m ziglang cc -target aarch64-macos "$@"
 /// Checks that the controller compiles without the code for nodes. Runs in `cargo xtask check`.
 pub(crate) fn check_windows() -> Result<(), Failure> {
     run(&["rustup", "target", "add", WINDOWS])?;
-    run(&["cargo", "clippy", "--locked", "--package", "runtime", "--target", WINDOWS, "--", "-D", "warnings"])
+    run(&[
+        "cargo",
+        "clippy",
+        "--locked",
+        "--package",
+        "runtime",
+        "--target",
+        WINDOWS,
+        "--",
+        "-D",
+        "warnings",
+    ])
 }
 
 pub(crate) fn all() -> Result<(), Failure> {
@@ -50,12 +61,23 @@ fn compare_bundles(directory: &Path) -> Result<(), Failure> {
     run(&["rustup", "target", "add", WINDOWS])?;
     run(&["cargo", "build", "--locked", "--package", "runtime"])?;
     let linker = [("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_LINKER", "x86_64-w64-mingw32-gcc")];
-    run_with(&["cargo", "build", "--locked", "--package", "runtime", "--target", WINDOWS], &linker)?;
+    run_with(
+        &["cargo", "build", "--locked", "--package", "runtime", "--target", WINDOWS],
+        &linker,
+    )?;
     let linux = built_directory()?.with_file_name("debug/runtime");
     let windows = built_directory()?.with_file_name(WINDOWS).join("debug/runtime.exe");
-    let (source, library) = (directory.join("prng.c"), windows.with_file_name("bcryptprimitives.dll"));
+    let (source, library) =
+        (directory.join("prng.c"), windows.with_file_name("bcryptprimitives.dll"));
     write(&source, PRNG)?;
-    run(&["x86_64-w64-mingw32-gcc", "-shared", "-o", &text(&library), &text(&source), "-ladvapi32"])?;
+    run(&[
+        "x86_64-w64-mingw32-gcc",
+        "-shared",
+        "-o",
+        &text(&library),
+        &text(&source),
+        "-ladvapi32",
+    ])?;
     let prefix = text(&directory.join("wine"));
     let wine = [("WINEPREFIX", prefix.as_str()), ("WINEDEBUG", "-all")];
     for manifest in manifests()? {
@@ -76,8 +98,8 @@ fn compare_bundles(directory: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Compares two bundles. Sensitive values are in a layer with a random salt. That layer, and the list
-/// of layers, may differ if the bundle `has_secrets`.
+/// Compares two bundles. Sensitive values are in a layer with a random salt. That layer, and the
+/// list of layers, may differ if the bundle `has_secrets`.
 fn compare(bundles: &[PathBuf; 2], has_secrets: bool) -> Result<(), Failure> {
     let [linux, windows] = bundles.each_ref().map(|bundle| text(bundle));
     if !has_secrets {
@@ -85,7 +107,8 @@ fn compare(bundles: &[PathBuf; 2], has_secrets: bool) -> Result<(), Failure> {
     }
     // The name of each file is the digest of its content.
     let names = |bundle: &str| {
-        let list = output(&["tar", "--list", "--file", bundle]).ok_or(format!("cannot read `{bundle}`"))?;
+        let list = output(&["tar", "--list", "--file", bundle])
+            .ok_or(format!("cannot read `{bundle}`"))?;
         Ok::<BTreeSet<String>, Failure>(list.lines().map(str::to_owned).collect())
     };
     match names(&linux)?.difference(&names(&windows)?).count() {
@@ -97,10 +120,14 @@ fn compare(bundles: &[PathBuf; 2], has_secrets: bool) -> Result<(), Failure> {
 /// Returns the manifests of all examples that need no download.
 fn manifests() -> Result<Vec<PathBuf>, Failure> {
     let examples = workspace().join("docs/examples");
-    let entries = fs::read_dir(&examples).map_err(|error| format!("cannot read `{}`: {error}", examples.display()))?;
-    let mut manifests: Vec<PathBuf> = entries.flatten().map(|entry| entry.path().join("site.hcl")).collect();
+    let entries = fs::read_dir(&examples)
+        .map_err(|error| format!("cannot read `{}`: {error}", examples.display()))?;
+    let mut manifests: Vec<PathBuf> =
+        entries.flatten().map(|entry| entry.path().join("site.hcl")).collect();
     // Some download their sources.
-    manifests.retain(|manifest| !fs::read_to_string(manifest).is_ok_and(|text| text.contains("--allow-url")));
+    manifests.retain(|manifest| {
+        !fs::read_to_string(manifest).is_ok_and(|text| text.contains("--allow-url"))
+    });
     manifests.sort();
     Ok(manifests)
 }
@@ -114,6 +141,10 @@ fn check_macos(directory: &Path) -> Result<(), Failure> {
     write(&compiler, MACOS_COMPILER)?;
     run(&["chmod", "755", &text(&compiler)])?;
     // `ar` of Linux cannot write these archives, and a check does not need them.
-    let variables = [("SDKROOT", "/no-sdk"), ("CC_aarch64_apple_darwin", &text(&compiler)), ("AR_aarch64_apple_darwin", "true")];
+    let variables = [
+        ("SDKROOT", "/no-sdk"),
+        ("CC_aarch64_apple_darwin", &text(&compiler)),
+        ("AR_aarch64_apple_darwin", "true"),
+    ];
     run_with(&["cargo", "check", "--locked", "--package", "runtime", "--target", MACOS], &variables)
 }

@@ -26,7 +26,8 @@ pub(crate) fn run() -> Result<(), Failure> {
 /// Compiles the manifest, then plans and applies it in a scratch root. Applies it again, which
 /// must change nothing.
 fn show(runtime: &Path, scratch: &Path) -> Result<(), Failure> {
-    let (runtime, bundle, root) = (text(runtime), text(&scratch.join("site.bundle.wasm.tar")), text(&scratch.join("root")));
+    let (runtime, bundle, root) =
+        (text(runtime), text(&scratch.join("site.bundle.wasm.tar")), text(&scratch.join("root")));
     let runtime = runtime.as_str();
     command::run(&[runtime, "compile", MANIFEST, "-o", &bundle])?;
     command::run(&[runtime, "plan", &bundle, "--root", &root])?;

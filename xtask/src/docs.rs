@@ -1,7 +1,7 @@
 //! Builds the documentation site with mdBook.
 //!
-//! The site has the layout of the repository, so relative links stay valid. A linked file that is not in the table of
-//! contents becomes a page, too.
+//! The site has the layout of the repository, so relative links stay valid. A linked file that is
+//! not in the table of contents becomes a page, too.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,7 +29,9 @@ pub(crate) fn run() -> Result<(), Failure> {
 /// Builds the site without the API, to check its links.
 pub(crate) fn check() -> Result<(), Failure> {
     if lacks_micromamba_for(FOR_SITE) {
-        eprintln!("\nxtask: NOT CHECKED: links of the documentation (needs `mdbook` or `micromamba`)");
+        eprintln!(
+            "\nxtask: NOT CHECKED: links of the documentation (needs `mdbook` or `micromamba`)"
+        );
         return Ok(());
     }
     build_book(&built_directory()?.with_file_name("docs-build").join("check"))
@@ -48,7 +50,8 @@ fn build_book(site: &Path) -> Result<(), Failure> {
 }
 
 fn build_api(destination: &Path) -> Result<(), Failure> {
-    // `target/doc` may have other crates. So the output goes elsewhere, and only the compiled dependencies are shared.
+    // `target/doc` may have other crates. So the output goes elsewhere, and only the compiled
+    // dependencies are shared.
     let output = built_directory()?.with_file_name("docs-build").join("api");
     let shared = format!("build.build-dir='{}'", built_directory()?.with_file_name("").display());
     run_command(&[
@@ -66,7 +69,8 @@ fn build_api(destination: &Path) -> Result<(), Failure> {
     run_command(&["cp", "-R", &text(&output.join("doc")), &text(destination)])
 }
 
-/// Writes the table of contents and all pages for mdBook. Returns the paths of the pages in the repository.
+/// Writes the table of contents and all pages for mdBook. Returns the paths of the pages in the
+/// repository.
 fn write_sources(directory: &Path) -> Result<Vec<String>, Failure> {
     let (mut summary, mut pages) = table_of_contents()?;
     let listed_count = pages.len();
@@ -76,7 +80,10 @@ fn write_sources(directory: &Path) -> Result<Vec<String>, Failure> {
         let content = read(&workspace().join(&page))?;
         if !page.ends_with(".md") {
             let language = page.rsplit('.').next().unwrap_or_default();
-            write(&directory.join(source_path(&page)), &format!("# `{page}`\n\n````{language}\n{content}````\n"))?;
+            write(
+                &directory.join(source_path(&page)),
+                &format!("# `{page}`\n\n````{language}\n{content}````\n"),
+            )?;
             continue;
         }
         let mut rewritten = content.clone();
@@ -90,7 +97,8 @@ fn write_sources(directory: &Path) -> Result<Vec<String>, Failure> {
                 continue;
             }
             for end in [')', '#'] {
-                rewritten = rewritten.replace(&format!("]({link}{end}"), &format!("]({}{end}", source_path(link)));
+                rewritten = rewritten
+                    .replace(&format!("]({link}{end}"), &format!("]({}{end}", source_path(link)));
             }
             if !pages.contains(&target) {
                 pages.push(target);
@@ -112,20 +120,27 @@ fn write_sources(directory: &Path) -> Result<Vec<String>, Failure> {
 
 /// Returns mdBook's `SUMMARY.md` for the headings and lists of [`CONTENTS`], and the pages in it.
 fn table_of_contents() -> Result<(String, Vec<String>), Failure> {
-    let mut summary = format!("# Summary\n\n[runtime](index.md)\n[All pages]({})\n", source_path(CONTENTS));
+    let mut summary =
+        format!("# Summary\n\n[runtime](index.md)\n[All pages]({})\n", source_path(CONTENTS));
     let mut pages = vec!["README.md".to_owned(), CONTENTS.to_owned()];
     for line in read(&workspace().join(CONTENTS))?.lines() {
         if let Some(heading) = line.strip_prefix("## ") {
             summary += &format!("\n# {heading}\n\n");
         }
-        let Some((start, page)) = first_link(CONTENTS, line).filter(|_| line.trim_start().starts_with("- [")) else { continue };
+        let Some((start, page)) =
+            first_link(CONTENTS, line).filter(|_| line.trim_start().starts_with("- ["))
+        else {
+            continue;
+        };
         summary += &format!("{start}]({})\n", source_path(&page));
         if page == SDK_README {
             summary += "- [API of the SDK](api.md)\n";
         }
         if page == TYPE_INDEX {
             let index = read(&workspace().join(TYPE_INDEX))?;
-            for (start, type_page) in index.lines().filter_map(|row| first_link(TYPE_INDEX, row.strip_prefix("| ")?)) {
+            for (start, type_page) in
+                index.lines().filter_map(|row| first_link(TYPE_INDEX, row.strip_prefix("| ")?))
+            {
                 summary += &format!("  - {start}]({type_page})\n");
                 pages.push(type_page);
             }
@@ -179,7 +194,9 @@ fn check_links(site: &Path, pages: &[String]) -> Result<(), Failure> {
         for link in links.filter(|link| !link.contains(':')) {
             let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if path.is_empty() { file.clone() } else { file.with_file_name(path) };
-            if !read(&target).is_ok_and(|target| anchor.is_empty() || target.contains(&format!(" id=\"{anchor}\""))) {
+            if !read(&target).is_ok_and(|target| {
+                anchor.is_empty() || target.contains(&format!(" id=\"{anchor}\""))
+            }) {
                 broken += &format!("\n  {page}: {link}");
             }
         }
@@ -197,18 +214,24 @@ mod tests {
 
     #[test]
     fn links_lead_to_pages_of_site() {
-        let markdown = "[a](../README.md#install) [b](#here) [c](https://example.org) [d](examples/site.hcl)";
-        let targets: Vec<_> = link_paths(markdown).map(|link| source_path(&resolve("docs/guide.md", link))).collect();
+        let markdown =
+            "[a](../README.md#install) [b](#here) [c](https://example.org) [d](examples/site.hcl)";
+        let targets: Vec<_> =
+            link_paths(markdown).map(|link| source_path(&resolve("docs/guide.md", link))).collect();
         assert_eq!(targets, ["index.md", "docs/examples/site.hcl.md"]);
     }
 
     #[test]
     fn missing_files_and_anchors_are_reported() {
         let site = std::env::temp_dir().join(format!("xtask-links-{}", std::process::id()));
-        let html = r##"<h1 id="top"><a href="#top"><a href="index.html#end"><a href="other.html">"##;
+        let html =
+            r##"<h1 id="top"><a href="#top"><a href="index.html#end"><a href="other.html">"##;
         write(&site.join("index.html"), html).unwrap();
         let result = check_links(&site, &["README.md".to_owned()]);
         fs::remove_dir_all(site).unwrap();
-        assert_eq!(result.unwrap_err(), "these links are broken:\n  README.md: index.html#end\n  README.md: other.html");
+        assert_eq!(
+            result.unwrap_err(),
+            "these links are broken:\n  README.md: index.html#end\n  README.md: other.html"
+        );
     }
 }

@@ -100,15 +100,21 @@ impl<'a> FuzzOptions<'a> {
             }
             rest = more;
         }
-        if rest.is_empty() { Ok(options) } else { Err(format!("`fuzz` does not accept `{}`", rest.join(" "))) }
+        if rest.is_empty() {
+            Ok(options)
+        } else {
+            Err(format!("`fuzz` does not accept `{}`", rest.join(" ")))
+        }
     }
 }
 
 /// Builds the fuzzing program with counters, and returns its path.
 fn build() -> Result<String, Failure> {
-    let xtask_path = std::env::current_exe().map_err(|error| format!("cannot find the path of xtask: {error}"))?;
+    let xtask_path = std::env::current_exe()
+        .map_err(|error| format!("cannot find the path of xtask: {error}"))?;
     let xtask_path = xtask_path.display().to_string();
-    let optimised: Vec<String> = OPTIMISED.iter().map(|name| format!("profile.dev.package.{name}.opt-level=1")).collect();
+    let optimised: Vec<String> =
+        OPTIMISED.iter().map(|name| format!("profile.dev.package.{name}.opt-level=1")).collect();
     let mut command = vec!["cargo", "build", "--locked", "--package", "fuzz"];
     command.extend(optimised.iter().flat_map(|setting| ["--config", setting]));
     run_with(&command, &[("RUSTC_WORKSPACE_WRAPPER", &xtask_path), (STANDS_IN, "1")])?;
@@ -124,8 +130,21 @@ fn directory() -> Result<PathBuf, Failure> {
 /// could omit them unnoticed.
 fn check_counters(program: &str, directory: &Path) -> Result<(), Failure> {
     let directory = directory.display().to_string();
-    let maze = [program, "run", "faulty-maze", "--seconds", "60", "--seed", "1", "--directory", &directory];
-    let found = Command::new(program).args(&maze[1..]).output().map_err(|error| format!("cannot run `{program}`: {error}"))?;
+    let maze = [
+        program,
+        "run",
+        "faulty-maze",
+        "--seconds",
+        "60",
+        "--seed",
+        "1",
+        "--directory",
+        &directory,
+    ];
+    let found = Command::new(program)
+        .args(&maze[1..])
+        .output()
+        .map_err(|error| format!("cannot run `{program}`: {error}"))?;
     let stderr = String::from_utf8_lossy(&found.stderr);
     if stderr.contains("the way out") {
         return Ok(());
@@ -133,14 +152,32 @@ fn check_counters(program: &str, directory: &Path) -> Result<(), Failure> {
     Err(format!("the coverage counters do not work: `{}` found nothing\n{stderr}", maze.join(" ")))
 }
 
-fn fuzz_target(program: &str, target: &str, options: &FuzzOptions<'_>, directory: &Path) -> Result<(), Failure> {
+fn fuzz_target(
+    program: &str,
+    target: &str,
+    options: &FuzzOptions<'_>,
+    directory: &Path,
+) -> Result<(), Failure> {
     let directory = directory.display().to_string();
-    command::run(&[program, "run", target, "--seconds", options.seconds, "--seed", &options.seed, "--directory", &directory])
+    command::run(&[
+        program,
+        "run",
+        target,
+        "--seconds",
+        options.seconds,
+        "--seed",
+        &options.seed,
+        "--directory",
+        &directory,
+    ])
 }
 
 /// Fuzzes as many targets in parallel as there are processors. A finding in one does not stop the
 /// others.
-fn fuzz_all(targets: &[&str], fuzz_target: impl Fn(&str) -> Result<(), Failure> + Sync) -> Result<(), Failure> {
+fn fuzz_all(
+    targets: &[&str],
+    fuzz_target: impl Fn(&str) -> Result<(), Failure> + Sync,
+) -> Result<(), Failure> {
     let (waiting, failed) = (Mutex::new(targets.iter()), Mutex::new(Vec::new()));
     let next = || waiting.lock().ok().and_then(|mut waiting| waiting.next().copied());
     let work = || {
@@ -156,7 +193,11 @@ fn fuzz_all(targets: &[&str], fuzz_target: impl Fn(&str) -> Result<(), Failure> 
         }
     });
     let failed = failed.into_inner().map_err(|_| "a fuzzing thread panicked".to_owned())?;
-    if failed.is_empty() { Ok(()) } else { Err(format!("found errors in {}: see above", failed.join(", "))) }
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("found errors in {}: see above", failed.join(", ")))
+    }
 }
 
 /// Runs rustc, if cargo started this process in its place. Adds the flags for counters to the
@@ -170,7 +211,9 @@ pub(crate) fn stand_in(arguments: &[&str]) -> Option<Result<(), Failure>> {
         command.args(FLAGS);
     }
     let status = command.status().map_err(|error| format!("cannot run `{rustc}`: {error}"));
-    Some(status.and_then(|status| if status.success() { Ok(()) } else { Err(format!("`{rustc}` failed")) }))
+    Some(status.and_then(
+        |status| if status.success() { Ok(()) } else { Err(format!("`{rustc}` failed")) },
+    ))
 }
 
 fn is_counted(arguments: &[&str]) -> bool {
@@ -185,7 +228,10 @@ mod tests {
     #[test]
     fn unknown_arguments_are_refused() {
         let options = FuzzOptions::parse(&["policy", "--seconds", "5", "--seed", "9"]).unwrap();
-        assert_eq!((options.target, options.seconds, options.seed.as_str()), (Some("policy"), "5", "9"));
+        assert_eq!(
+            (options.target, options.seconds, options.seed.as_str()),
+            (Some("policy"), "5", "9")
+        );
         assert_eq!(FuzzOptions::parse(&[]).unwrap().seconds, SECONDS);
         for wrong in [&["--seconds"][..], &["--seconds", "x"], &["a", "b"], &["--minutes", "1"]] {
             assert!(FuzzOptions::parse(wrong).is_err(), "{wrong:?}");
@@ -195,7 +241,10 @@ mod tests {
     #[test]
     fn only_fuzzed_crates_have_counters() {
         for package in OPTIMISED {
-            assert!(is_counted(&["--crate-name", &package.replace('-', "_"), "--edition=2024"]), "{package}");
+            assert!(
+                is_counted(&["--crate-name", &package.replace('-', "_"), "--edition=2024"]),
+                "{package}"
+            );
         }
         assert!(!is_counted(&["--crate-name", "build_script_build"]));
         assert!(!is_counted(&["-", "--crate-name", "___", "--print=file-names"]));

@@ -2,7 +2,10 @@
 //!
 //! Each prints the commands that it runs, so that they can be repeated by hand. It stops at the
 //! first one with an unexpected result.
-#![allow(clippy::disallowed_methods, reason = "a developer tool: it runs cargo and reads the source tree, never on a node")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a developer tool: it runs cargo and reads the source tree, never on a node"
+)]
 
 use std::process::ExitCode;
 

@@ -9,7 +9,8 @@ use crate::tools::{FOR_PACKAGES, install};
 use crate::{Failure, setup};
 
 /// Platforms of the program, with their names in Rust and in Debian.
-const TARGETS: [(&str, &str); 2] = [("x86_64-unknown-linux-musl", "amd64"), ("aarch64-unknown-linux-musl", "arm64")];
+const TARGETS: [(&str, &str); 2] =
+    [("x86_64-unknown-linux-musl", "amd64"), ("aarch64-unknown-linux-musl", "arm64")];
 
 /// First argument that makes the program write a copy of itself with compiled components.
 const ATTACH: &str = "\u{1}attach-code";
@@ -24,7 +25,8 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("fish", "usr/share/fish/vendor_completions.d/runtime.fish"),
 ];
 
-/// Packs the program that the tests were built with, without compression. Returns the path of the package.
+/// Packs the program that the tests were built with, without compression. Returns the path of the
+/// package.
 pub(crate) fn build_for_tests() -> Result<PathBuf, Failure> {
     let directory = built_directory()?.join("package");
     recreate(&directory)?;
@@ -44,17 +46,29 @@ pub(crate) fn build() -> Result<PathBuf, Failure> {
     Ok(package)
 }
 
-/// Writes the program that people install to `target/package`. Returns its path, and Debian's name of the
-/// processor.
+/// Writes the program that people install to `target/package`. Returns its path, and Debian's name
+/// of the processor.
 pub(crate) fn program() -> Result<(PathBuf, &'static str), Failure> {
     install(&[FOR_PACKAGES])?;
     setup::wasm()?;
     let (target, architecture) = own_target()?;
     command::run(&["rustup", "target", "add", target])?;
     let compiler = format!("CC_{}", target.replace('-', "_"));
-    let build = ["cargo", "rustc", "--locked", "--profile=dist", "--package=runtime", "--bin=runtime", "--target", target];
+    let build = [
+        "cargo",
+        "rustc",
+        "--locked",
+        "--profile=dist",
+        "--package=runtime",
+        "--bin=runtime",
+        "--target",
+        target,
+    ];
     // Packed relocations save a megabyte, which each start would read.
-    run_with(&[&build[..], &["--", "-Clink-arg=-Wl,-z,pack-relative-relocs"]].concat(), &[(&compiler, "musl-gcc")])?;
+    run_with(
+        &[&build[..], &["--", "-Clink-arg=-Wl,-z,pack-relative-relocs"]].concat(),
+        &[(&compiler, "musl-gcc")],
+    )?;
     let directory = built_directory()?.with_file_name("package");
     let built = built_directory()?.with_file_name(target).join("dist/runtime");
     recreate(&directory)?;
@@ -70,17 +84,27 @@ fn own_target() -> Result<(&'static str, &'static str), Failure> {
     own.ok_or_else(|| "packages are built on x86_64 and aarch64 only".to_owned())
 }
 
-/// Builds `runtime_VERSION_ARCHITECTURE.deb` and returns its path. `compression` has options of `dpkg-deb`.
-fn debian_package(directory: &Path, program: &Path, architecture: &str, compression: &[&str]) -> Result<PathBuf, Failure> {
+/// Builds `runtime_VERSION_ARCHITECTURE.deb` and returns its path. `compression` has options of
+/// `dpkg-deb`.
+fn debian_package(
+    directory: &Path,
+    program: &Path,
+    architecture: &str,
+    compression: &[&str],
+) -> Result<PathBuf, Failure> {
     let version = env!("CARGO_PKG_VERSION");
     let tree = directory.join("tree");
     let at = |path: &str| tree.join(path);
     copy(program, &at("usr/bin/runtime"))?;
     for unit in UNITS {
-        copy(&workspace().join("xtask/package").join(unit), &at("usr/lib/systemd/system").join(unit))?;
+        copy(
+            &workspace().join("xtask/package").join(unit),
+            &at("usr/lib/systemd/system").join(unit),
+        )?;
     }
     for (shell, path) in COMPLETIONS {
-        let script = output(&[&text(program), "completions", shell]).ok_or(format!("no completions for {shell}"))?;
+        let script = output(&[&text(program), "completions", shell])
+            .ok_or(format!("no completions for {shell}"))?;
         write(&at(path), &script)?;
     }
     command::run(&[&text(program), "man", &text(&at("usr/share/man/man1"))])?;
@@ -99,7 +123,14 @@ fn debian_package(directory: &Path, program: &Path, architecture: &str, compress
     );
     write(&at("DEBIAN/control"), &control)?;
     let package = directory.join(format!("runtime_{version}_{architecture}.deb"));
-    command::run(&[&["dpkg-deb", "--root-owner-group"], compression, &["--build", &text(&tree), &text(&package)]].concat())?;
+    command::run(
+        &[
+            &["dpkg-deb", "--root-owner-group"],
+            compression,
+            &["--build", &text(&tree), &text(&package)],
+        ]
+        .concat(),
+    )?;
     fs::remove_dir_all(&tree).map_err(failed(&tree))?;
     Ok(package)
 }

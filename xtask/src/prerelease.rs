@@ -1,4 +1,5 @@
-//! Checks that take too long for each commit. Each part can run alone. Split one that takes over 45 minutes.
+//! Checks that take too long for each commit. Each part can run alone. Split one that takes over 45
+//! minutes.
 
 use crate::command::require_root;
 use crate::tools::{FOR_SLOW_TESTS, install};
@@ -37,8 +38,12 @@ pub(crate) fn run(names: &[&str]) -> Result<(), Failure> {
 }
 
 fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
-    if let Some(unknown) = names.iter().find(|&&name| PARTS.iter().all(|(known, _)| *known != name)) {
-        return Err(format!("`prerelease` has no part `{unknown}`: its parts are {}", PARTS.map(|(name, _)| name).join(", ")));
+    if let Some(unknown) = names.iter().find(|&&name| PARTS.iter().all(|(known, _)| *known != name))
+    {
+        return Err(format!(
+            "`prerelease` has no part `{unknown}`: its parts are {}",
+            PARTS.map(|(name, _)| name).join(", ")
+        ));
     }
     Ok(PARTS.into_iter().filter(|(name, _)| names.is_empty() || names.contains(name)).collect())
 }
@@ -60,13 +65,19 @@ fn slow_tests() -> Result<(), Failure> {
 /// Repeats the property tests, with new cases each time.
 fn properties() -> Result<(), Failure> {
     test::build()?;
-    test::run_long(&["--stress-count=20", "--status-level=fail", "--filterset", PROPERTY_FILTER], &[])
+    test::run_long(
+        &["--stress-count=20", "--status-level=fail", "--filterset", PROPERTY_FILTER],
+        &[],
+    )
 }
 
 /// Runs a test that kills runs and checks their recovery, with thousands of kills.
 fn soak(test: &str) -> Result<(), Failure> {
     test::build()?;
-    test::run_long(&["--no-capture", "--filterset", &format!("test(={test})")], &[("RUNTIME_TEST_KILLS", "2000")])
+    test::run_long(
+        &["--no-capture", "--filterset", &format!("test(={test})")],
+        &[("RUNTIME_TEST_KILLS", "2000")],
+    )
 }
 
 #[cfg(test)]
@@ -75,7 +86,9 @@ mod tests {
 
     #[test]
     fn parts_are_selected_by_name() {
-        let selected = |names| select(names).map(|parts| parts.into_iter().map(|(name, _)| name).collect::<Vec<_>>());
+        let selected = |names| {
+            select(names).map(|parts| parts.into_iter().map(|(name, _)| name).collect::<Vec<_>>())
+        };
         assert_eq!(selected(&["cross", "fuzz"]), Ok(vec!["fuzz", "cross"]));
         assert_eq!(selected(&[]).unwrap().len(), PARTS.len());
         assert!(selected(&["fuzz", "sok"]).is_err_and(|failure| failure.contains("no part `sok`")));

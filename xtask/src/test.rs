@@ -11,14 +11,19 @@ use crate::{Failure, package, setup};
 /// Selects the test that needs a Debian package of the program.
 pub(crate) const GUIDE_FILTER: &str = "test(=services::package::guide_manages_new_debian)";
 
-/// Selects the tests of all crates, except the guests of tests, which only compile to WebAssembly. Each call of
-/// nextest uses this selection, so that no test is built twice.
+/// Selects the tests of all crates, except the guests of tests, which only compile to WebAssembly.
+/// Each call of nextest uses this selection, so that no test is built twice.
 fn selection() -> Result<Vec<String>, Failure> {
     let guests = component_build::Names::of_directories(&workspace().join("tests/guests"));
     let guests = guests.map_err(|error| component_build::explain(&error, None))?;
     let excluded = guests.iter().map(|name| format!("--exclude={name}"));
-    // `--tests` leaves out the libraries of modules. Native linkers do not accept the names of their exports.
-    Ok(["--locked", "--workspace", "--tests"].map(str::to_owned).into_iter().chain(excluded).collect())
+    // `--tests` leaves out the libraries of modules. Native linkers do not accept the names of
+    // their exports.
+    Ok(["--locked", "--workspace", "--tests"]
+        .map(str::to_owned)
+        .into_iter()
+        .chain(excluded)
+        .collect())
 }
 
 /// Runs all tests that this user can run, or those that `arguments` select.
@@ -30,7 +35,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     let _ = std::fs::remove_file(&report);
     // The same commit gives the same result. `prerelease properties` tries new cases.
     let seed = std::env::var("PROPTEST_RNG_SEED").unwrap_or_else(|_| "1".to_owned());
-    let result = command::run_with(&nextest("run", profile, arguments)?, &[("PROPTEST_RNG_SEED", &seed)]);
+    let result =
+        command::run_with(&nextest("run", profile, arguments)?, &[("PROPTEST_RNG_SEED", &seed)]);
     let junit = std::fs::read_to_string(&report).map_err(failed(&report));
     let mut durations = parse_durations(junit.as_deref().unwrap_or_default());
     durations.sort_by(|(left, _), (right, _)| right.total_cmp(left));
@@ -43,21 +49,37 @@ pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
         return Ok(());
     }
     junit?;
-    // nextest does not run the examples in the SDK's documentation. With `runtime`, cargo reuses the dependencies from above.
-    command::run(&["cargo", "test", "--locked", "--doc", "--package=runtime-sdk", "--package=runtime"])?;
+    // nextest does not run the examples in the SDK's documentation. With `runtime`, cargo reuses
+    // the dependencies from above.
+    command::run(&[
+        "cargo",
+        "test",
+        "--locked",
+        "--doc",
+        "--package=runtime-sdk",
+        "--package=runtime",
+    ])?;
     if is_root() {
         follow_guide(&package::build_for_tests()?)?;
-        eprintln!("\nxtask: {} tests passed; `cargo xtask prerelease` runs the slow ones", durations.len() + 1);
+        eprintln!(
+            "\nxtask: {} tests passed; `cargo xtask prerelease` runs the slow ones",
+            durations.len() + 1
+        );
     } else {
-        let list = output(&nextest("list", "default", &["--message-format=oneline"])?).ok_or("cannot list the tests")?;
+        let list = output(&nextest("list", "default", &["--message-format=oneline"])?)
+            .ok_or("cannot list the tests")?;
         // The test of the package is not in the list.
         let left_out = list.lines().count() + 1 - durations.len();
-        eprintln!("\nxtask: {} tests passed; {left_out} tests that need root were left out", durations.len());
+        eprintln!(
+            "\nxtask: {} tests passed; {left_out} tests that need root were left out",
+            durations.len()
+        );
     }
     Ok(())
 }
 
-/// Installs what the tests need, and builds them. Creates the roots of test machines meanwhile, if the user is root.
+/// Installs what the tests need, and builds them. Creates the roots of test machines meanwhile, if
+/// the user is root.
 pub(crate) fn build() -> Result<(), Failure> {
     install(&[FOR_UNPRIVILEGED_TESTS, if is_root() { FOR_ROOT_TESTS } else { &[] }])?;
     setup::wasm()?;
@@ -86,7 +108,8 @@ pub(crate) fn run_long(arguments: &[&str], variables: &[(&str, &str)]) -> Result
 }
 
 fn nextest(subcommand: &str, profile: &str, arguments: &[&str]) -> Result<Vec<String>, Failure> {
-    let command = ["cargo", "nextest", subcommand, "--config-file=xtask/nextest.toml", "--profile", profile];
+    let command =
+        ["cargo", "nextest", subcommand, "--config-file=xtask/nextest.toml", "--profile", profile];
     let arguments = arguments.iter().map(|&argument| argument.to_owned());
     Ok(command.map(str::to_owned).into_iter().chain(selection()?).chain(arguments).collect())
 }
@@ -95,8 +118,12 @@ fn nextest(subcommand: &str, profile: &str, arguments: &[&str]) -> Result<Vec<St
 fn parse_durations(report: &str) -> Vec<(f64, String)> {
     let testcases = report.lines().filter_map(|line| line.trim_start().strip_prefix("<testcase"));
     let parse = |testcase: &str| {
-        let attribute = |name: &str| testcase.split_once(&format!(" {name}=\""))?.1.split('"').next();
-        Some((attribute("time")?.parse().ok()?, format!("{} {}", attribute("classname")?, attribute("name")?)))
+        let attribute =
+            |name: &str| testcase.split_once(&format!(" {name}=\""))?.1.split('"').next();
+        Some((
+            attribute("time")?.parse().ok()?,
+            format!("{} {}", attribute("classname")?, attribute("name")?),
+        ))
     };
     testcases.filter_map(parse).collect()
 }

@@ -21,7 +21,8 @@ enum ToolSource {
     Debian(&'static str),
     /// A target of rustup.
     RustTarget(&'static str),
-    /// A crate and its version, of which conda-forge has a finished build. Without `micromamba`, cargo compiles it.
+    /// A crate and its version, of which conda-forge has a finished build. Without `micromamba`,
+    /// cargo compiles it.
     CondaForge(&'static str, &'static str),
     /// A package of conda-forge and its version, which is never compiled.
     CondaForgeOnly(&'static str, &'static str),
@@ -32,24 +33,36 @@ enum ToolSource {
 /// Defines a tool that is present if a command succeeds.
 macro_rules! tool {
     ($source:expr, $needed_for:literal, $command:expr) => {
-        Tool { needed_for: $needed_for, is_present: || output(&$command).is_some(), source: $source }
+        Tool {
+            needed_for: $needed_for,
+            is_present: || output(&$command).is_some(),
+            source: $source,
+        }
     };
 }
 
-const MMDEBSTRAP: Tool = tool!(Debian("mmdebstrap"), "machines with Debian", ["mmdebstrap", "--version"]);
+const MMDEBSTRAP: Tool =
+    tool!(Debian("mmdebstrap"), "machines with Debian", ["mmdebstrap", "--version"]);
 
 const DPKG: Tool = tool!(Debian("dpkg"), "the Debian package", ["dpkg-deb", "--version"]);
 
 pub(crate) const FOR_BENCHES: &[Tool] = &[MMDEBSTRAP];
 
-pub(crate) const FOR_PACKAGES: &[Tool] = &[DPKG, tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"])];
+pub(crate) const FOR_PACKAGES: &[Tool] =
+    &[DPKG, tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"])];
 
 /// Every user can install these.
 pub(crate) const FOR_UNPRIVILEGED_TESTS: &[Tool] = &[
-    tool!(CondaForge("cargo-nextest", "0.9.132"), "running tests", ["cargo", "nextest", "--version"]),
+    tool!(
+        CondaForge("cargo-nextest", "0.9.132"),
+        "running tests",
+        ["cargo", "nextest", "--version"]
+    ),
     Tool {
         needed_for: "tests of modules with WASI imports",
-        is_present: || Toolchain::find(&Environment::new(std::env::vars_os()), Target::Wasip2).is_ok(),
+        is_present: || {
+            Toolchain::find(&Environment::new(std::env::vars_os()), Target::Wasip2).is_ok()
+        },
         source: RustTarget("wasm32-wasip2"),
     },
 ];
@@ -65,10 +78,16 @@ pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
     tool!(Debian("procps"), "tests of processes", ["ps", "--version"]),
     tool!(Debian("python3-pip"), "machines with Alpine", ["python3", "-m", "pip", "--version"]),
     tool!(Debian("qemu-utils"), "machines with Alpine", ["qemu-img", "--version"]),
-    tool!(Debian("skopeo"), "tests that read bundles with another program", ["skopeo", "--version"]),
+    tool!(
+        Debian("skopeo"),
+        "tests that read bundles with another program",
+        ["skopeo", "--version"]
+    ),
     Tool {
         needed_for: "tests that run programs in another root directory",
-        is_present: || output(&["busybox", "true"]).is_some() && output(&["ldd", "/bin/busybox"]).is_none(),
+        is_present: || {
+            output(&["busybox", "true"]).is_some() && output(&["ldd", "/bin/busybox"]).is_none()
+        },
         source: Debian("busybox-static"),
     },
 ];
@@ -84,31 +103,48 @@ pub(crate) const FOR_SLOW_TESTS: &[Tool] = &[
     },
     Tool {
         needed_for: "tests of a module from outside the workspace",
-        is_present: || output(&["cargo", "component", "--version"]).is_some_and(|version| version.contains(" 0.21.")),
+        is_present: || {
+            output(&["cargo", "component", "--version"])
+                .is_some_and(|version| version.contains(" 0.21."))
+        },
         source: Crate("cargo-component", "0.21.1"),
     },
 ];
 
-pub(crate) const FOR_WINDOWS: &[Tool] =
-    &[tool!(Debian("gcc-mingw-w64-x86-64"), "the controller for Windows", ["x86_64-w64-mingw32-gcc", "--version"])];
+pub(crate) const FOR_WINDOWS: &[Tool] = &[tool!(
+    Debian("gcc-mingw-w64-x86-64"),
+    "the controller for Windows",
+    ["x86_64-w64-mingw32-gcc", "--version"]
+)];
 
 pub(crate) const FOR_CROSS: &[Tool] = &[
     tool!(Debian("wine wine64"), "running the controller for Windows", ["wine", "--version"]),
-    tool!(Debian("python3-venv"), "the C compiler for macOS", ["python3", "-c", "import ensurepip"]),
+    tool!(
+        Debian("python3-venv"),
+        "the C compiler for macOS",
+        ["python3", "-c", "import ensurepip"]
+    ),
 ];
 
-pub(crate) const FOR_CHECKS: &[Tool] =
-    &[tool!(CondaForge("cargo-deny", "0.19.0"), "the check of dependencies", ["cargo", "deny", "--version"])];
+pub(crate) const FOR_CHECKS: &[Tool] = &[tool!(
+    CondaForge("cargo-deny", "0.19.0"),
+    "the check of dependencies",
+    ["cargo", "deny", "--version"]
+)];
 
 pub(crate) const FOR_SITE: &[Tool] = &[Tool {
     needed_for: "the documentation site",
-    is_present: || output(&["mdbook", "--version"]).is_some_and(|version| version.contains(" v0.5.")),
+    is_present: || {
+        output(&["mdbook", "--version"]).is_some_and(|version| version.contains(" v0.5."))
+    },
     source: CondaForgeOnly("mdbook", "0.5.2"),
 }];
 
-/// Returns true if one of the tools is missing, and only `micromamba` could install it, which is missing too.
+/// Returns true if one of the tools is missing, and only `micromamba` could install it, which is
+/// missing too.
 pub(crate) fn lacks_micromamba_for(tools: &[Tool]) -> bool {
-    tools.iter().any(|tool| matches!(tool.source, CondaForgeOnly(..)) && !(tool.is_present)()) && !has_micromamba()
+    tools.iter().any(|tool| matches!(tool.source, CondaForgeOnly(..)) && !(tool.is_present)())
+        && !has_micromamba()
 }
 
 fn has_micromamba() -> bool {
@@ -117,9 +153,11 @@ fn has_micromamba() -> bool {
 
 /// Installs the missing tools, those from Debian with one command.
 ///
-/// If Debian's packages cannot be installed here, it installs nothing, and the error names all that is missing.
+/// If Debian's packages cannot be installed here, it installs nothing, and the error names all that
+/// is missing.
 pub(crate) fn install(groups: &[&[Tool]]) -> Result<(), Failure> {
-    let missing = || groups.iter().copied().flatten().filter(|tool| !(tool.is_present)()).collect::<Vec<_>>();
+    let missing =
+        || groups.iter().copied().flatten().filter(|tool| !(tool.is_present)()).collect::<Vec<_>>();
     let tools = missing();
     if tools.is_empty() {
         return Ok(());
@@ -130,16 +168,23 @@ pub(crate) fn install(groups: &[&[Tool]]) -> Result<(), Failure> {
             return Err(describe_missing(&tools));
         }
         run(&["apt-get", "update", "-qq"])?;
-        let install = ["apt-get", "install", "-qq", "--yes", "--no-install-recommends", "--no-remove"];
-        run_with(&[&install, packages.as_slice()].concat(), &[("DEBIAN_FRONTEND", "noninteractive")])?;
+        let install =
+            ["apt-get", "install", "-qq", "--yes", "--no-install-recommends", "--no-remove"];
+        run_with(
+            &[&install, packages.as_slice()].concat(),
+            &[("DEBIAN_FRONTEND", "noninteractive")],
+        )?;
     }
     for tool in tools {
         match tool.source {
             Debian(_) => {}
             RustTarget(target) => run(&["rustup", "target", "add", target])?,
-            CondaForge(name, version) | CondaForgeOnly(name, version) if has_micromamba() => install_from_conda(name, version)?,
+            CondaForge(name, version) | CondaForgeOnly(name, version) if has_micromamba() => {
+                install_from_conda(name, version)?
+            }
             CondaForgeOnly(..) => {}
-            // Without optimisation it compiles three times as fast, and these tools mostly wait for other programs.
+            // Without optimisation it compiles three times as fast, and these tools mostly wait for
+            // other programs.
             CondaForge(name, version) | Crate(name, version) => {
                 run(&["cargo", "install", "--locked", "--debug", &format!("{name}@{version}")])?;
             }
@@ -153,18 +198,33 @@ fn install_from_conda(name: &str, version: &str) -> Result<(), Failure> {
     let prefix = tools_directory()?;
     let action = if prefix.join("conda-meta").is_dir() { "install" } else { "create" };
     let (prefix, package) = (format!("--prefix={}", prefix.display()), format!("{name}={version}"));
-    run(&["micromamba", action, "--quiet", "--yes", &prefix, "--override-channels", "--channel=conda-forge", &package])
+    run(&[
+        "micromamba",
+        action,
+        "--quiet",
+        "--yes",
+        &prefix,
+        "--override-channels",
+        "--channel=conda-forge",
+        &package,
+    ])
 }
 
 fn debian_packages(tools: &[&Tool]) -> Vec<&'static str> {
-    let packages = tools.iter().filter_map(|tool| if let Debian(packages) = tool.source { Some(packages) } else { None });
+    let packages = tools
+        .iter()
+        .filter_map(|tool| if let Debian(packages) = tool.source { Some(packages) } else { None });
     packages.flat_map(str::split_whitespace).collect()
 }
 
 fn describe_missing(tools: &[&Tool]) -> Failure {
     let mut message = "these programs are missing:".to_owned();
     for tool in tools {
-        let (Debian(name) | RustTarget(name) | CondaForge(name, _) | CondaForgeOnly(name, _) | Crate(name, _)) = tool.source;
+        let (Debian(name)
+        | RustTarget(name)
+        | CondaForge(name, _)
+        | CondaForgeOnly(name, _)
+        | Crate(name, _)) = tool.source;
         message += &format!("\n  {name}, for {}", tool.needed_for);
         if let CondaForgeOnly(_, version) = tool.source {
             message += &format!(" (put version {version} or `micromamba` on the PATH)");
@@ -172,7 +232,8 @@ fn describe_missing(tools: &[&Tool]) -> Failure {
     }
     let packages = debian_packages(tools).join(" ");
     if !packages.is_empty() {
-        message += &format!("\nhint: on Debian, run `sudo apt-get install {packages}`, and try again");
+        message +=
+            &format!("\nhint: on Debian, run `sudo apt-get install {packages}`, and try again");
     }
     message
 }

@@ -29,7 +29,9 @@ pub enum AssetNameError {
     #[error(transparent)]
     Digest(#[from] DigestError),
     /// The text has the `secret:` prefix, but the slot is malformed.
-    #[error("invalid slot: expected 1 to {MAX_SLOT} letters, digits, `_`, `-`, `.`, `:`, `/` or `#`")]
+    #[error(
+        "invalid slot: expected 1 to {MAX_SLOT} letters, digits, `_`, `-`, `.`, `:`, `/` or `#`"
+    )]
     Slot,
 }
 
@@ -65,7 +67,8 @@ mod tests {
             assert_eq!(name.parse::<AssetName>().unwrap().to_string(), name);
         }
         let long = format!("secret:{}", "a".repeat(513));
-        for bad in ["", "secret:", "secret:a b", "secret:\n", "sha256:", "file.motd/content", &long] {
+        for bad in ["", "secret:", "secret:a b", "secret:\n", "sha256:", "file.motd/content", &long]
+        {
             assert!(bad.parse::<AssetName>().is_err(), "{bad}");
         }
     }

@@ -1,6 +1,7 @@
 //! Audit trail: every host call of a run, and whether it was allowed.
 //!
-//! The trail is written to `tracing`, in spans for the run, the resource and the phase. It holds names and paths, never content.
+//! The trail is written to `tracing`, in spans for the run, the resource and the phase. It holds
+//! names and paths, never content.
 
 use std::sync::{Mutex, OnceLock, PoisonError};
 
@@ -47,7 +48,10 @@ pub struct AuditTrail {
 
 impl Default for AuditTrail {
     fn default() -> Self {
-        Self { run: tracing::info_span!(parent: None, "run", manifest = Empty, id = Empty), records: OnceLock::new() }
+        Self {
+            run: tracing::info_span!(parent: None, "run", manifest = Empty, id = Empty),
+            records: OnceLock::new(),
+        }
     }
 }
 
@@ -64,17 +68,30 @@ impl AuditTrail {
     }
 
     /// Logs a call of the attempt that has these permissions.
-    pub fn add(&self, span: &Span, permissions: &Permissions, phase: Phase, call: &str, subject: &str, verdict: AccessVerdict) {
+    pub fn add(
+        &self,
+        span: &Span,
+        permissions: &Permissions,
+        phase: Phase,
+        call: &str,
+        subject: &str,
+        verdict: AccessVerdict,
+    ) {
         let (resource, module) = (&permissions.resource, &permissions.module.name);
         // The format JSON lists the entered spans, not the parent of an event.
         let _entered = span.enter();
         match &verdict {
             AccessVerdict::Allowed => tracing::trace!(%call, %subject, "host call allowed"),
-            AccessVerdict::Denied(rule) => tracing::warn!(%call, %subject, %rule, "host call denied"),
-            AccessVerdict::TooLate => tracing::warn!(%call, %subject, "host call after the deadline"),
+            AccessVerdict::Denied(rule) => {
+                tracing::warn!(%call, %subject, %rule, "host call denied")
+            }
+            AccessVerdict::TooLate => {
+                tracing::warn!(%call, %subject, "host call after the deadline")
+            }
         }
         if let Some(records) = self.records.get() {
-            let [resource, module, call, subject] = [resource, module, call, subject].map(str::to_owned);
+            let [resource, module, call, subject] =
+                [resource, module, call, subject].map(str::to_owned);
             records.lock().unwrap_or_else(PoisonError::into_inner).push(AuditRecord {
                 resource,
                 module,
@@ -93,6 +110,9 @@ impl AuditTrail {
 
     /// Returns the records since [`keep`](Self::keep), oldest first.
     pub fn records(&self) -> Vec<AuditRecord> {
-        self.records.get().map(|records| records.lock().unwrap_or_else(PoisonError::into_inner).clone()).unwrap_or_default()
+        self.records
+            .get()
+            .map(|records| records.lock().unwrap_or_else(PoisonError::into_inner).clone())
+            .unwrap_or_default()
     }
 }

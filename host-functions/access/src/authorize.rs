@@ -28,7 +28,9 @@ pub fn authorize(
     request: &AccessRequest,
     resolved: Option<&[u8]>,
 ) -> Result<(), Box<Denial>> {
-    let permitted = || request.permissions.iter().try_for_each(|permission| check(context, permission, resolved));
+    let permitted = || {
+        request.permissions.iter().try_for_each(|permission| check(context, permission, resolved))
+    };
     let allowed = by_phase(context, request).and_then(|()| permitted());
     allowed.map_err(|rule| Box::new(Denial::new(context.permissions, request, rule)))
 }
@@ -52,35 +54,67 @@ fn by_phase(context: &AuthorizationContext<'_>, request: &AccessRequest) -> Resu
     Ok(())
 }
 
-fn check(context: &AuthorizationContext<'_>, permission: &Permission, resolved: Option<&[u8]>) -> Result<(), DenialRule> {
+fn check(
+    context: &AuthorizationContext<'_>,
+    permission: &Permission,
+    resolved: Option<&[u8]>,
+) -> Result<(), DenialRule> {
     let permissions = context.permissions;
     match permission {
-        Permission::Path { path, operation } => paths::check(context, path.as_bytes(), *operation, resolved),
+        Permission::Path { path, operation } => {
+            paths::check(context, path.as_bytes(), *operation, resolved)
+        }
         Permission::Backups { path } => paths::check_backups(context, path.as_bytes(), resolved),
-        Permission::LinkTarget { path, target } => paths::check_link(context, resolved.unwrap_or(path.as_bytes()), target),
+        Permission::LinkTarget { path, target } => {
+            paths::check_link(context, resolved.unwrap_or(path.as_bytes()), target)
+        }
         Permission::Attributes(attributes) => paths::check_attributes(context, attributes),
-        Permission::Content => when(!permissions.conceals_content(), || DenialRule::SensitiveContent),
-        Permission::Staged { name } => when(context.staging_name == Some(name.as_str()), || DenialRule::StagingName),
+        Permission::Content => {
+            when(!permissions.conceals_content(), || DenialRule::SensitiveContent)
+        }
+        Permission::Staged { name } => {
+            when(context.staging_name == Some(name.as_str()), || DenialRule::StagingName)
+        }
         Permission::Asset { name, usage } => check_asset(context, name, *usage),
         Permission::Secret { slot } => {
-            let is_own = slot.split_once('/').is_some_and(|(resource, _)| resource == permissions.slots);
+            let is_own =
+                slot.split_once('/').is_some_and(|(resource, _)| resource == permissions.slots);
             when(is_own, || DenialRule::ForeignSecret)
         }
         Permission::Object { domain, verb, name } => permit(context, *domain, verb, name),
-        Permission::ImpliedObject { domain, verb, name } => permit_granted(context, *domain, verb, name),
-        Permission::PackageVersion { verb, name, version } => check_version(context, verb, name, version.as_deref()),
+        Permission::ImpliedObject { domain, verb, name } => {
+            permit_granted(context, *domain, verb, name)
+        }
+        Permission::PackageVersion { verb, name, version } => {
+            check_version(context, verb, name, version.as_deref())
+        }
         Permission::Command { verb, arguments, inputs } => {
             let arguments: Vec<Option<&str>> = arguments.iter().map(Option::as_deref).collect();
             permit_command(context, verb, &arguments, inputs)
         }
-        Permission::SharedAction { interface, verb } => permit_maintenance(context, *interface, verb),
-        Permission::Accounts => {
-            lookup(permissions.requested.contains(&CapabilityRequest::Accounts), permissions.grant.accounts, "accounts")
+        Permission::SharedAction { interface, verb } => {
+            permit_maintenance(context, *interface, verb)
         }
-        Permission::Facts => lookup(permissions.requested.contains(&CapabilityRequest::Facts), permissions.grant.facts, "facts"),
+        Permission::Accounts => lookup(
+            permissions.requested.contains(&CapabilityRequest::Accounts),
+            permissions.grant.accounts,
+            "accounts",
+        ),
+        Permission::Facts => lookup(
+            permissions.requested.contains(&CapabilityRequest::Facts),
+            permissions.grant.facts,
+            "facts",
+        ),
         Permission::Packages => {
             let reads_packages = |capability: &CapabilityRequest| {
-                matches!(capability, CapabilityRequest::Object { interface: HostInterface::Packages, verb: "read", .. })
+                matches!(
+                    capability,
+                    CapabilityRequest::Object {
+                        interface: HostInterface::Packages,
+                        verb: "read",
+                        ..
+                    }
+                )
             };
             lookup(permissions.requested.iter().any(reads_packages), true, "packages")
         }
@@ -99,7 +133,11 @@ fn lookup(is_asked: bool, is_granted: bool, interface: &'static str) -> Result<(
     when(is_granted, || DenialRule::InterfaceNotGranted { interface })
 }
 
-fn check_asset(context: &AuthorizationContext<'_>, asset: &AssetName, usage: AssetUse) -> Result<(), DenialRule> {
+fn check_asset(
+    context: &AuthorizationContext<'_>,
+    asset: &AssetName,
+    usage: AssetUse,
+) -> Result<(), DenialRule> {
     let sensitivity = context.permissions.assets.get(asset).ok_or(DenialRule::AssetNotListed)?;
     match (usage, asset, sensitivity) {
         (AssetUse::Write, ..)
@@ -110,9 +148,15 @@ fn check_asset(context: &AuthorizationContext<'_>, asset: &AssetName, usage: Ass
 }
 
 /// Checks the version that an effect may set for its package.
-fn check_version(context: &AuthorizationContext<'_>, verb: &str, name: &str, version: Option<&str>) -> Result<(), DenialRule> {
+fn check_version(
+    context: &AuthorizationContext<'_>,
+    verb: &str,
+    name: &str,
+    version: Option<&str>,
+) -> Result<(), DenialRule> {
     let permits = |effect: &PermittedEffect| {
-        let has_version = effect.qualifier.as_deref().is_none_or(|qualifier| version == Some(qualifier));
+        let has_version =
+            effect.qualifier.as_deref().is_none_or(|qualifier| version == Some(qualifier));
         effect.permits_object(Domain::Package, verb, name) && has_version
     };
     when(context.permissions.effects.iter().any(permits), || DenialRule::PackageVersion)

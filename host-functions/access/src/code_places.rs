@@ -1,4 +1,5 @@
-//! Paths that a module may write only with the flag `code` in policy, because the system may run them as root.
+//! Paths that a module may write only with the flag `code` in policy, because the system may run
+//! them as root.
 //!
 //! This is a check for mistakes. No list can name every file that some program runs.
 
@@ -7,11 +8,13 @@ use std::sync::LazyLock;
 use super::path::is_beneath;
 use super::path_pattern::PathPattern;
 
-/// Directories for data. Only beneath these does a pattern with wildcards grant writing without `code`.
-const DATA_PLACES: [&str; 9] = ["/data", "/media", "/mnt", "/srv", "/tmp", "/var/backups", "/var/log", "/var/tmp", "/var/www"];
+/// Directories for data. Only beneath these does a pattern with wildcards grant writing without
+/// `code`.
+const DATA_PLACES: [&str; 9] =
+    ["/data", "/media", "/mnt", "/srv", "/tmp", "/var/backups", "/var/log", "/var/tmp", "/var/www"];
 
-/// Places that are known to run code, so that even an exact path needs `code`. With a final `/**`, the directory itself
-/// is one too.
+/// Places that are known to run code, so that even an exact path needs `code`. With a final `/**`,
+/// the directory itself is one too.
 const CODE_PLACES: [&str; 62] = [
     "/bin/**",
     "/boot/**",
@@ -79,16 +82,24 @@ const CODE_PLACES: [&str; 62] = [
 
 static PATTERNS: LazyLock<Vec<PathPattern>> = LazyLock::new(|| {
     let tops = CODE_PLACES.iter().filter_map(|text| text.strip_suffix("/**"));
-    CODE_PLACES.into_iter().chain(tops).map(|text| PathPattern::parse(text).expect("a valid pattern")).collect()
+    CODE_PLACES
+        .into_iter()
+        .chain(tops)
+        .map(|text| PathPattern::parse(text).expect("a valid pattern"))
+        .collect()
 });
 
-/// Returns true if the patterns in `write` need the flag `code` to grant a change of `path`. With `beneath`, the change
-/// covers everything beneath it.
+/// Returns true if the patterns in `write` need the flag `code` to grant a change of `path`. With
+/// `beneath`, the change covers everything beneath it.
 pub fn needs_code(write: &[PathPattern], path: &[u8], beneath: bool) -> bool {
-    if DATA_PLACES.iter().any(|place| place.as_bytes() == path || is_beneath(path, place.as_bytes())) {
+    if DATA_PLACES
+        .iter()
+        .any(|place| place.as_bytes() == path || is_beneath(path, place.as_bytes()))
+    {
         return false;
     }
-    let is_named = !beneath && write.iter().any(|pattern| pattern.is_exact() && pattern.matches(path));
+    let is_named =
+        !beneath && write.iter().any(|pattern| pattern.is_exact() && pattern.matches(path));
     !is_named || PATTERNS.iter().any(|pattern| pattern.matches(path))
 }
 
@@ -102,8 +113,19 @@ mod tests {
 
     #[test]
     fn exact_path_needs_code_in_known_places() {
-        let known = ["/etc/cron.d/x", "/etc/crontab", "/etc/cron.d", "/home/web/.ssh/authorized_keys", "/run/tmpfiles.d/x"];
-        let more = ["/etc/sysusers.d/x", "/etc/security/pam_env.conf", "/usr/share/perl5/x.pm", "/etc/fstab"];
+        let known = [
+            "/etc/cron.d/x",
+            "/etc/crontab",
+            "/etc/cron.d",
+            "/home/web/.ssh/authorized_keys",
+            "/run/tmpfiles.d/x",
+        ];
+        let more = [
+            "/etc/sysusers.d/x",
+            "/etc/security/pam_env.conf",
+            "/usr/share/perl5/x.pm",
+            "/etc/fstab",
+        ];
         for path in known.into_iter().chain(more) {
             assert!(needs(path, path), "{path}");
         }
@@ -115,7 +137,14 @@ mod tests {
     #[test]
     fn wildcard_needs_code_outside_data_places() {
         assert!(!needs("/**", "/srv/app/x") && !needs("/var/www/*", "/var/www/x"));
-        assert!(needs("/**", "/etc/motd") && needs("/opt/app/*", "/opt/app/x") && needs("/srv*/*", "/srv2/x"));
-        assert!(needs_code(&["/opt".parse().unwrap()], b"/opt", true) && !needs_code(&[], b"/srv", true));
+        assert!(
+            needs("/**", "/etc/motd")
+                && needs("/opt/app/*", "/opt/app/x")
+                && needs("/srv*/*", "/srv2/x")
+        );
+        assert!(
+            needs_code(&["/opt".parse().unwrap()], b"/opt", true)
+                && !needs_code(&[], b"/srv", true)
+        );
     }
 }

@@ -4,7 +4,9 @@ use std::fmt;
 
 use super::grant::{Access, Grant};
 use super::objects::pattern::words;
-use super::objects::{CONNECT, Domain, EnvironmentVariable, HostInterface, ProgramInputs, files_run};
+use super::objects::{
+    CONNECT, Domain, EnvironmentVariable, HostInterface, ProgramInputs, files_run,
+};
 use super::permissions::{ModuleLabel, Permissions};
 use super::phase::{Operation, Phase};
 use super::request::AccessRequest;
@@ -170,7 +172,8 @@ impl Denial {
 
     /// Returns the denial of `request` by `rule`.
     pub fn new(permissions: &Permissions, request: &AccessRequest, rule: DenialRule) -> Self {
-        let row = row(permissions, &rule).filter(|_| !would_write_what_runs(&permissions.grant, &rule));
+        let row =
+            row(permissions, &rule).filter(|_| !would_write_what_runs(&permissions.grant, &rule));
         let (call, subject) = (request.function.to_owned(), request.subject.clone());
         Self { call, subject, changes: request.operation.changes(), rule, row }
     }
@@ -184,7 +187,9 @@ fn row(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
             let beneath = if *beneath { format!(", \"{path}/**\"") } else { String::new() };
             format!("files {{ {} = [\"{path}\"{beneath}] }}", access.as_str())
         }
-        DenialRule::SecretFile { path } => format!("files {{ secrets = [\"{}\"] }}", literal(path)?),
+        DenialRule::SecretFile { path } => {
+            format!("files {{ secrets = [\"{}\"] }}", literal(path)?)
+        }
         DenialRule::PrivilegeFlag { flag, .. } => format!("files {{ {flag} = true }}"),
         DenialRule::ObjectNotGranted { domain, verb, name } => object_row(*domain, verb, name)?,
         DenialRule::CommandNotGranted { verb, arguments, inputs, .. } => {
@@ -199,12 +204,18 @@ fn row(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
                 lines => format!("processes {{\n    {verb} = [{arguments}]\n{lines}  }}"),
             }
         }
-        DenialRule::MaintenanceNotGranted { interface, verb } => format!("{} {{ verbs = [\"{verb}\"] }}", interface.as_str()),
+        DenialRule::MaintenanceNotGranted { interface, verb } => {
+            format!("{} {{ verbs = [\"{verb}\"] }}", interface.as_str())
+        }
         _ => return None,
     };
     let ModuleLabel { name, digest } = &permissions.module;
     // Only modules that are not built in are identified by their digest.
-    let digest = if permissions.grant.builtin { String::new() } else { format!("  digest = \"{digest}\"\n") };
+    let digest = if permissions.grant.builtin {
+        String::new()
+    } else {
+        format!("  digest = \"{digest}\"\n")
+    };
     Some(format!("module \"{name}\" {{\n{digest}  {setting}\n}}"))
 }
 
@@ -219,10 +230,15 @@ fn input_lines(inputs: &ProgramInputs) -> Option<String> {
         let variables = inputs.environment.iter().map(quoted).collect::<Option<Vec<_>>>()?;
         lines += &format!("    environment = [{}]\n", variables.join(", "));
     }
-    let lists =
-        [("directories", inputs.directory.as_slice()), ("users", inputs.user.as_slice()), ("groups", inputs.group.as_slice())];
+    let lists = [
+        ("directories", inputs.directory.as_slice()),
+        ("users", inputs.user.as_slice()),
+        ("groups", inputs.group.as_slice()),
+    ];
     for (name, values) in lists.into_iter().filter(|(_, values)| !values.is_empty()) {
-        let quoted = values.iter().map(|value| literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
+        let quoted = values
+            .iter()
+            .map(|value| literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
         lines += &format!("    {name} = [{}]\n", quoted.collect::<Option<Vec<_>>>()?.join(", "));
     }
     Some(inputs.flags().fold(lines, |lines, flag| format!("{lines}    {flag} = true\n")))
@@ -239,8 +255,11 @@ fn would_write_what_runs(grant: &Grant, rule: &DenialRule) -> bool {
     !grant.builtin
         && match rule {
             DenialRule::CommandNotGranted { verb: "run", arguments, inputs, .. } => {
-                let mut words =
-                    arguments.iter().flatten().flat_map(|argument| words(argument)).chain(inputs.directory.as_deref());
+                let mut words = arguments
+                    .iter()
+                    .flatten()
+                    .flat_map(|argument| words(argument))
+                    .chain(inputs.directory.as_deref());
                 words.any(|word| grant.files.may_write(word.as_bytes(), true))
             }
             DenialRule::CommandNotGranted { arguments, .. } => {
@@ -262,7 +281,9 @@ fn object_row(domain: Domain, verb: &str, name: &str) -> Option<String> {
         Domain::Group => "groups",
         Domain::Parameter => "parameters",
         Domain::Firewall => "tables",
-        Domain::Process if verb == CONNECT => return Some(format!("processes {{ {verb} = [\"{name}\"] }}")),
+        Domain::Process if verb == CONNECT => {
+            return Some(format!("processes {{ {verb} = [\"{name}\"] }}"));
+        }
         Domain::Process => return Some(format!("processes {{ {verb} = [[\"{name}\", \"**\"]] }}")),
     };
     let interface = domain.interface().as_str();

@@ -48,7 +48,13 @@ mod tests {
     fn parse_accepts_only_canonical_digest() {
         let digest = Digest([0xab; 32]);
         assert_eq!(digest.to_string().parse(), Ok(digest));
-        for bad in ["", "sha256:", "sha256:ab", &digest.to_string().to_uppercase(), &digest.to_string()[7..]] {
+        for bad in [
+            "",
+            "sha256:",
+            "sha256:ab",
+            &digest.to_string().to_uppercase(),
+            &digest.to_string()[7..],
+        ] {
             assert_eq!(bad.parse::<Digest>(), Err(DigestError), "{bad}");
         }
         assert_eq!(format!("sha256:{}", "AB".repeat(32)).parse::<Digest>(), Err(DigestError));

@@ -16,7 +16,9 @@ pub const MAKE_DIRECTORY: &str = "make-directory";
 pub const PATH_ACTIONS: [&str; 3] = ["read", "write", MAKE_DIRECTORY];
 
 /// One object, or tree of files, that a resource may touch.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct PermittedEffect {
     /// `path`, or the name of another domain of objects.
     pub domain: String,
@@ -51,13 +53,15 @@ impl PermittedEffect {
 
     /// Returns true if the effect allows this access to everything beneath the directory `path`.
     pub fn permits_beneath(&self, access: Access, path: &[u8]) -> bool {
-        self.is_for(access) && self.tree().is_some_and(|tree| tree == path || is_beneath(path, tree))
+        self.is_for(access)
+            && self.tree().is_some_and(|tree| tree == path || is_beneath(path, tree))
     }
 
     /// Returns true if the effect allows `verb` on the object `name`. Every effect on an object
     /// includes reading it.
     pub fn permits_object(&self, domain: Domain, verb: &str, name: &str) -> bool {
-        let is_named = self.key == name.as_bytes() || (domain == Domain::Process && self.key == ANY.as_bytes());
+        let is_named = self.key == name.as_bytes()
+            || (domain == Domain::Process && self.key == ANY.as_bytes());
         let has_verb = verb == "read" || self.actions.iter().any(|action| action == verb);
         self.domain == domain.as_str() && is_named && has_verb
     }
@@ -69,20 +73,34 @@ impl PermittedEffect {
         (writes && self.tree().is_none()).then_some(&self.key[..])
     }
 
-    /// Returns what `effects` allow in `/home/USER`, moved to the real `home`, if one of them asks for that.
+    /// Returns what `effects` allow in `/home/USER`, moved to the real `home`, if one of them asks
+    /// for that.
     pub fn in_home(effects: &[Self], user: &str, home: &str) -> Vec<Self> {
-        let follows_home =
-            |effect: &Self| effect.permits_object(Domain::User, "read", user) && effect.qualifier.as_deref() == Some("home");
+        let follows_home = |effect: &Self| {
+            effect.permits_object(Domain::User, "read", user)
+                && effect.qualifier.as_deref() == Some("home")
+        };
         let usual = format!("/home/{user}");
         let moved = |effect: &Self| {
-            let rest = effect.key.strip_prefix(usual.as_bytes()).filter(|rest| rest.is_empty() || rest.starts_with(b"/"))?;
-            let moved = Self { key: [home.trim_end_matches('/').as_bytes(), rest].concat(), ..effect.clone() };
+            let rest = effect
+                .key
+                .strip_prefix(usual.as_bytes())
+                .filter(|rest| rest.is_empty() || rest.starts_with(b"/"))?;
+            let moved = Self {
+                key: [home.trim_end_matches('/').as_bytes(), rest].concat(),
+                ..effect.clone()
+            };
             (effect.domain == PATH && !effects.contains(&moved)).then_some(moved)
         };
         // A home beneath the usual one would be moved again at each call.
         let is_nested = is_beneath(home.as_bytes(), usual.as_bytes());
-        let originals = effects.iter().filter(|effect| !(is_nested && effect.key.starts_with(home.as_bytes())));
-        if effects.iter().any(follows_home) { originals.filter_map(moved).collect() } else { Vec::new() }
+        let originals =
+            effects.iter().filter(|effect| !(is_nested && effect.key.starts_with(home.as_bytes())));
+        if effects.iter().any(follows_home) {
+            originals.filter_map(moved).collect()
+        } else {
+            Vec::new()
+        }
     }
 
     fn has(&self, path: &[u8]) -> bool {
@@ -124,7 +142,10 @@ mod tests {
         assert!(!tree.permits(Access::Write, b"/srv"));
         assert!(!tree.permits(Access::Write, b"/srvx"));
         assert!(!tree.permits(Access::Read, b"/srv/a"), "writing does not include reading");
-        assert!(tree.permits_beneath(Access::Write, b"/srv") && tree.permits_beneath(Access::Write, b"/srv/a"));
+        assert!(
+            tree.permits_beneath(Access::Write, b"/srv")
+                && tree.permits_beneath(Access::Write, b"/srv/a")
+        );
         assert!(effect("/**", &["read"]).permits(Access::Read, b"/x"));
     }
 
@@ -133,7 +154,11 @@ mod tests {
         let parent = effect("/srv", &["read", MAKE_DIRECTORY]);
         assert!(parent.permits_making(b"/srv") && parent.permits(Access::Read, b"/srv"));
         assert!(!parent.permits(Access::Write, b"/srv") && !parent.permits_making(b"/srv/a"));
-        assert_eq!((parent.claim(), parent.written_path()), (None, Some(&b"/srv"[..])), "something may be staged beside it");
+        assert_eq!(
+            (parent.claim(), parent.written_path()),
+            (None, Some(&b"/srv"[..])),
+            "something may be staged beside it"
+        );
         assert!(!effect("/srv", &["read", "write"]).permits_making(b"/srv"));
     }
 
@@ -150,8 +175,16 @@ mod tests {
         assert!(!nginx.permits_object(Domain::Package, "install", "nginx-full"));
         assert!(!nginx.permits_object(Domain::Unit, "install", "nginx"));
         assert_eq!(nginx.claim(), Some(("package", &b"nginx"[..])));
-        assert!(of(Domain::Process, "*", "run").permits_object(Domain::Process, "run", "/bin/true"));
-        assert!(!of(Domain::Package, "*", "install").permits_object(Domain::Package, "install", "nginx"));
+        assert!(of(Domain::Process, "*", "run").permits_object(
+            Domain::Process,
+            "run",
+            "/bin/true"
+        ));
+        assert!(!of(Domain::Package, "*", "install").permits_object(
+            Domain::Package,
+            "install",
+            "nginx"
+        ));
         assert_eq!(of(Domain::Process, "/bin/true", "run").claim(), None, "a program is nobody's");
         assert_eq!(of(Domain::User, "web", "read").claim(), None);
         assert_eq!(of(Domain::Group, "web", "join").claim(), None, "many may be in one group");
@@ -159,11 +192,19 @@ mod tests {
 
     #[test]
     fn effects_follow_home_only_on_request() {
-        let user = PermittedEffect { domain: "user".into(), qualifier: Some("home".into()), ..effect("git", &["read"]) };
-        let mut effects = vec![effect("/home/git/a", &["write"]), effect("/home/gitea/a", &["write"])];
+        let user = PermittedEffect {
+            domain: "user".into(),
+            qualifier: Some("home".into()),
+            ..effect("git", &["read"])
+        };
+        let mut effects =
+            vec![effect("/home/git/a", &["write"]), effect("/home/gitea/a", &["write"])];
         assert_eq!(PermittedEffect::in_home(&effects, "git", "/srv"), []);
         effects.push(user);
-        assert_eq!(PermittedEffect::in_home(&effects, "git", "/srv/"), [effect("/srv/a", &["write"])]);
+        assert_eq!(
+            PermittedEffect::in_home(&effects, "git", "/srv/"),
+            [effect("/srv/a", &["write"])]
+        );
         assert_eq!(PermittedEffect::in_home(&effects, "gitea", "/srv"), []);
         effects.extend(PermittedEffect::in_home(&effects, "git", "/home/git/x"));
         assert_eq!(PermittedEffect::in_home(&effects, "git", "/home/git/x"), []);
@@ -173,7 +214,11 @@ mod tests {
     fn effects_that_change_are_claimed() {
         assert_eq!(effect("/a", &["read"]).claim(), None);
         assert_eq!(effect("/a", &["read", "write"]).claim(), Some(("path", &b"/a"[..])));
-        assert_eq!(effect("/a", &["frobnicate"]).claim(), Some(("path", &b"/a"[..])), "an unknown action may change");
+        assert_eq!(
+            effect("/a", &["frobnicate"]).claim(),
+            Some(("path", &b"/a"[..])),
+            "an unknown action may change"
+        );
         assert_eq!(effect("/a", &[]).claim(), None);
     }
 }

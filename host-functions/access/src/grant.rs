@@ -9,8 +9,8 @@ use super::objects::{ANY, HostInterface, NamePattern, NamePatternError, ObjectGr
 use super::path_pattern::{PathPattern, PatternError};
 use crate::text::truncate;
 
-/// Flags of [`FileGrant`] that a resource may list among its capabilities, in the form `files.chown`. A suggested
-/// policy then sets them.
+/// Flags of [`FileGrant`] that a resource may list among its capabilities, in the form
+/// `files.chown`. A suggested policy then sets them.
 pub const FILE_FLAGS: [&str; 3] = ["chown", "links", "setuid"];
 
 /// Capability with which a resource of a built-in type reads files that hold a secret.
@@ -19,7 +19,8 @@ pub const READ_SECRET_FILES: &str = "files.secrets";
 /// Capability of a resource that names the command which takes its change back.
 pub const NAMES_UNDO: &str = "processes.undo";
 
-/// Returns true if a capability of a resource only qualifies another one, so that its module need not request it.
+/// Returns true if a capability of a resource only qualifies another one, so that its module need
+/// not request it.
 pub fn is_qualifier(capability: &str) -> bool {
     [READ_SECRET_FILES, NAMES_UNDO].contains(&capability)
         || capability.strip_prefix("files.").is_some_and(|flag| FILE_FLAGS.contains(&flag))
@@ -75,9 +76,12 @@ impl FileGrant {
         }
     }
 
-    /// Returns true if `path` is writable. With `beneath`, also if something beneath it is, unless it is `/`.
+    /// Returns true if `path` is writable. With `beneath`, also if something beneath it is, unless
+    /// it is `/`.
     pub fn may_write(&self, path: &[u8], beneath: bool) -> bool {
-        self.write.iter().any(|pattern| pattern.matches(path) || (beneath && path != b"/" && pattern.touches_beneath(path)))
+        self.write.iter().any(|pattern| {
+            pattern.matches(path) || (beneath && path != b"/" && pattern.touches_beneath(path))
+        })
     }
 }
 
@@ -103,7 +107,8 @@ impl Grant {
         }
     }
 
-    /// Grants everything that the module requests. Built-in modules get this on a node without a policy.
+    /// Grants everything that the module requests. Built-in modules get this on a node without a
+    /// policy.
     pub fn requested(builtin: bool) -> Self {
         let everything = vec![PathPattern::root(), PathPattern::everything()];
         let files = FileGrant {
@@ -116,7 +121,14 @@ impl Grant {
             links: true,
             code: true,
         };
-        Self { builtin, files, accounts: true, objects: ObjectGrant::requested(), facts: true, limits: GrantedLimits::default() }
+        Self {
+            builtin,
+            files,
+            accounts: true,
+            objects: ObjectGrant::requested(),
+            facts: true,
+            limits: GrantedLimits::default(),
+        }
     }
 }
 
@@ -216,24 +228,42 @@ impl CapabilityRequest {
     ///   shared action with the scope `*`.
     ///
     /// Other interfaces need no request.
-    pub fn parse(interface: &str, action: &str, scope: &str) -> Result<Self, CapabilityRequestError> {
+    pub fn parse(
+        interface: &str,
+        action: &str,
+        scope: &str,
+    ) -> Result<Self, CapabilityRequestError> {
         match interface {
             "files" => {
-                let access = Access::parse(action)
-                    .ok_or_else(|| CapabilityRequestError::Action { interface: "files", action: truncate(action, 80) })?;
-                Ok(CapabilityRequest::Files(access, PathPattern::parse(scope).map_err(CapabilityRequestError::Pattern)?))
+                let access =
+                    Access::parse(action).ok_or_else(|| CapabilityRequestError::Action {
+                        interface: "files",
+                        action: truncate(action, 80),
+                    })?;
+                Ok(CapabilityRequest::Files(
+                    access,
+                    PathPattern::parse(scope).map_err(CapabilityRequestError::Pattern)?,
+                ))
             }
-            "accounts" if action == "read" => read_all("accounts", action, scope).map(|()| CapabilityRequest::Accounts),
+            "accounts" if action == "read" => {
+                read_all("accounts", action, scope).map(|()| CapabilityRequest::Accounts)
+            }
             "facts" => read_all("facts", action, scope).map(|()| CapabilityRequest::Facts),
             _ => match HostInterface::parse(interface) {
                 Some(interface) => object(interface, action, scope),
-                None => Err(CapabilityRequestError::Interface { interface: truncate(interface, 80) }),
+                None => {
+                    Err(CapabilityRequestError::Interface { interface: truncate(interface, 80) })
+                }
             },
         }
     }
 }
 
-fn read_all(interface: &'static str, action: &str, scope: &str) -> Result<(), CapabilityRequestError> {
+fn read_all(
+    interface: &'static str,
+    action: &str,
+    scope: &str,
+) -> Result<(), CapabilityRequestError> {
     match (action, scope) {
         ("read", "*") => Ok(()),
         ("read", _) => Err(CapabilityRequestError::Scope { interface, scope: truncate(scope, 80) }),
@@ -241,14 +271,25 @@ fn read_all(interface: &'static str, action: &str, scope: &str) -> Result<(), Ca
     }
 }
 
-fn object(interface: HostInterface, action: &str, scope: &str) -> Result<CapabilityRequest, CapabilityRequestError> {
+fn object(
+    interface: HostInterface,
+    action: &str,
+    scope: &str,
+) -> Result<CapabilityRequest, CapabilityRequestError> {
     let Some(verb) = interface.verb(action) else {
-        return Err(CapabilityRequestError::Action { interface: interface.as_str(), action: truncate(action, 80) });
+        return Err(CapabilityRequestError::Action {
+            interface: interface.as_str(),
+            action: truncate(action, 80),
+        });
     };
     if interface.maintenance().contains(&verb) && scope != ANY {
-        return Err(CapabilityRequestError::Scope { interface: interface.as_str(), scope: truncate(scope, 80) });
+        return Err(CapabilityRequestError::Scope {
+            interface: interface.as_str(),
+            scope: truncate(scope, 80),
+        });
     }
-    let names = scope.parse().map_err(|source| CapabilityRequestError::Names { interface, source })?;
+    let names =
+        scope.parse().map_err(|source| CapabilityRequestError::Names { interface, source })?;
     Ok(CapabilityRequest::Object { interface, verb, names })
 }
 
@@ -258,11 +299,20 @@ mod tests {
 
     #[test]
     fn capability_request_parsing_is_strict() {
-        assert!(matches!(CapabilityRequest::parse("files", "write", "/etc/*"), Ok(CapabilityRequest::Files(Access::Write, _))));
-        assert_eq!(CapabilityRequest::parse("accounts", "read", "*"), Ok(CapabilityRequest::Accounts));
+        assert!(matches!(
+            CapabilityRequest::parse("files", "write", "/etc/*"),
+            Ok(CapabilityRequest::Files(Access::Write, _))
+        ));
+        assert_eq!(
+            CapabilityRequest::parse("accounts", "read", "*"),
+            Ok(CapabilityRequest::Accounts)
+        );
         assert_eq!(CapabilityRequest::parse("facts", "read", "*"), Ok(CapabilityRequest::Facts));
         let install = CapabilityRequest::parse("packages", "install", "nginx*").unwrap();
-        assert!(matches!(install, CapabilityRequest::Object { interface: HostInterface::Packages, verb: "install", .. }));
+        assert!(matches!(
+            install,
+            CapabilityRequest::Object { interface: HostInterface::Packages, verb: "install", .. }
+        ));
         assert!(
             CapabilityRequest::parse("systemd", "daemon-reload", "*").is_ok()
                 && CapabilityRequest::parse("processes", "run", "/usr/sbin/*").is_ok()
@@ -279,7 +329,10 @@ mod tests {
             ("accounts", "read", ""),
             ("everything", "read", "*"),
         ] {
-            assert!(CapabilityRequest::parse(interface, action, scope).is_err(), "{interface} {action} {scope}");
+            assert!(
+                CapabilityRequest::parse(interface, action, scope).is_err(),
+                "{interface} {action} {scope}"
+            );
         }
     }
 

@@ -52,7 +52,9 @@ impl NodePath {
             return Err(PathError::TooLong(bytes.len()));
         }
         let invalid = |problem| Err(PathError::Invalid { path: escape_bytes(&bytes), problem });
-        let Some(rest) = bytes.strip_prefix(b"/") else { return invalid("does not start with `/`") };
+        let Some(rest) = bytes.strip_prefix(b"/") else {
+            return invalid("does not start with `/`");
+        };
         if bytes.contains(&0) {
             return invalid("contains a NUL byte");
         }
@@ -117,7 +119,9 @@ pub fn lexical_target(directory: &[u8], target: &[u8]) -> Vec<u8> {
     for part in target.split(|byte| *byte == b'/') {
         match part {
             b"" | b"." => {}
-            b".." => path = split(&path).map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec()),
+            b".." => {
+                path = split(&path).map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec())
+            }
             name => path = join(&path, name),
         }
     }
@@ -146,7 +150,10 @@ mod tests {
             assert!(NodePath::parse(good.into()).is_ok(), "{good}");
         }
         for bad in ["", "a", "./a", "//", "/a/", "/a//b", "/.", "/a/./b", "/a/..", "/a\0b"] {
-            assert!(matches!(NodePath::parse(bad.into()), Err(PathError::Invalid { .. })), "{bad:?}");
+            assert!(
+                matches!(NodePath::parse(bad.into()), Err(PathError::Invalid { .. })),
+                "{bad:?}"
+            );
         }
         let long = format!("/{}", "x".repeat(MAX_NAME + 1));
         assert!(matches!(NodePath::parse(long.into()), Err(PathError::LongName)));

@@ -96,7 +96,9 @@ impl PathPattern {
 
     /// Returns true if the pattern has no wildcard, so that it names one path.
     pub fn is_exact(&self) -> bool {
-        self.parts.iter().all(|part| matches!(part, PatternSegment::One(text) if !text.contains(&WILDCARD)))
+        self.parts
+            .iter()
+            .all(|part| matches!(part, PatternSegment::One(text) if !text.contains(&WILDCARD)))
     }
 
     /// Returns true if `path` matches. It must be absolute and normalized.
@@ -117,7 +119,8 @@ impl PathPattern {
         // further parts.
         self.reach(path).is_some_and(|reached| {
             reached[..self.parts.len()].contains(&true)
-                || (reached[self.parts.len()] && matches!(self.parts.last(), Some(PatternSegment::Beneath)))
+                || (reached[self.parts.len()]
+                    && matches!(self.parts.last(), Some(PatternSegment::Beneath)))
         })
     }
 
@@ -159,9 +162,12 @@ impl PathPattern {
         for (index, part) in self.parts.iter().enumerate().rev() {
             match part {
                 PatternSegment::Any => {}
-                PatternSegment::Beneath => reached[index + 1] |= std::mem::take(&mut reached[index]),
+                PatternSegment::Beneath => {
+                    reached[index + 1] |= std::mem::take(&mut reached[index])
+                }
                 PatternSegment::One(glob) => {
-                    reached[index + 1] |= std::mem::take(&mut reached[index]) && glob_matches(glob, name)
+                    reached[index + 1] |=
+                        std::mem::take(&mut reached[index]) && glob_matches(glob, name)
                 }
             }
         }
@@ -184,14 +190,15 @@ fn parse_part(part: &str) -> Result<PatternSegment, PatternError> {
         "**" => Ok(PatternSegment::Any),
         _ if part.contains("**") => Err(PatternError::DoubleStar),
         _ => {
-            let texts: Vec<String> = part.split("[*]").map(|text| text.replace('*', "\0")).collect();
+            let texts: Vec<String> =
+                part.split("[*]").map(|text| text.replace('*', "\0")).collect();
             Ok(PatternSegment::One(texts.join("*").into_bytes()))
         }
     }
 }
 
-/// Returns true if `name` matches `glob`, where [`WILDCARD`] matches any sequence of bytes. The worst case
-/// takes time proportional to the product of their lengths.
+/// Returns true if `name` matches `glob`, where [`WILDCARD`] matches any sequence of bytes. The
+/// worst case takes time proportional to the product of their lengths.
 fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
     let (mut at, mut from) = (0, 0);
     let mut star: Option<(usize, usize)> = None;
@@ -290,7 +297,10 @@ mod tests {
         assert!(pattern("/srv/a/secret").touches_beneath(b"/srv"));
         assert!(pattern("/srv/**/secret").touches_beneath(b"/srv/a/b"));
         assert!(pattern("/srv/**").touches_beneath(b"/srv/a/b"));
-        assert!(!pattern("/srv/a").touches_beneath(b"/srv/a"), "it is that directory, not beneath it");
+        assert!(
+            !pattern("/srv/a").touches_beneath(b"/srv/a"),
+            "it is that directory, not beneath it"
+        );
         assert!(!pattern("/srv/b/secret").touches_beneath(b"/srv/a"));
     }
 
@@ -309,7 +319,10 @@ mod tests {
         ] {
             assert_eq!(PathPattern::parse(text), Err(error), "{text:?}");
         }
-        assert_eq!(PathPattern::parse(&format!("/{}", "a".repeat(MAX_PATTERN))), Err(PatternError::TooLong));
+        assert_eq!(
+            PathPattern::parse(&format!("/{}", "a".repeat(MAX_PATTERN))),
+            Err(PatternError::TooLong)
+        );
     }
 
     #[test]

@@ -70,11 +70,17 @@ pub(super) fn check(
     check_effects(context, path, operation)?;
     check_requested(context, access, path, beneath)?;
     let other = resolved.filter(|resolved| *resolved != path);
-    std::iter::once(path).chain(other).try_for_each(|path| check_grant(context, access, path, beneath))
+    std::iter::once(path)
+        .chain(other)
+        .try_for_each(|path| check_grant(context, access, path, beneath))
 }
 
 /// Checks write access to each backup name of `path`.
-pub(super) fn check_backups(context: &AuthorizationContext<'_>, path: &[u8], resolved: Option<&[u8]>) -> Result<(), DenialRule> {
+pub(super) fn check_backups(
+    context: &AuthorizationContext<'_>,
+    path: &[u8],
+    resolved: Option<&[u8]>,
+) -> Result<(), DenialRule> {
     let count = backup_count(&context.permissions.effects, path);
     if count == 0 {
         return Err(DenialRule::Effects { access: Access::Write });
@@ -89,43 +95,77 @@ pub(super) fn check_backups(context: &AuthorizationContext<'_>, path: &[u8], res
 }
 
 /// Checks special mode bits and foreign owners, which need their own privilege flags in policy.
-pub(super) fn check_attributes(context: &AuthorizationContext<'_>, attributes: &Attributes) -> Result<(), DenialRule> {
+pub(super) fn check_attributes(
+    context: &AuthorizationContext<'_>,
+    attributes: &Attributes,
+) -> Result<(), DenialRule> {
     let files = &context.permissions.grant.files;
     if !files.setuid && attributes.mode.is_some_and(|mode| mode & SPECIAL_BITS != 0) {
-        return Err(DenialRule::PrivilegeFlag { flag: "setuid", what: "setting set-user-ID, set-group-ID or sticky bits" });
+        return Err(DenialRule::PrivilegeFlag {
+            flag: "setuid",
+            what: "setting set-user-ID, set-group-ID or sticky bits",
+        });
     }
     let (uid, gid) = context.run_as;
-    let another = attributes.owner.is_some_and(|owner| owner != uid) || attributes.group.is_some_and(|group| group != gid);
+    let another = attributes.owner.is_some_and(|owner| owner != uid)
+        || attributes.group.is_some_and(|group| group != gid);
     if !files.chown && another {
-        return Err(DenialRule::PrivilegeFlag { flag: "chown", what: "giving a file to another owner or group" });
+        return Err(DenialRule::PrivilegeFlag {
+            flag: "chown",
+            what: "giving a file to another owner or group",
+        });
     }
     Ok(())
 }
 
 /// Checks the destination of a symbolic link at `path`.
-pub(super) fn check_link(context: &AuthorizationContext<'_>, path: &[u8], target: &[u8]) -> Result<(), DenialRule> {
+pub(super) fn check_link(
+    context: &AuthorizationContext<'_>,
+    path: &[u8],
+    target: &[u8],
+) -> Result<(), DenialRule> {
     let directory = split(path).map_or(&b"/"[..], |(directory, _)| directory);
-    let is_within = || check_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok();
+    let is_within =
+        || check_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok();
     if context.permissions.grant.files.links || (!climbs_from_name(target) && is_within()) {
         return Ok(());
     }
-    Err(DenialRule::PrivilegeFlag { flag: "links", what: "a symbolic link to a path that the module may not write" })
+    Err(DenialRule::PrivilegeFlag {
+        flag: "links",
+        what: "a symbolic link to a path that the module may not write",
+    })
 }
 
-fn check_effects(context: &AuthorizationContext<'_>, path: &[u8], operation: PathOperation) -> Result<(), DenialRule> {
+fn check_effects(
+    context: &AuthorizationContext<'_>,
+    path: &[u8],
+    operation: PathOperation,
+) -> Result<(), DenialRule> {
     let access = operation.access();
     let permits = |effect: &PermittedEffect| match operation {
         PathOperation::MakeDirectory => effect.permits(access, path) || effect.permits_making(path),
         _ => effect.permits(access, path),
     };
     let effects = &context.permissions.effects;
-    let is_whole = !operation.covers_beneath() || effects.iter().any(|effect| effect.permits_beneath(access, path));
-    if is_whole && effects.iter().any(permits) { Ok(()) } else { Err(DenialRule::Effects { access }) }
+    let is_whole = !operation.covers_beneath()
+        || effects.iter().any(|effect| effect.permits_beneath(access, path));
+    if is_whole && effects.iter().any(permits) {
+        Ok(())
+    } else {
+        Err(DenialRule::Effects { access })
+    }
 }
 
-fn check_requested(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), DenialRule> {
+fn check_requested(
+    context: &AuthorizationContext<'_>,
+    access: Access,
+    path: &[u8],
+    beneath: bool,
+) -> Result<(), DenialRule> {
     let patterns = context.permissions.requested.iter().filter_map(|capability| match capability {
-        CapabilityRequest::Files(requested_access, pattern) if *requested_access == access => Some(pattern),
+        CapabilityRequest::Files(requested_access, pattern) if *requested_access == access => {
+            Some(pattern)
+        }
         _ => None,
     });
     if covered(patterns, path, beneath) {
@@ -135,12 +175,20 @@ fn check_requested(context: &AuthorizationContext<'_>, access: Access, path: &[u
     }
 }
 
-fn check_grant(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), DenialRule> {
+fn check_grant(
+    context: &AuthorizationContext<'_>,
+    access: Access,
+    path: &[u8],
+    beneath: bool,
+) -> Result<(), DenialRule> {
     if is_kernel_path(path) {
         return Err(DenialRule::Protected { what: "`/proc`, `/sys` or `/dev`".to_owned() });
     }
     let files = &context.permissions.grant.files;
-    let denied = files.deny.iter().find(|deny| deny.matches(path) || (beneath && deny.touches_beneath(path)));
+    let denied = files
+        .deny
+        .iter()
+        .find(|deny| deny.matches(path) || (beneath && deny.touches_beneath(path)));
     if let Some(pattern) = denied {
         return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
     }
@@ -148,14 +196,21 @@ fn check_grant(context: &AuthorizationContext<'_>, access: Access, path: &[u8], 
         return Err(DenialRule::NotGranted { access, path: path.to_vec(), beneath });
     }
     if access == Access::Write && !files.code && needs_code(&files.write, path, beneath) {
-        return Err(DenialRule::PrivilegeFlag { flag: "code", what: "a change of a file that may run as root" });
+        return Err(DenialRule::PrivilegeFlag {
+            flag: "code",
+            what: "a change of a file that may run as root",
+        });
     }
     Ok(())
 }
 
 /// Returns true if a pattern matches `path` and, with `beneath`, a pattern covers everything
 /// beneath it.
-fn covered<'p>(patterns: impl IntoIterator<Item = &'p PathPattern>, path: &[u8], beneath: bool) -> bool {
+fn covered<'p>(
+    patterns: impl IntoIterator<Item = &'p PathPattern>,
+    path: &[u8],
+    beneath: bool,
+) -> bool {
     let (mut itself, mut below) = (false, !beneath);
     for pattern in patterns {
         itself |= pattern.matches(path);
@@ -172,12 +227,21 @@ pub fn holds(context: &AuthorizationContext<'_>, path: &[u8]) -> bool {
 
 /// Returns the directory that confines a module which is not built in. The kernel enforces it. It
 /// is the literal directory of the pattern that grants `path`.
-pub fn confinement(context: &AuthorizationContext<'_>, access: Access, path: &[u8]) -> Option<Vec<u8>> {
+pub fn confinement(
+    context: &AuthorizationContext<'_>,
+    access: Access,
+    path: &[u8],
+) -> Option<Vec<u8>> {
     let grant = &context.permissions.grant;
     if grant.builtin {
         return None;
     }
-    let directory = grant.files.patterns(access).iter().find(|pattern| pattern.matches(path))?.literal_directory();
+    let directory = grant
+        .files
+        .patterns(access)
+        .iter()
+        .find(|pattern| pattern.matches(path))?
+        .literal_directory();
     // A pattern without `*` is the path itself, so its parent directory is the limit.
     if directory == path { split(path).map(|(parent, _)| parent.to_vec()) } else { Some(directory) }
 }
@@ -194,5 +258,9 @@ pub fn backup_count(effects: &[PermittedEffect], path: &[u8]) -> u32 {
         let name = backup_name(path, number);
         effects.iter().any(|effect| effect.key == name && effect.permits(Access::Write, &name))
     };
-    if is_named(0) { (1..=MAX_BACKUPS).take_while(|number| is_named(*number)).last().unwrap_or(0) } else { 0 }
+    if is_named(0) {
+        (1..=MAX_BACKUPS).take_while(|number| is_named(*number)).last().unwrap_or(0)
+    } else {
+        0
+    }
 }

@@ -25,7 +25,8 @@ pub struct Permissions {
     pub effects: Vec<PermittedEffect>,
     /// Assets that the resource's own `validate` listed.
     pub assets: BTreeMap<AssetName, Sensitivity>,
-    /// True if the resource may read files that hold a secret. Only resources of built-in types can ask for that.
+    /// True if the resource may read files that hold a secret. Only resources of built-in types can
+    /// ask for that.
     pub reads_secret_files: bool,
     /// Limit for the resource's files. `None` if it has read no secret of the node.
     pub secret_limit: Option<SecretLimit>,
@@ -39,7 +40,8 @@ pub struct Permissions {
 pub struct SecretLimit {
     /// Widest mode.
     pub mode: u32,
-    /// Names or IDs of the users and groups that may own the file, besides those of the run. `None` allows all.
+    /// Names or IDs of the users and groups that may own the file, besides those of the run. `None`
+    /// allows all.
     pub accounts: Option<BTreeSet<String>>,
 }
 
@@ -60,7 +62,10 @@ impl SecretLimit {
     /// Returns the limit of a file for which policy has both rows.
     #[must_use]
     pub fn union(self, other: Self) -> Self {
-        Self { mode: self.mode | other.mode, accounts: self.accounts.zip(other.accounts).map(|(own, other)| &own | &other) }
+        Self {
+            mode: self.mode | other.mode,
+            accounts: self.accounts.zip(other.accounts).map(|(own, other)| &own | &other),
+        }
     }
 }
 
@@ -81,8 +86,8 @@ pub struct AuthorizationContext<'a> {
 }
 
 impl Permissions {
-    /// Returns true if the resource has a sensitive value. The guest then sees neither content nor size nor
-    /// digest of any file.
+    /// Returns true if the resource has a sensitive value. The guest then sees neither content nor
+    /// size nor digest of any file.
     pub fn conceals_content(&self) -> bool {
         self.secrets().next().is_some()
     }

@@ -71,7 +71,13 @@ impl Phase {
                 matches!(operation, Operation::Message | Operation::Metadata | Operation::Content)
             }
             Phase::Perform => {
-                matches!(operation, Operation::Message | Operation::Metadata | Operation::Content | Operation::Maintenance)
+                matches!(
+                    operation,
+                    Operation::Message
+                        | Operation::Metadata
+                        | Operation::Content
+                        | Operation::Maintenance
+                )
             }
             Phase::Apply => !matches!(operation, Operation::Cleanup | Operation::Maintenance),
             Phase::Recover => operation != Operation::Maintenance,

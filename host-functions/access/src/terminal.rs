@@ -43,7 +43,11 @@ mod tests {
     #[test]
     fn blocks_keep_lines_and_tabs_only() {
         assert_eq!(block("a\tb\r\n\u{1b}]0;x\u{7}\n"), ["a\tb", "\\u{1b}]0;x\\u{7}"]);
-        assert_eq!(block("a\rb"), ["a\\u{d}b"], "a carriage return within a line could hide what stands before it");
+        assert_eq!(
+            block("a\rb"),
+            ["a\\u{d}b"],
+            "a carriage return within a line could hide what stands before it"
+        );
     }
 
     #[test]

@@ -55,7 +55,8 @@ const MAX_OUTPUT: usize = 800;
 /// line stays on the line of the message.
 pub fn with_output(message: &str, output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
-    let lines: Vec<String> = text.lines().map(str::trim_end).filter(|line| !line.is_empty()).map(escape).collect();
+    let lines: Vec<String> =
+        text.lines().map(str::trim_end).filter(|line| !line.is_empty()).map(escape).collect();
     let mut room = MAX_OUTPUT;
     let fits = |line: &&String| {
         room = room.saturating_sub(line.len() + 1);

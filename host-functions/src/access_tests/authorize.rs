@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use host_access::{
-    Access, AccessRequest, AssetName, Attributes, AuthorizationContext, CapabilityRequest, Denial, DenialRule, Domain, Grant,
-    NodePath, Operation, PathPattern, Permissions, PermittedEffect, Phase, ProgramInputs, Sensitivity, authorize,
+    Access, AccessRequest, AssetName, Attributes, AuthorizationContext, CapabilityRequest, Denial,
+    DenialRule, Domain, Grant, NodePath, Operation, PathPattern, Permissions, PermittedEffect,
+    Phase, ProgramInputs, Sensitivity, authorize,
 };
 
 use crate::accounts::{NewUser, UserChange, requests as accounts};
@@ -14,7 +15,8 @@ use crate::facts::requests as facts;
 use crate::files::{Detail, FileContent, requests as files};
 use crate::log::requests as log;
 use crate::packages::{
-    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageVerb, Transaction, requests as packages,
+    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageVerb, Transaction,
+    requests as packages,
 };
 use crate::processes::{Command, CommandText, requests as processes};
 use crate::providers::requests as providers;
@@ -36,7 +38,11 @@ fn demo() -> PackageName {
 }
 
 fn upgrade(version: Option<&str>) -> PackageChange {
-    PackageChange { subject: demo(), verb: PackageVerb::Upgrade, version: version.map(str::to_owned) }
+    PackageChange {
+        subject: demo(),
+        verb: PackageVerb::Upgrade,
+        version: version.map(str::to_owned),
+    }
 }
 
 fn of_packages(changes: Vec<PackageChange>) -> Transaction {
@@ -113,18 +119,37 @@ fn permissions() -> Permissions {
     permissions
 }
 
-fn authorize_in(permissions: &Permissions, phase: Phase, intent_open: bool, call: &AccessRequest) -> Result<(), Box<Denial>> {
-    authorize(&AuthorizationContext { permissions, phase, intent_open, staging_name: Some(STAGING), run_as: (0, 0) }, call, None)
+fn authorize_in(
+    permissions: &Permissions,
+    phase: Phase,
+    intent_open: bool,
+    call: &AccessRequest,
+) -> Result<(), Box<Denial>> {
+    authorize(
+        &AuthorizationContext {
+            permissions,
+            phase,
+            intent_open,
+            staging_name: Some(STAGING),
+            run_as: (0, 0),
+        },
+        call,
+        None,
+    )
 }
 
 /// Returns `permissions()` with all rights on the user and the group `web`.
 fn with_accounts() -> Permissions {
     let mut permissions = permissions();
-    let named = |domain: &str, actions: &[&str]| PermittedEffect { domain: domain.into(), ..effect("web", actions) };
+    let named = |domain: &str, actions: &[&str]| PermittedEffect {
+        domain: domain.into(),
+        ..effect("web", actions)
+    };
     permissions.effects.push(named("user", &["create", "modify", "delete"]));
     permissions.effects.push(named("group", &["create", "modify", "delete"]));
     let verbs = ["create", "modify", "delete", "join"];
-    Arc::make_mut(&mut permissions.requested).extend(verbs.map(|verb| CapabilityRequest::parse("accounts", verb, "*").unwrap()));
+    Arc::make_mut(&mut permissions.requested)
+        .extend(verbs.map(|verb| CapabilityRequest::parse("accounts", verb, "*").unwrap()));
     permissions
 }
 
@@ -147,7 +172,8 @@ fn each_phase_allows_its_own_calls() {
          provider read"
     );
     let files = "stage, write-in-place, set-attributes, make-directory, make-symlink, remove, commit, commit-keeping";
-    let accounts = "create-user, change-user, delete-user, create-group, change-group, delete-group";
+    let accounts =
+        "create-user, change-user, delete-user, create-group, change-group, delete-group";
     let change = format!("{files}, {accounts}, run, transaction, package file, provider apply");
     let expected = [
         (Phase::Definition, String::new()),
@@ -175,7 +201,8 @@ fn each_phase_allows_its_own_calls() {
 fn change_requires_open_intent() {
     for (name, call) in calls() {
         // Shared actions are allowed in the perform phase only.
-        let phase = if call.operation == Operation::Maintenance { Phase::Perform } else { Phase::Recover };
+        let phase =
+            if call.operation == Operation::Maintenance { Phase::Perform } else { Phase::Recover };
         let without = authorize_in(&all_for(name), phase, false, &call);
         if call.operation.changes() {
             assert_eq!(without.unwrap_err().rule, DenialRule::NoIntent, "{name}");
@@ -191,27 +218,41 @@ fn write_needs_effect_request_and_grant() {
         let content = FileContent::Inline(Arc::new([]));
         files::stage(&path(path_text), &content, Attributes::default())
     };
-    let rule =
-        |permissions: &Permissions, call: &AccessRequest| authorize_in(permissions, Phase::Apply, true, call).unwrap_err().rule;
+    let rule = |permissions: &Permissions, call: &AccessRequest| {
+        authorize_in(permissions, Phase::Apply, true, call).unwrap_err().rule
+    };
     let f = stage("/f");
-    let without_effect = Permissions { effects: vec![effect("/f", &["read"]), effect("/g", &["write"])], ..permissions() };
+    let without_effect = Permissions {
+        effects: vec![effect("/f", &["read"]), effect("/g", &["write"])],
+        ..permissions()
+    };
     assert_eq!(rule(&without_effect, &f), DenialRule::Effects { access: Access::Write });
-    let without_ask =
-        Permissions { requested: vec![CapabilityRequest::parse("files", "read", "/**").unwrap()].into(), ..permissions() };
+    let without_ask = Permissions {
+        requested: vec![CapabilityRequest::parse("files", "read", "/**").unwrap()].into(),
+        ..permissions()
+    };
     assert_eq!(rule(&without_ask, &f), DenialRule::NotAsked { right: "files.write".into() });
     let granted = |write: &[&str], deny: &[&str]| {
         let mut grant = Grant::none();
-        let patterns = |texts: &[&str]| texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect();
+        let patterns =
+            |texts: &[&str]| texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect();
         (grant.files.write, grant.files.deny) = (patterns(write), patterns(deny));
         Permissions { grant: Arc::new(grant), ..permissions() }
     };
-    let not_granted = DenialRule::NotGranted { access: Access::Write, path: b"/f".to_vec(), beneath: false };
+    let not_granted =
+        DenialRule::NotGranted { access: Access::Write, path: b"/f".to_vec(), beneath: false };
     assert_eq!(rule(&granted(&["/g"], &[]), &f), not_granted);
-    assert_eq!(rule(&granted(&["/f"], &["/*"]), &f), DenialRule::PolicyDenies { pattern: "/*".into() });
+    assert_eq!(
+        rule(&granted(&["/f"], &["/*"]), &f),
+        DenialRule::PolicyDenies { pattern: "/*".into() }
+    );
     authorize_in(&granted(&["/f"], &["/g"]), Phase::Apply, true, &f).unwrap();
     let read = files::read(&path("/f"));
     assert!(
-        matches!(rule(&granted(&["/f"], &[]), &read), DenialRule::NotGranted { access: Access::Read, .. }),
+        matches!(
+            rule(&granted(&["/f"], &[]), &read),
+            DenialRule::NotGranted { access: Access::Read, .. }
+        ),
         "write is not read"
     );
     assert!(
@@ -224,21 +265,34 @@ fn write_needs_effect_request_and_grant() {
 fn reading_directory_needs_everything_beneath() {
     let rule = |read: &[&str], deny: &[&str]| {
         let mut grant = Grant::none();
-        let patterns = |texts: &[&str]| texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect();
+        let patterns =
+            |texts: &[&str]| texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect();
         (grant.files.read, grant.files.deny) = (patterns(read), patterns(deny));
         let permissions = Permissions { grant: Arc::new(grant), ..permissions() };
-        authorize_in(&permissions, Phase::Check, true, &files::read_directory(&path("/f"))).map_err(|denial| denial.rule)
+        authorize_in(&permissions, Phase::Check, true, &files::read_directory(&path("/f")))
+            .map_err(|denial| denial.rule)
     };
     assert_eq!(rule(&["/f", "/f/**"], &[]), Ok(()));
-    assert_eq!(rule(&["/f"], &[]), Err(DenialRule::NotGranted { access: Access::Read, path: b"/f".to_vec(), beneath: true }));
-    assert_eq!(rule(&["/f", "/f/**"], &["/f/*/key"]), Err(DenialRule::PolicyDenies { pattern: "/f/*/key".into() }));
+    assert_eq!(
+        rule(&["/f"], &[]),
+        Err(DenialRule::NotGranted { access: Access::Read, path: b"/f".to_vec(), beneath: true })
+    );
+    assert_eq!(
+        rule(&["/f", "/f/**"], &["/f/*/key"]),
+        Err(DenialRule::PolicyDenies { pattern: "/f/*/key".into() })
+    );
 }
 
 #[test]
 fn link_destination_needs_grant_not_effect() {
     let mut grant = Grant::none();
-    grant.files.read = vec![PathPattern::parse("/a/*").unwrap(), PathPattern::parse("/b/*").unwrap()];
-    let permissions = Permissions { grant: Arc::new(grant), effects: vec![effect("/a/f", &["read"])], ..permissions() };
+    grant.files.read =
+        vec![PathPattern::parse("/a/*").unwrap(), PathPattern::parse("/b/*").unwrap()];
+    let permissions = Permissions {
+        grant: Arc::new(grant),
+        effects: vec![effect("/a/f", &["read"])],
+        ..permissions()
+    };
     let standing = AuthorizationContext {
         permissions: &permissions,
         phase: Phase::Check,
@@ -250,7 +304,10 @@ fn link_destination_needs_grant_not_effect() {
     authorize(&standing, &call, Some(b"/b/f")).unwrap();
     let denial = authorize(&standing, &call, Some(b"/c/f")).unwrap_err();
     assert!(!denial.to_string().contains("/c/f"), "the denial must hide the link target: {denial}");
-    assert!(matches!(authorize(&standing, &call, Some(b"/proc/f")).unwrap_err().rule, DenialRule::Protected { .. }));
+    assert!(matches!(
+        authorize(&standing, &call, Some(b"/proc/f")).unwrap_err().rule,
+        DenialRule::Protected { .. }
+    ));
 }
 
 #[test]
@@ -265,7 +322,9 @@ fn denial_suggests_policy_row() {
     let zeros = "0".repeat(64);
     assert_eq!(
         denial.row.unwrap(),
-        format!("module \"file\" {{\n  digest = \"sha256:{zeros}\"\n  files {{ write = [\"/srv/x\", \"/srv/x/**\"] }}\n}}")
+        format!(
+            "module \"file\" {{\n  digest = \"sha256:{zeros}\"\n  files {{ write = [\"/srv/x\", \"/srv/x/**\"] }}\n}}"
+        )
     );
     let with_wildcard = files::open(&path("/a*"));
     assert_eq!(
@@ -286,11 +345,14 @@ fn guest_reads_only_listed_plain_assets() {
     let mut permissions = permissions();
     let (listed, other) = (AssetName::Plain(digest_of(b"x")), AssetName::Plain(digest_of(b"y")));
     permissions.assets.insert(listed.clone(), Sensitivity::Sensitive);
-    let rule = |call: AccessRequest| authorize_in(&permissions, Phase::Apply, true, &call).map_err(|denial| denial.rule);
+    let rule = |call: AccessRequest| {
+        authorize_in(&permissions, Phase::Apply, true, &call).map_err(|denial| denial.rule)
+    };
     assert_eq!(rule(assets::size(&other)), Err(DenialRule::AssetNotListed));
     assert_eq!(rule(assets::read(&listed)), Err(DenialRule::SensitiveAsset));
     assert_eq!(rule(assets::size(&listed)), Ok(()));
-    let stage = |asset| files::stage(&path("/f"), &FileContent::Asset(asset), Attributes::default());
+    let stage =
+        |asset| files::stage(&path("/f"), &FileContent::Asset(asset), Attributes::default());
     assert_eq!(rule(stage(listed)), Ok(()), "the host may write it");
     assert_eq!(rule(stage(other)), Err(DenialRule::AssetNotListed));
 }
@@ -311,7 +373,11 @@ fn guest_cannot_read_secret() {
     assert_eq!(rule(&permissions, &stage), Ok(()));
     assert_eq!(rule(&permissions, &assets::size(&secret)), Err(DenialRule::SensitiveAsset));
     assert_eq!(rule(&permissions, &assets::read(&secret)), Err(DenialRule::SensitiveAsset));
-    assert_eq!(rule(&permissions, &read), Err(DenialRule::SensitiveContent), "its file may hold it");
+    assert_eq!(
+        rule(&permissions, &read),
+        Err(DenialRule::SensitiveContent),
+        "its file may hold it"
+    );
 }
 
 #[test]
@@ -327,24 +393,42 @@ fn joining_group_needs_join_right() {
     assert_eq!(rule(&permissions, &create(&[])), Ok(()));
     let not_joined = DenialRule::ObjectEffects { domain: Domain::Group, verb: "join" };
     assert_eq!(rule(&permissions, &create(&["docker"])), Err(not_joined.clone()));
-    assert_eq!(rule(&permissions, &create(&["web"])), Ok(()), "the group of its own name comes with the user");
+    assert_eq!(
+        rule(&permissions, &create(&["web"])),
+        Ok(()),
+        "the group of its own name comes with the user"
+    );
     let mut changing = permissions.clone();
-    changing.effects.push(PermittedEffect { domain: "group".into(), ..effect("docker", &["modify"]) });
-    assert_eq!(rule(&changing, &create(&["docker"])), Err(not_joined), "to change a group is not to be in it");
+    changing
+        .effects
+        .push(PermittedEffect { domain: "group".into(), ..effect("docker", &["modify"]) });
+    assert_eq!(
+        rule(&changing, &create(&["docker"])),
+        Err(not_joined),
+        "to change a group is not to be in it"
+    );
     let mut joining = permissions.clone();
     joining.effects.push(PermittedEffect { domain: "group".into(), ..effect("docker", &["join"]) });
     assert_eq!(rule(&joining, &create(&["docker"])), Ok(()));
     let primary = NewUser { group: Some("docker".into()), ..NewUser::default() };
     let primary = accounts::create_user("web", &primary);
     assert_eq!((rule(&joining, &primary), rule(&permissions, &primary).is_err()), (Ok(()), true));
-    Arc::make_mut(&mut joining.requested)
-        .retain(|authorize_in| *authorize_in != CapabilityRequest::parse("accounts", "join", "*").unwrap());
-    assert_eq!(rule(&joining, &create(&["docker"])), Err(DenialRule::NotAsked { right: "accounts.join".into() }));
+    Arc::make_mut(&mut joining.requested).retain(|authorize_in| {
+        *authorize_in != CapabilityRequest::parse("accounts", "join", "*").unwrap()
+    });
+    assert_eq!(
+        rule(&joining, &create(&["docker"])),
+        Err(DenialRule::NotAsked { right: "accounts.join".into() })
+    );
     let mut granted = Permissions { grant: Arc::new(Grant::none()), ..permissions.clone() };
-    let not_granted = DenialRule::ObjectNotGranted { domain: Domain::User, verb: "create", name: "web".into() };
+    let not_granted =
+        DenialRule::ObjectNotGranted { domain: Domain::User, verb: "create", name: "web".into() };
     assert_eq!(rule(&granted, &create(&[])), Err(not_granted));
     let row = authorize_in(&granted, Phase::Apply, true, &create(&[])).unwrap_err().row.unwrap();
-    assert!(row.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"), "{row}");
+    assert!(
+        row.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"),
+        "{row}"
+    );
     granted.effects.clear();
     let login = accounts::read_login("web");
     assert_eq!(
@@ -364,21 +448,35 @@ fn package_change_needs_verb_and_version() {
     let rule = |permissions: &Permissions, change: PackageChange| {
         authorize_in(permissions, Phase::Apply, true, &call(change)).map_err(|denial| denial.rule)
     };
-    let only = |verbs: &[&str]| PermittedEffect { domain: "package".into(), ..effect("demo", verbs) };
+    let only =
+        |verbs: &[&str]| PermittedEffect { domain: "package".into(), ..effect("demo", verbs) };
     let verb = |verb| DenialRule::ObjectEffects { domain: Domain::Package, verb };
-    let other = PackageChange { subject: PackageName { name: "other".into(), architecture: None }, ..upgrade(None) };
+    let other = PackageChange {
+        subject: PackageName { name: "other".into(), architecture: None },
+        ..upgrade(None)
+    };
     assert_eq!(rule(&permissions(), other), Err(verb("upgrade")));
-    assert_eq!(rule(&Permissions { effects: vec![only(&["install"])], ..permissions() }, upgrade(None)), Err(verb("upgrade")));
-    let at_two =
-        Permissions { effects: vec![PermittedEffect { qualifier: Some("2.0".into()), ..only(&["upgrade"]) }], ..permissions() };
+    assert_eq!(
+        rule(&Permissions { effects: vec![only(&["install"])], ..permissions() }, upgrade(None)),
+        Err(verb("upgrade"))
+    );
+    let at_two = Permissions {
+        effects: vec![PermittedEffect { qualifier: Some("2.0".into()), ..only(&["upgrade"]) }],
+        ..permissions()
+    };
     assert_eq!(rule(&at_two, upgrade(Some("2.0"))), Ok(()));
     assert_eq!(rule(&at_two, upgrade(Some("3.0"))), Err(DenialRule::PackageVersion));
-    assert_eq!(rule(&at_two, upgrade(None)), Err(DenialRule::PackageVersion), "the candidate may be any");
+    assert_eq!(
+        rule(&at_two, upgrade(None)),
+        Err(DenialRule::PackageVersion),
+        "the candidate may be any"
+    );
     assert_eq!(
         rule(&Permissions { requested: vec![].into(), ..permissions() }, upgrade(None)),
         Err(DenialRule::NotAsked { right: "packages.upgrade".into() })
     );
-    let held = packages::apply(&Transaction { change_held: true, ..of_packages(vec![upgrade(None)]) });
+    let held =
+        packages::apply(&Transaction { change_held: true, ..of_packages(vec![upgrade(None)]) });
     let no_word = Permissions { effects: vec![only(&["upgrade"])], ..permissions() };
     assert_eq!(authorize_in(&no_word, Phase::Apply, true, &held).unwrap_err().rule, verb("unhold"));
     let ungranted = Permissions { grant: Arc::new(Grant::none()), ..permissions() };

@@ -14,7 +14,9 @@ use crate::bindings::runtime::host::files::{
     Content as WitContent, Detail as WitDetail, Host as _, HostObject as _, HostStaged as _,
 };
 use crate::bindings::runtime::host::log::{Host as _, Level as WitLevel};
-use crate::bindings::runtime::host::packages::{Detail as PackageDetail, Host as _, Manager as WitManager};
+use crate::bindings::runtime::host::packages::{
+    Detail as PackageDetail, Host as _, Manager as WitManager,
+};
 use crate::bindings::runtime::host::processes::Host as _;
 use crate::bindings::runtime::host::provider_types::{Interrupted, OperationReason, ProviderError};
 use crate::bindings::runtime::host::systemd::Host as _;
@@ -31,7 +33,10 @@ pub(crate) fn functions_of_the_wit() -> BTreeSet<String> {
     let (package, _) = resolve.push_dir(directory).unwrap();
     let interfaces = &resolve.packages[package].interfaces;
     let names = interfaces.iter().flat_map(|(interface, id)| {
-        resolve.interfaces[*id].functions.keys().map(move |function| format!("{interface}#{function}"))
+        resolve.interfaces[*id]
+            .functions
+            .keys()
+            .map(move |function| format!("{interface}#{function}"))
     });
     names.collect()
 }
@@ -110,11 +115,23 @@ fn installation() -> packages::Change {
 
 fn removal() -> packages::Transaction {
     let changes = vec![packages::Change { subject: package(), kind: packages::ChangeKind::Remove }];
-    packages::Transaction { changes, configuration_files: KEEP, change_held: false, recommends: None, start_services: true }
+    packages::Transaction {
+        changes,
+        configuration_files: KEEP,
+        change_held: false,
+        recommends: None,
+        start_services: true,
+    }
 }
 
 fn archive() -> archives::Archive {
-    archives::Archive { asset: digest_of(b"x").to_string(), strip: 0, include: vec![], owner: None, group: None }
+    archives::Archive {
+        asset: digest_of(b"x").to_string(),
+        strip: 0,
+        include: vec![],
+        owner: None,
+        group: None,
+    }
 }
 
 /// Returns the result of a future that is ready at once.
@@ -153,21 +170,48 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("files#[method]object.read", is_denied(context.read(object(), 0, 1))),
         ("files#[method]object.read-directory", is_denied(context.read_directory(object()))),
         ("files#[method]object.stage", is_denied(context.stage(object(), inline(), none()))),
-        ("files#[method]object.write-in-place", is_denied(context.write_in_place(object(), inline(), none()))),
-        ("files#[method]object.set-attributes", is_denied(context.set_attributes(object(), none()))),
-        ("files#[method]object.make-directory", is_denied(context.make_directory(object(), none()))),
-        ("files#[method]object.make-symlink", is_denied(context.make_symlink(object(), b"x".to_vec(), none()))),
+        (
+            "files#[method]object.write-in-place",
+            is_denied(context.write_in_place(object(), inline(), none())),
+        ),
+        (
+            "files#[method]object.set-attributes",
+            is_denied(context.set_attributes(object(), none())),
+        ),
+        (
+            "files#[method]object.make-directory",
+            is_denied(context.make_directory(object(), none())),
+        ),
+        (
+            "files#[method]object.make-symlink",
+            is_denied(context.make_symlink(object(), b"x".to_vec(), none())),
+        ),
         ("files#[method]object.remove", is_denied(context.remove(object(), true))),
-        ("files#compare-permissions", is_denied(context.compare_permissions(b"/f".to_vec(), permissions()))),
-        ("files#set-permissions", is_denied(context.set_permissions(b"/f".to_vec(), permissions()))),
+        (
+            "files#compare-permissions",
+            is_denied(context.compare_permissions(b"/f".to_vec(), permissions())),
+        ),
+        (
+            "files#set-permissions",
+            is_denied(context.set_permissions(b"/f".to_vec(), permissions())),
+        ),
         ("files#discard-staged", is_denied(context.discard_staged(b"/f".to_vec(), STAGING.into()))),
         ("assets#size", is_denied(assets::Host::size(context, digest()))),
         ("assets#read", is_denied(assets::Host::read(context, digest(), 0, 1))),
-        ("archives#compare", is_denied(archives::Host::compare(context, b"/f".to_vec(), archive(), vec![]))),
+        (
+            "archives#compare",
+            is_denied(archives::Host::compare(context, b"/f".to_vec(), archive(), vec![])),
+        ),
         ("archives#observe", is_denied(archives::Host::observe(context, b"/f".to_vec(), vec![]))),
-        ("archives#unpack", is_denied(archives::Host::unpack(context, b"/f".to_vec(), archive(), vec![], vec![]))),
+        (
+            "archives#unpack",
+            is_denied(archives::Host::unpack(context, b"/f".to_vec(), archive(), vec![], vec![])),
+        ),
         ("archives#remove", is_denied(archives::Host::remove(context, b"/f".to_vec(), vec![]))),
-        ("archives#discard-staged", is_denied(archives::Host::discard_staged(context, b"/f".to_vec(), STAGING.into()))),
+        (
+            "archives#discard-staged",
+            is_denied(archives::Host::discard_staged(context, b"/f".to_vec(), STAGING.into())),
+        ),
         ("accounts#find-user", is_denied(context.find_user("root".into()))),
         ("accounts#find-group", is_denied(context.find_group("root".into()))),
         ("processes#query", is_denied(processes::Host::query(context, program()))),
@@ -176,20 +220,40 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("processes#pause", is_denied(context.pause(0))),
         ("accounts#read-user", is_denied(context.read_user("web".into()))),
         ("accounts#read-group", is_denied(context.read_group("web".into()))),
-        ("accounts#users-of-directory", is_denied(context.users_of_directory("/home/web".into(), 0))),
+        (
+            "accounts#users-of-directory",
+            is_denied(context.users_of_directory("/home/web".into(), 0)),
+        ),
         ("accounts#read-login", is_denied(context.read_login("web".into()))),
-        ("accounts#password-matches", is_denied(context.password_matches("web".into(), SECRET.into()))),
+        (
+            "accounts#password-matches",
+            is_denied(context.password_matches("web".into(), SECRET.into())),
+        ),
         ("accounts#create-user", is_denied(context.create_user("web".into(), new_user()))),
         ("accounts#change-user", is_denied(context.change_user("web".into(), user_change()))),
         ("accounts#delete-user", is_denied(context.delete_user("web".into()))),
         ("accounts#create-group", is_denied(context.create_group("web".into(), new_group()))),
         ("accounts#change-group", is_denied(context.change_group("web".into(), group_change()))),
         ("accounts#delete-group", is_denied(context.delete_group("web".into()))),
-        ("packages#query", is_denied(packages::Host::query(context, WitManager::Apt, vec![package()], PackageDetail::empty()))),
+        (
+            "packages#query",
+            is_denied(packages::Host::query(
+                context,
+                WitManager::Apt,
+                vec![package()],
+                PackageDetail::empty(),
+            )),
+        ),
         ("packages#index", is_denied(context.index(WitManager::Apt))),
-        ("packages#compare-versions", is_denied(context.compare_versions(WitManager::Apt, "1".into(), "2".into()))),
+        (
+            "packages#compare-versions",
+            is_denied(context.compare_versions(WitManager::Apt, "1".into(), "2".into())),
+        ),
         ("packages#apply", is_denied(packages::Host::apply(context, WitManager::Apt, removal()))),
-        ("packages#install-file", is_denied(context.install_file(WitManager::Apt, digest(), installation(), KEEP, true))),
+        (
+            "packages#install-file",
+            is_denied(context.install_file(WitManager::Apt, digest(), installation(), KEEP, true)),
+        ),
         ("packages#refresh-index", is_denied(context.refresh_index(WitManager::Apt))),
         // Without an error in the WIT, a refusal is a trap.
         ("facts#get", context.get("os".into()).is_err()),
@@ -216,23 +280,53 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("openrc#zap", is_denied(openrc::Host::zap(context, demo()))),
         ("openrc#add", is_denied(openrc::Host::add(context, demo(), demo()))),
         ("openrc#remove", is_denied(openrc::Host::remove(context, demo(), demo()))),
-        ("kernel#read-parameter", is_denied(kernel::Host::read_parameter(context, "kernel.ostype".into()))),
-        ("kernel#set-parameter", is_denied(kernel::Host::set_parameter(context, "kernel.ostype".into(), "x".into()))),
-        ("kernel#is-same-mount-point", is_denied(kernel::Host::is_same_mount_point(context, b"/f".to_vec(), b"/g".to_vec()))),
-        ("kernel#read-mount", is_denied(kernel::Host::read_mount(context, b"/f".to_vec(), "x".into()))),
+        (
+            "kernel#read-parameter",
+            is_denied(kernel::Host::read_parameter(context, "kernel.ostype".into())),
+        ),
+        (
+            "kernel#set-parameter",
+            is_denied(kernel::Host::set_parameter(context, "kernel.ostype".into(), "x".into())),
+        ),
+        (
+            "kernel#is-same-mount-point",
+            is_denied(kernel::Host::is_same_mount_point(context, b"/f".to_vec(), b"/g".to_vec())),
+        ),
+        (
+            "kernel#read-mount",
+            is_denied(kernel::Host::read_mount(context, b"/f".to_vec(), "x".into())),
+        ),
         ("kernel#read-firewall", is_denied(kernel::Host::read_firewall(context, "x".into()))),
-        ("kernel#try-firewall", is_denied(kernel::Host::try_firewall(context, "x".into(), String::new()))),
+        (
+            "kernel#try-firewall",
+            is_denied(kernel::Host::try_firewall(context, "x".into(), String::new())),
+        ),
         ("kernel#set-firewall", is_denied(kernel::Host::set_firewall(context, "x".into(), None))),
         ("kernel#local-time", is_denied(kernel::Host::local_time(context))),
         ("log#write", context.write(WitLevel::Info, "x".into()).is_err()),
         ("log#panic", !context.panic("x".into()).unwrap_err().is::<crate::log::Panic>()),
         ("providers#selected", is_denied(now(providers::Host::selected(context)))),
-        ("providers#inspect", is_provider_denied(now(providers::Host::inspect(context, "{}".into())))),
+        (
+            "providers#inspect",
+            is_provider_denied(now(providers::Host::inspect(context, "{}".into()))),
+        ),
         ("providers#read", is_provider_denied(now(providers::Host::read(context, "{}".into())))),
-        ("providers#apply", is_provider_denied(now(providers::Host::apply(context, "{}".into(), "{}".into())))),
-        ("providers#refresh", is_provider_denied(now(providers::Host::refresh(context, "{}".into())))),
-        ("providers#perform", is_provider_denied(now(providers::Host::perform(context, "x".into(), "{}".into())))),
-        ("providers#recover", is_provider_denied(now(providers::Host::recover(context, "{}".into(), interrupted())))),
+        (
+            "providers#apply",
+            is_provider_denied(now(providers::Host::apply(context, "{}".into(), "{}".into()))),
+        ),
+        (
+            "providers#refresh",
+            is_provider_denied(now(providers::Host::refresh(context, "{}".into()))),
+        ),
+        (
+            "providers#perform",
+            is_provider_denied(now(providers::Host::perform(context, "x".into(), "{}".into()))),
+        ),
+        (
+            "providers#recover",
+            is_provider_denied(now(providers::Host::recover(context, "{}".into(), interrupted()))),
+        ),
     ])
 }
 
@@ -247,8 +341,10 @@ fn staged_without_rights(permissions: Permissions, phase: Phase) -> ([bool; 2], 
     let staged = attempt.stage(handle, b"x").unwrap();
     attempt.context.replace_permissions(permissions);
     attempt.context.set_phase(phase);
-    let keeping = matches!(attempt.context.commit_keeping(staged.borrow()), Err(HostCallError::Denied(_)));
-    let is_denied = matches!(attempt.context.commit(staged.borrow()), Err(HostCallError::Denied(_)));
+    let keeping =
+        matches!(attempt.context.commit_keeping(staged.borrow()), Err(HostCallError::Denied(_)));
+    let is_denied =
+        matches!(attempt.context.commit(staged.borrow()), Err(HostCallError::Denied(_)));
     assert_eq!(attempt.host("/staged").exists(), !is_denied);
     ([keeping, is_denied], attempt)
 }
@@ -265,10 +361,21 @@ fn refusals(permissions: Permissions, phase: Phase) -> BTreeSet<String> {
     let records = attempt.context.node().audit().records();
     for (name, is_denied) in &denied_by_call {
         let call = name.replace('#', ".").replace("[static]", "").replace("[method]", "");
-        let record = records.iter().rfind(|record| record.call == call).unwrap_or_else(|| panic!("{call} left no record"));
-        assert_eq!(matches!(record.verdict, AccessVerdict::Denied(_)), *is_denied, "{call} in the audit trail");
+        let record = records
+            .iter()
+            .rfind(|record| record.call == call)
+            .unwrap_or_else(|| panic!("{call} left no record"));
+        assert_eq!(
+            matches!(record.verdict, AccessVerdict::Denied(_)),
+            *is_denied,
+            "{call} in the audit trail"
+        );
     }
-    denied_by_call.into_iter().filter(|(_, is_denied)| *is_denied).map(|(name, _)| name.to_owned()).collect()
+    denied_by_call
+        .into_iter()
+        .filter(|(_, is_denied)| *is_denied)
+        .map(|(name, _)| name.to_owned())
+        .collect()
 }
 
 #[test]
@@ -281,7 +388,11 @@ fn functions_without_permissions_are_denied() {
     expected.remove("log#panic");
     expected.remove("processes#pause");
     expected.remove("kernel#local-time");
-    assert_eq!(refusals(no_rights(), Phase::Recover), expected, "these need no right, as they touch no object");
+    assert_eq!(
+        refusals(no_rights(), Phase::Recover),
+        expected,
+        "these need no right, as they touch no object"
+    );
 }
 
 #[test]

@@ -70,7 +70,13 @@ impl NewUser {
     /// Checks that all values are safe to pass to an account tool.
     pub(crate) fn check(&self) -> Result<(), HostCallError> {
         let Self { id, group, groups, comment, home, make_home, shell, .. } = self;
-        check_account(*id, group.as_deref(), comment.as_deref(), home.as_deref(), shell.as_deref())?;
+        check_account(
+            *id,
+            group.as_deref(),
+            comment.as_deref(),
+            home.as_deref(),
+            shell.as_deref(),
+        )?;
         check_names(groups)?;
         match *make_home && home.is_none() {
             true => Err(HostCallError::invalid("`home` is required to create a home directory")),
@@ -88,7 +94,13 @@ impl UserChange {
     /// Checks that all values are safe to pass to an account tool.
     pub(crate) fn check(&self) -> Result<(), HostCallError> {
         let Self { id, group, join, leave, comment, home, shell, .. } = self;
-        check_account(*id, group.as_deref(), comment.as_deref(), home.as_deref(), shell.as_deref())?;
+        check_account(
+            *id,
+            group.as_deref(),
+            comment.as_deref(),
+            home.as_deref(),
+            shell.as_deref(),
+        )?;
         check_names(join)?;
         check_names(leave)
     }
@@ -126,7 +138,10 @@ fn check_account(
 
 fn check_names(names: &[String]) -> Result<(), HostCallError> {
     if names.len() > MAX_LIST {
-        return Err(HostCallError::TooLarge(format!("a list of {} accounts exceeds the limit of {MAX_LIST}", names.len())));
+        return Err(HostCallError::TooLarge(format!(
+            "a list of {} accounts exceeds the limit of {MAX_LIST}",
+            names.len()
+        )));
     }
     names.iter().try_for_each(|name| check_name(name))
 }

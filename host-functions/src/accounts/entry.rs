@@ -32,7 +32,8 @@ pub struct Group {
     pub id: u32,
     /// Sorted names of the members.
     pub members: Vec<String>,
-    /// Sorted names of further users who can act as the group, through `/etc/gshadow` or a second line for it.
+    /// Sorted names of further users who can act as the group, through `/etc/gshadow` or a second
+    /// line for it.
     pub hidden_members: Vec<String>,
     /// True if the group is in `/etc/group`.
     pub local: bool,
@@ -98,7 +99,12 @@ impl Login {
         };
         let has_lock_mark = password.starts_with('!');
         let locked = kind == Password::Unusable || has_lock_mark;
-        let ages = PasswordAges { minimum: number(3), maximum: number(4), warning: number(5), inactive: number(6) };
+        let ages = PasswordAges {
+            minimum: number(3),
+            maximum: number(4),
+            warning: number(5),
+            inactive: number(6),
+        };
         Self { password: kind, locked, has_lock_mark, expires: number(7), ages }
     }
 }
@@ -112,8 +118,8 @@ pub(super) fn unlocked(password: &str) -> &str {
 /// oldest kinds without `$`.
 pub(super) fn is_hash(text: &str) -> bool {
     let salt = |byte: u8| byte.is_ascii_alphanumeric() || b"./".contains(&byte);
-    let oldest =
-        (text.len() == 13 || text.starts_with('_') && text.len() == 20) && text.trim_start_matches('_').bytes().all(salt);
+    let oldest = (text.len() == 13 || text.starts_with('_') && text.len() == 20)
+        && text.trim_start_matches('_').bytes().all(salt);
     oldest || is_modern_hash(text)
 }
 
@@ -121,8 +127,10 @@ pub(super) fn is_hash(text: &str) -> bool {
 pub(super) fn is_modern_hash(text: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_graphic() && !matches!(byte, b':' | b'!' | b'*');
     let parts: Vec<&str> = text.split('$').collect();
-    let known =
-        parts.len() >= 4 && parts[0].is_empty() && !parts[1].is_empty() && parts.last().is_some_and(|hash| hash.len() >= 8);
+    let known = parts.len() >= 4
+        && parts[0].is_empty()
+        && !parts[1].is_empty()
+        && parts.last().is_some_and(|hash| hash.len() >= 8);
     known && text.len() <= 512 && text.bytes().all(plain)
 }
 
@@ -153,15 +161,22 @@ mod tests {
         assert_eq!(of("web:!:19500:0:90:7:30:19000:").expires, Some(19_000));
         assert_eq!(of("web:!:19500::::::").expires, None);
         assert_eq!(of("web:!:19500:-1:-1:-1:-1:-1:"), of("web:!:19500::::::"));
-        let ages = PasswordAges { minimum: Some(0), maximum: Some(90), warning: Some(7), inactive: Some(30) };
+        let ages = PasswordAges {
+            minimum: Some(0),
+            maximum: Some(90),
+            warning: Some(7),
+            inactive: Some(30),
+        };
         assert_eq!(of("web:!:19500:0:90:7:30:19000:").ages, ages);
     }
 
     #[test]
     fn modern_hash_needs_crypt_format() {
-        for good in
-            [SHA512, "$y$j9T$F5Jx5fExrKuPp53xLKQ..1$X3DX6M94c7o.9agCG9G317fhZg9SqC.5i5rd.RhAtQ7", "$2b$12$abcdefghijklmnopqrstuv"]
-        {
+        for good in [
+            SHA512,
+            "$y$j9T$F5Jx5fExrKuPp53xLKQ..1$X3DX6M94c7o.9agCG9G317fhZg9SqC.5i5rd.RhAtQ7",
+            "$2b$12$abcdefghijklmnopqrstuv",
+        ] {
             assert!(is_modern_hash(good), "{good}");
         }
         for bad in [

@@ -22,7 +22,11 @@ const SHADOW: &[u8] = b"/etc/shadow";
 
 /// Returns the ID of the first account called `name`, or `None` if the account or the file does
 /// not exist.
-pub(super) fn find(root: &Root, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
+pub(super) fn find(
+    root: &Root,
+    kind: AccountKind,
+    name: &str,
+) -> Result<Option<u32>, HostCallError> {
     let content = read(root, if kind == AccountKind::User { PASSWD } else { GROUP })?;
     Ok(line_of(&content, name).and_then(|fields| number(fields.get(2)?)))
 }
@@ -30,12 +34,17 @@ pub(super) fn find(root: &Root, kind: AccountKind, name: &str) -> Result<Option<
 /// Returns the user called `name`.
 pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, HostCallError> {
     let passwd = read(root, PASSWD)?;
-    let Some((id, group, fields)) = line_of(&passwd, name).and_then(user_fields) else { return Ok(None) };
+    let Some((id, group, fields)) = line_of(&passwd, name).and_then(user_fields) else {
+        return Ok(None);
+    };
     let content = read(root, GROUP)?;
     let lines = || content.split(|byte| *byte == b'\n').filter_map(group_fields);
     let group_name = lines().find(|(_, id, _)| *id == group).map(|(name, ..)| text(name));
-    let lists = |members: &[u8]| members.split(|byte| *byte == b',').any(|member| member == name.as_bytes());
-    let mut groups: Vec<String> = lines().filter(|(.., members)| lists(members)).map(|(name, ..)| text(name)).collect();
+    let lists = |members: &[u8]| {
+        members.split(|byte| *byte == b',').any(|member| member == name.as_bytes())
+    };
+    let mut groups: Vec<String> =
+        lines().filter(|(.., members)| lists(members)).map(|(name, ..)| text(name)).collect();
     groups.sort_unstable();
     groups.dedup();
     let field = |index: usize| fields.get(index).map(|bytes| text(bytes)).unwrap_or_default();
@@ -53,24 +62,35 @@ pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, HostCallErro
 }
 
 /// Returns the names of users who have the ID `owner`, or whose home is at `path` or beneath it.
-pub(super) fn users_of_directory(root: &Root, path: &NodePath, owner: u32) -> Result<Vec<String>, HostCallError> {
+pub(super) fn users_of_directory(
+    root: &Root,
+    path: &NodePath,
+    owner: u32,
+) -> Result<Vec<String>, HostCallError> {
     let passwd = read(root, PASSWD)?;
     let is_there = |home: &[u8]| home == path.as_bytes() || is_beneath(home, path.as_bytes());
-    let lines = passwd.split(|byte| *byte == b'\n').map(|line| line.split(|byte| *byte == b':').collect());
+    let lines =
+        passwd.split(|byte| *byte == b'\n').map(|line| line.split(|byte| *byte == b':').collect());
     let users = lines.filter_map(user_fields);
-    let concerned = users.filter(|(id, _, fields)| *id == owner || fields.get(5).is_some_and(|home| is_there(home)));
+    let concerned = users
+        .filter(|(id, _, fields)| *id == owner || fields.get(5).is_some_and(|home| is_there(home)));
     Ok(concerned.map(|(.., fields)| text(fields[0])).collect())
 }
 
 /// Returns the group called `name`.
 pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallError> {
     let content = read(root, GROUP)?;
-    let mut lines = content.split(|byte| *byte == b'\n').filter_map(group_fields).filter(|(found, ..)| *found == name.as_bytes());
+    let mut lines = content
+        .split(|byte| *byte == b'\n')
+        .filter_map(group_fields)
+        .filter(|(found, ..)| *found == name.as_bytes());
     let Some((_, id, members)) = lines.next() else { return Ok(None) };
     // Only root can read this file.
     let shadow = Zeroizing::new(read(root, GROUP_SHADOW).unwrap_or_default());
-    let lists: Vec<&[u8]> =
-        lines.map(|(.., members)| members).chain(line_of(&shadow, name).and_then(|fields| fields.get(3).copied())).collect();
+    let lists: Vec<&[u8]> = lines
+        .map(|(.., members)| members)
+        .chain(line_of(&shadow, name).and_then(|fields| fields.get(3).copied()))
+        .collect();
     let (members, mut hidden_members) = (names(members), names(&lists.join(&b',')));
     hidden_members.retain(|name| members.binary_search(name).is_err());
     Ok(Some(Group { id, members, hidden_members, local: true }))
@@ -79,15 +99,20 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallEr
 /// Returns the name of the first user with this ID.
 pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     let passwd = read(root, PASSWD)?;
-    let mut users =
-        passwd.split(|byte| *byte == b'\n').map(|line| line.split(|byte| *byte == b':').collect()).filter_map(user_fields);
+    let mut users = passwd
+        .split(|byte| *byte == b'\n')
+        .map(|line| line.split(|byte| *byte == b':').collect())
+        .filter_map(user_fields);
     Ok(users.find(|(found, ..)| *found == id).map(|(.., fields)| text(fields[0])))
 }
 
 /// Returns the name of the group with this ID.
 pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     let content = read(root, GROUP)?;
-    let found = content.split(|byte| *byte == b'\n').filter_map(group_fields).find(|(_, found, _)| *found == id);
+    let found = content
+        .split(|byte| *byte == b'\n')
+        .filter_map(group_fields)
+        .find(|(_, found, _)| *found == id);
     Ok(found.map(|(name, ..)| text(name)))
 }
 
@@ -97,15 +122,22 @@ pub(super) fn login(root: &Root, name: &str) -> Result<Option<Login>, HostCallEr
     with_password(root, name, Login::of_fields)
 }
 
-/// Calls `inspect` with the fields of `/etc/shadow` for the user called `name`. Returns `None` if the user
-/// does not exist. Wipes the fields from memory afterwards.
-pub(super) fn with_password<T>(root: &Root, name: &str, inspect: impl FnOnce(&[&str]) -> T) -> Result<Option<T>, HostCallError> {
+/// Calls `inspect` with the fields of `/etc/shadow` for the user called `name`. Returns `None` if
+/// the user does not exist. Wipes the fields from memory afterwards.
+pub(super) fn with_password<T>(
+    root: &Root,
+    name: &str,
+    inspect: impl FnOnce(&[&str]) -> T,
+) -> Result<Option<T>, HostCallError> {
     let passwd = Zeroizing::new(read(root, PASSWD)?);
-    let Some(fields) = line_of(&passwd, name).filter(|fields| fields.len() >= 7) else { return Ok(None) };
+    let Some(fields) = line_of(&passwd, name).filter(|fields| fields.len() >= 7) else {
+        return Ok(None);
+    };
     let shadow = Zeroizing::new(read(root, SHADOW)?);
     let fields = line_of(&shadow, name).unwrap_or_else(|| fields[..2].to_vec());
     // A value that is not UTF-8 is neither a hash nor a number.
-    let fields: Vec<&str> = fields.into_iter().map(|field| std::str::from_utf8(field).unwrap_or("*")).collect();
+    let fields: Vec<&str> =
+        fields.into_iter().map(|field| std::str::from_utf8(field).unwrap_or("*")).collect();
     Ok(Some(inspect(&fields)))
 }
 
@@ -116,7 +148,9 @@ pub(super) fn read(root: &Root, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
 /// Returns the fields of the first line for `name`.
 fn line_of<'c>(content: &'c [u8], name: &str) -> Option<Vec<&'c [u8]>> {
     let mut lines = content.split(|byte| *byte == b'\n');
-    let is_about = |line: &&[u8]| line.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.first() == Some(&b':'));
+    let is_about = |line: &&[u8]| {
+        line.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.first() == Some(&b':'))
+    };
     lines.find(is_about).map(|line| line.split(|byte| *byte == b':').collect())
 }
 
@@ -134,7 +168,8 @@ fn group_fields(line: &[u8]) -> Option<(&[u8], u32, &[u8])> {
 }
 
 fn names(list: &[u8]) -> Vec<String> {
-    let mut names: Vec<String> = list.split(|byte| *byte == b',').filter(|name| !name.is_empty()).map(text).collect();
+    let mut names: Vec<String> =
+        list.split(|byte| *byte == b',').filter(|name| !name.is_empty()).map(text).collect();
     names.sort_unstable();
     names.dedup();
     names
@@ -165,9 +200,14 @@ mod tests {
         let passwd = "root:x:0:0::/root:/bin/sh\n#alice:x:1:1::/:\nalice:x:1000:1000:Alice, 1st:/home/alice:/bin/sh\n\
                       broken:x\nodd:x:-1:0::/:\nold:ab01FAX.bQRSU:7:7::/:/bin/false\n";
         std::fs::write(directory.path().join("etc/passwd"), passwd).unwrap();
-        let group = "wheel:x:10:alice,root\n1000:x:7:\nalice:x:1000:\nadm:x:4:alice\nodd:x:x:alice\n";
+        let group =
+            "wheel:x:10:alice,root\n1000:x:7:\nalice:x:1000:\nadm:x:4:alice\nodd:x:x:alice\n";
         std::fs::write(directory.path().join("etc/group"), group).unwrap();
-        std::fs::write(directory.path().join("etc/shadow"), "alice:!$6$abc$0123456789:19000:0:99999:7::20000:\n").unwrap();
+        std::fs::write(
+            directory.path().join("etc/shadow"),
+            "alice:!$6$abc$0123456789:19000:0:99999:7::20000:\n",
+        )
+        .unwrap();
         (directory, root)
     }
 
@@ -181,7 +221,11 @@ mod tests {
         assert_eq!(find(&root, AccountKind::User, "broken").unwrap(), None);
         assert_eq!(find(&root, AccountKind::User, "odd").unwrap(), None);
         assert_eq!(find(&root, AccountKind::Group, "wheel").unwrap(), Some(10));
-        assert_eq!(find(&root, AccountKind::Group, "1000").unwrap(), Some(7), "all digits is looked up as a name");
+        assert_eq!(
+            find(&root, AccountKind::Group, "1000").unwrap(),
+            Some(7),
+            "all digits is looked up as a name"
+        );
     }
 
     #[test]
@@ -208,7 +252,9 @@ mod tests {
         let (directory, root) = with_files();
         let passwd = "first:x:1:1::/srv/app:/\nthird:x:3:3::/srv/app/third/:/\nnext:x:4:4::/srv/application:/\n";
         std::fs::write(directory.path().join("etc/passwd"), passwd).unwrap();
-        let users = |path: &str, owner| users_of_directory(&root, &NodePath::parse(path.into()).unwrap(), owner).unwrap();
+        let users = |path: &str, owner| {
+            users_of_directory(&root, &NodePath::parse(path.into()).unwrap(), owner).unwrap()
+        };
         assert_eq!(users("/srv/app", 1), ["first", "third"]);
         assert_eq!(users("/srv/app/third", 4), ["third", "next"]);
         assert_eq!(users("/srv/app/third/data", 9), [""; 0]);
@@ -217,7 +263,12 @@ mod tests {
     #[test]
     fn group_includes_members() {
         let (_directory, root) = with_files();
-        let expected = Group { id: 10, members: vec!["alice".into(), "root".into()], hidden_members: Vec::new(), local: true };
+        let expected = Group {
+            id: 10,
+            members: vec!["alice".into(), "root".into()],
+            hidden_members: Vec::new(),
+            local: true,
+        };
         assert_eq!(group(&root, "wheel").unwrap(), Some(expected));
         assert_eq!(group(&root, "odd").unwrap(), None);
         assert_eq!(group_with_id(&root, 4).unwrap().as_deref(), Some("adm"));
@@ -226,11 +277,27 @@ mod tests {
     #[test]
     fn login_prefers_shadow_over_passwd() {
         let (_directory, root) = with_files();
-        let ages = PasswordAges { minimum: Some(0), maximum: Some(99_999), warning: Some(7), inactive: None };
-        let expected = Login { password: Password::Hash, locked: true, has_lock_mark: true, expires: Some(20_000), ages };
+        let ages = PasswordAges {
+            minimum: Some(0),
+            maximum: Some(99_999),
+            warning: Some(7),
+            inactive: None,
+        };
+        let expected = Login {
+            password: Password::Hash,
+            locked: true,
+            has_lock_mark: true,
+            expires: Some(20_000),
+            ages,
+        };
         assert_eq!(login(&root, "alice").unwrap(), Some(expected));
-        let old =
-            Login { password: Password::Hash, locked: false, has_lock_mark: false, expires: None, ages: PasswordAges::EMPTY };
+        let old = Login {
+            password: Password::Hash,
+            locked: false,
+            has_lock_mark: false,
+            expires: None,
+            ages: PasswordAges::EMPTY,
+        };
         assert_eq!(login(&root, "old").unwrap(), Some(old), "in the first file");
         assert_eq!(login(&root, "root").unwrap().unwrap().password, Password::Unusable);
         assert_eq!(login(&root, "nobody").unwrap(), None);

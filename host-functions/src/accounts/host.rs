@@ -1,7 +1,9 @@
 //! Host functions of `accounts`.
 
 use host_access::text::truncate;
-use host_access::{AccessRequest, AssetName, AssetNameError, DenialRule, Domain, JOIN, NodePath, Permission};
+use host_access::{
+    AccessRequest, AssetName, AssetNameError, DenialRule, Domain, JOIN, NodePath, Permission,
+};
 use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
@@ -34,7 +36,11 @@ impl accounts::Host for HostContext {
         Ok(self.group_traced(&name)?.map(Into::into))
     }
 
-    fn users_of_directory(&mut self, path: String, owner: u32) -> Result<Vec<String>, HostCallError> {
+    fn users_of_directory(
+        &mut self,
+        path: String,
+        owner: u32,
+    ) -> Result<Vec<String>, HostCallError> {
         let path = NodePath::parse(path.into_bytes())?;
         self.authorize(&requests::users_of_directory(&path))?;
         self.node().accounts().users_of_directory(self.node().root(), &path, owner)
@@ -59,7 +65,9 @@ impl accounts::Host for HostContext {
         let ids = self.groups_with_ids(user.joined())?;
         let mut request = requests::create_user(&name, &user).needs_all(ids);
         self.authorize(&request)?;
-        if user.group.is_none() && self.node().accounts().find(self.node().root(), AccountKind::Group, &name)?.is_some() {
+        if user.group.is_none()
+            && self.node().accounts().find(self.node().root(), AccountKind::Group, &name)?.is_some()
+        {
             user.group = Some(name.clone());
             request = requests::create_user(&name, &user);
             self.authorize(&request)?;
@@ -78,7 +86,11 @@ impl accounts::Host for HostContext {
         home.map_or(Ok(()), |home| self.record_created(self.tree_paths(home.as_bytes())?))
     }
 
-    fn change_user(&mut self, name: String, change: accounts::UserChange) -> Result<(), HostCallError> {
+    fn change_user(
+        &mut self,
+        name: String,
+        change: accounts::UserChange,
+    ) -> Result<(), HostCallError> {
         let change = UserChange::try_from(change)?;
         check_name(&name)?;
         change.check()?;
@@ -109,7 +121,11 @@ impl accounts::Host for HostContext {
         })
     }
 
-    fn create_group(&mut self, name: String, group: accounts::NewGroup) -> Result<(), HostCallError> {
+    fn create_group(
+        &mut self,
+        name: String,
+        group: accounts::NewGroup,
+    ) -> Result<(), HostCallError> {
         let accounts::NewGroup { id, system, members } = group;
         let group = NewGroup { id, system, members };
         check_name(&name)?;
@@ -124,7 +140,11 @@ impl accounts::Host for HostContext {
         })
     }
 
-    fn change_group(&mut self, name: String, change: accounts::GroupChange) -> Result<(), HostCallError> {
+    fn change_group(
+        &mut self,
+        name: String,
+        change: accounts::GroupChange,
+    ) -> Result<(), HostCallError> {
         let accounts::GroupChange { id, members } = change;
         let change = GroupChange { id, members };
         check_name(&name)?;
@@ -157,7 +177,11 @@ impl accounts::Host for HostContext {
 
 /// Calls that a [trace](crate::trace) can repeat.
 impl HostContext {
-    pub(crate) fn find_account_traced(&mut self, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
+    pub(crate) fn find_account_traced(
+        &mut self,
+        kind: AccountKind,
+        name: &str,
+    ) -> Result<Option<u32>, HostCallError> {
         let display_name = truncate(name, MAX_ACCOUNT_NAME);
         self.authorize(&if kind == AccountKind::User {
             requests::find_user(&display_name)
@@ -167,7 +191,11 @@ impl HostContext {
         let id = self.node().accounts().find(self.node().root(), kind, name)?;
         let name = || name.to_owned();
         self.trace_answer(&id, || {
-            if kind == AccountKind::User { Call::FindUser { name: name() } } else { Call::FindGroup { name: name() } }
+            if kind == AccountKind::User {
+                Call::FindUser { name: name() }
+            } else {
+                Call::FindGroup { name: name() }
+            }
         });
         Ok(id)
     }
@@ -200,7 +228,10 @@ impl HostContext {
 impl HostContext {
     /// Makes a change and marks the node as possibly changed. Removes the mark if the call was
     /// refused before a tool changed anything.
-    fn changing(&mut self, change: impl FnOnce(&Self) -> Result<(), HostCallError>) -> Result<(), HostCallError> {
+    fn changing(
+        &mut self,
+        change: impl FnOnce(&Self) -> Result<(), HostCallError>,
+    ) -> Result<(), HostCallError> {
         let before = self.may_have_changed();
         self.mark_change();
         let result = change(self);
@@ -210,39 +241,66 @@ impl HostContext {
         result
     }
 
-    /// Returns the permissions to join the groups that `joined` names by their ID. Policy knows groups
-    /// by name.
-    fn groups_with_ids<'g>(&self, joined: impl Iterator<Item = &'g str>) -> Result<Vec<Permission>, HostCallError> {
-        let name = |id: u32| self.node().accounts().name(self.node().root(), AccountKind::Group, id);
+    /// Returns the permissions to join the groups that `joined` names by their ID. Policy knows
+    /// groups by name.
+    fn groups_with_ids<'g>(
+        &self,
+        joined: impl Iterator<Item = &'g str>,
+    ) -> Result<Vec<Permission>, HostCallError> {
+        let name =
+            |id: u32| self.node().accounts().name(self.node().root(), AccountKind::Group, id);
         let names = joined.filter_map(|group| name(group.parse().ok()?).transpose());
-        names.map(|name| Ok(Permission::ImpliedObject { domain: Domain::Group, verb: JOIN, name: name? })).collect()
+        names
+            .map(|name| {
+                Ok(Permission::ImpliedObject { domain: Domain::Group, verb: JOIN, name: name? })
+            })
+            .collect()
     }
 
     /// Returns the value of a secret after checking that it is a password hash. Authorisation has
     /// already found it among the resource's assets.
     fn hash(&self, secret: &AssetName) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
         let AssetName::Secret(slot) = secret else {
-            return Err(HostCallError::invalid("a password must be a sensitive asset, written as `secret:SLOT`"));
+            return Err(HostCallError::invalid(
+                "a password must be a sensitive asset, written as `secret:SLOT`",
+            ));
         };
         let hash = self.assets().secret(slot);
-        let hash = hash.ok_or_else(|| HostCallError::Other(format!("the asset `{secret}` has no text value")))?;
+        let hash = hash.ok_or_else(|| {
+            HostCallError::Other(format!("the asset `{secret}` has no text value"))
+        })?;
         manage::check_hash(&hash)?;
         Ok(hash)
     }
 
     /// Refuses to give an account the ID 0.
-    fn refuse_superuser(&mut self, request: &AccessRequest, id: Option<u32>) -> Result<(), HostCallError> {
+    fn refuse_superuser(
+        &mut self,
+        request: &AccessRequest,
+        id: Option<u32>,
+    ) -> Result<(), HostCallError> {
         match id {
-            Some(SUPERUSER) => Err(self.deny(request, DenialRule::Protected { what: "an account with the id 0".to_owned() })),
+            Some(SUPERUSER) => Err(self.deny(
+                request,
+                DenialRule::Protected { what: "an account with the id 0".to_owned() },
+            )),
             _ => Ok(()),
         }
     }
 
     /// Refuses to remove the account with the ID 0, or to change its ID.
-    fn refuse_superusers_account(&mut self, request: &AccessRequest, kind: AccountKind, name: &str) -> Result<(), HostCallError> {
+    fn refuse_superusers_account(
+        &mut self,
+        request: &AccessRequest,
+        kind: AccountKind,
+        name: &str,
+    ) -> Result<(), HostCallError> {
         let found = self.node().accounts().find(self.node().root(), kind, name)?;
         match found {
-            Some(SUPERUSER) => Err(self.deny(request, DenialRule::Protected { what: "the account with the id 0".to_owned() })),
+            Some(SUPERUSER) => Err(self.deny(
+                request,
+                DenialRule::Protected { what: "the account with the id 0".to_owned() },
+            )),
             _ => Ok(()),
         }
     }
@@ -256,11 +314,36 @@ impl TryFrom<accounts::NewUser> for NewUser {
     type Error = HostCallError;
 
     fn try_from(user: accounts::NewUser) -> Result<Self, HostCallError> {
-        let accounts::NewUser { id, system, group, groups, comment, home, make_home, shell, expires, ages, password, locked } =
-            user;
+        let accounts::NewUser {
+            id,
+            system,
+            group,
+            groups,
+            comment,
+            home,
+            make_home,
+            shell,
+            expires,
+            ages,
+            password,
+            locked,
+        } = user;
         let password = password.map(parse_secret).transpose()?;
         let ages = ages.into();
-        Ok(Self { id, system, group, groups, comment, home, make_home, shell, expires, ages, password, locked })
+        Ok(Self {
+            id,
+            system,
+            group,
+            groups,
+            comment,
+            home,
+            make_home,
+            shell,
+            expires,
+            ages,
+            password,
+            locked,
+        })
     }
 }
 
@@ -268,7 +351,19 @@ impl TryFrom<accounts::UserChange> for UserChange {
     type Error = HostCallError;
 
     fn try_from(change: accounts::UserChange) -> Result<Self, HostCallError> {
-        let accounts::UserChange { id, group, join, leave, comment, home, shell, expires, ages, password, locked } = change;
+        let accounts::UserChange {
+            id,
+            group,
+            join,
+            leave,
+            comment,
+            home,
+            shell,
+            expires,
+            ages,
+            password,
+            locked,
+        } = change;
         let expires = expires.map(|expiry| match expiry {
             accounts::Expiry::Never => None,
             accounts::Expiry::Day(day) => Some(day),
@@ -281,7 +376,8 @@ impl TryFrom<accounts::UserChange> for UserChange {
 
 impl From<User> for accounts::User {
     fn from(user: User) -> Self {
-        let User { id, group, group_name, groups, directory_groups, comment, home, shell, local } = user;
+        let User { id, group, group_name, groups, directory_groups, comment, home, shell, local } =
+            user;
         Self { id, group, group_name, groups, directory_groups, comment, home, shell, local }
     }
 }

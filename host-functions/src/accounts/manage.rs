@@ -14,12 +14,17 @@ use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Returns true if `hash` is the user's current password hash, locked or not.
-pub(super) fn password_matches(root: &Root, name: &str, hash: &[u8]) -> Result<bool, HostCallError> {
+pub(super) fn password_matches(
+    root: &Root,
+    name: &str,
+    hash: &[u8],
+) -> Result<bool, HostCallError> {
     let same = files::with_password(root, name, |fields| {
         let own = entry::unlocked(fields.get(1).copied().unwrap_or_default()).as_bytes();
         // Compares all bytes, so that the time does not depend on the number of matching ones. The
         // result itself is no secret from the caller.
-        own.len() == hash.len() && own.iter().zip(hash).fold(0, |differ, (left, right)| differ | (left ^ right)) == 0
+        own.len() == hash.len()
+            && own.iter().zip(hash).fold(0, |differ, (left, right)| differ | (left ^ right)) == 0
     })?;
     Ok(same.unwrap_or(false))
 }
@@ -65,11 +70,21 @@ impl Accounts {
             return Err(HostCallError::NotFound);
         };
         self.check_groups(root, change.joined())?;
-        tools::perform(root, &AccountChange::ChangeUser { name, change, now: &now, login }, hash, deadline)
+        tools::perform(
+            root,
+            &AccountChange::ChangeUser { name, change, now: &now, login },
+            hash,
+            deadline,
+        )
     }
 
     /// Deletes a user from the account files. A missing user is not an error.
-    pub(super) fn delete_user(&self, root: &Root, name: &str, deadline: Instant) -> Result<(), HostCallError> {
+    pub(super) fn delete_user(
+        &self,
+        root: &Root,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<(), HostCallError> {
         let _guard = self.lock();
         match files::user(root, name)? {
             Some(_) => tools::perform(root, &AccountChange::DeleteUser { name }, None, deadline),
@@ -78,7 +93,13 @@ impl Accounts {
     }
 
     /// Creates a group.
-    pub(crate) fn create_group(&self, root: &Root, name: &str, group: &NewGroup, deadline: Instant) -> Result<(), HostCallError> {
+    pub(crate) fn create_group(
+        &self,
+        root: &Root,
+        name: &str,
+        group: &NewGroup,
+        deadline: Instant,
+    ) -> Result<(), HostCallError> {
         let _guard = self.lock();
         if self.group(root, name)?.is_some() {
             return Err(HostCallError::AlreadyExists);
@@ -98,11 +119,21 @@ impl Accounts {
         let _guard = self.lock();
         let now = files::group(root, name)?.ok_or(HostCallError::NotFound)?;
         self.check_members(root, change.members.as_deref().unwrap_or_default())?;
-        tools::perform(root, &AccountChange::ChangeGroup { name, change, now: &now }, None, deadline)
+        tools::perform(
+            root,
+            &AccountChange::ChangeGroup { name, change, now: &now },
+            None,
+            deadline,
+        )
     }
 
     /// Deletes a group from the account files. A missing group is not an error.
-    pub(super) fn delete_group(&self, root: &Root, name: &str, deadline: Instant) -> Result<(), HostCallError> {
+    pub(super) fn delete_group(
+        &self,
+        root: &Root,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<(), HostCallError> {
         let _guard = self.lock();
         match files::group(root, name)? {
             Some(_) => tools::perform(root, &AccountChange::DeleteGroup { name }, None, deadline),
@@ -111,17 +142,25 @@ impl Accounts {
     }
 
     /// Checks that each group exists, by name or ID.
-    fn check_groups<'g>(&self, root: &Root, groups: impl Iterator<Item = &'g str>) -> Result<(), HostCallError> {
+    fn check_groups<'g>(
+        &self,
+        root: &Root,
+        groups: impl Iterator<Item = &'g str>,
+    ) -> Result<(), HostCallError> {
         for group in groups {
             let is_there = match group.parse() {
                 Ok(id) if is_digits(group) => match root.is_system() {
-                    true => nix::unistd::Group::from_gid(nix::unistd::Gid::from_raw(id)).is_ok_and(|group| group.is_some()),
+                    true => nix::unistd::Group::from_gid(nix::unistd::Gid::from_raw(id))
+                        .is_ok_and(|group| group.is_some()),
                     false => files::group_with_id(root, id)?.is_some(),
                 },
                 _ => self.find(root, AccountKind::Group, group)?.is_some(),
             };
             if !is_there {
-                return Err(HostCallError::invalid(format!("the group `{}` does not exist on this node", escape(group))));
+                return Err(HostCallError::invalid(format!(
+                    "the group `{}` does not exist on this node",
+                    escape(group)
+                )));
             }
         }
         Ok(())
@@ -131,7 +170,10 @@ impl Accounts {
     fn check_members(&self, root: &Root, members: &[String]) -> Result<(), HostCallError> {
         for member in members {
             if self.find(root, AccountKind::User, member)?.is_none() {
-                return Err(HostCallError::invalid(format!("the user `{}` does not exist on this node", escape(member))));
+                return Err(HostCallError::invalid(format!(
+                    "the user `{}` does not exist on this node",
+                    escape(member)
+                )));
             }
         }
         Ok(())

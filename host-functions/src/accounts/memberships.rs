@@ -19,7 +19,11 @@ pub(crate) struct Memberships {
 
 impl Accounts {
     /// Returns the groups of the user with this ID, or `None` if the ID has no account.
-    pub(crate) fn memberships(&self, root: &Root, user: u32) -> Result<Option<Memberships>, HostCallError> {
+    pub(crate) fn memberships(
+        &self,
+        root: &Root,
+        user: u32,
+    ) -> Result<Option<Memberships>, HostCallError> {
         let passwd = root.read_file(b"/etc/passwd", MAX_FILE)?.unwrap_or_default();
         let group = root.read_file(b"/etc/group", MAX_FILE)?.unwrap_or_default();
         let local = of_files(&passwd, &group, user);
@@ -37,9 +41,13 @@ fn of_files(passwd: &[u8], group: &[u8], user: u32) -> Option<Memberships> {
         let fields = |line: &[u8]| line.split(|byte| *byte == b':').map(<[u8]>::to_vec).collect();
         content.split(|byte| *byte == b'\n').map(fields).collect()
     };
-    let account = lines(passwd).into_iter().find(|fields| fields.get(2).and_then(|id| number(id)) == Some(user))?;
+    let account = lines(passwd)
+        .into_iter()
+        .find(|fields| fields.get(2).and_then(|id| number(id)) == Some(user))?;
     let (name, primary) = (account.first()?, number(account.get(3)?)?);
-    let lists_user = |members: &[u8]| members.split(|byte| *byte == b',').any(|member| member == name.as_slice());
+    let lists_user = |members: &[u8]| {
+        members.split(|byte| *byte == b',').any(|member| member == name.as_slice())
+    };
     let further = lines(group)
         .into_iter()
         .filter(|fields| fields.get(3).is_some_and(|members| lists_user(members)))

@@ -75,7 +75,12 @@ impl Accounts {
     }
 
     /// Returns the ID of the account called `name`.
-    pub(crate) fn find(&self, root: &Root, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
+    pub(crate) fn find(
+        &self,
+        root: &Root,
+        kind: AccountKind,
+        name: &str,
+    ) -> Result<Option<u32>, HostCallError> {
         check_lookup(name)?;
         match self.source {
             AccountSource::System => system::find(root, kind, name),
@@ -84,7 +89,12 @@ impl Accounts {
     }
 
     /// Returns the name of the account with this ID.
-    pub(crate) fn name(&self, root: &Root, kind: AccountKind, id: u32) -> Result<Option<String>, HostCallError> {
+    pub(crate) fn name(
+        &self,
+        root: &Root,
+        kind: AccountKind,
+        id: u32,
+    ) -> Result<Option<String>, HostCallError> {
         match (&self.source, kind) {
             (AccountSource::System, AccountKind::User) => system::user_with_id(root, id),
             (AccountSource::System, AccountKind::Group) => system::group_with_id(root, id),
@@ -113,7 +123,12 @@ impl Accounts {
 
     /// Returns the sorted names of users who have the ID `owner`, or whose home is at `path` or
     /// beneath it.
-    pub(crate) fn users_of_directory(&self, root: &Root, path: &NodePath, owner: u32) -> Result<Vec<String>, HostCallError> {
+    pub(crate) fn users_of_directory(
+        &self,
+        root: &Root,
+        path: &NodePath,
+        owner: u32,
+    ) -> Result<Vec<String>, HostCallError> {
         let mut names = files::users_of_directory(root, path, owner)?;
         if let AccountSource::System = self.source {
             names.extend(system::user_with_id(root, owner)?);
@@ -148,7 +163,11 @@ impl Node {
     }
 
     /// Returns the names of the user and the group with these IDs. `None` for an ID without a name.
-    pub fn owner_names(&self, user: u32, group: u32) -> Result<(Option<String>, Option<String>), HostCallError> {
+    pub fn owner_names(
+        &self,
+        user: u32,
+        group: u32,
+    ) -> Result<(Option<String>, Option<String>), HostCallError> {
         let name = |kind, id| self.accounts().name(self.root(), kind, id);
         Ok((name(AccountKind::User, user)?, name(AccountKind::Group, group)?))
     }

@@ -46,7 +46,9 @@ pub(crate) fn check_group(group: &str) -> Result<(), HostCallError> {
     match is_digits(group) {
         true => match group.parse().is_ok_and(|id: u32| id <= MAX_ID && id.to_string() == group) {
             true => Ok(()),
-            false => Err(HostCallError::invalid(format!("invalid group id `{}`", truncate(group, 20)))),
+            false => {
+                Err(HostCallError::invalid(format!("invalid group id `{}`", truncate(group, 20))))
+            }
         },
         false => check_name(group),
     }
@@ -59,20 +61,27 @@ pub(crate) fn is_digits(text: &str) -> bool {
 
 /// Checks that an ID is valid.
 pub(crate) fn check_id(id: u32) -> Result<(), HostCallError> {
-    if id <= MAX_ID { Ok(()) } else { Err(HostCallError::invalid(format!("invalid user or group id {id}"))) }
+    if id <= MAX_ID {
+        Ok(())
+    } else {
+        Err(HostCallError::invalid(format!("invalid user or group id {id}")))
+    }
 }
 
 /// Checks that a text fits into one field of an account file. A home directory or shell must be an
 /// absolute path.
 pub(crate) fn check_field(field: UserField, text: &str) -> Result<(), HostCallError> {
-    let refuse = |what: &str| Err(HostCallError::invalid(format!("the {} of a user {what}", field.as_str())));
+    let refuse = |what: &str| {
+        Err(HostCallError::invalid(format!("the {} of a user {what}", field.as_str())))
+    };
     if text.len() > MAX_FIELD {
         return refuse(&format!("must not exceed {MAX_FIELD} bytes"));
     }
     if text.contains(|c: char| c == ':' || c.is_control()) {
         return refuse("must not contain `:` or control characters");
     }
-    let is_path = || text.starts_with('/') && text.split('/').all(|part| !matches!(part, "." | ".."));
+    let is_path =
+        || text.starts_with('/') && text.split('/').all(|part| !matches!(part, "." | ".."));
     if field != UserField::Comment && !is_path() {
         return refuse("must be an absolute path without `.` and `..`");
     }
@@ -99,8 +108,10 @@ mod tests {
             check_name(good).unwrap();
         }
         let long = "a".repeat(MAX_NAME + 1);
-        for bad in ["", "-r", "--help", "a:b", "a\nb", "a b", "0", "1a", "a,b", "a$b", "$", ".", ".a", "ä", "a/b", "a\0", &long]
-        {
+        for bad in [
+            "", "-r", "--help", "a:b", "a\nb", "a b", "0", "1a", "a,b", "a$b", "$", ".", ".a", "ä",
+            "a/b", "a\0", &long,
+        ] {
             assert!(matches!(check_name(bad), Err(HostCallError::InvalidArgument(_))), "{bad:?}");
         }
     }

@@ -4,7 +4,9 @@
 //! change an account, a resource must name the account in its effects. Joining a group is a
 //! separate permission, because some groups give the same power as root.
 
-use host_access::{AccessRequest, AssetName, AssetUse, Domain, JOIN, NodePath, Operation, Permission};
+use host_access::{
+    AccessRequest, AssetName, AssetUse, Domain, JOIN, NodePath, Operation, Permission,
+};
 
 use super::{NewUser, UserChange};
 
@@ -25,11 +27,16 @@ pub(crate) fn read_group(name: &str) -> AccessRequest {
 }
 
 pub(crate) fn users_of_directory(path: &NodePath) -> AccessRequest {
-    AccessRequest::new("accounts.users-of-directory", Operation::Metadata, path).needs(Permission::Accounts)
+    AccessRequest::new("accounts.users-of-directory", Operation::Metadata, path)
+        .needs(Permission::Accounts)
 }
 
 pub(crate) fn read_login(name: &str) -> AccessRequest {
-    AccessRequest::new("accounts.read-login", Operation::Content, name).needs_object(Domain::User, "read", name)
+    AccessRequest::new("accounts.read-login", Operation::Content, name).needs_object(
+        Domain::User,
+        "read",
+        name,
+    )
 }
 
 pub(crate) fn password_matches(name: &str, secret: &AssetName) -> AccessRequest {
@@ -41,7 +48,9 @@ pub(crate) fn password_matches(name: &str, secret: &AssetName) -> AccessRequest 
 pub(crate) fn create_user(name: &str, user: &NewUser) -> AccessRequest {
     let join = |group: &str| match group == name {
         // Policy must grant the user's own group, but the effects need not name it.
-        true => Permission::ImpliedObject { domain: Domain::Group, verb: JOIN, name: group.to_owned() },
+        true => {
+            Permission::ImpliedObject { domain: Domain::Group, verb: JOIN, name: group.to_owned() }
+        }
         false => join(group),
     };
     change("accounts.create-user", Domain::User, "create", name)

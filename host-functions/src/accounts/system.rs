@@ -18,7 +18,11 @@ const DEADLINE: Duration = Duration::from_secs(30);
 const MAX_CONFIGURATION: u64 = 64 * 1024;
 
 /// Returns the ID of the account called `name`.
-pub(super) fn find(root: &Root, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
+pub(super) fn find(
+    root: &Root,
+    kind: AccountKind,
+    name: &str,
+) -> Result<Option<u32>, HostCallError> {
     match files::find(root, kind, name)? {
         Some(id) => Ok(Some(id)),
         None => Ok(named(root, kind, name)?.and_then(|fields| number(&fields, 2))),
@@ -36,8 +40,13 @@ pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, HostCallErro
     if user.group_name.is_none() {
         user.group_name = group_with_id(root, user.group)?;
     }
-    for id in groups(root, name, user.local)?.unwrap_or_default().into_iter().filter(|id| *id != user.group) {
-        user.directory_groups.extend(group_with_id(root, id)?.filter(|name| !user.groups.contains(name)));
+    for id in groups(root, name, user.local)?
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|id| *id != user.group)
+    {
+        user.directory_groups
+            .extend(group_with_id(root, id)?.filter(|name| !user.groups.contains(name)));
     }
     user.directory_groups.sort_unstable();
     user.directory_groups.dedup();
@@ -50,7 +59,8 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallEr
         return Ok(Some(group));
     }
     Ok(named(root, AccountKind::Group, name)?.and_then(|fields| {
-        let mut members: Vec<String> = fields.get(3)?.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
+        let mut members: Vec<String> =
+            fields.get(3)?.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
         members.sort_unstable();
         members.dedup();
         Some(Group { id: number(&fields, 2)?, members, hidden_members: Vec::new(), local: false })
@@ -61,7 +71,8 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallEr
 pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     match files::user_with_id(root, id)? {
         Some(name) => Ok(Some(name)),
-        None => Ok(entry(root, AccountKind::User, &id.to_string())?.and_then(|fields| fields.into_iter().next())),
+        None => Ok(entry(root, AccountKind::User, &id.to_string())?
+            .and_then(|fields| fields.into_iter().next())),
     }
 }
 
@@ -69,18 +80,25 @@ pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, HostC
 pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     match files::group_with_id(root, id)? {
         Some(name) => Ok(Some(name)),
-        None => Ok(entry(root, AccountKind::Group, &id.to_string())?.and_then(|fields| fields.into_iter().next())),
+        None => Ok(entry(root, AccountKind::Group, &id.to_string())?
+            .and_then(|fields| fields.into_iter().next())),
     }
 }
 
 /// Returns the IDs of all groups of a user, the primary one first. Returns `None` if no directory
 /// service can add groups to those in the files.
-pub(super) fn groups(root: &Root, name: &str, local: bool) -> Result<Option<Vec<u32>>, HostCallError> {
+pub(super) fn groups(
+    root: &Root,
+    name: &str,
+    local: bool,
+) -> Result<Option<Vec<u32>>, HostCallError> {
     // systemd adds no groups to a user of `/etc/passwd`.
     if local && !directories(root, AccountKind::Group)?.iter().any(|source| source != "systemd") {
         return Ok(None);
     }
-    let Some(finished) = tools::query(root, "id", &["-G", name], Instant::now() + DEADLINE)? else { return Ok(None) };
+    let Some(finished) = tools::query(root, "id", &["-G", name], Instant::now() + DEADLINE)? else {
+        return Ok(None);
+    };
     let ids = finished.split_whitespace().filter_map(|id| id.parse().ok()).collect::<Vec<u32>>();
     Ok(Some(ids).filter(|ids| !ids.is_empty()))
 }
@@ -127,13 +145,15 @@ fn database(kind: AccountKind) -> &'static str {
 
 /// Returns the directory services that `/etc/nsswitch.conf` names for users or groups.
 fn directories(root: &Root, kind: AccountKind) -> Result<Vec<String>, HostCallError> {
-    let configuration = root.read_file(b"/etc/nsswitch.conf", MAX_CONFIGURATION)?.unwrap_or_default();
+    let configuration =
+        root.read_file(b"/etc/nsswitch.conf", MAX_CONFIGURATION)?.unwrap_or_default();
     Ok(sources(&String::from_utf8_lossy(&configuration), database(kind)))
 }
 
 fn sources(configuration: &str, database: &str) -> Vec<String> {
     let lines = configuration.lines().map(|line| line.split('#').next().unwrap_or_default());
-    let sources = lines.filter_map(|line| line.split_once(':')).filter(|(name, _)| name.trim() == database);
+    let sources =
+        lines.filter_map(|line| line.split_once(':')).filter(|(name, _)| name.trim() == database);
     let words = sources.flat_map(|(_, sources)| sources.split_whitespace());
     // Words in brackets say what happens after a source, such as `[NOTFOUND=return]`.
     let others = words.filter(|word| !word.starts_with(['[', '!']) && !word.contains(['=', ']']));
@@ -156,7 +176,10 @@ mod tests {
         assert_eq!(find(&root, AccountKind::User, "no-such-user-here").unwrap(), None);
         assert_eq!(find(&root, AccountKind::User, "0").unwrap(), None, "a number is a name here");
         let user = user(&root, "root").unwrap().unwrap();
-        assert_eq!((user.id, user.group, user.group_name.as_deref(), user.local), (0, 0, Some("root"), true));
+        assert_eq!(
+            (user.id, user.group, user.group_name.as_deref(), user.local),
+            (0, 0, Some("root"), true)
+        );
         assert_eq!(super::user(&root, "no-such-user-here").unwrap(), None);
         let group = group(&root, "root").unwrap().unwrap();
         assert_eq!((group.id, group.local), (0, true));

@@ -11,15 +11,23 @@ use crate::testing::{TestAttempt, all_permissions, assert_error, effect};
 
 fn permissions() -> Permissions {
     let mut permissions = all_permissions("user.web");
-    let named =
-        |domain: &str, name: &str| PermittedEffect { domain: domain.into(), ..effect(name, &["create", "modify", "delete"]) };
+    let named = |domain: &str, name: &str| PermittedEffect {
+        domain: domain.into(),
+        ..effect(name, &["create", "modify", "delete"])
+    };
     for name in ["web", "root"] {
         permissions.effects.extend([named("user", name), named("group", name)]);
     }
-    permissions.effects.push(PermittedEffect { domain: "group".into(), ..effect("adm", &["join"]) });
-    Arc::make_mut(&mut permissions.requested)
-        .extend(["create", "modify", "delete", "join"].map(|verb| CapabilityRequest::parse("accounts", verb, "*").unwrap()));
-    permissions.assets.insert("secret:user.web/password_hash".parse().unwrap(), Sensitivity::Sensitive);
+    permissions
+        .effects
+        .push(PermittedEffect { domain: "group".into(), ..effect("adm", &["join"]) });
+    Arc::make_mut(&mut permissions.requested).extend(
+        ["create", "modify", "delete", "join"]
+            .map(|verb| CapabilityRequest::parse("accounts", verb, "*").unwrap()),
+    );
+    permissions
+        .assets
+        .insert("secret:user.web/password_hash".parse().unwrap(), Sensitivity::Sensitive);
     permissions
 }
 
@@ -70,7 +78,10 @@ fn find_rejects_invalid_names() {
     let root = Root::open(std::path::Path::new("/")).unwrap();
     for bad in ["", "a:b", "a\0", "a\nb", &"x".repeat(MAX_ACCOUNT_NAME + 1)] {
         assert!(
-            matches!(Accounts::of(&root).find(&root, AccountKind::User, bad), Err(HostCallError::InvalidArgument(_))),
+            matches!(
+                Accounts::of(&root).find(&root, AccountKind::User, bad),
+                Err(HostCallError::InvalidArgument(_))
+            ),
             "{bad:?}"
         );
     }
@@ -80,7 +91,10 @@ fn find_rejects_invalid_names() {
 fn read_functions_return_account_entries() {
     let mut attempt = attempt();
     let user = attempt.context.read_user("web".into()).unwrap().unwrap();
-    assert_eq!((user.id, user.group_name.as_deref(), user.shell.as_str()), (33, Some("web"), "/bin/false"));
+    assert_eq!(
+        (user.id, user.group_name.as_deref(), user.shell.as_str()),
+        (33, Some("web"), "/bin/false")
+    );
     assert_eq!(attempt.context.read_group("adm".into()).unwrap().unwrap().id, 4);
     let login = attempt.context.read_login("web".into()).unwrap().unwrap();
     assert!(login.locked && matches!(login.password, accounts::Password::Unusable));
@@ -92,14 +106,22 @@ fn invalid_account_arguments_are_rejected() {
     let mut attempt = attempt();
     let context = &mut attempt.context;
     for name in ["-r", "--root=/", "a:b", "a\nb", ""] {
-        assert_error!(context.create_user(name.into(), new_user()), HostCallError::InvalidArgument(_));
+        assert_error!(
+            context.create_user(name.into(), new_user()),
+            HostCallError::InvalidArgument(_)
+        );
         assert_error!(context.delete_user(name.into()), HostCallError::InvalidArgument(_));
         assert_error!(
-            context.create_group(name.into(), accounts::NewGroup { id: None, system: false, members: vec![] }),
+            context.create_group(
+                name.into(),
+                accounts::NewGroup { id: None, system: false, members: vec![] }
+            ),
             HostCallError::InvalidArgument(_)
         );
     }
-    let with = |user: accounts::NewUser, context: &mut crate::HostContext| context.create_user("new".into(), user);
+    let with = |user: accounts::NewUser, context: &mut crate::HostContext| {
+        context.create_user("new".into(), user)
+    };
     for user in [
         accounts::NewUser { comment: Some("x:0:0".into()), ..new_user() },
         accounts::NewUser { home: Some("/a\nb".into()), ..new_user() },
@@ -119,7 +141,8 @@ fn preconditions_are_checked_before_tools() {
     assert_error!(context.create_user("web".into(), new_user()), HostCallError::AlreadyExists);
     let group = accounts::NewGroup { id: None, system: false, members: vec![] };
     assert_error!(context.create_group("web".into(), group), HostCallError::AlreadyExists);
-    let lock = accounts::UserChange { locked: Some(true), shell: Some("/bin/sh".into()), ..change() };
+    let lock =
+        accounts::UserChange { locked: Some(true), shell: Some("/bin/sh".into()), ..change() };
     assert_error!(context.change_user("web".into(), lock), HostCallError::Unsupported(_));
     let members = accounts::GroupChange { id: None, members: Some(vec!["nobody".into()]) };
     assert_error!(context.change_group("web".into(), members), HostCallError::InvalidArgument(_));
@@ -142,8 +165,14 @@ fn superuser_account_is_protected() {
 fn invalid_hash_error_hides_value() {
     let mut attempt = attempt();
     // The test kit uses the upper-case name of the slot as secret.
-    let error = attempt.context.password_matches("web".into(), "secret:user.web/password_hash".into()).unwrap_err();
+    let error = attempt
+        .context
+        .password_matches("web".into(), "secret:user.web/password_hash".into())
+        .unwrap_err();
     let text = error.to_string();
     assert!(text.contains("not a hash") && !text.contains("USER.WEB"), "{text}");
-    assert_error!(attempt.context.password_matches("web".into(), "hunter2".into()), HostCallError::InvalidArgument(_));
+    assert_error!(
+        attempt.context.password_matches("web".into(), "hunter2".into()),
+        HostCallError::InvalidArgument(_)
+    );
 }

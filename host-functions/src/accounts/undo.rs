@@ -1,6 +1,7 @@
 //! Reads and restores the lines of an account, for an [undo](crate::undo).
 //!
-//! No tool can set all fields of a line, so the files are edited under the lock that the tools take.
+//! No tool can set all fields of a line, so the files are edited under the lock that the tools
+//! take.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,16 +42,26 @@ fn field(line: &EntryFields, position: usize) -> String {
 }
 
 fn members(line: &EntryFields) -> Vec<String> {
-    field(line, MEMBERS_FIELD).split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    field(line, MEMBERS_FIELD)
+        .split(',')
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Returns the id of a process of this user.
 #[expect(clippy::disallowed_methods, reason = "lists the kernel's processes")]
 fn process_of(user: u32) -> Option<u32> {
-    let mut processes = std::fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let mut processes = std::fs::read_dir("/proc")
+        .ok()?
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     processes.find(|process| {
         let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-        let mut ids = status.lines().filter_map(|line| line.strip_prefix("Uid:")).flat_map(str::split_whitespace);
+        let mut ids = status
+            .lines()
+            .filter_map(|line| line.strip_prefix("Uid:"))
+            .flat_map(str::split_whitespace);
         !status.contains("State:\tZ") && ids.any(|id| id.parse() == Ok(user))
     })
 }
@@ -60,20 +71,35 @@ fn files_of(kind: AccountKind) -> &'static [&'static str] {
 }
 
 impl HostContext {
-    /// Records all that a change of this user can affect: its lines, its memberships, and the group with its name.
+    /// Records all that a change of this user can affect: its lines, its memberships, and the group
+    /// with its name.
     pub(crate) fn record_user(&mut self, name: &str) -> Result<(), HostCallError> {
-        let administers = |line: &&EntryFields| field(line, ADMINISTRATORS_FIELD).split(',').any(|user| user == name);
+        let administers = |line: &&EntryFields| {
+            field(line, ADMINISTRATORS_FIELD).split(',').any(|user| user == name)
+        };
         // Only root can read that file.
         for line in self.lines(GROUP_FILES[1]).unwrap_or_default().iter().filter(administers) {
             self.record_object(ObjectName::Group(field(line, 0)), Extent::Whole)?;
         }
-        let objects = [ObjectName::Group, ObjectName::User, ObjectName::Memberships].map(|object| object(name.to_owned()));
-        objects.into_iter().try_for_each(|object| self.record_object(object, Extent::Whole).map(drop))
+        let objects = [ObjectName::Group, ObjectName::User, ObjectName::Memberships]
+            .map(|object| object(name.to_owned()));
+        objects
+            .into_iter()
+            .try_for_each(|object| self.record_object(object, Extent::Whole).map(drop))
     }
 
     /// Records a group, and the memberships of its present and its `future` members.
-    pub(super) fn record_group(&mut self, name: &str, future: &[String]) -> Result<(), HostCallError> {
-        let present = self.lines(GROUP)?.iter().find(|line| field(line, 0) == name).map(members).unwrap_or_default();
+    pub(super) fn record_group(
+        &mut self,
+        name: &str,
+        future: &[String],
+    ) -> Result<(), HostCallError> {
+        let present = self
+            .lines(GROUP)?
+            .iter()
+            .find(|line| field(line, 0) == name)
+            .map(members)
+            .unwrap_or_default();
         let users = present.into_iter().chain(future.iter().cloned()).map(ObjectName::Memberships);
         let mut objects = [ObjectName::Group(name.to_owned())].into_iter().chain(users);
         objects.try_for_each(|object| self.record_object(object, Extent::Whole).map(drop))
@@ -84,14 +110,21 @@ impl HostContext {
         Ok(text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).map(fields).collect())
     }
 
-    pub(crate) fn account_state(&self, kind: AccountKind, name: &str) -> Result<ObjectState, HostCallError> {
+    pub(crate) fn account_state(
+        &self,
+        kind: AccountKind,
+        name: &str,
+    ) -> Result<ObjectState, HostCallError> {
         let mut state = BTreeMap::new();
         for path in files_of(kind) {
             for mut line in self.lines(path)?.into_iter().filter(|line| field(line, 0) == name) {
                 if kind == AccountKind::Group {
                     line.truncate(MEMBERS_FIELD);
                 }
-                state.entry((*path).to_owned()).or_insert_with(Vec::new).push(TextOrBytes(line.join(&b':')));
+                state
+                    .entry((*path).to_owned())
+                    .or_insert_with(Vec::new)
+                    .push(TextOrBytes(line.join(&b':')));
             }
         }
         Ok(if state.is_empty() { ObjectState::Absent } else { ObjectState::Account(state) })
@@ -99,10 +132,18 @@ impl HostContext {
 
     pub(crate) fn groups_of(&self, user: &str) -> Result<BTreeSet<String>, HostCallError> {
         let lines = self.lines(GROUP)?;
-        Ok(lines.iter().filter(|line| members(line).iter().any(|member| member == user)).map(|line| field(line, 0)).collect())
+        Ok(lines
+            .iter()
+            .filter(|line| members(line).iter().any(|member| member == user))
+            .map(|line| field(line, 0))
+            .collect())
     }
 
-    pub(crate) fn restore_groups_of(&self, user: &str, groups: &BTreeSet<String>) -> Result<(), HostCallError> {
+    pub(crate) fn restore_groups_of(
+        &self,
+        user: &str,
+        groups: &BTreeSet<String>,
+    ) -> Result<(), HostCallError> {
         self.edit_files(&GROUP_FILES, |_, lines| {
             for line in lines.iter_mut().filter(|line| line.len() > MEMBERS_FIELD) {
                 let (mut members, belongs) = (members(line), groups.contains(&field(line, 0)));
@@ -115,47 +156,77 @@ impl HostContext {
         })
     }
 
-    pub(crate) fn restore_account(&mut self, kind: AccountKind, name: &str, state: &ObjectState) -> Result<(), HostCallError> {
+    pub(crate) fn restore_account(
+        &mut self,
+        kind: AccountKind,
+        name: &str,
+        state: &ObjectState,
+    ) -> Result<(), HostCallError> {
         let main = files_of(kind)[0];
         let earlier = |path: &str| match state {
-            ObjectState::Account(lines) => lines.get(path).into_iter().flatten().map(|line| fields(&line.0)).collect(),
+            ObjectState::Account(lines) => {
+                lines.get(path).into_iter().flatten().map(|line| fields(&line.0)).collect()
+            }
             _ => Vec::new(),
         };
         let all = self.lines(main)?;
         match (earlier(main).first(), all.iter().find(|line| field(line, 0) == name)) {
             (None, Some(present)) => self.prepare_removal(kind, name, present)?,
-            (Some(earlier), present) if present.is_none_or(|present| field(present, ID_FIELD) != field(earlier, ID_FIELD)) => {
+            (Some(earlier), present)
+                if present
+                    .is_none_or(|present| field(present, ID_FIELD) != field(earlier, ID_FIELD)) =>
+            {
                 let id = field(earlier, ID_FIELD);
                 if let Some(other) = all.iter().find(|line| field(line, ID_FIELD) == id) {
-                    return Err(HostCallError::invalid(format!("`{}` has its id {id} now", field(other, 0))));
+                    return Err(HostCallError::invalid(format!(
+                        "`{}` has its id {id} now",
+                        field(other, 0)
+                    )));
                 }
-                // The tools also change the files in a home, and the users whose primary group it is.
-                let (root, accounts, id) = (self.node().root(), self.node().accounts(), id.parse().ok());
+                // The tools also change the files in a home, and the users whose primary group it
+                // is.
+                let (root, accounts, id) =
+                    (self.node().root(), self.node().accounts(), id.parse().ok());
                 match present.map(|_| kind) {
-                    Some(AccountKind::User) => {
-                        accounts.change_user(root, name, &UserChange { id, ..UserChange::default() }, None, self.deadline())?
-                    }
-                    Some(AccountKind::Group) => {
-                        accounts.change_group(root, name, &GroupChange { id, members: None }, self.deadline())?
-                    }
+                    Some(AccountKind::User) => accounts.change_user(
+                        root,
+                        name,
+                        &UserChange { id, ..UserChange::default() },
+                        None,
+                        self.deadline(),
+                    )?,
+                    Some(AccountKind::Group) => accounts.change_group(
+                        root,
+                        name,
+                        &GroupChange { id, members: None },
+                        self.deadline(),
+                    )?,
                     None => {}
                 }
             }
             _ => {}
         }
-        let primary_group =
-            |line: Option<&EntryFields>| line.map(|line| field(line, GROUP_FIELD)).filter(|_| kind == AccountKind::User);
-        let (group, present) =
-            (primary_group(earlier(main).first()), primary_group(all.iter().find(|line| field(line, 0) == name)));
+        let primary_group = |line: Option<&EntryFields>| {
+            line.map(|line| field(line, GROUP_FIELD)).filter(|_| kind == AccountKind::User)
+        };
+        let (group, present) = (
+            primary_group(earlier(main).first()),
+            primary_group(all.iter().find(|line| field(line, 0) == name)),
+        );
         if group.is_some() && present.is_some() && group != present {
             let (node, change) = (self.node(), UserChange { group, ..UserChange::default() });
             node.accounts().change_user(node.root(), name, &change, None, self.deadline())?;
         }
         self.edit_files(files_of(kind), |path, lines| {
             let position = lines.iter().position(|line| field(line, 0) == name);
-            let members = position.and_then(|position| lines[position].get(MEMBERS_FIELD).cloned()).unwrap_or_default();
+            let members = position
+                .and_then(|position| lines[position].get(MEMBERS_FIELD).cloned())
+                .unwrap_or_default();
             let mut earlier: Vec<EntryFields> = earlier(path);
-            earlier.iter_mut().filter(|_| kind == AccountKind::Group).for_each(|line| line.push(members.clone()));
+            earlier
+                .iter_mut()
+                .filter(|_| kind == AccountKind::Group)
+                .for_each(|line| line.push(members.clone()));
             lines.retain(|line| field(line, 0) != name);
             let position = position.unwrap_or(lines.len());
             lines.splice(position..position, earlier);
@@ -163,17 +234,30 @@ impl HostContext {
     }
 
     /// Fails if a group is still in use. Takes a user out of its groups, and closes its home.
-    fn prepare_removal(&mut self, kind: AccountKind, name: &str, line: &EntryFields) -> Result<(), HostCallError> {
+    fn prepare_removal(
+        &mut self,
+        kind: AccountKind,
+        name: &str,
+        line: &EntryFields,
+    ) -> Result<(), HostCallError> {
         let id = field(line, ID_FIELD);
         if kind == AccountKind::Group {
-            let user = self.lines(PASSWD)?.into_iter().find(|user| field(user, GROUP_FIELD) == id).map(|user| field(&user, 0));
+            let user = self
+                .lines(PASSWD)?
+                .into_iter()
+                .find(|user| field(user, GROUP_FIELD) == id)
+                .map(|user| field(&user, 0));
             let user = user.or_else(|| members(line).into_iter().next());
-            return user.map_or(Ok(()), |user| Err(HostCallError::invalid(format!("the user `{user}` is in it"))));
+            return user.map_or(Ok(()), |user| {
+                Err(HostCallError::invalid(format!("the user `{user}` is in it")))
+            });
         }
         if self.node().root().is_system()
             && let Some(process) = id.parse().ok().and_then(process_of)
         {
-            return Err(HostCallError::Busy(format!("process {process} runs as this user; end it, and run the undo again")));
+            return Err(HostCallError::Busy(format!(
+                "process {process} runs as this user; end it, and run the undo again"
+            )));
         }
         self.record_object(ObjectName::Memberships(name.to_owned()), Extent::Whole)?;
         self.restore_groups_of(name, &BTreeSet::new())?;
@@ -181,7 +265,11 @@ impl HostContext {
     }
 
     /// Calls `edit` with the lines of each existing file, and writes those that it changes.
-    fn edit_files(&self, paths: &[&str], edit: impl Fn(&str, &mut Vec<EntryFields>)) -> Result<(), HostCallError> {
+    fn edit_files(
+        &self,
+        paths: &[&str],
+        edit: impl Fn(&str, &mut Vec<EntryFields>),
+    ) -> Result<(), HostCallError> {
         let failed = |errno| HostCallError::system(errno, "locking the account files");
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let crate::tree::resolve::PathTarget::Opened { fd, .. } =
@@ -189,8 +277,11 @@ impl HostContext {
         else {
             return Err(HostCallError::NotFound);
         };
-        let lock = rustix::fs::openat(&fd, ".pwd.lock", flags, Mode::RUSR | Mode::WUSR).map_err(failed)?;
-        while let Err(errno) = rustix::fs::fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive) {
+        let lock =
+            rustix::fs::openat(&fd, ".pwd.lock", flags, Mode::RUSR | Mode::WUSR).map_err(failed)?;
+        while let Err(errno) =
+            rustix::fs::fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive)
+        {
             if !matches!(errno, Errno::AGAIN | Errno::ACCESS) {
                 return Err(failed(errno));
             }
@@ -202,7 +293,11 @@ impl HostContext {
             let mut after = before.clone();
             edit(path, &mut after);
             if after != before && self.node().path_exists(path.as_bytes())? {
-                let text: Vec<u8> = after.iter().flat_map(|line| [line.join(&b':'), b"\n".to_vec()]).flatten().collect();
+                let text: Vec<u8> = after
+                    .iter()
+                    .flat_map(|line| [line.join(&b':'), b"\n".to_vec()])
+                    .flatten()
+                    .collect();
                 self.rewrite_file(path.as_bytes(), &zeroize::Zeroizing::new(text))?;
             }
         }

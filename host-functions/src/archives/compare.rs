@@ -35,17 +35,22 @@ impl HostContext {
         archive: &Archive,
         recorded: &[String],
     ) -> Result<Comparison, HostCallError> {
-        let recorded = recorded.iter().map(|name| parse(name)).collect::<Result<BTreeSet<_>, _>>()?;
+        let recorded =
+            recorded.iter().map(|name| parse(name)).collect::<Result<BTreeSet<_>, _>>()?;
         let (_, directory) = self.open_archive_directory(request, path)?;
         let mut listing = Listing::new(archive.strip, &archive.include);
         if let Some(directory) = &directory {
-            listing.follow(directory.inner_links(self.node().root(), |name| recorded.contains(&(name, false)))?);
+            listing.follow(
+                directory
+                    .inner_links(self.node().root(), |name| recorded.contains(&(name, false)))?,
+            );
         }
         let (mut same, mut buffers) = (SameFiles::new(), [vec![0; CHUNK], vec![0; CHUNK]]);
         self.read_archive(archive, &mut |entry| {
             let added = listing.add(&entry.name, &entry.kind, entry.mode)?;
             if let (Some((name, ListedMember::File { .. })), Some(directory)) = (added, &directory)
-                && let Some(stat) = same_content(directory, &name, &mut entry.content, &mut buffers)?
+                && let Some(stat) =
+                    same_content(directory, &name, &mut entry.content, &mut buffers)?
             {
                 same.insert(name, stat);
             }
@@ -57,7 +62,8 @@ impl HostContext {
         for (name, member) in &members {
             self.check_deadline()?;
             let full = wit_name(name, member.is_directory());
-            let stat = directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
+            let stat =
+                directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
             let is_left = self.is_left_to_other(path, name);
             fingerprint.add(&full, same.get(name).or(stat.as_ref()), is_left);
             match (stat, &directory) {
@@ -65,7 +71,8 @@ impl HostContext {
                 (Some(stat), Some(directory)) => {
                     refuse_other_kind(directory, name, member, &stat, &recorded)?;
                     let is_own = recorded.contains(&(name.as_str(), member.is_directory()));
-                    let [owner, group, mode] = self.declared_by_others(path, name).unwrap_or_default();
+                    let [owner, group, mode] =
+                        self.declared_by_others(path, name).unwrap_or_default();
                     let compared = ComparedAttributes {
                         owner: archive.owner.filter(|_| !owner),
                         group: archive.group.filter(|_| !group),
@@ -79,8 +86,9 @@ impl HostContext {
             }
             comparison.members.push(full);
         }
-        let is_obsolete =
-            |name: &str, is_directory: bool| members.get(name).is_none_or(|member| member.is_directory() != is_directory);
+        let is_obsolete = |name: &str, is_directory: bool| {
+            members.get(name).is_none_or(|member| member.is_directory() != is_directory)
+        };
         for (name, is_directory) in recorded {
             if let Some(directory) = &directory
                 && is_obsolete(name, is_directory)
@@ -107,7 +115,8 @@ impl HostContext {
         let (mut missing, mut fingerprint) = (Vec::new(), MembersFingerprint::default());
         for (name, is_directory) in members {
             self.check_deadline()?;
-            let stat = directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
+            let stat =
+                directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
             let (full, is_left) = (wit_name(name, is_directory), self.is_left_to_other(path, name));
             fingerprint.add(&full, stat.as_ref(), is_left);
             if is_left
@@ -117,16 +126,27 @@ impl HostContext {
                 missing.push(full);
             }
         }
-        // No record has an empty fingerprint, so the module compares the content. That needs the archive.
-        let is_doubted = self.node().reads_all_files() || directory.is_some_and(|directory| !is_reliable(directory.fd()));
+        // No record has an empty fingerprint, so the module compares the content. That needs the
+        // archive.
+        let is_doubted = self.node().reads_all_files()
+            || directory.is_some_and(|directory| !is_reliable(directory.fd()));
         let has_archive = !self.permissions().assets.is_empty();
-        Ok(Observation { missing, fingerprint: if is_doubted && has_archive { String::new() } else { fingerprint.finish() } })
+        Ok(Observation {
+            missing,
+            fingerprint: if is_doubted && has_archive {
+                String::new()
+            } else {
+                fingerprint.finish()
+            },
+        })
     }
 }
 
 /// Returns true if an object of the recorded type is at `name`.
 fn has(directory: &OpenDirectory, name: &str, is_directory: bool) -> Result<bool, HostCallError> {
-    Ok(directory.stat(name)?.is_some_and(|stat| is_kind(&stat, FileKind::Directory) == is_directory))
+    Ok(directory
+        .stat(name)?
+        .is_some_and(|stat| is_kind(&stat, FileKind::Directory) == is_directory))
 }
 
 fn is_kind(stat: &Stat, kind: FileKind) -> bool {
@@ -145,7 +165,9 @@ fn same_content(
         let count = content.fill(expected)?;
         // One more byte shows whether the file ends here too.
         let limit = if count < expected.len() { count + 1 } else { count };
-        if read(&file, &mut found[..limit]).map_err(|errno| directory.failed("reading", name, errno))? != count
+        if read(&file, &mut found[..limit])
+            .map_err(|errno| directory.failed("reading", name, errno))?
+            != count
             || found[..count] != expected[..count]
         {
             return Ok(None);
@@ -170,8 +192,8 @@ fn read(file: &rustix::fd::OwnedFd, buffer: &mut [u8]) -> Result<usize, Errno> {
     Ok(filled)
 }
 
-/// Fails if a directory is where the archive has something else, or the other way round. Only members that
-/// earlier runs have created may be replaced like that.
+/// Fails if a directory is where the archive has something else, or the other way round. Only
+/// members that earlier runs have created may be replaced like that.
 fn refuse_other_kind(
     directory: &OpenDirectory,
     name: &str,
@@ -201,18 +223,24 @@ fn differs(
     same: &SameFiles,
     is_own: bool,
 ) -> Result<bool, HostCallError> {
-    let (mode, owners) = (stat.st_mode & 0o7777, [(compared.owner, stat.st_uid), (compared.group, stat.st_gid)]);
-    let has_owners = owners.iter().all(|(desired, found)| desired.is_none_or(|desired| desired == *found));
+    let (mode, owners) =
+        (stat.st_mode & 0o7777, [(compared.owner, stat.st_uid), (compared.group, stat.st_gid)]);
+    let has_owners =
+        owners.iter().all(|(desired, found)| desired.is_none_or(|desired| desired == *found));
     Ok(match member {
         ListedMember::Directory { .. } if !is_kind(stat, FileKind::Directory) => true,
         // A directory that somebody else has made keeps its attributes. That includes the top.
         ListedMember::Directory { mode: desired } => {
             is_own && !name.is_empty() && !(has_owners && (mode == *desired || !compared.mode))
         }
-        ListedMember::File { mode: desired } => !(has_owners && (mode == *desired || !compared.mode) && same.contains_key(name)),
-        ListedMember::Symlink { target } => !(has_owners && directory.read_link(name)?.as_deref() == Some(target.as_bytes())),
-        ListedMember::HardLink { file } => {
-            directory.stat(file)?.is_none_or(|file| (file.st_dev, file.st_ino) != (stat.st_dev, stat.st_ino))
+        ListedMember::File { mode: desired } => {
+            !(has_owners && (mode == *desired || !compared.mode) && same.contains_key(name))
         }
+        ListedMember::Symlink { target } => {
+            !(has_owners && directory.read_link(name)?.as_deref() == Some(target.as_bytes()))
+        }
+        ListedMember::HardLink { file } => directory
+            .stat(file)?
+            .is_none_or(|file| (file.st_dev, file.st_ino) != (stat.st_dev, stat.st_ino)),
     })
 }

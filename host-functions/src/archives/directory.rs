@@ -1,7 +1,7 @@
 //! The directory that an archive is unpacked into.
 //!
-//! Every access starts at its open descriptor. The kernel follows no links from there, and does not leave
-//! the file system, so a directory that another user can change leads nowhere else.
+//! Every access starts at its open descriptor. The kernel follows no links from there, and does not
+//! leave the file system, so a directory that another user can change leads nowhere else.
 
 use std::collections::BTreeMap;
 
@@ -21,10 +21,13 @@ use crate::tree::ObjectHolder;
 use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
 use crate::tree::root::Root;
 
-const WITHIN: ResolveFlags =
-    ResolveFlags::BENEATH.union(ResolveFlags::NO_SYMLINKS).union(ResolveFlags::NO_MAGICLINKS).union(ResolveFlags::NO_XDEV);
+const WITHIN: ResolveFlags = ResolveFlags::BENEATH
+    .union(ResolveFlags::NO_SYMLINKS)
+    .union(ResolveFlags::NO_MAGICLINKS)
+    .union(ResolveFlags::NO_XDEV);
 
-const OPEN_DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+const OPEN_DIRECTORY: OFlags =
+    OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 /// Open directory. Names in it are relative, and empty for the directory itself.
 #[derive(Debug)]
@@ -35,42 +38,59 @@ pub(crate) struct OpenDirectory {
 }
 
 impl HostContext {
-    /// Opens the directory at `path`. Returns it with its resolved path, or `None` if nothing exists there.
+    /// Opens the directory at `path`. Returns it with its resolved path, or `None` if nothing
+    /// exists there.
     pub(crate) fn open_archive_directory(
         &mut self,
         request: &AccessRequest,
         path: &NodePath,
     ) -> Result<(Option<ResolvedPath>, Option<OpenDirectory>), HostCallError> {
-        let Some(resolved) = self.locate(request, path)?.existing() else { return Ok((None, None)) };
+        let Some(resolved) = self.locate(request, path)?.existing() else {
+            return Ok((None, None));
+        };
         let directory = OpenDirectory::open(&resolved)?;
         if let Some(directory) = &directory {
-            let stat = rustix::fs::fstat(&directory.fd).map_err(|errno| directory.failed("accessing", "", errno))?;
+            let stat = rustix::fs::fstat(&directory.fd)
+                .map_err(|errno| directory.failed("accessing", "", errno))?;
             self.guard(request, &stat)?;
         }
         Ok((Some(resolved), directory))
     }
 
-    /// Returns true if another resource of the run manages this member. It is then left to that resource.
+    /// Returns true if another resource of the run manages this member. It is then left to that
+    /// resource.
     pub(crate) fn is_left_to_other(&self, path: &NodePath, name: &str) -> bool {
         self.other_holder(path, name).is_some_and(|holder| !holder.path.ends_with(b"/**"))
     }
 
     /// Returns true if the member lies in a subdirectory that another resource fills.
     pub(crate) fn is_in_other_tree(&self, path: &NodePath, name: &str) -> bool {
-        let tree = self.other_holder(path, name).and_then(|holder| Some(holder.path.strip_suffix(b"/**")?.len()));
+        let tree = self
+            .other_holder(path, name)
+            .and_then(|holder| Some(holder.path.strip_suffix(b"/**")?.len()));
         tree.is_some_and(|length| length > path.as_bytes().len())
     }
 
     fn other_holder(&self, path: &NodePath, name: &str) -> Option<ObjectHolder> {
         let member = host_access::join(path.as_bytes(), name.as_bytes());
         let in_home = self.node().registry().holder_in_home(&member);
-        in_home.or_else(|| self.node().path_claims()?.other_holder(&member, &self.permissions().resource))
+        in_home.or_else(|| {
+            self.node().path_claims()?.other_holder(&member, &self.permissions().resource)
+        })
     }
 
     /// Returns for owner, group and mode of a member whether another resource decides on it.
     pub(crate) fn declared_by_others(&self, path: &NodePath, name: &str) -> Option<[bool; 3]> {
-        let member = if name.is_empty() { path.as_bytes().to_vec() } else { host_access::join(path.as_bytes(), name.as_bytes()) };
-        self.node().path_claims()?.declared_by_others(path.as_bytes(), &member, &self.permissions().resource)
+        let member = if name.is_empty() {
+            path.as_bytes().to_vec()
+        } else {
+            host_access::join(path.as_bytes(), name.as_bytes())
+        };
+        self.node().path_claims()?.declared_by_others(
+            path.as_bytes(),
+            &member,
+            &self.permissions().resource,
+        )
     }
 }
 
@@ -81,13 +101,16 @@ impl OpenDirectory {
         match rustix::fs::openat(&resolved.parent, &resolved.name, OPEN_DIRECTORY, Mode::empty()) {
             Ok(fd) => Ok(Some(Self { fd, display_path })),
             Err(Errno::NOENT) => Ok(None),
-            Err(Errno::NOTDIR | Errno::LOOP) => Err(HostCallError::WrongKind(format!("`{display_path}` is not a directory"))),
+            Err(Errno::NOTDIR | Errno::LOOP) => {
+                Err(HostCallError::WrongKind(format!("`{display_path}` is not a directory")))
+            }
             Err(errno) => Err(resolved.failed("opening", errno)),
         }
     }
 
-    /// Returns the links at the top that lead to a subdirectory, with their targets, such as `man` in `/usr/local`. Leaves out
-    /// those of the resource itself, and all if another user could have made them.
+    /// Returns the links at the top that lead to a subdirectory, with their targets, such as `man`
+    /// in `/usr/local`. Leaves out those of the resource itself, and all if another user could have
+    /// made them.
     pub(crate) fn inner_links(
         &self,
         root: &Root,
@@ -99,10 +122,18 @@ impl OpenDirectory {
         }
         for entry in rustix::fs::Dir::read_from(&self.fd).map_err(failed)? {
             let entry = entry.map_err(failed)?;
-            let name = entry.file_name().to_str().ok().filter(|name| entry.file_type().is_symlink() && !is_own(name));
+            let name = entry
+                .file_name()
+                .to_str()
+                .ok()
+                .filter(|name| entry.file_type().is_symlink() && !is_own(name));
             let Some(name) = name else { continue };
-            let target = self.read_link(name)?.and_then(|target| String::from_utf8(target).ok()).unwrap_or_default();
-            let is_trusted = self.stat(name)?.is_some_and(|stat| is_trusted_owner(root, stat.st_uid));
+            let target = self
+                .read_link(name)?
+                .and_then(|target| String::from_utf8(target).ok())
+                .unwrap_or_default();
+            let is_trusted =
+                self.stat(name)?.is_some_and(|stat| is_trusted_owner(root, stat.st_uid));
             if is_trusted
                 && matches!(parse(&target), Ok((_, false)))
                 && self.subdirectory(&target).is_ok_and(|found| found.is_some())
@@ -117,10 +148,12 @@ impl OpenDirectory {
         self.fd.as_fd()
     }
 
-    /// Returns the metadata of a member, or `None` if it does not exist. Something that is no directory
-    /// above the member counts as missing.
+    /// Returns the metadata of a member, or `None` if it does not exist. Something that is no
+    /// directory above the member counts as missing.
     pub(crate) fn stat(&self, name: &str) -> Result<Option<Stat>, HostCallError> {
-        let Some(fd) = self.open_member(name, OFlags::PATH | OFlags::NOFOLLOW)? else { return Ok(None) };
+        let Some(fd) = self.open_member(name, OFlags::PATH | OFlags::NOFOLLOW)? else {
+            return Ok(None);
+        };
         rustix::fs::fstat(&fd).map(Some).map_err(|errno| self.failed("accessing", name, errno))
     }
 
@@ -128,7 +161,10 @@ impl OpenDirectory {
     pub(crate) fn open_file(&self, name: &str) -> Result<Option<(OwnedFd, Stat)>, HostCallError> {
         // A pipe or device must neither block nor acquire a terminal.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
-        let Some(stat) = self.stat(name)?.filter(|stat| FileKind::of(stat).is_ok_and(|kind| kind == FileKind::File)) else {
+        let Some(stat) = self
+            .stat(name)?
+            .filter(|stat| FileKind::of(stat).is_ok_and(|kind| kind == FileKind::File))
+        else {
             return Ok(None);
         };
         let Some(fd) = self.open_member(name, flags)? else { return Ok(None) };
@@ -138,7 +174,9 @@ impl OpenDirectory {
 
     /// Returns the target of a symbolic link, or `None` if there is none.
     pub(crate) fn read_link(&self, name: &str) -> Result<Option<Vec<u8>>, HostCallError> {
-        let Some(fd) = self.open_member(name, OFlags::PATH | OFlags::NOFOLLOW)? else { return Ok(None) };
+        let Some(fd) = self.open_member(name, OFlags::PATH | OFlags::NOFOLLOW)? else {
+            return Ok(None);
+        };
         match rustix::fs::readlinkat(&fd, "", Vec::new()) {
             Ok(target) => Ok(Some(target.into_bytes())),
             Err(Errno::INVAL | Errno::NOENT) => Ok(None),
@@ -146,9 +184,12 @@ impl OpenDirectory {
         }
     }
 
-    /// Opens the parent directory of a member, or returns `None` if it does not exist. Also returns the last
-    /// part of the name.
-    pub(crate) fn parent<'n>(&self, name: &'n str) -> Result<Option<(OwnedFd, &'n str)>, HostCallError> {
+    /// Opens the parent directory of a member, or returns `None` if it does not exist. Also returns
+    /// the last part of the name.
+    pub(crate) fn parent<'n>(
+        &self,
+        name: &'n str,
+    ) -> Result<Option<(OwnedFd, &'n str)>, HostCallError> {
         let (parent, last) = name.rsplit_once('/').unwrap_or(("", name));
         Ok(self.open_member(parent, OFlags::PATH | OFlags::DIRECTORY)?.map(|fd| (fd, last)))
     }
@@ -163,21 +204,24 @@ impl OpenDirectory {
         match rustix::fs::openat2(&self.fd, path, flags | OFlags::CLOEXEC, Mode::empty(), WITHIN) {
             Ok(fd) => Ok(Some(fd)),
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NXIO) => Ok(None),
-            Err(Errno::XDEV) => {
-                Err(HostCallError::UnsafePath(format!("a file system is mounted at or above `{}`", self.path(name))))
-            }
+            Err(Errno::XDEV) => Err(HostCallError::UnsafePath(format!(
+                "a file system is mounted at or above `{}`",
+                self.path(name)
+            ))),
             Err(errno) => Err(self.failed("opening", name, errno)),
         }
     }
 
-    /// Removes a member of the expected type. Returns false if another object is there, or a directory that
-    /// is not empty.
+    /// Removes a member of the expected type. Returns false if another object is there, or a
+    /// directory that is not empty.
     pub(crate) fn remove(&self, name: &str, is_directory: bool) -> Result<bool, HostCallError> {
         let Some((parent, last)) = self.parent(name)? else { return Ok(false) };
         let flags = if is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
         match rustix::fs::unlinkat(&parent, last, flags) {
             Ok(()) => Ok(true),
-            Err(Errno::NOENT | Errno::NOTDIR | Errno::ISDIR | Errno::NOTEMPTY | Errno::EXIST) => Ok(false),
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::ISDIR | Errno::NOTEMPTY | Errno::EXIST) => {
+                Ok(false)
+            }
             // A mounted directory belongs to somebody else.
             Err(Errno::BUSY) if is_directory => Ok(false),
             Err(errno) => Err(self.failed("removing", name, errno)),
@@ -197,7 +241,11 @@ impl OpenDirectory {
     pub(crate) fn path(&self, name: &str) -> String {
         match name {
             "" => self.display_path.clone(),
-            name => format!("{}/{}", self.display_path.trim_end_matches('/'), escape_bytes(name.as_bytes())),
+            name => format!(
+                "{}/{}",
+                self.display_path.trim_end_matches('/'),
+                escape_bytes(name.as_bytes())
+            ),
         }
     }
 }
@@ -207,14 +255,14 @@ impl OpenDirectory {
 pub(crate) struct MembersFingerprint(Sha256);
 
 impl MembersFingerprint {
-    /// Adds a member. Only the existence counts for one that is left to another resource. The times and size
-    /// of a directory change with the files of others in it.
+    /// Adds a member. Only the existence counts for one that is left to another resource. The times
+    /// and size of a directory change with the files of others in it.
     pub(crate) fn add(&mut self, name: &str, stat: Option<&Stat>, is_left: bool) {
         let exists = stat.is_some();
         let state = stat.filter(|_| !is_left).map(|stat| {
             let times = (stat.st_mtime, stat.st_mtime_nsec, stat.st_ctime, stat.st_ctime_nsec);
-            let own =
-                (!FileKind::of(stat).is_ok_and(|kind| kind == FileKind::Directory)).then_some((stat.st_ino, stat.st_size, times));
+            let own = (!FileKind::of(stat).is_ok_and(|kind| kind == FileKind::Directory))
+                .then_some((stat.st_ino, stat.st_size, times));
             (stat.st_mode, stat.st_uid, stat.st_gid, own)
         });
         self.0.update(format!("{name}\n{exists} {state:?}\n"));

@@ -53,7 +53,8 @@ impl<'e> MemberContent<'e> {
         Ok(filled)
     }
 
-    /// Reads the rest, so that damaged content is always found. Returns the size of the whole content.
+    /// Reads the rest, so that damaged content is always found. Returns the size of the whole
+    /// content.
     pub(super) fn finish(mut self, buffer: &mut [u8]) -> Result<u64, HostCallError> {
         while self.fill(buffer)? == buffer.len() {}
         Ok(self.read)
@@ -61,4 +62,5 @@ impl<'e> MemberContent<'e> {
 }
 
 /// Function that gets each member, in the order of the archive. It may leave content unread.
-pub(super) type MemberVisitor<'v> = &'v mut dyn FnMut(&mut ArchiveEntry<'_>) -> Result<(), HostCallError>;
+pub(super) type MemberVisitor<'v> =
+    &'v mut dyn FnMut(&mut ArchiveEntry<'_>) -> Result<(), HostCallError>;

@@ -47,32 +47,47 @@ impl ArchiveFormat {
     }
 }
 
-/// Reads a whole archive, and passes each member to `visit`. Also verifies the digest of the asset and
-/// the checksums of the archive, after the last member.
+/// Reads a whole archive, and passes each member to `visit`. Also verifies the digest of the asset
+/// and the checksums of the archive, after the last member.
 pub(super) fn read(
     assets: &dyn AssetSource,
     digest: &Digest,
     meter: &Meter,
     visit: MemberVisitor<'_>,
 ) -> Result<(), HostCallError> {
-    let unreadable = |error: io::Error| HostCallError::Other(format!("reading asset {digest}: {}", error.kind()));
+    let unreadable = |error: io::Error| {
+        HostCallError::Other(format!("reading asset {digest}: {}", error.kind()))
+    };
     let mut asset = assets.open(digest).map_err(unreadable)?;
     let mut head = Vec::new();
     asset.by_ref().take(HEAD as u64).read_to_end(&mut head).map_err(unreadable)?;
-    let format = ArchiveFormat::of(&head).ok_or_else(|| HostCallError::invalid("the file is neither a tar nor a zip archive"))?;
+    let format = ArchiveFormat::of(&head)
+        .ok_or_else(|| HostCallError::invalid("the file is neither a tar nor a zip archive"))?;
     let mut source = BufReader::with_capacity(CHUNK, Cursor::new(head).chain(asset));
     match format {
         ArchiveFormat::Zip => return zip::read(assets, digest, meter, visit),
-        ArchiveFormat::Tar => tar::read(MeteredReader { reader: &mut source, meter }, meter, visit)?,
-        ArchiveFormat::Gzip => tar::read(MeteredReader { reader: MultiGzDecoder::new(&mut source), meter }, meter, visit)?,
-        ArchiveFormat::Bzip2 => tar::read(MeteredReader { reader: MultiBzDecoder::new(&mut source), meter }, meter, visit)?,
+        ArchiveFormat::Tar => {
+            tar::read(MeteredReader { reader: &mut source, meter }, meter, visit)?
+        }
+        ArchiveFormat::Gzip => tar::read(
+            MeteredReader { reader: MultiGzDecoder::new(&mut source), meter },
+            meter,
+            visit,
+        )?,
+        ArchiveFormat::Bzip2 => tar::read(
+            MeteredReader { reader: MultiBzDecoder::new(&mut source), meter },
+            meter,
+            visit,
+        )?,
         ArchiveFormat::Xz => {
             let reader = XzReader::new_mem_limit(&mut source, true, MAX_XZ_MEMORY);
             tar::read(MeteredReader { reader, meter }, meter, visit)?;
         }
-        ArchiveFormat::Zstd => {
-            tar::read(MeteredReader { reader: ZstdReader { source: &mut source, frame: None }, meter }, meter, visit)?
-        }
+        ArchiveFormat::Zstd => tar::read(
+            MeteredReader { reader: ZstdReader { source: &mut source, frame: None }, meter },
+            meter,
+            visit,
+        )?,
     }
     io::copy(&mut source, &mut io::sink()).map_err(unreadable)?;
     Ok(())
@@ -94,7 +109,10 @@ impl<R: BufRead> ZstdReader<R> {
                     self.frame = Some(frame);
                     return Ok(true);
                 }
-                Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame { length, .. })) => {
+                Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
+                    length,
+                    ..
+                })) => {
                     io::copy(&mut self.source.by_ref().take(length.into()), &mut io::sink())?;
                 }
                 Err(error) => return Err(io::Error::other(error)),
@@ -114,7 +132,9 @@ impl<R: BufRead> Read for ZstdReader<R> {
                 return Ok(0);
             };
             while frame.can_collect() == 0 && !frame.is_finished() {
-                frame.decode_blocks(&mut self.source, BlockDecodingStrategy::UptoBlocks(1)).map_err(io::Error::other)?;
+                frame
+                    .decode_blocks(&mut self.source, BlockDecodingStrategy::UptoBlocks(1))
+                    .map_err(io::Error::other)?;
             }
             if frame.can_collect() > 0 {
                 return frame.read(buffer);

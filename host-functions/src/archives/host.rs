@@ -22,11 +22,16 @@ impl archives::Host for HostContext {
         Ok(archives::Comparison { members, missing, changed, obsolete, fingerprint })
     }
 
-    fn observe(&mut self, directory: Vec<u8>, members: Vec<String>) -> Result<archives::Observation, HostCallError> {
+    fn observe(
+        &mut self,
+        directory: Vec<u8>,
+        members: Vec<String>,
+    ) -> Result<archives::Observation, HostCallError> {
         let path = NodePath::parse(directory)?;
         let request = requests::observe(&path);
         self.authorize(&request)?;
-        let super::Observation { missing, fingerprint } = self.observe_members(&request, &path, &members)?;
+        let super::Observation { missing, fingerprint } =
+            self.observe_members(&request, &path, &members)?;
         Ok(archives::Observation { missing, fingerprint })
     }
 
@@ -54,7 +59,11 @@ impl archives::Host for HostContext {
         removed
     }
 
-    fn discard_staged(&mut self, directory: Vec<u8>, staging_name: String) -> Result<(), HostCallError> {
+    fn discard_staged(
+        &mut self,
+        directory: Vec<u8>,
+        staging_name: String,
+    ) -> Result<(), HostCallError> {
         let path = NodePath::parse(directory)?;
         let request = requests::discard_staged(&path, &staging_name);
         self.authorize(&request)?;
@@ -68,7 +77,9 @@ impl TryFrom<archives::Archive> for Archive {
     fn try_from(archive: archives::Archive) -> Result<Self, HostCallError> {
         let archives::Archive { asset, strip, include, owner, group } = archive;
         crate::files::attributes::check_attributes(Attributes { owner, group, mode: None })?;
-        let asset = asset.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
+        let asset = asset
+            .parse()
+            .map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
         Ok(Self { asset, strip, include, owner, group })
     }
 }

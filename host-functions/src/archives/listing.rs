@@ -33,7 +33,9 @@ pub(super) const TOP: &str = "./";
 /// Returns the error for an archive with too many members or too long names.
 pub(super) fn too_many_members() -> HostCallError {
     let names = MAX_NAMES >> 20;
-    HostCallError::TooLarge(format!("the archive has more than {MAX_MEMBERS} members, or names of more than {names} MiB"))
+    HostCallError::TooLarge(format!(
+        "the archive has more than {MAX_MEMBERS} members, or names of more than {names} MiB"
+    ))
 }
 
 /// Member to unpack.
@@ -75,7 +77,13 @@ impl Listing {
     /// Starts a list without members. `strip` and `include` are those of the WIT.
     pub(super) fn new(strip: u32, include: &[String]) -> Self {
         let include = include.iter().map(|name| name.trim_end_matches('/').to_owned()).collect();
-        Self { strip: strip as usize, include, members: BTreeMap::new(), names: 0, links: BTreeMap::new() }
+        Self {
+            strip: strip as usize,
+            include,
+            members: BTreeMap::new(),
+            names: 0,
+            links: BTreeMap::new(),
+        }
     }
 
     /// Puts the members of a directory with the name of one of these links into its target.
@@ -86,7 +94,11 @@ impl Listing {
     /// Returns the name of a member behind the link that it starts with, or else `name`.
     fn behind_link(&self, name: String, is_directory: bool) -> String {
         let (first, rest) = name.split_at(name.find('/').unwrap_or(name.len()));
-        self.links.get(first).filter(|_| is_directory || !rest.is_empty()).map(|target| format!("{target}{rest}")).unwrap_or(name)
+        self.links
+            .get(first)
+            .filter(|_| is_directory || !rest.is_empty())
+            .map(|target| format!("{target}{rest}"))
+            .unwrap_or(name)
     }
 
     /// Adds a member. Returns its name and type, or `None` if it is not to be unpacked.
@@ -97,7 +109,9 @@ impl Listing {
         mode: u32,
     ) -> Result<Option<(String, ListedMember)>, HostCallError> {
         // A file whose whole name is stripped has no place in the directory.
-        let Some(own) = self.name(name)?.filter(|own| !own.is_empty() || *kind == EntryKind::Directory) else {
+        let Some(own) =
+            self.name(name)?.filter(|own| !own.is_empty() || *kind == EntryKind::Directory)
+        else {
             return Ok(None);
         };
         let own = self.behind_link(own, *kind == EntryKind::Directory);
@@ -105,7 +119,9 @@ impl Listing {
             EntryKind::File => ListedMember::File { mode: mode & MODE },
             // The owner must always be able to enter it.
             EntryKind::Directory => ListedMember::Directory { mode: mode & MODE | 0o700 },
-            EntryKind::Symlink(target) => ListedMember::Symlink { target: link_target(&own, name, target)? },
+            EntryKind::Symlink(target) => {
+                ListedMember::Symlink { target: link_target(&own, name, target)? }
+            }
             EntryKind::HardLink(target) => match self.name(target)? {
                 Some(file) => ListedMember::HardLink { file: self.behind_link(file, false) },
                 None => return Err(leaves(name, "is a link to a member that is not unpacked")),
@@ -123,25 +139,39 @@ impl Listing {
             !self.members.keys().any(|member| places.iter().any(|place| is_within(member, place)))
         };
         if let Some(name) = self.include.iter().find(is_missing) {
-            return Err(HostCallError::invalid(format!("the archive has no `{}`", escape_bytes(name.as_bytes()))));
+            return Err(HostCallError::invalid(format!(
+                "the archive has no `{}`",
+                escape_bytes(name.as_bytes())
+            )));
         }
         if self.members.is_empty() {
             return Err(HostCallError::invalid("the archive has no members to unpack"));
         }
-        let parents = |name: &String| name.match_indices('/').map(|(end, _)| name[..end].to_owned()).collect::<Vec<_>>();
-        let parents: Vec<String> = self.members.keys().flat_map(parents).chain([String::new()]).collect();
+        let parents = |name: &String| {
+            name.match_indices('/').map(|(end, _)| name[..end].to_owned()).collect::<Vec<_>>()
+        };
+        let parents: Vec<String> =
+            self.members.keys().flat_map(parents).chain([String::new()]).collect();
         for parent in parents {
             match self.members.get(&parent) {
                 None => self.insert(parent, ListedMember::Directory { mode: DIRECTORY_MODE })?,
                 Some(ListedMember::Directory { .. }) => {}
-                Some(_) => return Err(leaves(parent.as_bytes(), "is a directory and something else in the archive")),
+                Some(_) => {
+                    return Err(leaves(
+                        parent.as_bytes(),
+                        "is a directory and something else in the archive",
+                    ));
+                }
             }
         }
         for (name, member) in &self.members {
             if let ListedMember::HardLink { file } = member
                 && !matches!(self.members.get(file), Some(ListedMember::File { .. }))
             {
-                return Err(leaves(name.as_bytes(), "is a link to something that is no file of the archive"));
+                return Err(leaves(
+                    name.as_bytes(),
+                    "is a link to something that is no file of the archive",
+                ));
             }
         }
         Ok(self.members)
@@ -156,7 +186,10 @@ impl Listing {
         let is_directory = member.is_directory();
         match self.members.get(&name) {
             Some(earlier) if !(is_directory && earlier.is_directory()) => {
-                Err(HostCallError::invalid(format!("the archive has `{}` twice", escape_bytes(name.as_bytes()))))
+                Err(HostCallError::invalid(format!(
+                    "the archive has `{}` twice",
+                    escape_bytes(name.as_bytes())
+                )))
             }
             _ => {
                 self.members.insert(name, member);
@@ -170,7 +203,8 @@ impl Listing {
         let parts = parts(name)?;
         let Some(parts) = parts.get(self.strip..) else { return Ok(None) };
         let name = parts.join("/");
-        let is_included = self.include.is_empty() || self.include.iter().any(|included| is_within(&name, included));
+        let is_included = self.include.is_empty()
+            || self.include.iter().any(|included| is_within(&name, included));
         Ok(is_included.then_some(name))
     }
 }
@@ -183,7 +217,9 @@ fn is_within(name: &str, directory: &str) -> bool {
 /// Splits a name into its parts. Fails if they are not all names of files in the directory.
 fn parts(name: &[u8]) -> Result<Vec<&str>, HostCallError> {
     let text = std::str::from_utf8(name);
-    let text = text.map_err(|_| HostCallError::invalid(format!("the name `{}` is not UTF-8 text", escape_bytes(name))))?;
+    let text = text.map_err(|_| {
+        HostCallError::invalid(format!("the name `{}` is not UTF-8 text", escape_bytes(name)))
+    })?;
     if text.starts_with('/') {
         return Err(leaves(name, "is an absolute path"));
     }
@@ -191,7 +227,10 @@ fn parts(name: &[u8]) -> Result<Vec<&str>, HostCallError> {
     if parts.contains(&"..") {
         return Err(leaves(name, "leads out of the directory"));
     }
-    if text.chars().any(char::is_control) || parts.iter().any(|part| part.len() > MAX_PART) || text.len() > MAX_NAME {
+    if text.chars().any(char::is_control)
+        || parts.iter().any(|part| part.len() > MAX_PART)
+        || text.len() > MAX_NAME
+    {
         return Err(leaves(name, "is too long, or contains a control character"));
     }
     if parts.iter().any(|part| part.starts_with(STAGING_PREFIX)) {
@@ -202,15 +241,20 @@ fn parts(name: &[u8]) -> Result<Vec<&str>, HostCallError> {
 
 /// Checks the target of the symbolic link `own`, which must stay in the directory.
 ///
-/// `..` is allowed only at the start, where it leads up from a real directory. After a name, it could
-/// lead up from wherever another link points.
+/// `..` is allowed only at the start, where it leads up from a real directory. After a name, it
+/// could lead up from wherever another link points.
 fn link_target(own: &str, name: &[u8], target: &[u8]) -> Result<String, HostCallError> {
     let escapes = || leaves(name, "is a link out of the directory");
     let text = std::str::from_utf8(target).map_err(|_| escapes())?;
     let parts: Vec<&str> = text.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
     let up = parts.iter().take_while(|part| **part == "..").count();
     let is_inside = up <= own.matches('/').count() && !parts[up..].contains(&"..");
-    if text.is_empty() || text.len() > MAX_NAME || text.starts_with('/') || text.contains('\0') || !is_inside {
+    if text.is_empty()
+        || text.len() > MAX_NAME
+        || text.starts_with('/')
+        || text.contains('\0')
+        || !is_inside
+    {
         return Err(escapes());
     }
     Ok(text.to_owned())
@@ -230,13 +274,18 @@ pub(super) fn wit_name(name: &str, is_directory: bool) -> String {
     }
 }
 
-/// Checks the name of a member that the guest passes. Returns it without the final `/`, and true for a
-/// directory.
+/// Checks the name of a member that the guest passes. Returns it without the final `/`, and true
+/// for a directory.
 pub(super) fn parse(name: &str) -> Result<(&str, bool), HostCallError> {
     if name == TOP {
         return Ok(("", true));
     }
     let (plain, is_directory) = name.strip_suffix('/').map_or((name, false), |plain| (plain, true));
-    let is_normal = parts(plain.as_bytes()).is_ok_and(|parts| !parts.is_empty() && parts.join("/") == plain);
-    if is_normal { Ok((plain, is_directory)) } else { Err(HostCallError::invalid("a name of a member is not a relative path")) }
+    let is_normal =
+        parts(plain.as_bytes()).is_ok_and(|parts| !parts.is_empty() && parts.join("/") == plain);
+    if is_normal {
+        Ok((plain, is_directory))
+    } else {
+        Err(HostCallError::invalid("a name of a member is not a relative path"))
+    }
 }

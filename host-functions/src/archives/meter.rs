@@ -1,4 +1,5 @@
-//! Limits for reading an archive. They count the bytes read, since the sizes in an archive may be wrong.
+//! Limits for reading an archive. They count the bytes read, since the sizes in an archive may be
+//! wrong.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read};
@@ -35,7 +36,12 @@ impl Meter {
     /// Creates the limits for an archive of `size` bytes.
     pub(super) fn new(size: u64, deadline: Instant) -> Self {
         let left = size.saturating_mul(MAX_RATIO).saturating_add(FREE_CONTENT).min(MAX_CONTENT);
-        Self { deadline, left: Cell::new(left), headers: Cell::new(None), stopped: RefCell::default() }
+        Self {
+            deadline,
+            left: Cell::new(left),
+            headers: Cell::new(None),
+            stopped: RefCell::default(),
+        }
     }
 
     /// Starts to read the headers of a member. Decoders keep them in memory.
@@ -55,7 +61,12 @@ impl Meter {
 
     /// Converts an error from reading the archive.
     pub(super) fn failed(&self, error: impl std::fmt::Display) -> HostCallError {
-        let damaged = || HostCallError::invalid(format!("the archive is damaged or truncated: {}", escape(&error.to_string())));
+        let damaged = || {
+            HostCallError::invalid(format!(
+                "the archive is damaged or truncated: {}",
+                escape(&error.to_string())
+            ))
+        };
         self.stopped.take().unwrap_or_else(damaged)
     }
 
@@ -63,10 +74,16 @@ impl Meter {
         check_deadline(self.deadline)?;
         let bytes = bytes as u64;
         let too_large = |what: &str| HostCallError::TooLarge(format!("the archive has {what}"));
-        let left = self.left.get().checked_sub(bytes).ok_or_else(|| too_large("too much content for its size"))?;
+        let left = self
+            .left
+            .get()
+            .checked_sub(bytes)
+            .ok_or_else(|| too_large("too much content for its size"))?;
         self.left.set(left);
         if let Some(headers) = self.headers.get() {
-            let headers = headers.checked_sub(bytes).ok_or_else(|| too_large("headers of more than 1 MiB for one member"))?;
+            let headers = headers
+                .checked_sub(bytes)
+                .ok_or_else(|| too_large("headers of more than 1 MiB for one member"))?;
             self.headers.set(Some(headers));
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Unpacks archives into directories of the node, and compares them.
 //!
-//! An archive is untrusted input. `format`, `tar` and `zip` read it as a stream, under the limits of
-//! `meter`. `listing` checks every name and link before anything is written.
+//! An archive is untrusted input. `format`, `tar` and `zip` read it as a stream, under the limits
+//! of `meter`. `listing` checks every name and link before anything is written.
 
 mod compare;
 pub(crate) mod directory;
@@ -58,7 +58,11 @@ struct Observation {
 
 impl HostContext {
     /// Reads the whole archive, and passes each member to `visit`.
-    fn read_archive(&self, archive: &Archive, visit: MemberVisitor<'_>) -> Result<(), HostCallError> {
+    fn read_archive(
+        &self,
+        archive: &Archive,
+        visit: MemberVisitor<'_>,
+    ) -> Result<(), HostCallError> {
         let AssetName::Plain(digest) = &archive.asset else {
             return Err(HostCallError::Other("the archive is sensitive".to_owned()));
         };

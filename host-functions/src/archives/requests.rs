@@ -1,11 +1,14 @@
 //! Permissions that the functions of `archives` need.
 
-use host_access::{AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission};
+use host_access::{
+    AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission,
+};
 
 use super::Archive;
 
 pub(crate) fn compare(path: &NodePath, archive: &Archive) -> AccessRequest {
-    about("archives.compare", Operation::Content, path, PathOperation::ReadDirectory).needs(asset(archive))
+    about("archives.compare", Operation::Content, path, PathOperation::ReadDirectory)
+        .needs(asset(archive))
 }
 
 pub(crate) fn observe(path: &NodePath) -> AccessRequest {
@@ -33,6 +36,12 @@ fn asset(archive: &Archive) -> Permission {
     Permission::Asset { name: archive.asset.clone(), usage: AssetUse::Read }
 }
 
-fn about(function: &'static str, kind: Operation, path: &NodePath, operation: PathOperation) -> AccessRequest {
-    AccessRequest::new(function, kind, path).needs(Permission::Path { path: path.clone(), operation })
+fn about(
+    function: &'static str,
+    kind: Operation,
+    path: &NodePath,
+    operation: PathOperation,
+) -> AccessRequest {
+    AccessRequest::new(function, kind, path)
+        .needs(Permission::Path { path: path.clone(), operation })
 }

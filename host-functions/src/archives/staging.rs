@@ -1,5 +1,5 @@
-//! Directory with everything that an `unpack` has prepared. It lies in the directory of the archive,
-//! under the staging name of the operation, so that a rename puts each file in its place.
+//! Directory with everything that an `unpack` has prepared. It lies in the directory of the
+//! archive, under the staging name of the operation, so that a rename puts each file in its place.
 
 use std::io::Read as _;
 
@@ -69,11 +69,19 @@ impl StagingDirectory {
     }
 
     /// Opens the directory that an earlier operation has left, or returns `None` if there is none.
-    pub(super) fn left(directory: &OpenDirectory, name: &str, run_as: u32) -> Result<Option<Self>, HostCallError> {
+    pub(super) fn left(
+        directory: &OpenDirectory,
+        name: &str,
+        run_as: u32,
+    ) -> Result<Option<Self>, HostCallError> {
         let Some(fd) = directory.subdirectory(name)? else { return Ok(None) };
-        let stat = rustix::fs::fstat(&fd).map_err(|errno| directory.failed("accessing", name, errno))?;
+        let stat =
+            rustix::fs::fstat(&fd).map_err(|errno| directory.failed("accessing", name, errno))?;
         if stat.st_uid != run_as {
-            return Err(HostCallError::UnsafePath(format!("another user has created `{}`", directory.path(name))));
+            return Err(HostCallError::UnsafePath(format!(
+                "another user has created `{}`",
+                directory.path(name)
+            )));
         }
         Ok(Some(Self { fd, name: name.to_owned(), files: 0 }))
     }
@@ -101,7 +109,8 @@ impl StagingDirectory {
         Ok(name)
     }
 
-    /// Records the members that the operation is about to create. Replaces an earlier list as a whole.
+    /// Records the members that the operation is about to create. Replaces an earlier list as a
+    /// whole.
     pub(super) fn record_created(&self, members: &[String]) -> Result<(), HostCallError> {
         let text: String = members.iter().flat_map(|member| [member, "\n"]).collect();
         let written = self.new_file(NEW_LIST).and_then(|file| {
@@ -113,12 +122,18 @@ impl StagingDirectory {
     }
 
     fn new_file(&self, name: &str) -> Result<OwnedFd, Errno> {
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let flags =
+            OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         rustix::fs::openat(&self.fd, name, flags, Mode::RUSR | Mode::WUSR)
     }
 
     /// Moves a staged file to its place.
-    pub(super) fn put(&self, staged: &str, parent: BorrowedFd<'_>, name: &str) -> Result<(), Errno> {
+    pub(super) fn put(
+        &self,
+        staged: &str,
+        parent: BorrowedFd<'_>,
+        name: &str,
+    ) -> Result<(), Errno> {
         rustix::fs::renameat(&self.fd, staged, parent, name)
     }
 
@@ -167,8 +182,13 @@ impl StagingDirectory {
     }
 
     /// Removes the staging directory, and the members that its operation has created.
-    pub(super) fn undo(self, directory: &OpenDirectory, resolved: &ResolvedPath) -> Result<(), HostCallError> {
-        let created = self.created().map_err(|errno| directory.failed("reading", &self.name, errno))?;
+    pub(super) fn undo(
+        self,
+        directory: &OpenDirectory,
+        resolved: &ResolvedPath,
+    ) -> Result<(), HostCallError> {
+        let created =
+            self.created().map_err(|errno| directory.failed("reading", &self.name, errno))?;
         remove_members(directory, created.lines().filter(|name| *name != TOP))?;
         self.remove(directory)?;
         if created.lines().any(|name| name == TOP) { remove_top(resolved) } else { Ok(()) }
@@ -183,17 +203,25 @@ impl StagingDirectory {
             Err(errno) => return Err(errno),
         };
         let mut text = String::new();
-        file.take(MAX_LIST).read_to_string(&mut text).map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))?;
+        file.take(MAX_LIST)
+            .read_to_string(&mut text)
+            .map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))?;
         Ok(text)
     }
 }
 
-/// Removes members, each before its parent directory. Keeps directories that are not empty, and objects of
-/// another type.
-pub(super) fn remove_members<'n>(directory: &OpenDirectory, members: impl Iterator<Item = &'n str>) -> Result<(), HostCallError> {
+/// Removes members, each before its parent directory. Keeps directories that are not empty, and
+/// objects of another type.
+pub(super) fn remove_members<'n>(
+    directory: &OpenDirectory,
+    members: impl Iterator<Item = &'n str>,
+) -> Result<(), HostCallError> {
     let mut members = members.map(parse).collect::<Result<Vec<_>, _>>()?;
     members.sort_unstable();
-    members.iter().rev().try_for_each(|(name, is_directory)| directory.remove(name, *is_directory).map(drop))
+    members
+        .iter()
+        .rev()
+        .try_for_each(|(name, is_directory)| directory.remove(name, *is_directory).map(drop))
 }
 
 /// Removes the directory of an archive if it is empty.

@@ -16,13 +16,21 @@ const BLOCK: u64 = 512;
 pub(super) fn is_header(head: &[u8]) -> bool {
     let Ok(bytes) = <&[u8; 512]>::try_from(head) else { return false };
     let is_checksum = |byte: (usize, &u8)| (148..156).contains(&byte.0);
-    let sum: u32 = bytes.iter().enumerate().map(|byte| if is_checksum(byte) { 32 } else { u32::from(*byte.1) }).sum();
+    let sum: u32 = bytes
+        .iter()
+        .enumerate()
+        .map(|byte| if is_checksum(byte) { 32 } else { u32::from(*byte.1) })
+        .sum();
     let is_empty = bytes.iter().all(|byte| *byte == 0);
     is_empty || Header::from_byte_slice(bytes).cksum().is_ok_and(|expected| expected == sum)
 }
 
 /// Passes each member of the archive to `visit`. Reads the stream to its end.
-pub(super) fn read<R: Read>(stream: MeteredReader<'_, R>, meter: &Meter, visit: MemberVisitor<'_>) -> Result<(), HostCallError> {
+pub(super) fn read<R: Read>(
+    stream: MeteredReader<'_, R>,
+    meter: &Meter,
+    visit: MemberVisitor<'_>,
+) -> Result<(), HostCallError> {
     let mut archive = Archive::new(stream);
     let mut buffer = vec![0; CHUNK];
     let mut entries = archive.entries().map_err(|error| meter.failed(error))?;
@@ -34,7 +42,8 @@ pub(super) fn read<R: Read>(stream: MeteredReader<'_, R>, meter: &Meter, visit: 
         let Some(kind) = kind_of(&entry) else { continue };
         let (name, size) = (entry.path_bytes().into_owned(), entry.size());
         let mode = entry.header().mode().map_err(|error| meter.failed(error))?;
-        let mut member = ArchiveEntry { name, kind, mode, content: MemberContent::new(&mut entry, meter) };
+        let mut member =
+            ArchiveEntry { name, kind, mode, content: MemberContent::new(&mut entry, meter) };
         visit(&mut member)?;
         if member.content.finish(&mut buffer)? != size {
             return Err(meter.failed("it ends within a member"));
@@ -58,7 +67,10 @@ fn kind_of<R: Read>(entry: &tar::Entry<'_, R>) -> Option<EntryKind> {
         EntryType::Symlink => Some(EntryKind::Symlink(target())),
         EntryType::Link => Some(EntryKind::HardLink(target())),
         EntryType::Char | EntryType::Block | EntryType::Fifo => Some(EntryKind::Special),
-        EntryType::XGlobalHeader | EntryType::XHeader | EntryType::GNULongName | EntryType::GNULongLink => None,
+        EntryType::XGlobalHeader
+        | EntryType::XHeader
+        | EntryType::GNULongName
+        | EntryType::GNULongLink => None,
         // Old archives mark a directory only by its name, and new types must be read as files.
         _ => Some(EntryKind::File),
     }

@@ -34,13 +34,20 @@ impl HostContext {
         selected: &[String],
         obsolete: &[String],
     ) -> Result<(), HostCallError> {
-        let selected = selected.iter().map(|name| Ok(parse(name)?.0)).collect::<Result<BTreeSet<_>, HostCallError>>()?;
+        let selected = selected
+            .iter()
+            .map(|name| Ok(parse(name)?.0))
+            .collect::<Result<BTreeSet<_>, HostCallError>>()?;
         obsolete.iter().try_for_each(|name| parse(name).map(drop))?;
         let changed_before = self.may_have_changed();
         let resolved = self.locate(request, path)?.needed()?;
-        self.record_path(path.as_bytes(), Extent::Attributes).inspect_err(|_| self.clear_change_mark(changed_before))?;
+        self.record_path(path.as_bytes(), Extent::Attributes)
+            .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let (directory, is_new) = open_or_create(&resolved, archive)?;
-        let staged = self.staging_name().map(ToOwned::to_owned).and_then(|name| StagingDirectory::create(&directory, &name));
+        let staged = self
+            .staging_name()
+            .map(ToOwned::to_owned)
+            .and_then(|name| StagingDirectory::create(&directory, &name));
         let mut staging = match staged {
             Ok(staging) => staging,
             Err(error) => {
@@ -51,13 +58,20 @@ impl HostContext {
                 return Err(error);
             }
         };
-        let prepared = self.prepare(&directory, &mut staging, is_new, archive, &selected, obsolete).and_then(|prepared| {
-            let placed = prepared.members.iter().filter(|(name, member)| is_placed(name, member, &selected));
-            self.record_members(path, obsolete.iter().rev().chain(placed.map(|(name, _)| name))).map(|()| prepared)
-        });
+        let prepared = self
+            .prepare(&directory, &mut staging, is_new, archive, &selected, obsolete)
+            .and_then(|prepared| {
+                let placed = prepared
+                    .members
+                    .iter()
+                    .filter(|(name, member)| is_placed(name, member, &selected));
+                self.record_members(path, obsolete.iter().rev().chain(placed.map(|(name, _)| name)))
+                    .map(|()| prepared)
+            });
         match prepared {
             Ok(prepared) => {
-                let placed = install_members(&directory, staging, &prepared, archive, &selected, obsolete);
+                let placed =
+                    install_members(&directory, staging, &prepared, archive, &selected, obsolete);
                 // Any other error would say that nothing has changed.
                 placed.map_err(|error| HostCallError::Other(error.to_string()))
             }
@@ -82,7 +96,10 @@ impl HostContext {
         let is_top = |name: &&String| name.as_str() == super::listing::TOP;
         let innermost_first: BTreeSet<&String> = members.iter().collect();
         self.record_members(path, innermost_first.into_iter().rev())?;
-        remove_members(&directory, members.iter().filter(|name| !is_top(name)).map(String::as_str))?;
+        remove_members(
+            &directory,
+            members.iter().filter(|name| !is_top(name)).map(String::as_str),
+        )?;
         directory.sync()?;
         if members.iter().any(|name| is_top(&name)) { remove_top(&resolved) } else { Ok(()) }
     }
@@ -96,13 +113,21 @@ impl HostContext {
             self.check_deadline()?;
             match name.trim_end_matches('/') {
                 "" | "." => self.record_path(directory.as_bytes(), Extent::Whole),
-                name => self.record_path(&host_access::join(directory.as_bytes(), name.as_bytes()), Extent::Whole),
+                name => self.record_path(
+                    &host_access::join(directory.as_bytes(), name.as_bytes()),
+                    Extent::Whole,
+                ),
             }
         })
     }
 
     /// Implements `discard-staged`. The caller has authorized the request.
-    pub(super) fn discard_unpacked(&mut self, request: &AccessRequest, path: &NodePath, name: &str) -> Result<(), HostCallError> {
+    pub(super) fn discard_unpacked(
+        &mut self,
+        request: &AccessRequest,
+        path: &NodePath,
+        name: &str,
+    ) -> Result<(), HostCallError> {
         let run_as = self.node().run_as().0;
         let (resolved, directory) = self.open_archive_directory(request, path)?;
         let (Some(resolved), Some(directory)) = (resolved, directory) else { return Ok(()) };
@@ -124,23 +149,36 @@ impl HostContext {
     ) -> Result<StagedArchive, HostCallError> {
         let top = is_new.then(|| wit_name("", true));
         staging.record_created(top.as_slice())?;
-        let (mut listing, mut files) = (Listing::new(archive.strip, &archive.include), BTreeMap::new());
-        listing.follow(directory.inner_links(self.node().root(), |name| obsolete.iter().any(|own| own == name))?);
+        let (mut listing, mut files) =
+            (Listing::new(archive.strip, &archive.include), BTreeMap::new());
+        listing.follow(
+            directory
+                .inner_links(self.node().root(), |name| obsolete.iter().any(|own| own == name))?,
+        );
         self.read_archive(archive, &mut |entry| {
-            if let Some((name, ListedMember::File { mode })) = listing.add(&entry.name, &entry.kind, entry.mode)?
+            if let Some((name, ListedMember::File { mode })) =
+                listing.add(&entry.name, &entry.kind, entry.mode)?
                 && selected.contains(name.as_str())
             {
-                let staged = staging.write(&mut entry.content, ownership(directory, &name, archive)?, mode)?;
+                let staged = staging.write(
+                    &mut entry.content,
+                    ownership(directory, &name, archive)?,
+                    mode,
+                )?;
                 files.insert(name, staged);
             }
             Ok(())
         })?;
         let members = listing.finish()?;
         let mut created: Vec<String> = top.into_iter().collect();
-        for (name, member) in members.iter().filter(|(name, _)| !name.is_empty() && selected.contains(name.as_str())) {
+        for (name, member) in
+            members.iter().filter(|(name, _)| !name.is_empty() && selected.contains(name.as_str()))
+        {
             match directory.stat(name)? {
                 None => created.push(wit_name(name, member.is_directory())),
-                Some(stat) if FileType::from_raw_mode(stat.st_mode).is_dir() && !member.is_directory() => {
+                Some(stat)
+                    if FileType::from_raw_mode(stat.st_mode).is_dir() && !member.is_directory() =>
+                {
                     check_emptied(directory, name, &obsolete.iter().map(String::as_str).collect())?;
                 }
                 Some(_) => {}
@@ -153,14 +191,21 @@ impl HostContext {
 }
 
 /// Fails unless removing the obsolete members leaves the directory `name` empty.
-fn check_emptied(directory: &OpenDirectory, name: &str, obsolete: &BTreeSet<&str>) -> Result<(), HostCallError> {
+fn check_emptied(
+    directory: &OpenDirectory,
+    name: &str,
+    obsolete: &BTreeSet<&str>,
+) -> Result<(), HostCallError> {
     let failed = |errno| directory.failed("reading", name, errno);
     let Some(opened) = directory.subdirectory(name)? else { return Ok(()) };
     for entry in Dir::read_from(&opened).map_err(failed)? {
         let member = format!("{name}/{}", entry.map_err(failed)?.file_name().to_string_lossy());
         if obsolete.contains(wit_name(&member, true).as_str()) {
             check_emptied(directory, &member, obsolete)?;
-        } else if !obsolete.contains(member.as_str()) && !member.ends_with("/.") && !member.ends_with("/..") {
+        } else if !obsolete.contains(member.as_str())
+            && !member.ends_with("/.")
+            && !member.ends_with("/..")
+        {
             let path = directory.path(&member);
             return Err(HostCallError::invalid(format!(
                 "a file of the archive replaces the directory with `{path}`; move that first"
@@ -171,7 +216,10 @@ fn check_emptied(directory: &OpenDirectory, name: &str, obsolete: &BTreeSet<&str
 }
 
 /// Opens the directory of the archive, or creates it. Returns true if it is new.
-fn open_or_create(resolved: &ResolvedPath, archive: &Archive) -> Result<(OpenDirectory, bool), HostCallError> {
+fn open_or_create(
+    resolved: &ResolvedPath,
+    archive: &Archive,
+) -> Result<(OpenDirectory, bool), HostCallError> {
     if let Some(directory) = OpenDirectory::open(resolved)? {
         return Ok((directory, false));
     }
@@ -188,7 +236,11 @@ fn open_or_create(resolved: &ResolvedPath, archive: &Archive) -> Result<(OpenDir
 }
 
 /// Returns the owner and group of a new object, which replaces the one at `name`.
-fn ownership(directory: &OpenDirectory, name: &str, archive: &Archive) -> Result<Ownership, HostCallError> {
+fn ownership(
+    directory: &OpenDirectory,
+    name: &str,
+    archive: &Archive,
+) -> Result<Ownership, HostCallError> {
     let stat = directory.stat(name)?;
     let owner = archive.owner.or(stat.map(|stat| stat.st_uid));
     Ok(Ownership {
@@ -202,7 +254,9 @@ fn ownership(directory: &OpenDirectory, name: &str, archive: &Archive) -> Result
 fn is_placed(name: &str, member: &ListedMember, selected: &BTreeSet<&str>) -> bool {
     match member {
         // The new file has no other names yet.
-        ListedMember::HardLink { file } => selected.contains(name) || selected.contains(file.as_str()),
+        ListedMember::HardLink { file } => {
+            selected.contains(name) || selected.contains(file.as_str())
+        }
         _ => !name.is_empty() && selected.contains(name),
     }
 }
@@ -220,23 +274,31 @@ fn install_members(
     let is_link = |member: &ListedMember| matches!(member, ListedMember::HardLink { .. });
     let all = || prepared.members.iter().filter(|(name, member)| is_placed(name, member, selected));
     // A link comes after the file that it is a name of.
-    for (name, member) in all().filter(|(_, member)| !is_link(member)).chain(all().filter(|(_, member)| is_link(member))) {
+    for (name, member) in all()
+        .filter(|(_, member)| !is_link(member))
+        .chain(all().filter(|(_, member)| is_link(member)))
+    {
         let failed = |errno| directory.failed("replacing", name, errno);
         let (parent, last) = directory.parent(name)?.ok_or_else(|| failed(Errno::NOENT))?;
         let ownership = ownership(directory, name, archive)?;
         let placed = match member {
-            ListedMember::Directory { mode } => match rustix::fs::mkdirat(&parent, last, Mode::RWXU) {
-                Ok(()) | Err(Errno::EXIST) => {
-                    let subdirectory = directory.subdirectory(name)?.ok_or_else(|| failed(Errno::NOTDIR))?;
-                    ownership.set(subdirectory.as_fd(), *mode)
+            ListedMember::Directory { mode } => {
+                match rustix::fs::mkdirat(&parent, last, Mode::RWXU) {
+                    Ok(()) | Err(Errno::EXIST) => {
+                        let subdirectory =
+                            directory.subdirectory(name)?.ok_or_else(|| failed(Errno::NOTDIR))?;
+                        ownership.set(subdirectory.as_fd(), *mode)
+                    }
+                    Err(errno) => Err(errno),
                 }
-                Err(errno) => Err(errno),
-            },
+            }
             ListedMember::File { .. } => match prepared.files.get(name) {
                 Some(staged) => staging.put(staged, parent.as_fd(), last),
                 None => Err(Errno::NOENT),
             },
-            ListedMember::Symlink { target } => staging.put_symlink(target, ownership, parent.as_fd(), last),
+            ListedMember::Symlink { target } => {
+                staging.put_symlink(target, ownership, parent.as_fd(), last)
+            }
             ListedMember::HardLink { file } => {
                 let (from, file) = directory.parent(file)?.ok_or_else(|| failed(Errno::NOENT))?;
                 staging.put_hard_link((from.as_fd(), file), parent.as_fd(), last)

@@ -6,7 +6,10 @@ use std::io::{self, Read};
 
 use flate2::read::DeflateDecoder;
 use host_access::digest::Digest;
-use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ReaderAt, ZipArchive, ZipArchiveEntryWayfinder, ZipLocator};
+use rawzip::{
+    CompressionMethod, RECOMMENDED_BUFFER_SIZE, ReaderAt, ZipArchive, ZipArchiveEntryWayfinder,
+    ZipLocator,
+};
 
 use super::entry::{ArchiveEntry, EntryKind, MemberContent, MemberVisitor};
 use super::listing::{MAX_MEMBERS, MAX_NAMES, too_many_members};
@@ -18,7 +21,8 @@ use crate::files::CHUNK;
 /// Maximum length of the target of a link, in bytes.
 const MAX_TARGET: usize = 4095;
 
-/// Number of blocks at the end of the asset that stay in memory. The directory of most archives fits.
+/// Number of blocks at the end of the asset that stay in memory. The directory of most archives
+/// fits.
 const LAST_BLOCKS: usize = 8;
 
 /// Member as the directory of the archive lists it.
@@ -55,7 +59,11 @@ pub(super) fn read(
         let decoder: Box<dyn Read + '_> = match method {
             CompressionMethod::STORE => Box::new(entry.reader()),
             CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
-            _ => return Err(HostCallError::Unsupported(format!("the compression {method} of a zip archive"))),
+            _ => {
+                return Err(HostCallError::Unsupported(format!(
+                    "the compression {method} of a zip archive"
+                )));
+            }
         };
         let mut reader = entry.verifying_reader(MeteredReader { reader: decoder, meter });
         let mut content = MemberContent::new(&mut reader, meter);
@@ -73,7 +81,11 @@ pub(super) fn read(
 }
 
 /// Returns the members, in the order of their content.
-fn members(archive: &ZipArchive<&BlockReader<'_>>, buffer: &mut [u8], meter: &Meter) -> Result<Vec<ZipMember>, HostCallError> {
+fn members(
+    archive: &ZipArchive<&BlockReader<'_>>,
+    buffer: &mut [u8],
+    meter: &Meter,
+) -> Result<Vec<ZipMember>, HostCallError> {
     let (mut members, mut names) = (Vec::new(), 0);
     let mut entries = archive.entries(buffer);
     while let Some(entry) = entries.next_entry().map_err(|error| meter.failed(error))? {
@@ -85,14 +97,20 @@ fn members(archive: &ZipArchive<&BlockReader<'_>>, buffer: &mut [u8], meter: &Me
             return Err(HostCallError::Unsupported("encrypted archives".to_owned()));
         }
         // Some programs on Windows separate the parts with `\`.
-        let name: Vec<u8> = entry.file_path().as_bytes().iter().map(|byte| if *byte == b'\\' { b'/' } else { *byte }).collect();
+        let name: Vec<u8> = entry
+            .file_path()
+            .as_bytes()
+            .iter()
+            .map(|byte| if *byte == b'\\' { b'/' } else { *byte })
+            .collect();
         let mode = entry.mode();
         let kind = match () {
             () if name.ends_with(b"/") => EntryKind::Directory,
             () if mode.is_symlink() => EntryKind::Symlink(Vec::new()),
             () => EntryKind::File,
         };
-        let (method, offset, at) = (entry.compression_method(), entry.local_header_offset(), entry.wayfinder());
+        let (method, offset, at) =
+            (entry.compression_method(), entry.local_header_offset(), entry.wayfinder());
         members.push(ZipMember { name, mode: mode.permissions(), kind, method, offset, at });
     }
     if members.len() as u64 != archive.entries_hint() {
@@ -102,8 +120,8 @@ fn members(archive: &ZipArchive<&BlockReader<'_>>, buffer: &mut [u8], meter: &Me
     Ok(members)
 }
 
-/// Asset that is read in blocks. Going back opens it again, except to its last blocks and to those that
-/// were just read.
+/// Asset that is read in blocks. Going back opens it again, except to its last blocks and to those
+/// that were just read.
 struct BlockReader<'a> {
     assets: &'a dyn AssetSource,
     digest: &'a Digest,
@@ -121,9 +139,14 @@ struct AssetCursor {
 }
 
 impl AssetCursor {
-    /// Reads the next block and keeps it, with at most `count - 1` earlier ones. Returns false at the end.
+    /// Reads the next block and keeps it, with at most `count - 1` earlier ones. Returns false at
+    /// the end.
     fn advance(&mut self, count: usize) -> io::Result<bool> {
-        let mut block = if self.recent.len() == count { self.recent.pop_front().unwrap_or_default().1 } else { Vec::new() };
+        let mut block = if self.recent.len() == count {
+            self.recent.pop_front().unwrap_or_default().1
+        } else {
+            Vec::new()
+        };
         block.clear();
         self.reader.by_ref().take(CHUNK as u64).read_to_end(&mut block)?;
         let is_block = !block.is_empty();
@@ -138,11 +161,14 @@ impl AssetCursor {
 impl<'a> BlockReader<'a> {
     /// Reads the asset once, which verifies its digest.
     fn open(assets: &'a dyn AssetSource, digest: &'a Digest) -> io::Result<Self> {
-        let mut current = AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
+        let mut current =
+            AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
         while current.advance(LAST_BLOCKS)? {}
         let last = current.recent;
-        let size = last.back().map_or(0, |(number, block)| number * CHUNK as u64 + block.len() as u64);
-        let current = AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
+        let size =
+            last.back().map_or(0, |(number, block)| number * CHUNK as u64 + block.len() as u64);
+        let current =
+            AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
         Ok(Self { assets, digest, size, last, current: RefCell::new(current) })
     }
 
@@ -173,7 +199,11 @@ impl ReaderAt for BlockReader<'_> {
             return Ok(count);
         }
         if number < current.next {
-            *current = AssetCursor { reader: self.assets.open(self.digest)?, next: 0, recent: VecDeque::new() };
+            *current = AssetCursor {
+                reader: self.assets.open(self.digest)?,
+                next: 0,
+                recent: VecDeque::new(),
+            };
         }
         while current.next <= number && current.advance(2)? {}
         copy(&current.recent, buffer).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())

@@ -26,7 +26,9 @@ impl assets::Host for HostContext {
         }
         self.authorize(&requests::read(&asset))?;
         let digest = plain(&asset)?;
-        let failed = |error: io::Error| HostCallError::Other(format!("reading asset {digest}: {}", error.kind()));
+        let failed = |error: io::Error| {
+            HostCallError::Other(format!("reading asset {digest}: {}", error.kind()))
+        };
         let size = self.assets().size(&digest).ok_or_else(|| missing(&digest))?;
         if offset >= size {
             return Ok(Vec::new());
@@ -56,18 +58,27 @@ impl SkipError {
 }
 
 impl HostContext {
-    /// Returns a sensitive value to a built-in editor, which could read it from its file as well. All that the editor then
-    /// writes is a secret.
-    fn read_own_secret(&mut self, slot: &str, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
+    /// Returns a sensitive value to a built-in editor, which could read it from its file as well.
+    /// All that the editor then writes is a secret.
+    fn read_own_secret(
+        &mut self,
+        slot: &str,
+        offset: u64,
+        length: u32,
+    ) -> Result<Vec<u8>, HostCallError> {
         self.authorize(&requests::read_secret(slot))?;
-        let secret = self
-            .assets()
-            .secret(slot)
-            .ok_or_else(|| HostCallError::invalid("the sensitive value is no text, or no longer declared"))?;
+        let secret = self.assets().secret(slot).ok_or_else(|| {
+            HostCallError::invalid("the sensitive value is no text, or no longer declared")
+        })?;
         (self.has_read_secret, self.adds_secret) = (true, true);
         self.trace_secret();
         self.trace_constant();
-        Ok(secret.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(length as usize).copied().collect())
+        Ok(secret
+            .iter()
+            .skip(usize::try_from(offset).unwrap_or(usize::MAX))
+            .take(length as usize)
+            .copied()
+            .collect())
     }
 
     /// Skips `bytes` bytes of the content. Checks the deadline after each chunk.
@@ -75,7 +86,8 @@ impl HostContext {
         let mut left = bytes;
         while left > 0 {
             self.check_deadline().map_err(SkipError::Call)?;
-            let skipped = io::copy(&mut content.take(left.min(CHUNK as u64)), &mut io::sink()).map_err(SkipError::Read)?;
+            let skipped = io::copy(&mut content.take(left.min(CHUNK as u64)), &mut io::sink())
+                .map_err(SkipError::Read)?;
             if skipped == 0 {
                 break;
             }
@@ -94,7 +106,9 @@ fn parse(name: &str) -> Result<AssetName, HostCallError> {
 fn plain(asset: &AssetName) -> Result<Digest, HostCallError> {
     match asset {
         AssetName::Plain(digest) => Ok(*digest),
-        AssetName::Secret(_) => Err(HostCallError::Other(format!("the asset {asset} is sensitive"))),
+        AssetName::Secret(_) => {
+            Err(HostCallError::Other(format!("the asset {asset} is sensitive")))
+        }
     }
 }
 

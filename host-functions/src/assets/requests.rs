@@ -16,5 +16,6 @@ pub(crate) fn read_secret(slot: &str) -> AccessRequest {
 }
 
 fn about(function: &'static str, name: &AssetName, usage: AssetUse) -> AccessRequest {
-    AccessRequest::new(function, Operation::Content, name).needs(Permission::Asset { name: name.clone(), usage })
+    AccessRequest::new(function, Operation::Content, name)
+        .needs(Permission::Asset { name: name.clone(), usage })
 }

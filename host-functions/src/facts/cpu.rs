@@ -14,8 +14,17 @@ pub(super) fn gather(_root: &Root) -> Option<Json> {
 }
 
 fn parse(content: &str) -> Json {
-    let pairs = || content.lines().filter_map(|line| line.split_once(':')).map(|(key, value)| (key.trim(), value.trim()));
-    let first = |name: &str| pairs().find(|(key, value)| *key == name && !value.is_empty()).map(|(_, value)| escape(value));
+    let pairs = || {
+        content
+            .lines()
+            .filter_map(|line| line.split_once(':'))
+            .map(|(key, value)| (key.trim(), value.trim()))
+    };
+    let first = |name: &str| {
+        pairs()
+            .find(|(key, value)| *key == name && !value.is_empty())
+            .map(|(_, value)| escape(value))
+    };
     let count = pairs().filter(|(key, _)| *key == "processor").count();
     json!({ "count": count.max(1), "model": first("model name"), "vendor": first("vendor_id") })
 }
@@ -27,7 +36,10 @@ mod tests {
     #[test]
     fn parse_counts_and_names_processors() {
         let content = "processor\t: 0\nvendor_id\t: GenuineIntel\nmodel name\t: A CPU\n\nprocessor\t: 1\nmodel name\t: A CPU\n";
-        assert_eq!(parse(content), json!({ "count": 2, "model": "A CPU", "vendor": "GenuineIntel" }));
+        assert_eq!(
+            parse(content),
+            json!({ "count": 2, "model": "A CPU", "vendor": "GenuineIntel" })
+        );
         let arm = "processor\t: 0\nBogoMIPS\t: 50.00\nFeatures\t: fp asimd\n";
         assert_eq!(parse(arm), json!({ "count": 1, "model": null, "vendor": null }));
         assert_eq!(parse("")["count"], 1);

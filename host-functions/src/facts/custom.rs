@@ -89,10 +89,13 @@ pub(super) fn gather(root: &Root, runner: &Runner) -> Result<Map<String, Json>, 
                 return Err(invalid(what.to_owned()));
             }
         };
-        let content = String::from_utf8(content).map_err(|_| invalid("invalid UTF-8".to_owned()))?;
+        let content =
+            String::from_utf8(content).map_err(|_| invalid("invalid UTF-8".to_owned()))?;
         let value = parse(&content, format).map_err(invalid)?;
         if facts.insert(fact.to_owned(), value).is_some() {
-            return Err(invalid(format!("duplicate fact `custom.{fact}`: keep only one of its files")));
+            return Err(invalid(format!(
+                "duplicate fact `custom.{fact}`: keep only one of its files"
+            )));
         }
     }
     Ok(facts)
@@ -111,11 +114,14 @@ enum FactFormat {
 /// files, such as those of editors.
 fn names(root: &Root) -> Result<Vec<Vec<u8>>, HostCallError> {
     let doing = "listing its files";
-    let opened = match resolve::open(root, DIRECTORY.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {
-        PathTarget::Opened { fd, .. } => fd,
-        PathTarget::Missing { .. } => return Ok(Vec::new()),
-        PathTarget::NotDirectory { .. } => return Err(HostCallError::WrongKind("not a directory".to_owned())),
-    };
+    let opened =
+        match resolve::open(root, DIRECTORY.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {
+            PathTarget::Opened { fd, .. } => fd,
+            PathTarget::Missing { .. } => return Ok(Vec::new()),
+            PathTarget::NotDirectory { .. } => {
+                return Err(HostCallError::WrongKind("not a directory".to_owned()));
+            }
+        };
     let mut names = Vec::new();
     for entry in Dir::new(opened).map_err(|errno| HostCallError::system(errno, doing))? {
         let entry = entry.map_err(|errno| HostCallError::system(errno, doing))?;
@@ -124,7 +130,9 @@ fn names(root: &Root) -> Result<Vec<Vec<u8>>, HostCallError> {
             continue;
         }
         if names.len() == MAX_FILES {
-            return Err(HostCallError::TooLarge(format!("it contains more than {MAX_FILES} files")));
+            return Err(HostCallError::TooLarge(format!(
+                "it contains more than {MAX_FILES} files"
+            )));
         }
         names.push(name.to_vec());
     }
@@ -170,10 +178,14 @@ struct TrustedFile {
 
 fn open(root: &Root, name: &[u8]) -> Result<TrustedFile, FactFileError> {
     let path = [DIRECTORY.as_bytes(), b"/", name].concat();
-    let target = resolve::open(root, &path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY).map_err(FactFileError::Call)?;
-    let PathTarget::Opened { fd, path } = target else { return Err(FactFileError::Call(HostCallError::NotFound)) };
-    let stat =
-        rustix::fs::fstat(&fd).map_err(|errno| FactFileError::Call(HostCallError::system(errno, "reading its attributes")))?;
+    let target = resolve::open(root, &path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)
+        .map_err(FactFileError::Call)?;
+    let PathTarget::Opened { fd, path } = target else {
+        return Err(FactFileError::Call(HostCallError::NotFound));
+    };
+    let stat = rustix::fs::fstat(&fd).map_err(|errno| {
+        FactFileError::Call(HostCallError::system(errno, "reading its attributes"))
+    })?;
     if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
         return Err(FactFileError::Call(HostCallError::WrongKind("not a regular file".to_owned())));
     }
@@ -188,10 +200,15 @@ fn open(root: &Root, name: &[u8]) -> Result<TrustedFile, FactFileError> {
 
 fn read(file: TrustedFile) -> Result<Vec<u8>, FactFileError> {
     let mut content = Vec::new();
-    let read = io::Read::read_to_end(&mut io::Read::take(std::fs::File::from(file.fd), MAX_FILE + 1), &mut content);
+    let read = io::Read::read_to_end(
+        &mut io::Read::take(std::fs::File::from(file.fd), MAX_FILE + 1),
+        &mut content,
+    );
     read.map_err(|error| FactFileError::Call(HostCallError::Other(error.kind().to_string())))?;
     match content.len() as u64 > MAX_FILE {
-        true => Err(FactFileError::Invalid(format!("the file exceeds the limit of {MAX_FILE} bytes"))),
+        true => {
+            Err(FactFileError::Invalid(format!("the file exceeds the limit of {MAX_FILE} bytes")))
+        }
         false => Ok(content),
     }
 }
@@ -199,14 +216,26 @@ fn read(file: TrustedFile) -> Result<Vec<u8>, FactFileError> {
 /// Parses and checks a value. Errors contain the position, but never the text.
 fn parse(content: &str, format: FactFormat) -> Result<Json, String> {
     let value = match format {
-        FactFormat::Json => serde_json::from_str(content)
-            .map_err(|error| format!("invalid JSON at line {}, column {}", error.line(), error.column()))?,
-        FactFormat::Printed => serde_json::from_str(content)
-            .map_err(|error| format!("the program printed invalid JSON at line {}, column {}", error.line(), error.column()))?,
-        FactFormat::Yaml => serde_saphyr::from_str(content).map_err(|error| match error.location() {
-            Some(place) => format!("invalid or unsupported YAML at line {}, column {}", place.line(), place.column()),
-            None => "invalid or unsupported YAML".to_owned(),
+        FactFormat::Json => serde_json::from_str(content).map_err(|error| {
+            format!("invalid JSON at line {}, column {}", error.line(), error.column())
         })?,
+        FactFormat::Printed => serde_json::from_str(content).map_err(|error| {
+            format!(
+                "the program printed invalid JSON at line {}, column {}",
+                error.line(),
+                error.column()
+            )
+        })?,
+        FactFormat::Yaml => {
+            serde_saphyr::from_str(content).map_err(|error| match error.location() {
+                Some(place) => format!(
+                    "invalid or unsupported YAML at line {}, column {}",
+                    place.line(),
+                    place.column()
+                ),
+                None => "invalid or unsupported YAML".to_owned(),
+            })?
+        }
     };
     check(&value, 0)?;
     Ok(value)
@@ -217,21 +246,25 @@ fn check(value: &Json, depth: usize) -> Result<(), String> {
     if depth > MAX_DEPTH {
         return Err(format!("lists and maps are nested more than {MAX_DEPTH} levels deep"));
     }
-    let plain = |text: &str| match text.contains(|c: char| needs_escape(c) && !matches!(c, '\n' | '\t' | '\r')) {
+    let plain = |text: &str| match text
+        .contains(|c: char| needs_escape(c) && !matches!(c, '\n' | '\t' | '\r'))
+    {
         true => Err("a text contains control characters or other invisible characters".to_owned()),
         false => Ok(()),
     };
     match value {
         Json::Null | Json::Bool(_) => Ok(()),
         Json::Number(number) => match number.as_i64().map(i64::unsigned_abs).or(number.as_u64()) {
-            Some(size) if size > MAX_INTEGER => Err("an integer is beyond 2^53: write it as text".to_owned()),
+            Some(size) if size > MAX_INTEGER => {
+                Err("an integer is beyond 2^53: write it as text".to_owned())
+            }
             _ => Ok(()),
         },
         Json::String(text) => plain(text),
         Json::Array(items) => items.iter().try_for_each(|item| check(item, depth + 1)),
-        Json::Object(members) => {
-            members.iter().try_for_each(|(name, member)| plain(name).and_then(|()| check(member, depth + 1)))
-        }
+        Json::Object(members) => members
+            .iter()
+            .try_for_each(|(name, member)| plain(name).and_then(|()| check(member, depth + 1))),
     }
 }
 
@@ -275,15 +308,29 @@ mod tests {
             "custom fact `/etc/runtime/facts.d/a.json`: invalid JSON at line 2, column 14"
         );
         let yaml = refusal("a.yaml", "a: [hunter2\nb: 1\n");
-        assert!(yaml.starts_with("custom fact `/etc/runtime/facts.d/a.yaml`: invalid or unsupported YAML"), "{yaml}");
+        assert!(
+            yaml.starts_with(
+                "custom fact `/etc/runtime/facts.d/a.yaml`: invalid or unsupported YAML"
+            ),
+            "{yaml}"
+        );
         assert!(!yaml.contains("hunter2"), "{yaml}");
-        assert!(refusal("a.txt", "x").contains("expected an executable file") && refusal("a", "x").contains("run `chmod +x`"));
+        assert!(
+            refusal("a.txt", "x").contains("expected an executable file")
+                && refusal("a", "x").contains("run `chmod +x`")
+        );
         assert!(refusal("a.b.sh", "").contains("invalid name"));
         assert!(refusal("A.json", "1").contains("invalid name"));
-        assert!(refusal("a.json", &format!("\"{}\"", "x".repeat(MAX_FILE as usize))).contains("limit of 65536 bytes"));
+        assert!(
+            refusal("a.json", &format!("\"{}\"", "x".repeat(MAX_FILE as usize)))
+                .contains("limit of 65536 bytes")
+        );
         assert!(refusal("a.json", "9007199254740993").contains("beyond 2^53"));
         assert!(refusal("a.json", r#""\u001b[0m""#).contains("control characters"));
-        assert!(refusal("a.json", &format!("{}{}", "[".repeat(40), "]".repeat(40))).contains("32 levels deep"));
+        assert!(
+            refusal("a.json", &format!("{}{}", "[".repeat(40), "]".repeat(40)))
+                .contains("32 levels deep")
+        );
     }
 
     #[test]
@@ -301,16 +348,21 @@ mod tests {
         let (directory, root) = root_with(&[("etc/runtime/facts.d/a.json", "1")]);
         let path = directory.path().join("etc/runtime/facts.d/a.json");
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o664)).unwrap();
-        assert!(gather(&root).unwrap_err().to_string().contains("other users can write to the file"));
+        assert!(
+            gather(&root).unwrap_err().to_string().contains("other users can write to the file")
+        );
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
         gather(&root).unwrap();
         chown(&path, Some(12345), None).unwrap();
-        assert!(gather(&root).unwrap_err().to_string().contains("other users can write to the file"));
+        assert!(
+            gather(&root).unwrap_err().to_string().contains("other users can write to the file")
+        );
     }
 
     #[test]
     fn duplicate_fact_files_are_rejected() {
-        let (_directory, root) = root_with(&[("etc/runtime/facts.d/a.json", "1"), ("etc/runtime/facts.d/a.yaml", "1")]);
+        let (_directory, root) =
+            root_with(&[("etc/runtime/facts.d/a.json", "1"), ("etc/runtime/facts.d/a.yaml", "1")]);
         assert!(gather(&root).unwrap_err().to_string().contains("duplicate fact `custom.a`"));
     }
 }

@@ -15,7 +15,8 @@ impl facts::Host for HostContext {
     fn get(&mut self, name: String) -> wasmtime::Result<Option<String>> {
         let display_name: String = truncate(&name, MAX_FACT_NAME);
         // The WIT function has no error type, so a refusal traps.
-        self.authorize(&requests::get(&display_name)).map_err(crate::error::HostCallError::into_trap)?;
+        self.authorize(&requests::get(&display_name))
+            .map_err(crate::error::HostCallError::into_trap)?;
         let found = self.node().facts().get(name.split('.')).as_ref().map(Json::to_string);
         if name.len() <= MAX_FACT_NAME {
             self.trace_answer(&found, || Call::Fact { name });

@@ -18,8 +18,13 @@ const TRACES: [(&str, &str); 4] = [
 
 /// Names of process 1 that identify an init system. Containers often run another program as
 /// process 1.
-const PROCESSES: [(&str, &str); 5] =
-    [("runit", "runit"), ("dinit", "dinit"), ("s6-svscan", "s6"), ("shepherd", "shepherd"), ("upstart", "upstart")];
+const PROCESSES: [(&str, &str); 5] = [
+    ("runit", "runit"),
+    ("dinit", "dinit"),
+    ("s6-svscan", "s6"),
+    ("shepherd", "shepherd"),
+    ("upstart", "upstart"),
+];
 
 pub(super) fn gather(root: &Root) -> Option<Json> {
     Some(json!({ "system": system(root) }))
@@ -37,7 +42,10 @@ fn system(root: &Root) -> Option<&'static str> {
 /// Returns true if `path` exists beneath the root. An unreadable path counts as missing, because a
 /// fact must not fail the run.
 pub(super) fn exists(root: &Root, path: &str) -> bool {
-    matches!(resolve::open(root, path.as_bytes(), rustix::fs::OFlags::PATH), Ok(PathTarget::Opened { .. }))
+    matches!(
+        resolve::open(root, path.as_bytes(), rustix::fs::OFlags::PATH),
+        Ok(PathTarget::Opened { .. })
+    )
 }
 
 #[cfg(test)]
@@ -47,9 +55,11 @@ mod tests {
 
     #[test]
     fn init_system_is_detected_by_path() {
-        for (file, expected) in
-            [("run/systemd/system/x", Some("systemd")), ("run/openrc/softlevel", Some("openrc")), ("run/x", None)]
-        {
+        for (file, expected) in [
+            ("run/systemd/system/x", Some("systemd")),
+            ("run/openrc/softlevel", Some("openrc")),
+            ("run/x", None),
+        ] {
             let (_directory, root) = root_with(&[(file, "")]);
             assert_eq!(system(&root), expected, "{file}");
         }

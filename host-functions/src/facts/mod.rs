@@ -131,7 +131,9 @@ impl Facts {
     /// node lacks is null.
     pub fn gathered(&self) -> Map<String, Json> {
         let groups = self.groups.iter().flat_map(|(_, cache)| GROUPS.iter().zip(cache));
-        let groups = groups.filter_map(|((name, _), cache)| Some(((*name).to_owned(), cache.get()?.clone().unwrap_or_default())));
+        let groups = groups.filter_map(|((name, _), cache)| {
+            Some(((*name).to_owned(), cache.get()?.clone().unwrap_or_default()))
+        });
         self.known.clone().into_iter().chain(groups).collect()
     }
 
@@ -173,7 +175,9 @@ pub(crate) mod tests {
     fn group_is_gathered_once_on_use() {
         let root = Arc::new(Root::open(std::path::Path::new("/")).unwrap());
         let facts = Facts::of(&root, &Runner::this_program()).unwrap();
-        let cached_groups = |facts: &Facts| facts.groups.as_ref().unwrap().1.iter().filter(|group| group.get().is_some()).count();
+        let cached_groups = |facts: &Facts| {
+            facts.groups.as_ref().unwrap().1.iter().filter(|group| group.get().is_some()).count()
+        };
         assert!(facts.get(["os", "id"]).is_some());
         assert_eq!(cached_groups(&facts), 0, "a plain plan pays for nothing else");
         assert!(facts.get(["cpu", "count"]).unwrap().as_u64().unwrap() >= 1);

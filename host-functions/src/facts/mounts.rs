@@ -19,7 +19,10 @@ pub(super) fn gather(root: &Root) -> Option<Json> {
     let to_entry = |(path, mount): (Vec<u8>, Mount)| {
         let size = mount.is_local().then(|| size(&path)).flatten();
         let Mount { kind, source, options } = mount;
-        (escape_bytes(&path), json!({ "type": kind, "source": source, "options": options, "size_bytes": size }))
+        (
+            escape_bytes(&path),
+            json!({ "type": kind, "source": source, "options": options, "size_bytes": size }),
+        )
     };
     Some(read()?.into_iter().map(to_entry).collect::<Map<_, _>>().into())
 }
@@ -60,8 +63,12 @@ fn mount(line: &str) -> Option<(Vec<u8>, Mount)> {
     let text = |field: &str| escape_bytes(&unescape(field));
     let (kind, source) = (text(after.next()?), text(after.next()?));
     // Those of other file systems may name accounts and paths.
-    let own =
-        after.next().filter(|_| kind == "tmpfs").into_iter().flat_map(|own| own.split(',')).filter(|option| option.contains('='));
+    let own = after
+        .next()
+        .filter(|_| kind == "tmpfs")
+        .into_iter()
+        .flat_map(|own| own.split(','))
+        .filter(|option| option.contains('='));
     let options = options.split(',').chain(own).map(text).collect();
     Some((unescape(path), Mount { kind, source, options }))
 }
@@ -105,7 +112,10 @@ mod tests {
                        24 22 0:6 / / rw - tmpfs tmpfs rw\n\
                        broken\n";
         let mounts = parse(content);
-        assert_eq!(mounts.keys().map(|path| String::from_utf8_lossy(path)).collect::<Vec<_>>(), ["/", "/mnt/a b"]);
+        assert_eq!(
+            mounts.keys().map(|path| String::from_utf8_lossy(path)).collect::<Vec<_>>(),
+            ["/", "/mnt/a b"]
+        );
         assert_eq!(mounts[&b"/"[..]].kind, "tmpfs", "the last one hides the others");
         assert_eq!(mounts[&b"/mnt/a b"[..]].options, ["ro", "nosuid"]);
         assert!(!mounts[&b"/mnt/a b"[..]].is_local());

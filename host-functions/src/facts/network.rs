@@ -23,7 +23,8 @@ pub(super) fn gather(root: &Root) -> Option<Json> {
     for address in getifaddrs().ok()? {
         interfaces.entry(escape(&address.interface_name)).or_default().add(&address);
     }
-    let interfaces: BTreeMap<String, Json> = interfaces.into_iter().map(|(name, interface)| (name, interface.json())).collect();
+    let interfaces: BTreeMap<String, Json> =
+        interfaces.into_iter().map(|(name, interface)| (name, interface.json())).collect();
     let routes = machine::read("/proc/net/route", MAX_ROUTES).unwrap_or_default();
     Some(json!({ "interfaces": interfaces, "default": default_route(&routes) }))
 }
@@ -77,10 +78,13 @@ fn default_route(routes: &str) -> Json {
         let everywhere = fields.get(1) == Some(&"00000000") && fields.get(7) == Some(&"00000000");
         let gateway = u32::from_str_radix(fields.get(2)?, 16).ok()?;
         let metric: u32 = fields.get(6)?.parse().ok()?;
-        everywhere.then(|| (metric, escape(fields[0]), std::net::Ipv4Addr::from(gateway.swap_bytes())))
+        everywhere
+            .then(|| (metric, escape(fields[0]), std::net::Ipv4Addr::from(gateway.swap_bytes())))
     };
     match routes.lines().skip(1).filter_map(route).min() {
-        Some((_, interface, gateway)) => json!({ "interface": interface, "gateway": gateway.to_string() }),
+        Some((_, interface, gateway)) => {
+            json!({ "interface": interface, "gateway": gateway.to_string() })
+        }
         None => Json::Null,
     }
 }

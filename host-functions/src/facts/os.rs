@@ -24,14 +24,22 @@ pub(super) fn gather(root: &Root) -> Result<Json, FactsError> {
     let fields = os_release::parse(&String::from_utf8_lossy(&content.unwrap_or_default()));
     let mut os = Map::new();
     for (key, name) in FIELDS {
-        os.extend(fields.get(key).filter(|value| !value.is_empty()).map(|value| (name.to_owned(), json!(escape(value)))));
+        os.extend(
+            fields
+                .get(key)
+                .filter(|value| !value.is_empty())
+                .map(|value| (name.to_owned(), json!(escape(value)))),
+        );
     }
     // os-release(5) defines this default. It also applies if the file is missing.
     let id = fields.get("ID").map(String::as_str).filter(|id| !id.is_empty());
     os.entry("id").or_insert_with(|| json!("linux"));
-    let like: Vec<&str> = fields.get("ID_LIKE").map(|like| like.split_whitespace().collect()).unwrap_or_default();
+    let like: Vec<&str> =
+        fields.get("ID_LIKE").map(|like| like.split_whitespace().collect()).unwrap_or_default();
     os.insert("id_like".into(), json!(like.iter().map(|id| escape(id)).collect::<Vec<_>>()));
-    os.extend(os_release::family(id, &like).map(|family| ("family".to_owned(), json!(escape(family)))));
+    os.extend(
+        os_release::family(id, &like).map(|family| ("family".to_owned(), json!(escape(family)))),
+    );
     Ok(os.into())
 }
 
@@ -49,7 +57,8 @@ mod tests {
             ("etc/os-release", "ID=ubuntu\nID_LIKE=debian\nVERSION_CODENAME=noble\nVARIANT_ID=\n"),
             ("usr/lib/os-release", "ID=other\nVERSION_ID=9\nPRETTY_NAME=Other\n"),
         ]);
-        let expected = json!({"id": "ubuntu", "id_like": ["debian"], "family": "debian", "codename": "noble"});
+        let expected =
+            json!({"id": "ubuntu", "id_like": ["debian"], "family": "debian", "codename": "noble"});
         assert_eq!(gather(&root).unwrap(), expected);
     }
 
@@ -69,27 +78,39 @@ mod tests {
         let (directory, root) = root_with(&[("etc/os-release/x", "")]);
         assert!(matches!(gather(&root), Err(FactsError::Read { path: "/etc/os-release", .. })));
         std::fs::remove_dir_all(directory.path().join("etc/os-release")).unwrap();
-        std::fs::write(directory.path().join("etc/os-release"), vec![b'#'; MAX_FILE as usize + 1]).unwrap();
+        std::fs::write(directory.path().join("etc/os-release"), vec![b'#'; MAX_FILE as usize + 1])
+            .unwrap();
         assert!(matches!(gather(&root), Err(FactsError::Read { .. })), "too large");
     }
 
     /// Compares every file in `tests/support/os-release` with `expected.json`.
     #[test]
     fn real_os_release_files_match_expectations() {
-        let directory = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/support/os-release"));
-        let expected: Map<String, Json> =
-            serde_json::from_str(&std::fs::read_to_string(directory.join("expected.json")).unwrap()).unwrap();
+        let directory = std::path::Path::new(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../tests/support/os-release"
+        ));
+        let expected: Map<String, Json> = serde_json::from_str(
+            &std::fs::read_to_string(directory.join("expected.json")).unwrap(),
+        )
+        .unwrap();
         let names: std::collections::BTreeSet<String> = std::fs::read_dir(directory)
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .filter(|name| !name.ends_with(".md") && !name.ends_with(".json"))
             .collect();
-        assert!(names.iter().eq(expected.keys()), "each file is expected and each expected is a file");
+        assert!(
+            names.iter().eq(expected.keys()),
+            "each file is expected and each expected is a file"
+        );
         for name in &names {
-            let (_directory, root) = root_with(&[("etc/os-release", &std::fs::read_to_string(directory.join(name)).unwrap())]);
+            let (_directory, root) = root_with(&[(
+                "etc/os-release",
+                &std::fs::read_to_string(directory.join(name)).unwrap(),
+            )]);
             let os = gather(&root).unwrap();
-            let fields =
-                ["id", "id_like", "version_id", "family"].map(|key| (key.to_owned(), os.get(key).cloned().unwrap_or_default()));
+            let fields = ["id", "id_like", "version_id", "family"]
+                .map(|key| (key.to_owned(), os.get(key).cloned().unwrap_or_default()));
             assert_eq!(Json::from(Map::from_iter(fields)), expected[name], "{name}");
         }
     }

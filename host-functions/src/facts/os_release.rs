@@ -24,7 +24,10 @@ pub(super) fn parse(content: &str) -> BTreeMap<String, String> {
 
 fn assignment(line: &str) -> Option<(String, String)> {
     let (key, value) = line.trim().split_once('=')?;
-    let named = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_');
+    let named = !key.is_empty()
+        && key
+            .bytes()
+            .all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_');
     named.then(|| unquote(value).map(|value| (key.to_owned(), value)))?
 }
 
@@ -53,7 +56,9 @@ fn unquote(value: &str) -> Option<String> {
 /// `ID_LIKE`. If none is known, returns the last of these names.
 pub(super) fn family<'f>(id: Option<&'f str>, like: &[&'f str]) -> Option<&'f str> {
     let names = id.into_iter().chain(like.iter().copied());
-    let known = names.clone().find_map(|name| FAMILIES.iter().find(|(head, _)| *head == name).map(|(_, family)| *family));
+    let known = names.clone().find_map(|name| {
+        FAMILIES.iter().find(|(head, _)| *head == name).map(|(_, family)| *family)
+    });
     known.or_else(|| names.last())
 }
 
@@ -86,7 +91,8 @@ mod tests {
             ("VARIANT", "plain space"),
             ("VERSION_ID", "12"),
         ];
-        let expected: BTreeMap<_, _> = expected.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
+        let expected: BTreeMap<_, _> =
+            expected.into_iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
         assert_eq!(fields, expected);
     }
 

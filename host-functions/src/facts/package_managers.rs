@@ -12,7 +12,14 @@ const MANAGERS: [(&str, &[&str]); 12] = [
     ("dnf", &["/usr/bin/dnf", "/usr/bin/dnf5", "/usr/bin/microdnf"]),
     ("emerge", &["/usr/bin/emerge"]),
     ("flatpak", &["/usr/bin/flatpak"]),
-    ("nix", &["/run/current-system/sw/bin/nix-env", "/nix/var/nix/profiles/default/bin/nix-env", "/usr/bin/nix-env"]),
+    (
+        "nix",
+        &[
+            "/run/current-system/sw/bin/nix-env",
+            "/nix/var/nix/profiles/default/bin/nix-env",
+            "/usr/bin/nix-env",
+        ],
+    ),
     ("opkg", &["/bin/opkg", "/usr/bin/opkg"]),
     ("pacman", &["/usr/bin/pacman"]),
     ("rpm-ostree", &["/usr/bin/rpm-ostree"]),
@@ -33,8 +40,12 @@ mod tests {
 
     #[test]
     fn managers_are_detected_by_program() {
-        let (_directory, root) =
-            root_with(&[("usr/bin/zypper", ""), ("usr/bin/apt-get", ""), ("usr/bin/microdnf", ""), ("usr/bin/x", "")]);
+        let (_directory, root) = root_with(&[
+            ("usr/bin/zypper", ""),
+            ("usr/bin/apt-get", ""),
+            ("usr/bin/microdnf", ""),
+            ("usr/bin/x", ""),
+        ]);
         assert_eq!(gather(&root).unwrap(), json!(["apt", "dnf", "zypper"]));
         assert!(MANAGERS.is_sorted_by_key(|(name, _)| *name));
     }

@@ -34,7 +34,12 @@ pub(super) enum FactFileError {
 
 /// Runs the program at `path` and returns its output. `path` must not contain symbolic links. The
 /// program is killed after its own time limit, or at `until`, the deadline of all programs.
-pub(super) fn run(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> Result<Vec<u8>, FactFileError> {
+pub(super) fn run(
+    root: &Root,
+    runner: &Runner,
+    path: &[u8],
+    until: Instant,
+) -> Result<Vec<u8>, FactFileError> {
     let invalid = |what: String| Err(FactFileError::Invalid(what));
     if !is_in_safe_directories(root, path).map_err(FactFileError::Call)? {
         return invalid(
@@ -51,7 +56,9 @@ pub(super) fn run(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> 
         }
         ProcessStatus::Exited(0) => Ok(std::mem::take(&mut *report.stdout)),
         ProcessStatus::Exited(code) => invalid(format!("the program exited with code {code}")),
-        ProcessStatus::Killed(signal) => invalid(format!("the program was killed by signal {signal}")),
+        ProcessStatus::Killed(signal) => {
+            invalid(format!("the program was killed by signal {signal}"))
+        }
         ProcessStatus::TimedOut => invalid(format!(
             "the program timed out: the limit is {} s for each program, and {} s for all together",
             TIME.as_secs(),
@@ -64,9 +71,12 @@ pub(super) fn run(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> 
 fn is_in_safe_directories(root: &Root, path: &[u8]) -> Result<bool, HostCallError> {
     let mut at = path;
     while let Some((directory, _)) = split(at) {
-        let PathTarget::Opened { fd, .. } = resolve::open_directory(root, directory)? else { return Ok(false) };
-        let stat =
-            rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, "reading the attributes of its directory"))?;
+        let PathTarget::Opened { fd, .. } = resolve::open_directory(root, directory)? else {
+            return Ok(false);
+        };
+        let stat = rustix::fs::fstat(&fd).map_err(|errno| {
+            HostCallError::system(errno, "reading the attributes of its directory")
+        })?;
         if !resolve::is_trusted_directory(root, &stat) {
             return Ok(false);
         }

@@ -51,11 +51,17 @@ fn container(root: &Root) -> Option<String> {
         let files = [("/run/.containerenv", "podman"), ("/.dockerenv", "docker")];
         files.iter().find(|(path, _)| exists(root, path)).map(|(_, name)| (*name).to_owned())
     };
-    by_systemd.or_else(environment).filter(|name| !name.is_empty()).or_else(file).or_else(kernel).map(|name| escape(&name))
+    by_systemd
+        .or_else(environment)
+        .filter(|name| !name.is_empty())
+        .or_else(file)
+        .or_else(kernel)
+        .map(|name| escape(&name))
 }
 
 fn hypervisor() -> Option<String> {
-    let firmware = DMI.iter().filter_map(|name| machine::read(&format!("/sys/class/dmi/id/{name}"), 256));
+    let firmware =
+        DMI.iter().filter_map(|name| machine::read(&format!("/sys/class/dmi/id/{name}"), 256));
     let by_firmware = firmware.into_iter().find_map(|maker| maker_of(&maker));
     by_firmware.map(str::to_owned).or_else(|| {
         let sysfs_type = machine::read("/sys/hypervisor/type", 64).map(|name| escape(name.trim()));

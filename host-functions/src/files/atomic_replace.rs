@@ -35,15 +35,26 @@ pub(super) struct StagedObject {
 
 impl StagedObject {
     /// Takes ownership of the object that was just created under `name`, next to `resolved`.
-    pub(super) fn new(resolved: ResolvedPath, name: &str, stat: &Stat) -> Result<Self, HostCallError> {
+    pub(super) fn new(
+        resolved: ResolvedPath,
+        name: &str,
+        stat: &Stat,
+    ) -> Result<Self, HostCallError> {
         let is_directory = FileType::from_raw_mode(stat.st_mode) == FileType::Directory;
         let identity = FileIdentity::of(stat);
-        let mut staging =
-            Self { resolved, name: name.as_bytes().to_vec(), identity, object: None, is_directory, in_place: false };
+        let mut staging = Self {
+            resolved,
+            name: name.as_bytes().to_vec(),
+            identity,
+            object: None,
+            is_directory,
+            in_place: false,
+        };
         let resolved = &staging.resolved;
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let opened = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty());
-        let object = opened.map_err(|errno| resolved.failed("opening the staged file next to", errno))?;
+        let object =
+            opened.map_err(|errno| resolved.failed("opening the staged file next to", errno))?;
         if !staging.is(&object) {
             return Err(HostCallError::Changed(format!(
                 "another process replaced the staged file next to `{}`",
@@ -61,7 +72,9 @@ impl StagedObject {
 
     /// Returns the state of the target, if it is the staged object.
     pub(super) fn observation(&self) -> Result<LastObservation, HostCallError> {
-        Ok(LastObservation::from(self.resolved.stat()?.filter(|stat| FileIdentity::of(stat) == self.identity).as_ref()))
+        Ok(LastObservation::from(
+            self.resolved.stat()?.filter(|stat| FileIdentity::of(stat) == self.identity).as_ref(),
+        ))
     }
 
     pub(super) fn is_in_place(&self) -> bool {
@@ -77,17 +90,19 @@ impl StagedObject {
         resolved.sync_directory()
     }
 
-    /// Puts the object in place if the target is still in the state `observed`. An existing object is
-    /// replaced.
+    /// Puts the object in place if the target is still in the state `observed`. An existing object
+    /// is replaced.
     pub(super) fn replace(&mut self, observed: LastObservation) -> Result<(), HostCallError> {
         let now = self.resolved.stat()?;
         observed.expect(now.as_ref(), MatchLevel::State, &self.resolved.display_path)?;
         match observed {
             LastObservation::There(observed) => self.exchange(observed),
-            LastObservation::Nothing | LastObservation::Never => self.create().map_err(|error| match error {
-                HostCallError::AlreadyExists => appeared(&self.resolved),
-                error => error,
-            }),
+            LastObservation::Nothing | LastObservation::Never => {
+                self.create().map_err(|error| match error {
+                    HostCallError::AlreadyExists => appeared(&self.resolved),
+                    error => error,
+                })
+            }
         }
     }
 
@@ -115,8 +130,8 @@ impl StagedObject {
         resolved.sync_directory()
     }
 
-    /// Undoes an exchange that returned `staged_fingerprint` instead of the observed object. Another process may
-    /// keep replacing the target at the same time. Its last version stays.
+    /// Undoes an exchange that returned `staged_fingerprint` instead of the observed object.
+    /// Another process may keep replacing the target at the same time. Its last version stays.
     fn put_back(&self, mut staged_fingerprint: StatFingerprint) -> Result<(), HostCallError> {
         let resolved = &self.resolved;
         let mut placed: Option<StatFingerprint> = None;
@@ -188,16 +203,24 @@ impl Drop for StagedObject {
 
 /// Removes the object at `resolved`, which must not be a directory. The object is renamed first
 /// and compared with `observed`. If it differs, it is put back.
-pub(super) fn take_out(resolved: &ResolvedPath, staging: &str, observed: LastObservation) -> Result<(), HostCallError> {
+pub(super) fn take_out(
+    resolved: &ResolvedPath,
+    staging: &str,
+    observed: LastObservation,
+) -> Result<(), HostCallError> {
     let name = staging.as_bytes();
-    rename(resolved, &resolved.name, name, RenameFlags::NOREPLACE).map_err(|errno| match errno {
-        Errno::NOENT => changed(resolved),
-        Errno::EXIST => occupied(resolved),
-        _ => resolved.failed("removing", errno),
-    })?;
+    rename(resolved, &resolved.name, name, RenameFlags::NOREPLACE).map_err(
+        |errno| match errno {
+            Errno::NOENT => changed(resolved),
+            Errno::EXIST => occupied(resolved),
+            _ => resolved.failed("removing", errno),
+        },
+    )?;
     let displaced = resolved.stat_name(name)?.map(|stat| StatFingerprint::of(&stat));
     let same = match (observed, displaced) {
-        (LastObservation::There(observed), Some(displaced)) => observed.same_but_renamed(&displaced),
+        (LastObservation::There(observed), Some(displaced)) => {
+            observed.same_but_renamed(&displaced)
+        }
         _ => false,
     };
     if !same {
@@ -223,8 +246,14 @@ pub(super) fn remove_name(resolved: &ResolvedPath, name: &[u8]) -> Result<(), Ho
 
 /// Renames an entry within the directory of `resolved`. If the file system does not support
 /// `NOREPLACE`, the target is checked first.
-pub(super) fn rename(resolved: &ResolvedPath, from: &[u8], to: &[u8], flags: RenameFlags) -> Result<(), Errno> {
-    let rename = |flags| rustix::fs::renameat_with(&resolved.parent, from, &resolved.parent, to, flags);
+pub(super) fn rename(
+    resolved: &ResolvedPath,
+    from: &[u8],
+    to: &[u8],
+    flags: RenameFlags,
+) -> Result<(), Errno> {
+    let rename =
+        |flags| rustix::fs::renameat_with(&resolved.parent, from, &resolved.parent, to, flags);
     match rename(flags) {
         Err(errno) if flags == RenameFlags::NOREPLACE && is_unsupported(errno) => {
             match rustix::fs::statat(&resolved.parent, to, AtFlags::SYMLINK_NOFOLLOW) {
@@ -244,7 +273,10 @@ fn is_unsupported(errno: Errno) -> bool {
 
 /// Returns the error for a staging name that is already in use.
 pub(super) fn occupied(resolved: &ResolvedPath) -> HostCallError {
-    HostCallError::Busy(format!("a staged file for `{}` already exists: commit or drop it first", resolved.display_path))
+    HostCallError::Busy(format!(
+        "a staged file for `{}` already exists: commit or drop it first",
+        resolved.display_path
+    ))
 }
 
 fn changed(resolved: &ResolvedPath) -> HostCallError {
@@ -277,7 +309,8 @@ mod tests {
     use crate::testing::{STAGING, assert_error};
 
     fn resolved(directory: &Path) -> ResolvedPath {
-        let parent = rustix::fs::open(directory, OFlags::PATH | OFlags::DIRECTORY, Mode::empty()).unwrap();
+        let parent =
+            rustix::fs::open(directory, OFlags::PATH | OFlags::DIRECTORY, Mode::empty()).unwrap();
         ResolvedPath { parent: parent.into(), name: b"f".to_vec(), display_path: "/f".into() }
     }
 
@@ -288,7 +321,12 @@ mod tests {
     /// Creates a staged file with the content `ours`.
     fn staged(directory: &Path) -> StagedObject {
         fs::write(directory.join(STAGING), "ours").unwrap();
-        StagedObject::new(resolved(directory), STAGING, &rustix::fs::lstat(directory.join(STAGING)).unwrap()).unwrap()
+        StagedObject::new(
+            resolved(directory),
+            STAGING,
+            &rustix::fs::lstat(directory.join(STAGING)).unwrap(),
+        )
+        .unwrap()
     }
 
     /// Returns the names and contents of all files in the directory.
@@ -296,7 +334,12 @@ mod tests {
         let mut all: Vec<_> = fs::read_dir(directory)
             .unwrap()
             .map(|entry| entry.unwrap())
-            .map(|entry| (entry.file_name().into_string().unwrap(), fs::read_to_string(entry.path()).unwrap()))
+            .map(|entry| {
+                (
+                    entry.file_name().into_string().unwrap(),
+                    fs::read_to_string(entry.path()).unwrap(),
+                )
+            })
             .collect();
         all.sort();
         all
@@ -347,7 +390,12 @@ mod tests {
         fs::write(directory.join("f"), "theirs").unwrap();
         assert_error!(take_out(&resolved(directory), STAGING, old), HostCallError::Changed(_));
         assert_eq!(content(directory), only("theirs"));
-        take_out(&resolved(directory), STAGING, LastObservation::There(fingerprint(directory, "f"))).unwrap();
+        take_out(
+            &resolved(directory),
+            STAGING,
+            LastObservation::There(fingerprint(directory, "f")),
+        )
+        .unwrap();
         assert!(content(directory).is_empty());
     }
 }

@@ -26,15 +26,19 @@ pub(crate) fn check_attributes(attributes: Attributes) -> Result<(), HostCallErr
     }
     // For `chown`, this id means "unchanged".
     if attributes.owner == Some(u32::MAX) || attributes.group == Some(u32::MAX) {
-        return Err(HostCallError::invalid(format!("invalid id {} of an owner or group", u32::MAX)));
+        return Err(HostCallError::invalid(format!(
+            "invalid id {} of an owner or group",
+            u32::MAX
+        )));
     }
     Ok(())
 }
 
-/// Fills missing values from `stat`. A file that gets another owner or group loses its set-ID bits, or else the
-/// program of its old owner would run with the rights of the new one.
+/// Fills missing values from `stat`. A file that gets another owner or group loses its set-ID bits,
+/// or else the program of its old owner would run with the rights of the new one.
 pub(super) fn filled_from(attributes: Attributes, stat: &Stat) -> Attributes {
-    let loses_bits = ownership(stat, attributes).is_some() && !FileType::from_raw_mode(stat.st_mode).is_dir();
+    let loses_bits =
+        ownership(stat, attributes).is_some() && !FileType::from_raw_mode(stat.st_mode).is_dir();
     let mode_mask = if loses_bits { 0o7777 & !SET_ID_BITS } else { 0o7777 };
     Attributes {
         owner: attributes.owner.or(Some(stat.st_uid)),
@@ -52,9 +56,14 @@ impl HostContext {
         desired: Attributes,
     ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
-        let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
+        let resolved =
+            self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
-        object.last_observation.get().expect(Some(&stat), MatchLevel::Identity, &resolved.display_path)?;
+        object.last_observation.get().expect(
+            Some(&stat),
+            MatchLevel::Identity,
+            &resolved.display_path,
+        )?;
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
         if kind != FileKind::Symlink {
@@ -68,27 +77,40 @@ impl HostContext {
         self.allow_exposing(request, &resolved, &stat, desired)?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Attributes)?;
         let set = set_on_handle(&resolved, handle.as_fd(), &stat, desired);
-        if set.is_err() && rustix::fs::fstat(&handle).is_ok_and(|now| StatFingerprint::of(&now) == StatFingerprint::of(&stat)) {
+        if set.is_err()
+            && rustix::fs::fstat(&handle)
+                .is_ok_and(|now| StatFingerprint::of(&now) == StatFingerprint::of(&stat))
+        {
             // Any change of an attribute updates the change time, so nothing has changed.
             self.clear_change_mark(changed_before);
         }
         set?;
         resolved.sync_directory()?;
-        let now = rustix::fs::fstat(&handle).map_err(|errno| resolved.failed("accessing", errno))?;
+        let now =
+            rustix::fs::fstat(&handle).map_err(|errno| resolved.failed("accessing", errno))?;
         object.last_observation.set(LastObservation::from(Some(&now)));
         Ok(())
     }
 
-    /// Fails if policy does not allow the mode that the object would have after the change. Set-ID bits need the
-    /// `setuid` flag, because the module could otherwise choose what runs with those rights.
-    pub(super) fn allow_mode(&mut self, request: &AccessRequest, mode: Option<u32>) -> Result<(), HostCallError> {
-        let allowed = self.permissions().grant.files.setuid || mode.is_none_or(|mode| mode & SET_ID_BITS == 0);
+    /// Fails if policy does not allow the mode that the object would have after the change. Set-ID
+    /// bits need the `setuid` flag, because the module could otherwise choose what runs with those
+    /// rights.
+    pub(super) fn allow_mode(
+        &mut self,
+        request: &AccessRequest,
+        mode: Option<u32>,
+    ) -> Result<(), HostCallError> {
+        let allowed = self.permissions().grant.files.setuid
+            || mode.is_none_or(|mode| mode & SET_ID_BITS == 0);
         if allowed {
             return Ok(());
         }
         Err(self.deny(
             request,
-            DenialRule::PrivilegeFlag { flag: "setuid", what: "changing a file that has set-user-ID or set-group-ID bits" },
+            DenialRule::PrivilegeFlag {
+                flag: "setuid",
+                what: "changing a file that has set-user-ID or set-group-ID bits",
+            },
         ))
     }
 
@@ -100,38 +122,61 @@ impl HostContext {
         resolved: &ResolvedPath,
         handle: BorrowedFd<'_>,
     ) -> Result<(), HostCallError> {
-        if self.permissions().grant.files.setuid || !ExtendedAttributes::of(resolved, handle)?.raises_rights() {
+        if self.permissions().grant.files.setuid
+            || !ExtendedAttributes::of(resolved, handle)?.raises_rights()
+        {
             return Ok(());
         }
-        Err(self.deny(request, DenialRule::PrivilegeFlag { flag: "setuid", what: "changing a file that has capabilities" }))
+        Err(self.deny(
+            request,
+            DenialRule::PrivilegeFlag {
+                flag: "setuid",
+                what: "changing a file that has capabilities",
+            },
+        ))
     }
 
     /// Fails if the file has other hard links that must not change with it. In a directory that
     /// others can write, a link may lead to a foreign file. A module that is not built in could
     /// reach files outside its paths.
-    pub(super) fn refuse_hard_links(&self, resolved: &ResolvedPath, kind: FileKind, stat: &Stat) -> Result<(), HostCallError> {
+    pub(super) fn refuse_hard_links(
+        &self,
+        resolved: &ResolvedPath,
+        kind: FileKind,
+        stat: &Stat,
+    ) -> Result<(), HostCallError> {
         if kind != FileKind::File || stat.st_nlink < 2 {
             return Ok(());
         }
         if self.permissions().grant.builtin && self.is_in_trusted_directory(resolved)? {
             return Ok(());
         }
-        Err(HostCallError::UnsafePath(format!("`{}` has other hard links, so it may be any file", resolved.display_path)))
+        Err(HostCallError::UnsafePath(format!(
+            "`{}` has other hard links, so it may be any file",
+            resolved.display_path
+        )))
     }
 
-    /// Returns true if another user could have created the object or moved a directory above it, now or before a run closed
-    /// that directory.
+    /// Returns true if another user could have created the object or moved a directory above it,
+    /// now or before a run closed that directory.
     pub(super) fn may_be_planted(&self, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
-        let (root, failed) = (self.node().root(), |errno| resolved.failed("accessing a directory above", errno));
-        let (mut name, mut below) = (if resolved.name == b"." { b"..".to_vec() } else { b".".to_vec() }, None);
+        let (root, failed) =
+            (self.node().root(), |errno| resolved.failed("accessing a directory above", errno));
+        let (mut name, mut below) =
+            (if resolved.name == b"." { b"..".to_vec() } else { b".".to_vec() }, None);
         loop {
-            let stat = rustix::fs::statat(&resolved.parent, name.as_slice(), AtFlags::empty()).map_err(failed)?;
+            let stat = rustix::fs::statat(&resolved.parent, name.as_slice(), AtFlags::empty())
+                .map_err(failed)?;
             if below == Some(FileIdentity::of(&stat)) {
                 return Ok(false);
             }
             // In a sticky directory, nobody can move a directory of root.
-            let is_fixed = below.is_some() && is_trusted_owner(root, stat.st_uid) && stat.st_mode & STICKY != 0;
-            if !(is_fixed || is_trusted_directory(root, &stat)) || Label::TakenOver.read(resolved, &name).is_some() {
+            let is_fixed = below.is_some()
+                && is_trusted_owner(root, stat.st_uid)
+                && stat.st_mode & STICKY != 0;
+            if !(is_fixed || is_trusted_directory(root, &stat))
+                || Label::TakenOver.read(resolved, &name).is_some()
+            {
                 return Ok(true);
             }
             below = Some(FileIdentity::of(&stat));
@@ -142,12 +187,20 @@ impl HostContext {
     /// Returns true if no other user can write to the directory of the object.
     fn is_in_trusted_directory(&self, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
         let failed = |errno| resolved.failed("accessing the parent directory of", errno);
-        Ok(is_trusted_directory(self.node().root(), &rustix::fs::fstat(&resolved.parent).map_err(failed)?))
+        Ok(is_trusted_directory(
+            self.node().root(),
+            &rustix::fs::fstat(&resolved.parent).map_err(failed)?,
+        ))
     }
 }
 
 /// Sets the attributes of the object behind `handle` and flushes them to disk.
-fn set_on_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, desired: Attributes) -> Result<(), HostCallError> {
+fn set_on_handle(
+    resolved: &ResolvedPath,
+    handle: BorrowedFd<'_>,
+    stat: &Stat,
+    desired: Attributes,
+) -> Result<(), HostCallError> {
     let kind = FileKind::of(stat)?;
     match (kind, reopen(resolved, kind, stat)?) {
         (FileKind::Symlink, _) => chown_handle(resolved, handle, stat, desired),
@@ -165,17 +218,33 @@ fn set_on_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, d
 
 /// Opens a regular file or directory to set its attributes. Returns `None` for other kinds, which
 /// are never opened, and for objects that this user may not read.
-fn reopen(resolved: &ResolvedPath, kind: FileKind, stat: &Stat) -> Result<Option<OwnedFd>, HostCallError> {
+fn reopen(
+    resolved: &ResolvedPath,
+    kind: FileKind,
+    stat: &Stat,
+) -> Result<Option<OwnedFd>, HostCallError> {
     let more = match kind {
         FileKind::File => OFlags::empty(),
         FileKind::Directory => OFlags::DIRECTORY,
         _ => return Ok(None),
     };
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC | more;
-    let replaced = || HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path));
+    let flags = OFlags::RDONLY
+        | OFlags::NOFOLLOW
+        | OFlags::NONBLOCK
+        | OFlags::NOCTTY
+        | OFlags::CLOEXEC
+        | more;
+    let replaced = || {
+        HostCallError::Changed(format!(
+            "`{}` was changed since it was observed",
+            resolved.display_path
+        ))
+    };
     match rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty()) {
         Ok(open) => {
-            let same = FileIdentity::of_fd(&open).map_err(|errno| resolved.failed("opening", errno))? == FileIdentity::of(stat);
+            let same = FileIdentity::of_fd(&open)
+                .map_err(|errno| resolved.failed("opening", errno))?
+                == FileIdentity::of(stat);
             if same { Ok(Some(open)) } else { Err(replaced()) }
         }
         Err(Errno::ACCESS) => Ok(None),
@@ -186,17 +255,25 @@ fn reopen(resolved: &ResolvedPath, kind: FileKind, stat: &Stat) -> Result<Option
 
 /// Sets the attributes of an open object. The owner comes first, because changing it clears set-ID
 /// bits and capabilities.
-pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, desired: Attributes) -> Result<(), HostCallError> {
+pub(super) fn set_on_open(
+    resolved: &ResolvedPath,
+    open: BorrowedFd<'_>,
+    desired: Attributes,
+) -> Result<(), HostCallError> {
     let before = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
     if let Some((owner, group)) = ownership(&before, desired) {
-        rustix::fs::fchown(open, owner, group).map_err(|errno| resolved.failed("changing the owner of", errno))?;
+        rustix::fs::fchown(open, owner, group)
+            .map_err(|errno| resolved.failed("changing the owner of", errno))?;
     }
     if is_takeover(&before, desired.owner) {
         clear_access_lists(resolved, open)?;
     }
     let after = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
-    if let Some(mode) = filled_from(desired, &before).mode.filter(|mode| *mode != after.st_mode & 0o7777) {
-        rustix::fs::fchmod(open, Mode::from_raw_mode(mode)).map_err(|errno| resolved.failed("changing the mode of", errno))?;
+    if let Some(mode) =
+        filled_from(desired, &before).mode.filter(|mode| *mode != after.st_mode & 0o7777)
+    {
+        rustix::fs::fchmod(open, Mode::from_raw_mode(mode))
+            .map_err(|errno| resolved.failed("changing the mode of", errno))?;
     }
     label_closed_directory(open, &before);
     Ok(())
@@ -209,7 +286,12 @@ pub(super) fn ownership(stat: &Stat, desired: Attributes) -> Option<(Option<Uid>
     (owner.is_some() || group.is_some()).then_some((owner, group))
 }
 
-fn chown_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, desired: Attributes) -> Result<(), HostCallError> {
+fn chown_handle(
+    resolved: &ResolvedPath,
+    handle: BorrowedFd<'_>,
+    stat: &Stat,
+    desired: Attributes,
+) -> Result<(), HostCallError> {
     let Some((owner, group)) = ownership(stat, desired) else { return Ok(()) };
     rustix::fs::chownat(handle, "", owner, group, AtFlags::EMPTY_PATH)
         .map_err(|errno| resolved.failed("changing the owner of", errno))
@@ -217,8 +299,13 @@ fn chown_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, de
 
 /// Sets the mode of an object that has only an `O_PATH` handle, through its link in
 /// `/proc/self/fd`.
-fn chmod_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, mode: Option<u32>) -> Result<(), HostCallError> {
+fn chmod_handle(
+    resolved: &ResolvedPath,
+    handle: BorrowedFd<'_>,
+    mode: Option<u32>,
+) -> Result<(), HostCallError> {
     let Some(mode) = mode else { return Ok(()) };
     let link = ProcLink::to(resolved, handle)?;
-    rustix::fs::chmod(link.path(), Mode::from_raw_mode(mode)).map_err(|errno| resolved.failed("changing the mode of", errno))
+    rustix::fs::chmod(link.path(), Mode::from_raw_mode(mode))
+        .map_err(|errno| resolved.failed("changing the mode of", errno))
 }

@@ -32,7 +32,11 @@ use crate::undo::Extent;
 
 impl HostContext {
     /// Implements `staged.commit-keeping`. The caller has authorized the request.
-    pub(super) fn commit_staged_keeping(&mut self, request: &AccessRequest, staged: &mut Staged) -> Result<(), HostCallError> {
+    pub(super) fn commit_staged_keeping(
+        &mut self,
+        request: &AccessRequest,
+        staged: &mut Staged,
+    ) -> Result<(), HostCallError> {
         let resolved = self.ready_to_commit(request, staged)?;
         let backup = self.link_backup(resolved, staged)?;
         let replaced = staged.replace(backup.as_ref().map(|backup| backup.observed));
@@ -44,7 +48,11 @@ impl HostContext {
 
     /// Gives the file that is about to be replaced a second name. Returns `None` if there is
     /// nothing to keep: no regular file was observed, or it may hold a sensitive value.
-    fn link_backup(&mut self, resolved: ResolvedPath, staged: &Staged) -> Result<Option<PendingBackup>, HostCallError> {
+    fn link_backup(
+        &mut self,
+        resolved: ResolvedPath,
+        staged: &Staged,
+    ) -> Result<Option<PendingBackup>, HostCallError> {
         if resolved.stat()?.is_some_and(|stat| self.may_hold_secret(&resolved, &stat)) {
             tracing::info!(path = %resolved.display_path, "no backup is kept, because the file may contain a sensitive value");
             return Ok(None);
@@ -64,27 +72,44 @@ impl HostContext {
 
     /// Copies the file at `resolved`, which is about to be written in place. Does nothing if the
     /// effects name no backups, or if the file may hold a sensitive value.
-    pub(super) fn keep_copy(&mut self, path: &NodePath, resolved: &ResolvedPath, stat: &Stat) -> Result<(), HostCallError> {
-        if backup_count(&self.permissions().effects, path.as_bytes()) == 0 || self.may_hold_secret(resolved, stat) {
+    pub(super) fn keep_copy(
+        &mut self,
+        path: &NodePath,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+    ) -> Result<(), HostCallError> {
+        if backup_count(&self.permissions().effects, path.as_bytes()) == 0
+            || self.may_hold_secret(resolved, stat)
+        {
             return Ok(());
         }
         let count = self.allow_backups(path, resolved)?;
         settle(resolved, count)?;
         let parent = resolved.parent.clone();
-        let second = ResolvedPath { parent, name: backup_name(&resolved.name, 0), display_path: resolved.display_path.clone() };
+        let second = ResolvedPath {
+            parent,
+            name: backup_name(&resolved.name, 0),
+            display_path: resolved.display_path.clone(),
+        };
         let (copy, mut staging) = self.create_staged(second)?;
         copy_file(resolved, stat, copy.as_fd(), self.deadline())?;
         let mode = stat.st_mode & 0o777;
-        let attributes = Attributes { owner: Some(stat.st_uid), group: Some(stat.st_gid), mode: Some(mode) };
+        let attributes =
+            Attributes { owner: Some(stat.st_uid), group: Some(stat.st_gid), mode: Some(mode) };
         set_on_open(resolved, copy.as_fd(), attributes)?;
-        rustix::fs::fsync(&copy).map_err(|errno| resolved.failed("syncing the backup of", errno))?;
+        rustix::fs::fsync(&copy)
+            .map_err(|errno| resolved.failed("syncing the backup of", errno))?;
         staging.create()?;
         number(resolved, count)
     }
 
     /// Completes a backup that an interrupted run left without a number. Returns true if there was
     /// one.
-    pub(super) fn settle_backup(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
+    pub(super) fn settle_backup(
+        &mut self,
+        path: &NodePath,
+        resolved: &ResolvedPath,
+    ) -> Result<bool, HostCallError> {
         let none = backup_count(&self.permissions().effects, path.as_bytes()) == 0;
         if none || resolved.stat_name(&backup_name(&resolved.name, 0))?.is_none() {
             return Ok(false);
@@ -95,10 +120,15 @@ impl HostContext {
 
     /// Checks access to each backup name, which must be free or a regular file. Returns the number
     /// of backups to keep.
-    fn allow_backups(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<u32, HostCallError> {
+    fn allow_backups(
+        &mut self,
+        path: &NodePath,
+        resolved: &ResolvedPath,
+    ) -> Result<u32, HostCallError> {
         let count = backup_count(&self.permissions().effects, path.as_bytes());
         let directory = |resolved: &ResolvedPath| {
-            FileIdentity::of_fd(&resolved.parent).map_err(|errno| resolved.failed("accessing the parent directory of", errno))
+            FileIdentity::of_fd(&resolved.parent)
+                .map_err(|errno| resolved.failed("accessing the parent directory of", errno))
         };
         for number in 0..=count {
             let path = NodePath::parse(backup_name(path.as_bytes(), number))?;
@@ -111,8 +141,14 @@ impl HostContext {
                     resolved.display_path
                 )));
             }
-            if backup.stat()?.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile) {
-                return Err(HostCallError::WrongKind(format!("the backup path `{}` is not a regular file", backup.display_path)));
+            if backup
+                .stat()?
+                .is_some_and(|stat| FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile)
+            {
+                return Err(HostCallError::WrongKind(format!(
+                    "the backup path `{}` is not a regular file",
+                    backup.display_path
+                )));
             }
         }
         Ok(count)
@@ -131,17 +167,39 @@ struct PendingBackup {
 }
 
 impl PendingBackup {
-    fn new(resolved: ResolvedPath, count: u32, observed: StatFingerprint) -> Result<Self, HostCallError> {
-        LastObservation::There(observed).expect(resolved.stat()?.as_ref(), MatchLevel::State, &resolved.display_path)?;
+    fn new(
+        resolved: ResolvedPath,
+        count: u32,
+        observed: StatFingerprint,
+    ) -> Result<Self, HostCallError> {
+        LastObservation::There(observed).expect(
+            resolved.stat()?.as_ref(),
+            MatchLevel::State,
+            &resolved.display_path,
+        )?;
         let second = backup_name(&resolved.name, 0);
-        rustix::fs::linkat(&resolved.parent, &resolved.name, &resolved.parent, &second, AtFlags::empty())
-            .map_err(|errno| resolved.failed("creating a hard link for the backup of", errno))?;
+        rustix::fs::linkat(
+            &resolved.parent,
+            &resolved.name,
+            &resolved.parent,
+            &second,
+            AtFlags::empty(),
+        )
+        .map_err(|errno| resolved.failed("creating a hard link for the backup of", errno))?;
         let changed = |resolved: &ResolvedPath| {
-            HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path))
+            HostCallError::Changed(format!(
+                "`{}` was changed since it was observed",
+                resolved.display_path
+            ))
         };
         let stat = resolved.stat_name(&second)?.ok_or_else(|| changed(&resolved))?;
-        let backup = Self { resolved, count, observed: StatFingerprint::of(&stat), replaced: false };
-        if observed.same_but_renamed(&backup.observed) { Ok(backup) } else { Err(changed(&backup.resolved)) }
+        let backup =
+            Self { resolved, count, observed: StatFingerprint::of(&stat), replaced: false };
+        if observed.same_but_renamed(&backup.observed) {
+            Ok(backup)
+        } else {
+            Err(changed(&backup.resolved))
+        }
     }
 
     /// Gives the backup its number, after the file was replaced.
@@ -211,9 +269,11 @@ fn number(resolved: &ResolvedPath, count: u32) -> Result<(), HostCallError> {
 /// with them. A file with other hard links keeps them, because it is still in use under those
 /// names.
 fn take_rights(resolved: &ResolvedPath, name: &[u8]) -> Result<(), HostCallError> {
-    let failed = |errno| resolved.failed("removing set-id bits and capabilities from the backup of", errno);
+    let failed =
+        |errno| resolved.failed("removing set-id bits and capabilities from the backup of", errno);
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let handle = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty()).map_err(failed)?;
+    let handle =
+        rustix::fs::openat(&resolved.parent, name, flags, Mode::empty()).map_err(failed)?;
     let stat = rustix::fs::fstat(&handle).map_err(failed)?;
     if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile || stat.st_nlink > 1 {
         return Ok(());

@@ -41,10 +41,13 @@ pub(super) fn each_chunk(
     };
     match content {
         FileContent::Inline(bytes) => bytes.chunks(CHUNK).try_for_each(take),
-        FileContent::Asset(AssetName::Plain(digest)) => each_chunk_of_asset(digest, assets, &mut take),
+        FileContent::Asset(AssetName::Plain(digest)) => {
+            each_chunk_of_asset(digest, assets, &mut take)
+        }
         FileContent::Asset(asset @ AssetName::Secret(slot)) => {
-            let bytes =
-                assets.secret(slot).ok_or_else(|| HostCallError::Other(format!("the asset `{asset}` has no text value")))?;
+            let bytes = assets.secret(slot).ok_or_else(|| {
+                HostCallError::Other(format!("the asset `{asset}` has no text value"))
+            })?;
             bytes.chunks(CHUNK).try_for_each(take)
         }
     }
@@ -55,7 +58,9 @@ fn each_chunk_of_asset(
     assets: &dyn AssetSource,
     take: &mut dyn FnMut(&[u8]) -> Result<(), HostCallError>,
 ) -> Result<(), HostCallError> {
-    let failed = |error: std::io::Error| HostCallError::Other(format!("reading asset {digest}: {}", error.kind()));
+    let failed = |error: std::io::Error| {
+        HostCallError::Other(format!("reading asset {digest}: {}", error.kind()))
+    };
     let mut source = assets.open(digest).map_err(failed)?;
     let mut hash = Sha256::new();
     let mut buffer = vec![0; MIN_CHUNK];
@@ -88,7 +93,8 @@ pub(super) fn copy_file(
     copy: BorrowedFd<'_>,
     deadline: Instant,
 ) -> Result<(), HostCallError> {
-    let changed = || HostCallError::Changed(format!("another process replaced `{}`", resolved.display_path));
+    let changed =
+        || HostCallError::Changed(format!("another process replaced `{}`", resolved.display_path));
     let file = open_file(resolved, stat)?.ok_or_else(changed)?;
     let mut buffer = vec![0; CHUNK];
     loop {
@@ -102,7 +108,11 @@ pub(super) fn copy_file(
     }
 }
 
-fn write_all(resolved: &ResolvedPath, file: BorrowedFd<'_>, mut bytes: &[u8]) -> Result<(), HostCallError> {
+fn write_all(
+    resolved: &ResolvedPath,
+    file: BorrowedFd<'_>,
+    mut bytes: &[u8],
+) -> Result<(), HostCallError> {
     while !bytes.is_empty() {
         match rustix::io::write(file, bytes) {
             Ok(0) => return Err(HostCallError::NoSpace),

@@ -25,7 +25,8 @@ pub const MAX_SIDE: u64 = MAX_READ as u64;
 /// Maximum length of a difference, in bytes. Longer ones are truncated, with a note.
 pub const MAX_DIFF: usize = 64 * 1024;
 
-/// Number of unchanged lines shown around each change. A file that not everybody can read may have a password in them.
+/// Number of unchanged lines shown around each change. A file that not everybody can read may have
+/// a password in them.
 const CONTEXT: usize = 3;
 
 /// Maximum time to search for a minimal difference. After that, the difference is still correct,
@@ -53,7 +54,11 @@ impl fmt::Display for TextDiff {
 /// # Errors
 /// Fails if the attempt may not read one of them, or if reading fails. The difference is optional,
 /// so a plan should not fail because of this error.
-pub fn text_diff(context: &mut HostContext, path: &[u8], content: &FileContent) -> Result<TextDiff, HostCallError> {
+pub fn text_diff(
+    context: &mut HostContext,
+    path: &[u8],
+    content: &FileContent,
+) -> Result<TextDiff, HostCallError> {
     let phase = context.phase();
     context.set_phase(Phase::Display);
     let difference = difference(context, path, content);
@@ -61,7 +66,11 @@ pub fn text_diff(context: &mut HostContext, path: &[u8], content: &FileContent) 
     difference
 }
 
-fn difference(context: &mut HostContext, path: &[u8], content: &FileContent) -> Result<TextDiff, HostCallError> {
+fn difference(
+    context: &mut HostContext,
+    path: &[u8],
+    content: &FileContent,
+) -> Result<TextDiff, HostCallError> {
     let permissions = context.permissions();
     let is_sensitive = match content {
         FileContent::Asset(asset) => permissions.assets.get(asset) == Some(&Sensitivity::Sensitive),
@@ -79,21 +88,30 @@ fn difference(context: &mut HostContext, path: &[u8], content: &FileContent) -> 
     let before = before(context, &object);
     context.table.delete(object)?;
     let (before_size, before, context_lines) = match before? {
-        CurrentObject::File { size, content, is_public } => (size, content, if is_public { CONTEXT } else { 0 }),
-        CurrentObject::Other(kind) => return Ok(TextDiff::Summary(format!("{kind} → file, {after_size} bytes"))),
+        CurrentObject::File { size, content, is_public } => {
+            (size, content, if is_public { CONTEXT } else { 0 })
+        }
+        CurrentObject::Other(kind) => {
+            return Ok(TextDiff::Summary(format!("{kind} → file, {after_size} bytes")));
+        }
     };
     let after = match content {
         _ if after_size > MAX_SIDE => None,
-        FileContent::Asset(asset) => Some(assets::Host::read(context, asset.to_string(), 0, MAX_READ)?),
+        FileContent::Asset(asset) => {
+            Some(assets::Host::read(context, asset.to_string(), 0, MAX_READ)?)
+        }
         FileContent::Inline(bytes) => Some(bytes.to_vec()),
     };
     if before.iter().chain(&after).any(|content| has_private_key(content)) {
         return Ok(concealed());
     }
     Ok(match (before.as_deref().and_then(as_text), after.as_deref().and_then(as_text)) {
-        (Some(before), Some(after)) => TextDiff::Unified(unified(before, after, context_lines, context.deadline())),
+        (Some(before), Some(after)) => {
+            TextDiff::Unified(unified(before, after, context_lines, context.deadline()))
+        }
         _ => {
-            let what = if before_size > MAX_SIDE || after_size > MAX_SIDE { "large" } else { "binary" };
+            let what =
+                if before_size > MAX_SIDE || after_size > MAX_SIDE { "large" } else { "binary" };
             TextDiff::Summary(format!("{what}, {before_size} → {after_size} bytes"))
         }
     })
@@ -126,7 +144,10 @@ enum CurrentObject {
     Other(&'static str),
 }
 
-fn before(context: &mut HostContext, object: &Resource<FileHandle>) -> Result<CurrentObject, HostCallError> {
+fn before(
+    context: &mut HostContext,
+    object: &Resource<FileHandle>,
+) -> Result<CurrentObject, HostCallError> {
     let handle = || Resource::new_borrow(object.rep());
     let Some(observation) = context.observe(handle(), WitDetail::empty())? else {
         return Ok(CurrentObject::File { size: 0, content: Some(Vec::new()), is_public: true });
@@ -138,7 +159,11 @@ fn before(context: &mut HostContext, object: &Resource<FileHandle>) -> Result<Cu
         }
         WitKind::File => {
             let content = HostObject::read(context, handle(), 0, MAX_READ)?;
-            Ok(CurrentObject::File { size: content.len() as u64, content: Some(content), is_public })
+            Ok(CurrentObject::File {
+                size: content.len() as u64,
+                content: Some(content),
+                is_public,
+            })
         }
         WitKind::Directory => Ok(CurrentObject::Other("directory")),
         WitKind::Symlink => Ok(CurrentObject::Other("symbolic link")),

@@ -28,10 +28,15 @@ impl HostContext {
     /// Checks that a program of the node may create the directory `path` for the user `owner`. The
     /// rules are those of `object.make-directory`. Such a program resolves names instead of using
     /// open descriptors, so nobody else may be able to change the directories above.
-    pub(crate) fn allow_new_directory(&mut self, path: &NodePath, owner: Option<u32>) -> Result<(), HostCallError> {
+    pub(crate) fn allow_new_directory(
+        &mut self,
+        path: &NodePath,
+        owner: Option<u32>,
+    ) -> Result<(), HostCallError> {
         // A new user has no id yet. This placeholder differs from the id of the run, so the check
         // requires the right to change owners.
-        let attributes = Attributes { owner: owner.or(Some(u32::MAX - 1)), ..Attributes::default() };
+        let attributes =
+            Attributes { owner: owner.or(Some(u32::MAX - 1)), ..Attributes::default() };
         let request = requests::make_directory(path, attributes);
         self.authorize(&request)?;
         if let Some(resolved) = self.locate(&request, path)?.existing()
@@ -46,12 +51,19 @@ impl HostContext {
     /// process, and only its owner can write to it.
     pub(crate) fn check_directories_above(&self, path: &[u8]) -> Result<(), HostCallError> {
         let root = self.node().root();
-        let ends = path.iter().enumerate().filter(|(_, byte)| **byte == b'/').map(|(index, _)| index.max(1));
+        let ends = path
+            .iter()
+            .enumerate()
+            .filter(|(_, byte)| **byte == b'/')
+            .map(|(index, _)| index.max(1));
         for end in ends {
             let directory = &path[..end];
-            let PathTarget::Opened { fd, .. } = resolve::open_directory(root, directory)? else { return Ok(()) };
+            let PathTarget::Opened { fd, .. } = resolve::open_directory(root, directory)? else {
+                return Ok(());
+            };
             let doing = || format!("accessing `{}`", escape_bytes(directory));
-            let stat = rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, &doing()))?;
+            let stat =
+                rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, &doing()))?;
             let others = Mode::from_raw_mode(stat.st_mode).intersects(Mode::WGRP | Mode::WOTH);
             if others || (stat.st_uid != 0 && stat.st_uid != root.run_as().0) {
                 return Err(HostCallError::UnsafePath(format!(
@@ -94,7 +106,10 @@ impl HostContext {
             _ => resolved.failed("creating a staged directory next to", errno),
         })?;
         let replaced = |resolved: &ResolvedPath| {
-            HostCallError::Changed(format!("another process replaced the staged directory next to `{}`", resolved.display_path))
+            HostCallError::Changed(format!(
+                "another process replaced the staged directory next to `{}`",
+                resolved.display_path
+            ))
         };
         let stat = resolved.stat_name(name.as_bytes())?.ok_or_else(|| replaced(&resolved))?;
         // If others can write to the parent, one of them may already have replaced the directory.

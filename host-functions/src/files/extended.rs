@@ -18,7 +18,8 @@ pub(super) const MAX_BYTES: usize = 64 * 1024;
 
 /// Attributes that are not copied. They are wrong for other content, or belong to an underlying
 /// file system or to the host.
-const NEVER: [&[u8]; 5] = [b"security.ima", b"security.evm", b"trusted.overlay.", b"trusted.runtime.", b"user.runtime."];
+const NEVER: [&[u8]; 5] =
+    [b"security.ima", b"security.evm", b"trusted.overlay.", b"trusted.runtime.", b"user.runtime."];
 
 /// File capabilities, which let a program do some things that only root may do. Setting them needs
 /// the same permission as set-ID bits.
@@ -36,7 +37,10 @@ pub(super) struct ExtendedAttributes(pub(super) Vec<(Vec<u8>, Vec<u8>)>);
 
 impl ExtendedAttributes {
     /// Reads the attributes of the object behind `handle`, which need not be open for reading.
-    pub(super) fn of(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<Self, HostCallError> {
+    pub(super) fn of(
+        resolved: &ResolvedPath,
+        handle: BorrowedFd<'_>,
+    ) -> Result<Self, HostCallError> {
         let failed = |errno| resolved.failed("reading the extended attributes of", errno);
         let link = ProcLink::to(resolved, handle)?;
         let mut names = vec![0; MAX_BYTES];
@@ -77,15 +81,22 @@ impl ExtendedAttributes {
 
     /// Sets the attributes on a new file. Set the owner before this call and the mode after it,
     /// because an access list affects both.
-    pub(super) fn give(&self, resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), HostCallError> {
+    pub(super) fn give(
+        &self,
+        resolved: &ResolvedPath,
+        file: BorrowedFd<'_>,
+    ) -> Result<(), HostCallError> {
         if !self.has_access_list() {
             remove_access_list(resolved, file)?;
         }
         for (name, value) in &self.0 {
-            rustix::fs::fsetxattr(file, name.as_slice(), value, XattrFlags::empty()).map_err(|errno| {
-                let doing = format!("copying the extended attribute `{}` of", escape_bytes(name));
-                resolved.failed(&doing, errno)
-            })?;
+            rustix::fs::fsetxattr(file, name.as_slice(), value, XattrFlags::empty()).map_err(
+                |errno| {
+                    let doing =
+                        format!("copying the extended attribute `{}` of", escape_bytes(name));
+                    resolved.failed(&doing, errno)
+                },
+            )?;
         }
         Ok(())
     }
@@ -117,7 +128,11 @@ impl Capabilities {
 
     /// Sets the capabilities again. If the run may not set capabilities, the file loses them, as
     /// its observation has reported.
-    pub(super) fn give_back(&self, resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), HostCallError> {
+    pub(super) fn give_back(
+        &self,
+        resolved: &ResolvedPath,
+        file: BorrowedFd<'_>,
+    ) -> Result<(), HostCallError> {
         let Some(value) = &self.0 else { return Ok(()) };
         match rustix::fs::fsetxattr(file, CAPABILITY, value, XattrFlags::empty()) {
             Ok(()) => Ok(()),
@@ -148,7 +163,13 @@ mod tests {
 
     #[test]
     fn attributes_of_old_content_are_skipped() {
-        for name in [&b"user.note"[..], b"security.selinux", b"security.capability", ACCESS_LIST, b"trusted.mine"] {
+        for name in [
+            &b"user.note"[..],
+            b"security.selinux",
+            b"security.capability",
+            ACCESS_LIST,
+            b"trusted.mine",
+        ] {
             assert!(is_carried(name), "{name:?}");
         }
         for name in [&b"security.ima"[..], b"security.evm", b"trusted.overlay.opaque", b""] {

@@ -15,22 +15,35 @@ use crate::error::HostCallError;
 use crate::trace::Call;
 
 impl files::Host for HostContext {
-    fn discard_staged(&mut self, path: Vec<u8>, staging_name: String) -> Result<bool, HostCallError> {
+    fn discard_staged(
+        &mut self,
+        path: Vec<u8>,
+        staging_name: String,
+    ) -> Result<bool, HostCallError> {
         let path = NodePath::parse(path)?;
         let request = requests::discard_staged(&path, &staging_name);
         self.authorize(&request)?;
         self.discard(&request, &path, &staging_name)
     }
 
-    fn compare_permissions(&mut self, directory: Vec<u8>, change: files::Permissions) -> Result<files::Differing, HostCallError> {
+    fn compare_permissions(
+        &mut self,
+        directory: Vec<u8>,
+        change: files::Permissions,
+    ) -> Result<files::Differing, HostCallError> {
         let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
         let request = requests::compare_permissions(&path);
         self.authorize(&request)?;
-        let PermissionDifferences { count, first } = self.walk_permissions(&request, &path, change, false)?;
+        let PermissionDifferences { count, first } =
+            self.walk_permissions(&request, &path, change, false)?;
         Ok(files::Differing { count, first })
     }
 
-    fn set_permissions(&mut self, directory: Vec<u8>, change: files::Permissions) -> Result<(), HostCallError> {
+    fn set_permissions(
+        &mut self,
+        directory: Vec<u8>,
+        change: files::Permissions,
+    ) -> Result<(), HostCallError> {
         let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
         let mode = Some(change.add | change.add_execute).filter(|mode| *mode != 0);
         let attributes = Attributes { owner: change.owner, group: change.group, mode };
@@ -74,12 +87,20 @@ impl files::HostObject for HostContext {
         self.destination_traced(&object)
     }
 
-    fn read(&mut self, object: Resource<FileHandle>, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
+    fn read(
+        &mut self,
+        object: Resource<FileHandle>,
+        offset: u64,
+        length: u32,
+    ) -> Result<Vec<u8>, HostCallError> {
         let object = self.object(&object)?;
         self.read_traced(&object, offset, length)
     }
 
-    fn read_directory(&mut self, object: Resource<FileHandle>) -> Result<Vec<Vec<u8>>, HostCallError> {
+    fn read_directory(
+        &mut self,
+        object: Resource<FileHandle>,
+    ) -> Result<Vec<Vec<u8>>, HostCallError> {
         let object = self.object(&object)?;
         self.read_directory_traced(&object)
     }
@@ -115,7 +136,11 @@ impl files::HostObject for HostContext {
         written
     }
 
-    fn set_attributes(&mut self, object: Resource<FileHandle>, attributes: files::Attributes) -> Result<(), HostCallError> {
+    fn set_attributes(
+        &mut self,
+        object: Resource<FileHandle>,
+        attributes: files::Attributes,
+    ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         let attributes = checked(attributes)?;
         let request = requests::set_attributes(&object.path, attributes);
@@ -123,12 +148,17 @@ impl files::HostObject for HostContext {
         self.set_object_attributes(&request, &object, attributes)
     }
 
-    fn make_directory(&mut self, object: Resource<FileHandle>, attributes: files::Attributes) -> Result<(), HostCallError> {
+    fn make_directory(
+        &mut self,
+        object: Resource<FileHandle>,
+        attributes: files::Attributes,
+    ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         let attributes = checked(attributes)?;
         let request = match self.permissions().grant.builtin && attributes.mode.is_none() {
             // `file` gives a parent the owner of the directory above it.
-            true => requests::make_directory(&object.path, Attributes::default()).needs(Permission::Attributes(attributes)),
+            true => requests::make_directory(&object.path, Attributes::default())
+                .needs(Permission::Attributes(attributes)),
             false => requests::make_directory(&object.path, attributes),
         };
         self.authorize(&request)?;
@@ -152,7 +182,11 @@ impl files::HostObject for HostContext {
         result
     }
 
-    fn remove(&mut self, object: Resource<FileHandle>, recursive: bool) -> Result<(), HostCallError> {
+    fn remove(
+        &mut self,
+        object: Resource<FileHandle>,
+        recursive: bool,
+    ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         let request = requests::remove(&object.path, recursive);
         self.authorize(&request)?;
@@ -202,35 +236,61 @@ impl HostContext {
         Ok(FileHandle::new(path))
     }
 
-    pub(crate) fn observe_traced(&mut self, object: &FileHandle, detail: Detail) -> Result<Option<Observation>, HostCallError> {
+    pub(crate) fn observe_traced(
+        &mut self,
+        object: &FileHandle,
+        detail: Detail,
+    ) -> Result<Option<Observation>, HostCallError> {
         let request = requests::observe(&object.path, detail);
         self.authorize(&request)?;
         let found = self.observe_object(&request, object, detail)?;
         let Detail { digest, removal } = detail;
         let file = self.tracer.as_mut().and_then(|tracer| tracer.file.take());
-        let metadata =
-            found.clone().map(|found| if file.is_some() { Observation { size: 0, digest: None, ..found } } else { found });
-        self.trace_answer(&(metadata, file), || Call::Observe { path: object.path.as_bytes().to_vec(), digest, removal });
+        let metadata = found.clone().map(|found| {
+            if file.is_some() { Observation { size: 0, digest: None, ..found } } else { found }
+        });
+        self.trace_answer(&(metadata, file), || Call::Observe {
+            path: object.path.as_bytes().to_vec(),
+            digest,
+            removal,
+        });
         Ok(found)
     }
 
-    pub(crate) fn destination_traced(&mut self, object: &FileHandle) -> Result<Vec<u8>, HostCallError> {
+    pub(crate) fn destination_traced(
+        &mut self,
+        object: &FileHandle,
+    ) -> Result<Vec<u8>, HostCallError> {
         let request = requests::destination(&object.path);
         self.authorize(&request)?;
         let destination = self.destination_of(&request, object)?;
-        self.trace_answer(&destination, || Call::Destination { path: object.path.as_bytes().to_vec() });
+        self.trace_answer(&destination, || Call::Destination {
+            path: object.path.as_bytes().to_vec(),
+        });
         Ok(destination)
     }
 
-    pub(crate) fn read_traced(&mut self, object: &FileHandle, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
+    pub(crate) fn read_traced(
+        &mut self,
+        object: &FileHandle,
+        offset: u64,
+        length: u32,
+    ) -> Result<Vec<u8>, HostCallError> {
         let request = requests::read(&object.path);
         self.authorize(&request)?;
         let bytes = self.read_object(&request, object, offset, length)?;
-        self.trace_answer(&bytes, || Call::Read { path: object.path.as_bytes().to_vec(), offset, length });
+        self.trace_answer(&bytes, || Call::Read {
+            path: object.path.as_bytes().to_vec(),
+            offset,
+            length,
+        });
         Ok(bytes)
     }
 
-    pub(crate) fn read_directory_traced(&mut self, object: &FileHandle) -> Result<Vec<Vec<u8>>, HostCallError> {
+    pub(crate) fn read_directory_traced(
+        &mut self,
+        object: &FileHandle,
+    ) -> Result<Vec<Vec<u8>>, HostCallError> {
         let request = requests::read_directory(&object.path);
         self.authorize(&request)?;
         let names = self.read_object_directory(&request, object)?;
@@ -258,7 +318,10 @@ impl HostContext {
             let changes = self.changes();
             let committed = commit(self, staged);
             if staged.is_in_place() && !staged.is_secret {
-                self.unmark(&staged.staging.resolved, rustix::fs::fstat(&staged.file).ok().as_ref());
+                self.unmark(
+                    &staged.staging.resolved,
+                    rustix::fs::fstat(&staged.file).ok().as_ref(),
+                );
             }
             if !staged.is_in_place() {
                 // Nothing has changed yet, so dropping the staged file can still clear the change

@@ -43,21 +43,25 @@ impl HostContext {
         desired: Attributes,
     ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
-        let target =
-            self.target_in_place(request, object, content, desired).inspect_err(|_| self.clear_change_mark(changed_before))?;
+        let target = self
+            .target_in_place(request, object, content, desired)
+            .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let InPlaceTarget { resolved, file, stat, capabilities, length } = target;
-        let (keeps_owner, desired) = (ownership(&stat, desired).is_none(), filled_from(desired, &stat));
+        let (keeps_owner, desired) =
+            (ownership(&stat, desired).is_none(), filled_from(desired, &stat));
         // Until the new content is complete, only users who may read both versions have access.
         let both = desired.mode.map(|mode| mode & stat.st_mode & 0o777);
         set_on_open(&resolved, file.as_fd(), Attributes { mode: both, ..desired })?;
         copy_content(&resolved, file.as_fd(), content, self.assets().as_ref(), self.deadline())?;
-        rustix::fs::ftruncate(&file, length).map_err(|errno| resolved.failed("truncating", errno))?;
+        rustix::fs::ftruncate(&file, length)
+            .map_err(|errno| resolved.failed("truncating", errno))?;
         // Writing to a file clears its set-ID bits and capabilities.
         set_on_open(&resolved, file.as_fd(), desired)?;
         if keeps_owner {
             capabilities.give_back(&resolved, file.as_fd())?;
         }
-        rustix::fs::fsync(&file).map_err(|errno| resolved.failed("syncing the new content of", errno))?;
+        rustix::fs::fsync(&file)
+            .map_err(|errno| resolved.failed("syncing the new content of", errno))?;
         let now = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("accessing", errno))?;
         object.last_observation.set(LastObservation::from(Some(&now)));
         if !self.is_secret(content) {
@@ -76,16 +80,24 @@ impl HostContext {
         content: &FileContent,
         desired: Attributes,
     ) -> Result<InPlaceTarget, HostCallError> {
-        let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
+        let resolved =
+            self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
         if kind != FileKind::File {
             let display_path = &resolved.display_path;
-            return Err(HostCallError::WrongKind(format!("`{display_path}` is {}, not a file", kind.with_article())));
+            return Err(HostCallError::WrongKind(format!(
+                "`{display_path}` is {}, not a file",
+                kind.with_article()
+            )));
         }
-        object.last_observation.get().expect(Some(&stat), MatchLevel::State, &resolved.display_path)?;
+        object.last_observation.get().expect(
+            Some(&stat),
+            MatchLevel::State,
+            &resolved.display_path,
+        )?;
         self.allow_mode(request, filled_from(desired, &stat).mode)?;
         self.allow_secret_readers(request, filled_from(desired, &stat))?;
         self.allow_capabilities(request, &resolved, handle.as_fd())?;
@@ -95,8 +107,11 @@ impl HostContext {
         if self.is_new_secret(content) {
             self.refuse_open_file(&resolved, handle.as_fd(), &stat, desired)?;
         }
-        if protected::is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
-            return Err(self.deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
+        if protected::is_of_kernel(handle.as_fd())
+            .map_err(|errno| resolved.failed("accessing", errno))?
+        {
+            return Err(self
+                .deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
         }
         let file = open_to_write(&resolved, &stat)?;
         let capabilities = Capabilities::of(&resolved, file.as_fd())?;
@@ -124,18 +139,27 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         let display_path = &resolved.display_path;
         let is_planted = self.may_be_planted(resolved)?;
-        let Attributes { owner, group, mode } =
-            if is_planted { self.attributes_of_secret(desired) } else { filled_from(desired, stat) };
-        let keeps_owner = owner == Some(stat.st_uid) || is_trusted_owner(self.node().root(), stat.st_uid);
+        let Attributes { owner, group, mode } = if is_planted {
+            self.attributes_of_secret(desired)
+        } else {
+            filled_from(desired, stat)
+        };
+        let keeps_owner =
+            owner == Some(stat.st_uid) || is_trusted_owner(self.node().root(), stat.st_uid);
         let keeps_group = group == Some(stat.st_gid) || stat.st_mode & 0o040 == 0;
-        if !keeps_owner || !keeps_group || mode.is_some_and(|mode| stat.st_mode & 0o044 & !mode != 0) {
+        if !keeps_owner
+            || !keeps_group
+            || mode.is_some_and(|mode| stat.st_mode & 0o044 & !mode != 0)
+        {
             return Err(HostCallError::UnsafePath(format!(
                 "other users can read `{display_path}` and may have it open, so a secret is not written into it; replace or remove the file"
             )));
         }
         // The owner of a planted file may have changed since its maker opened it.
-        let is_known = Label::Secret.is_from_root(resolved) || !is_trusted_owner(self.node().root(), stat.st_uid);
-        if is_planted && (!is_known || ExtendedAttributes::of(resolved, handle)?.has_access_list()) {
+        let is_known = Label::Secret.is_from_root(resolved)
+            || !is_trusted_owner(self.node().root(), stat.st_uid);
+        if is_planted && (!is_known || ExtendedAttributes::of(resolved, handle)?.has_access_list())
+        {
             return Err(HostCallError::UnsafePath(format!(
                 "another user could have planted `{display_path}`, so a secret is not written into it; replace or remove the file"
             )));
@@ -146,15 +170,25 @@ impl HostContext {
 
 /// Opens the regular file that `stat` describes for writing, without truncating it.
 fn open_to_write(resolved: &ResolvedPath, stat: &Stat) -> Result<OwnedFd, HostCallError> {
-    let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let flags =
+        OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let file = rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty())
         .map_err(|errno| resolved.failed("writing to", errno))?;
-    let same = FileIdentity::of_fd(&file).map_err(|errno| resolved.failed("writing to", errno))? == FileIdentity::of(stat);
-    if same { Ok(file) } else { Err(HostCallError::Changed(format!("another process replaced `{}`", resolved.display_path))) }
+    let same = FileIdentity::of_fd(&file).map_err(|errno| resolved.failed("writing to", errno))?
+        == FileIdentity::of(stat);
+    if same {
+        Ok(file)
+    } else {
+        Err(HostCallError::Changed(format!("another process replaced `{}`", resolved.display_path)))
+    }
 }
 
 /// Reserves disk space for `length` bytes, so that a full disk is detected before the first write.
-fn make_room(resolved: &ResolvedPath, file: BorrowedFd<'_>, length: u64) -> Result<(), HostCallError> {
+fn make_room(
+    resolved: &ResolvedPath,
+    file: BorrowedFd<'_>,
+    length: u64,
+) -> Result<(), HostCallError> {
     if length == 0 {
         return Ok(());
     }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use host_access::{
-    Access, CapabilityRequest, DenialRule, Grant, ModuleLabel, PATH, PathPattern, Permissions, PermittedEffect, Phase,
+    Access, CapabilityRequest, DenialRule, Grant, ModuleLabel, PATH, PathPattern, Permissions,
+    PermittedEffect, Phase,
 };
 
 use super::object::{Detail, FileKind, MatchLevel, Observation};
@@ -26,20 +27,33 @@ pub struct InspectedObject {
     pub content: Option<Vec<u8>>,
 }
 
-/// Returns the object at `path`, or `None` if there is none. `deny` are the paths that policy denies.
+/// Returns the object at `path`, or `None` if there is none. `deny` are the paths that policy
+/// denies.
 ///
 /// # Errors
-/// If the path is protected or denied, if another user could have redirected it, or if the file holds a secret.
-pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Option<InspectedObject>, HostCallError> {
-    let mut context =
-        HostContext::new(Arc::clone(node), host_permissions(deny, path), Arc::new(NoAssets), Instant::now() + TIMEOUT);
+/// If the path is protected or denied, if another user could have redirected it, or if the file
+/// holds a secret.
+pub fn inspect(
+    node: &Arc<Node>,
+    deny: &[PathPattern],
+    path: &[u8],
+) -> Result<Option<InspectedObject>, HostCallError> {
+    let mut context = HostContext::new(
+        Arc::clone(node),
+        host_permissions(deny, path),
+        Arc::new(NoAssets),
+        Instant::now() + TIMEOUT,
+    );
     context.set_phase(Phase::Display);
     let object = context.open_traced(path.to_vec())?;
-    let Some(observation) = context.observe_traced(&object, Detail::default())? else { return Ok(None) };
+    let Some(observation) = context.observe_traced(&object, Detail::default())? else {
+        return Ok(None);
+    };
     if observation.kind != FileKind::File || observation.size > MAX_READ.into() {
         return Ok(Some(InspectedObject { observation, content: None }));
     }
-    let (content, request) = (context.read_traced(&object, 0, MAX_READ)?, requests::read(&object.path));
+    let (content, request) =
+        (context.read_traced(&object, 0, MAX_READ)?, requests::read(&object.path));
     if node.known_secrets().are_in(&content) || has_private_key(&content) {
         return Err(context.deny(&request, DenialRule::SecretFile { path: path.to_vec() }));
     }
@@ -53,7 +67,12 @@ pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Op
 pub(crate) fn host_permissions(deny: &[PathPattern], path: &[u8]) -> Permissions {
     let mut grant = Grant::requested(true);
     grant.files.deny = deny.to_vec();
-    let requested = grant.files.read.iter().map(|pattern| CapabilityRequest::Files(Access::Read, pattern.clone())).collect();
+    let requested = grant
+        .files
+        .read
+        .iter()
+        .map(|pattern| CapabilityRequest::Files(Access::Read, pattern.clone()))
+        .collect();
     let actions = vec![Access::Read.as_str().to_owned()];
     Permissions {
         resource: String::new(),
@@ -61,7 +80,12 @@ pub(crate) fn host_permissions(deny: &[PathPattern], path: &[u8]) -> Permissions
         module: ModuleLabel { name: String::new(), digest: String::new() },
         requested: Arc::new(requested),
         grant: Arc::new(grant),
-        effects: vec![PermittedEffect { domain: PATH.into(), key: path.to_vec(), actions, qualifier: None }],
+        effects: vec![PermittedEffect {
+            domain: PATH.into(),
+            key: path.to_vec(),
+            actions,
+            qualifier: None,
+        }],
         assets: [].into(),
         reads_secret_files: false,
         secret_limit: None,

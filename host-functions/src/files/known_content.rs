@@ -7,12 +7,13 @@ use rustix::fd::AsFd;
 use rustix::fs::Stat;
 use serde::{Deserialize, Serialize};
 
-/// Time after which a further change of a file gives it another change time. Some file systems count in
-/// seconds.
+/// Time after which a further change of a file gives it another change time. Some file systems
+/// count in seconds.
 const SETTLED: Duration = Duration::from_secs(2);
 
-/// Types of file systems that update the change time with each write: ext, xfs, btrfs and f2fs. On others, every file is
-/// read. tmpfs misses writes through a memory map, and an overlay may lie on it.
+/// Types of file systems that update the change time with each write: ext, xfs, btrfs and f2fs. On
+/// others, every file is read. tmpfs misses writes through a memory map, and an overlay may lie on
+/// it.
 const RELIABLE: [i64; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010];
 
 /// Returns true if the file system of `object` shows each write in the metadata of a file.
@@ -22,8 +23,8 @@ pub(crate) fn is_reliable(object: impl AsFd) -> bool {
 
 /// Digest of a file, for as long as the file keeps its metadata.
 ///
-/// Every write sets the change time, and no program can set it back. The exception is a write through an
-/// existing memory map, which may leave all times as they are.
+/// Every write sets the change time, and no program can set it back. The exception is a write
+/// through an existing memory map, which may leave all times as they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownContent {
     device: u64,
@@ -35,8 +36,8 @@ pub struct KnownContent {
 }
 
 impl KnownContent {
-    /// Returns the content of the file that `stat` describes, and whose reading started at `begun`. `None` if a
-    /// later change might not be seen.
+    /// Returns the content of the file that `stat` describes, and whose reading started at `begun`.
+    /// `None` if a later change might not be seen.
     pub fn new(file: impl AsFd, stat: &Stat, digest: Digest, begun: SystemTime) -> Option<Self> {
         let known = Self::described(stat, digest);
         let changed = Duration::from_secs(u64::try_from(known.changed.0).ok()?);
@@ -73,8 +74,13 @@ mod tests {
         let path = directory.path().join("a");
         let stat = || rustix::fs::stat(&path).unwrap();
         fs::write(&path, "one").unwrap();
-        let (file, digest, later) = (File::open(&path).unwrap(), Digest([1; 32]), SystemTime::now() + 2 * SETTLED);
-        assert_eq!(KnownContent::new(&file, &stat(), digest, SystemTime::now()), None, "it may change again at the same time");
+        let (file, digest, later) =
+            (File::open(&path).unwrap(), Digest([1; 32]), SystemTime::now() + 2 * SETTLED);
+        assert_eq!(
+            KnownContent::new(&file, &stat(), digest, SystemTime::now()),
+            None,
+            "it may change again at the same time"
+        );
         let known = KnownContent::new(&file, &stat(), digest, later).unwrap();
         assert_eq!(known.digest_of(&stat()), Some(digest));
         let modified = fs::metadata(&path).unwrap().modified().unwrap();

@@ -19,7 +19,8 @@ use crate::tree::resolve::{self, PathTarget};
 /// Result of resolving a path.
 #[derive(Debug)]
 pub(crate) enum PathLookup {
-    /// The parent directory exists, and the call may use the path. Holds the metadata of the checked object.
+    /// The parent directory exists, and the call may use the path. Holds the metadata of the
+    /// checked object.
     At(ResolvedPath, Option<Stat>),
     /// The parent directory does not exist.
     Nowhere,
@@ -33,7 +34,9 @@ impl PathLookup {
         match self {
             PathLookup::At(resolved, _) => Ok(resolved),
             PathLookup::Nowhere => Err(HostCallError::NotFound),
-            PathLookup::Blocked(at) => Err(HostCallError::WrongKind(format!("`{at}` is not a directory"))),
+            PathLookup::Blocked(at) => {
+                Err(HostCallError::WrongKind(format!("`{at}` is not a directory")))
+            }
         }
     }
 
@@ -49,11 +52,22 @@ impl PathLookup {
 impl HostContext {
     /// Resolves `path` for an authorized `request`, and authorizes the request again for the
     /// resolved path.
-    pub(crate) fn locate(&mut self, request: &AccessRequest, path: &NodePath) -> Result<PathLookup, HostCallError> {
-        let at = |parent, name: &[u8]| ResolvedPath { parent, name: name.to_vec(), display_path: path.to_string() };
+    pub(crate) fn locate(
+        &mut self,
+        request: &AccessRequest,
+        path: &NodePath,
+    ) -> Result<PathLookup, HostCallError> {
+        let at = |parent, name: &[u8]| ResolvedPath {
+            parent,
+            name: name.to_vec(),
+            display_path: path.to_string(),
+        };
         let Some((named, name)) = path.split() else {
             let root = self.node().root().fd().try_clone_to_owned();
-            let resolved = at(Arc::new(root.map_err(|_| HostCallError::system(Errno::MFILE, "accessing `/`"))?), b".");
+            let resolved = at(
+                Arc::new(root.map_err(|_| HostCallError::system(Errno::MFILE, "accessing `/`"))?),
+                b".",
+            );
             self.check_path(request, b"/")?;
             self.check_parents(request, &resolved)?;
             return self.check_object(request, resolved, b"/");
@@ -68,12 +82,16 @@ impl HostContext {
             PathTarget::Opened { fd, path: real } => {
                 let real_path = join(&real, name);
                 self.authorize_resolved(request, &real_path)?;
-                let resolved = at(Arc::new(self.confine(request, &real_path, &real)?.unwrap_or(fd)), name);
+                let resolved =
+                    at(Arc::new(self.confine(request, &real_path, &real)?.unwrap_or(fd)), name);
                 self.check_path(request, &real_path)?;
                 self.check_parents(request, &resolved)?;
                 if self.is_reused {
-                    self.last_directory =
-                        Some(CheckedDirectory { fd: Arc::clone(&resolved.parent), named: named.to_vec(), real });
+                    self.last_directory = Some(CheckedDirectory {
+                        fd: Arc::clone(&resolved.parent),
+                        named: named.to_vec(),
+                        real,
+                    });
                 }
                 self.check_object(request, resolved, &real_path)
             }
@@ -90,21 +108,37 @@ impl HostContext {
 
     /// Reopens the directory in a way that cannot leave the granted directory. Returns `None` for
     /// built-in modules, which are not confined.
-    fn confine(&self, request: &AccessRequest, real_path: &[u8], directory: &[u8]) -> Result<Option<OwnedFd>, HostCallError> {
+    fn confine(
+        &self,
+        request: &AccessRequest,
+        real_path: &[u8],
+        directory: &[u8],
+    ) -> Result<Option<OwnedFd>, HostCallError> {
         let Some((_, operation)) = request.path() else { return Ok(None) };
-        let Some(within) = paths::confinement(&self.authorization(), operation.access(), real_path) else { return Ok(None) };
+        let Some(within) = paths::confinement(&self.authorization(), operation.access(), real_path)
+        else {
+            return Ok(None);
+        };
         resolve::open_confined(self.node().root(), &within, directory).map(Some)
     }
 
     /// Fails if the path is protected, also if nothing exists there.
-    fn check_path(&mut self, request: &AccessRequest, real_path: &[u8]) -> Result<(), HostCallError> {
+    fn check_path(
+        &mut self,
+        request: &AccessRequest,
+        real_path: &[u8],
+    ) -> Result<(), HostCallError> {
         let protected = self.node().protected().find_path(real_path, touch(request));
         protected.map_or(Ok(()), |what| Err(self.deny(request, DenialRule::Protected { what })))
     }
 
     /// Fails if a parent directory is protected or denied under any path. A bind mount gives a
     /// directory another one.
-    fn check_parents(&mut self, request: &AccessRequest, resolved: &ResolvedPath) -> Result<(), HostCallError> {
+    fn check_parents(
+        &mut self,
+        request: &AccessRequest,
+        resolved: &ResolvedPath,
+    ) -> Result<(), HostCallError> {
         let (protected, parent) = (self.node().protected(), resolved.parent.as_fd());
         let failed = |errno| resolved.failed("accessing the parent directories of", errno);
         if let Some(what) = protected.find_parent(parent).map_err(failed)? {
@@ -114,8 +148,11 @@ impl HostContext {
         if denied.is_empty() {
             return Ok(());
         }
-        let pattern = protected.find_above(parent, |directory| denied.get(&directory).cloned()).map_err(failed)?;
-        pattern.map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
+        let pattern = protected
+            .find_above(parent, |directory| denied.get(&directory).cloned())
+            .map_err(failed)?;
+        pattern
+            .map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
     }
 
     /// Fails if the existing object is protected or denied, or if another resource holds it.
@@ -135,16 +172,27 @@ impl HostContext {
 
     /// Registers the resource as the holder of the object. This is needed before a change, and
     /// before reading an object behind a symbolic link. Fails if another resource holds it.
-    fn hold(&mut self, request: &AccessRequest, resolved: &ResolvedPath, real_path: &[u8]) -> Result<(), HostCallError> {
+    fn hold(
+        &mut self,
+        request: &AccessRequest,
+        resolved: &ResolvedPath,
+        real_path: &[u8],
+    ) -> Result<(), HostCallError> {
         let Some((declared, _)) = request.path() else { return Ok(()) };
         let is_linked = declared.as_bytes() != real_path;
-        if !(request.operation.changes() || is_linked) || !paths::holds(&self.authorization(), declared.as_bytes()) {
+        if !(request.operation.changes() || is_linked)
+            || !paths::holds(&self.authorization(), declared.as_bytes())
+        {
             return Ok(());
         }
         let node = self.node().clone();
-        let holder = ObjectHolder { resource: self.permissions().resource.clone(), path: declared.as_bytes().to_vec() };
+        let holder = ObjectHolder {
+            resource: self.permissions().resource.clone(),
+            path: declared.as_bytes().to_vec(),
+        };
         let claims = node.path_claims().filter(|_| is_linked);
-        let first = match claims.and_then(|claims| claims.other_holder(real_path, &holder.resource)) {
+        let first = match claims.and_then(|claims| claims.other_holder(real_path, &holder.resource))
+        {
             Some(other) => Err(other),
             None => {
                 let directory = DirectoryIdentity::of_fd(&resolved.parent)
@@ -152,7 +200,12 @@ impl HostContext {
                 node.registry().hold(directory, &resolved.name, holder)
             }
         };
-        first.map_err(|first| self.deny(request, DenialRule::Held { by: first.resource, path: escape_bytes(&first.path) }))
+        first.map_err(|first| {
+            self.deny(
+                request,
+                DenialRule::Held { by: first.resource, path: escape_bytes(&first.path) },
+            )
+        })
     }
 
     /// Returns the metadata of the existing object. Fails if it is protected or denied.
@@ -166,7 +219,11 @@ impl HostContext {
 
     /// Fails if the opened object is protected or denied. It may have appeared after its path was
     /// checked.
-    pub(crate) fn guard(&mut self, request: &AccessRequest, stat: &Stat) -> Result<(), HostCallError> {
+    pub(crate) fn guard(
+        &mut self,
+        request: &AccessRequest,
+        stat: &Stat,
+    ) -> Result<(), HostCallError> {
         let touch = touch(request);
         if let Some(what) = self.node().protected().find_object(FileIdentity::of(stat), touch) {
             return Err(self.deny(request, DenialRule::Protected { what }));

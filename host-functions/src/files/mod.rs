@@ -6,7 +6,8 @@
 //! Every change is complete before it is visible: a new object is created under the staging name
 //! next to its target, and then renamed. The only files written in place are mounted files, and
 //! files that must stay the same object. A new file inherits the extended attributes and access
-//! list of the file that it replaces, unless it gets a secret and another user could have planted that file.
+//! list of the file that it replaces, unless it gets a secret and another user could have planted
+//! that file.
 
 mod atomic_replace;
 pub(crate) mod attributes;
@@ -54,8 +55,8 @@ pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 /// Number of bytes read or written between two checks of the deadline.
 pub(crate) const CHUNK: usize = 256 * 1024;
 
-/// Minimum size of a buffer, in bytes. Most files are small, and clearing a large buffer takes longer than
-/// reading them.
+/// Minimum size of a buffer, in bytes. Most files are small, and clearing a large buffer takes
+/// longer than reading them.
 const MIN_CHUNK: usize = 4096;
 
 /// Maximum number of bytes that one `read` returns.

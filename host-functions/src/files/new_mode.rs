@@ -11,8 +11,8 @@ use crate::error::HostCallError;
 /// Usual umask. The umask of this process is ignored.
 const UMASK: u32 = 0o022;
 
-/// Returns the mode of a new object at `resolved`, based on the mode `requested`. The default access
-/// list of the directory limits it. Without such a list, the umask does.
+/// Returns the mode of a new object at `resolved`, based on the mode `requested`. The default
+/// access list of the directory limits it. Without such a list, the umask does.
 pub(super) fn mode_of_new(resolved: &ResolvedPath, requested: u32) -> Result<u32, HostCallError> {
     Ok(requested & default_mode(resolved)?.unwrap_or(!UMASK))
 }
@@ -23,7 +23,10 @@ fn default_mode(resolved: &ResolvedPath) -> Result<Option<u32>, HostCallError> {
     match rustix::fs::getxattr(link.path(), DEFAULT_ACCESS_LIST, list.as_mut_slice()) {
         Ok(length) => Ok(mode_in(&list[..length])),
         Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(None),
-        Err(errno) => Err(resolved.failed("reading the default access list of the parent directory of", errno)),
+        Err(errno) => {
+            Err(resolved
+                .failed("reading the default access list of the parent directory of", errno))
+        }
     }
 }
 
@@ -55,7 +58,10 @@ mod tests {
         let list = |entries: &[[u8; 8]]| [&[2, 0, 0, 0][..], &entries.concat()].concat();
         let plain = [entry(1, 7), entry(4, 5), entry(0x20, 0)];
         assert_eq!(mode_in(&list(&plain)), Some(0o750));
-        assert_eq!(mode_in(&list(&[&plain[..], &[entry(2, 7), entry(0x10, 7)]].concat())), Some(0o770));
+        assert_eq!(
+            mode_in(&list(&[&plain[..], &[entry(2, 7), entry(0x10, 7)]].concat())),
+            Some(0o770)
+        );
         assert_eq!(mode_in(&[2, 0]), None);
     }
 }

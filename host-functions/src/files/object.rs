@@ -161,12 +161,21 @@ pub(super) enum MatchLevel {
 impl LastObservation {
     /// Converts the result of a `stat` call.
     pub(super) fn from(stat: Option<&Stat>) -> Self {
-        stat.map_or(LastObservation::Nothing, |stat| LastObservation::There(StatFingerprint::of(stat)))
+        stat.map_or(LastObservation::Nothing, |stat| {
+            LastObservation::There(StatFingerprint::of(stat))
+        })
     }
 
     /// Fails unless the current object matches the observed one.
-    pub(super) fn expect(self, now: Option<&Stat>, match_level: MatchLevel, display_path: &str) -> Result<(), HostCallError> {
-        let changed = |what: &str| Err(HostCallError::Changed(format!("`{display_path}` {what} since it was observed")));
+    pub(super) fn expect(
+        self,
+        now: Option<&Stat>,
+        match_level: MatchLevel,
+        display_path: &str,
+    ) -> Result<(), HostCallError> {
+        let changed = |what: &str| {
+            Err(HostCallError::Changed(format!("`{display_path}` {what} since it was observed")))
+        };
         match (self, now.map(StatFingerprint::of)) {
             (LastObservation::Never, _) => Err(HostCallError::invalid(format!(
                 "`{display_path}` must be observed through the same handle before it is changed"
@@ -176,7 +185,9 @@ impl LastObservation {
             (LastObservation::There(_), None) => changed("was removed"),
             (LastObservation::There(observed), Some(now)) => {
                 let same = match match_level {
-                    MatchLevel::Identity => observed.identity == now.identity && observed.kind == now.kind,
+                    MatchLevel::Identity => {
+                        observed.identity == now.identity && observed.kind == now.kind
+                    }
                     MatchLevel::State => observed == now,
                 };
                 if same { Ok(()) } else { changed("was changed") }

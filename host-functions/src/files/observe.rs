@@ -50,19 +50,33 @@ impl HostContext {
             }
             found = self.guarded_stat(request, &resolved)?;
         }
-        Err(HostCallError::Busy(format!("`{}` keeps changing while it is read", resolved.display_path)))
+        Err(HostCallError::Busy(format!(
+            "`{}` keeps changing while it is read",
+            resolved.display_path
+        )))
     }
 
-    /// Returns the observation of the object that `stat` describes, or `None` if it has changed since.
-    fn describe(&mut self, resolved: &ResolvedPath, stat: &Stat, detail: Detail) -> Result<Option<Observation>, HostCallError> {
+    /// Returns the observation of the object that `stat` describes, or `None` if it has changed
+    /// since.
+    fn describe(
+        &mut self,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+        detail: Detail,
+    ) -> Result<Option<Observation>, HostCallError> {
         let kind = FileKind::of(stat)?;
         let mut found = observation(kind, stat);
         found.obstacles.mounted = resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT);
-        let handle = || resolved.handle().map(|opened| opened.filter(|(_, now)| is_same_object(now, stat)));
+        let handle =
+            || resolved.handle().map(|opened| opened.filter(|(_, now)| is_same_object(now, stat)));
         if kind == FileKind::Symlink {
             let Some((link, _)) = handle()? else { return Ok(None) };
             let target = rustix::fs::readlinkat(&link, "", Vec::new());
-            found.target = Some(target.map_err(|errno| resolved.failed("reading the symbolic link", errno))?.into_bytes());
+            found.target = Some(
+                target
+                    .map_err(|errno| resolved.failed("reading the symbolic link", errno))?
+                    .into_bytes(),
+            );
         }
         if kind != FileKind::File {
             return Ok(Some(found));
@@ -80,7 +94,8 @@ impl HostContext {
         }
         if !self.node().root().may_set_capabilities() {
             let Some((file, _)) = handle()? else { return Ok(None) };
-            found.obstacles.loses_capabilities = ExtendedAttributes::of(resolved, file.as_fd())?.raises_rights();
+            found.obstacles.loses_capabilities =
+                ExtendedAttributes::of(resolved, file.as_fd())?.raises_rights();
         }
         if is_concealed || secret.is_some_and(|file| !self.may_read_secret(&file.path)) {
             found.size = 0;
@@ -88,9 +103,13 @@ impl HostContext {
         Ok(Some(found))
     }
 
-    /// Returns the digest of the regular file that `stat` describes, or `None` if it has changed since. A
-    /// repeated check does not read a file that has not changed.
-    fn digest(&mut self, resolved: &ResolvedPath, stat: &Stat) -> Result<Option<Digest>, HostCallError> {
+    /// Returns the digest of the regular file that `stat` describes, or `None` if it has changed
+    /// since. A repeated check does not read a file that has not changed.
+    fn digest(
+        &mut self,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+    ) -> Result<Option<Digest>, HostCallError> {
         let known = self.tracer.as_ref().and_then(|tracer| tracer.content?.digest_of(stat));
         if known.is_some() {
             return Ok(known);
@@ -100,7 +119,8 @@ impl HostContext {
         let Some(file) = open_file(resolved, stat)? else { return Ok(None) };
         let digest = digest_of(resolved, &file, stat, self.deadline())?;
         if let Some(tracer) = &mut self.tracer {
-            tracer.content = digest.and_then(|digest| KnownContent::new(&file, stat, digest, begun));
+            tracer.content =
+                digest.and_then(|digest| KnownContent::new(&file, stat, digest, begun));
         }
         Ok(digest)
     }
@@ -119,7 +139,11 @@ impl HostContext {
         if let Some(slot) = self.permissions().secrets().find(is_found) {
             return ContentName::Asset(AssetName::Secret(slot.to_owned()));
         }
-        if self.permissions().assets.contains_key(&plain) { ContentName::Asset(plain) } else { ContentName::Hidden }
+        if self.permissions().assets.contains_key(&plain) {
+            ContentName::Asset(plain)
+        } else {
+            ContentName::Hidden
+        }
     }
 
     /// Implements `object.read`. The caller has authorized the request.
@@ -130,15 +154,21 @@ impl HostContext {
         offset: u64,
         length: u32,
     ) -> Result<Vec<u8>, HostCallError> {
-        let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
+        let resolved =
+            self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         let (_handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
         if kind != FileKind::File {
-            return Err(HostCallError::WrongKind(format!("`{}` is {}, not a file", resolved.display_path, kind.with_article())));
+            return Err(HostCallError::WrongKind(format!(
+                "`{}` is {}, not a file",
+                resolved.display_path,
+                kind.with_article()
+            )));
         }
-        let file = open_file(&resolved, &stat)?
-            .ok_or_else(|| HostCallError::Busy(format!("another process replaced `{}`", resolved.display_path)))?;
+        let file = open_file(&resolved, &stat)?.ok_or_else(|| {
+            HostCallError::Busy(format!("another process replaced `{}`", resolved.display_path))
+        })?;
         self.node().note_read(&stat);
         self.allow_reading(request, &resolved, &stat)?;
         let bytes = read_at(&resolved, &file, offset, length.min(MAX_READ) as usize)?;
@@ -146,9 +176,16 @@ impl HostContext {
         self.allow_reading(request, &resolved, &stat).map(|()| bytes)
     }
 
-    /// Returns true if the object is a file that holds a secret. The caller has authorized the request.
-    pub(super) fn holds_secret(&mut self, request: &AccessRequest, object: &FileHandle) -> Result<bool, HostCallError> {
-        let PathLookup::At(resolved, Some(stat)) = self.locate(request, &object.path)? else { return Ok(false) };
+    /// Returns true if the object is a file that holds a secret. The caller has authorized the
+    /// request.
+    pub(super) fn holds_secret(
+        &mut self,
+        request: &AccessRequest,
+        object: &FileHandle,
+    ) -> Result<bool, HostCallError> {
+        let PathLookup::At(resolved, Some(stat)) = self.locate(request, &object.path)? else {
+            return Ok(false);
+        };
         Ok(self.secret_file(&resolved, &stat).is_some())
     }
 }
@@ -156,7 +193,8 @@ impl HostContext {
 #[allow(clippy::useless_conversion, reason = "the number of links is narrower on some machines")]
 fn observation(kind: FileKind, stat: &Stat) -> Observation {
     // Both change with the entries of a directory, and each such change would invalidate its trace.
-    let (size, links) = if kind == FileKind::Directory { (0, 1) } else { (stat.st_size, stat.st_nlink) };
+    let (size, links) =
+        if kind == FileKind::Directory { (0, 1) } else { (stat.st_size, stat.st_nlink) };
     Observation {
         kind,
         owner: stat.st_uid,
@@ -171,10 +209,16 @@ fn observation(kind: FileKind, stat: &Stat) -> Observation {
 }
 
 /// Returns the digest of the regular file that `stat` describes, or `None` if it has changed since.
-fn digest_of(resolved: &ResolvedPath, file: &OwnedFd, stat: &Stat, deadline: Instant) -> Result<Option<Digest>, HostCallError> {
+fn digest_of(
+    resolved: &ResolvedPath,
+    file: &OwnedFd,
+    stat: &Stat,
+    deadline: Instant,
+) -> Result<Option<Digest>, HostCallError> {
     let mut hash = Sha256::new();
     // The file may have grown, or not report its size.
-    let mut buffer = vec![0; usize::try_from(stat.st_size).unwrap_or(CHUNK).clamp(MIN_CHUNK, CHUNK)];
+    let mut buffer =
+        vec![0; usize::try_from(stat.st_size).unwrap_or(CHUNK).clamp(MIN_CHUNK, CHUNK)];
     loop {
         check_deadline(deadline)?;
         match rustix::io::read(file, &mut buffer) {
@@ -190,11 +234,16 @@ fn digest_of(resolved: &ResolvedPath, file: &OwnedFd, stat: &Stat, deadline: Ins
 }
 
 /// Opens the regular file that `stat` describes for reading. Returns `None` if it was replaced.
-pub(super) fn open_file(resolved: &ResolvedPath, stat: &Stat) -> Result<Option<OwnedFd>, HostCallError> {
+pub(super) fn open_file(
+    resolved: &ResolvedPath,
+    stat: &Stat,
+) -> Result<Option<OwnedFd>, HostCallError> {
     // If a pipe or device has replaced the file, opening it must neither block nor acquire a
     // terminal.
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let open = |more| rustix::fs::openat(&resolved.parent, &resolved.name, flags | more, Mode::empty());
+    let flags =
+        OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let open =
+        |more| rustix::fs::openat(&resolved.parent, &resolved.name, flags | more, Mode::empty());
     // Reading keeps the access time if possible. Only the owner of the file and root may request
     // that.
     let opened = match open(OFlags::NOATIME) {
@@ -203,7 +252,8 @@ pub(super) fn open_file(resolved: &ResolvedPath, stat: &Stat) -> Result<Option<O
     };
     match opened {
         Ok(file) => {
-            let now = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("reading", errno))?;
+            let now =
+                rustix::fs::fstat(&file).map_err(|errno| resolved.failed("reading", errno))?;
             Ok(is_same_object(&now, stat).then_some(file))
         }
         Err(Errno::NOENT | Errno::LOOP | Errno::NXIO) => Ok(None),
@@ -217,7 +267,12 @@ fn is_same_object(one: &Stat, other: &Stat) -> bool {
         && FileType::from_raw_mode(one.st_mode) == FileType::from_raw_mode(other.st_mode)
 }
 
-fn read_at(resolved: &ResolvedPath, file: &OwnedFd, offset: u64, length: usize) -> Result<Vec<u8>, HostCallError> {
+fn read_at(
+    resolved: &ResolvedPath,
+    file: &OwnedFd,
+    offset: u64,
+    length: usize,
+) -> Result<Vec<u8>, HostCallError> {
     // No file can be this long, so there is nothing to read.
     if offset.checked_add(length as u64).is_none_or(|end| end > i64::MAX as u64) {
         return Ok(Vec::new());

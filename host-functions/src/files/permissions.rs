@@ -42,7 +42,11 @@ impl PermissionChange {
 
     /// Returns the change without those of owner, group and mode that are true.
     fn without(self, [owner, group, mode]: [bool; 3]) -> Self {
-        let change = Self { owner: self.owner.filter(|_| !owner), group: self.group.filter(|_| !group), ..self };
+        let change = Self {
+            owner: self.owner.filter(|_| !owner),
+            group: self.group.filter(|_| !group),
+            ..self
+        };
         if mode { Self { remove: 0, add: 0, add_execute: 0, ..change } } else { change }
     }
 
@@ -83,10 +87,16 @@ impl HostContext {
                 _ => continue,
             };
             self.guard(request, &stat)?;
-            let change = match change.differs(&stat, is_directory).then(|| self.declared_by_others(path, &name)).flatten() {
+            let change = match change
+                .differs(&stat, is_directory)
+                .then(|| self.declared_by_others(path, &name))
+                .flatten()
+            {
                 None => change,
                 // Only its own resource decides who reads a secret.
-                Some(_) if secret_files.iter().any(|file| *file == member_path(path, &name)) => change.without([true; 3]),
+                Some(_) if secret_files.iter().any(|file| *file == member_path(path, &name)) => {
+                    change.without([true; 3])
+                }
                 Some(declared) => change.without(declared),
             };
             if change.differs(&stat, is_directory) {
@@ -97,7 +107,10 @@ impl HostContext {
                     shorten(&mut differing.first);
                 }
                 if set {
-                    self.record_path(member_path(path, &name).as_os_str().as_encoded_bytes(), Extent::Attributes)?;
+                    self.record_path(
+                        member_path(path, &name).as_os_str().as_encoded_bytes(),
+                        Extent::Attributes,
+                    )?;
                     self.correct(request, &directory, &name, is_directory, change)?;
                 }
             }
@@ -123,14 +136,21 @@ impl HostContext {
         };
         let (Some(fd), Some((parent, last))) = (fd, directory.parent(name)?) else { return Ok(()) };
         let last = if last.is_empty() { "." } else { last };
-        let resolved = ResolvedPath { parent: parent.into(), name: last.into(), display_path: directory.path(name) };
+        let resolved = ResolvedPath {
+            parent: parent.into(),
+            name: last.into(),
+            display_path: directory.path(name),
+        };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| resolved.failed("changing", errno))?;
         let ownership = Attributes { owner: change.owner, group: change.group, mode: None };
-        let mode = filled_from(ownership, &stat).mode.map(|current| change.mode(current, is_directory));
+        let mode =
+            filled_from(ownership, &stat).mode.map(|current| change.mode(current, is_directory));
         if !is_directory {
             if stat.st_nlink > 1 {
-                let message =
-                    format!("`{}` has several hard links, and another may lie outside of the directory", resolved.display_path);
+                let message = format!(
+                    "`{}` has several hard links, and another may lie outside of the directory",
+                    resolved.display_path
+                );
                 return Err(HostCallError::UnsafePath(message));
             }
             self.allow_mode(request, Some(stat.st_mode & SET_ID_BITS))?;
@@ -160,7 +180,10 @@ fn names_in(directory: &OpenDirectory, above: &str) -> Result<Vec<String>, HostC
             continue;
         }
         let Ok(name) = entry.file_name().to_str() else {
-            return Err(HostCallError::invalid(format!("`{}` has a name that is not UTF-8", directory.path(above))));
+            return Err(HostCallError::invalid(format!(
+                "`{}` has a name that is not UTF-8",
+                directory.path(above)
+            )));
         };
         names.push(if above.is_empty() { name.to_owned() } else { format!("{above}/{name}") });
     }
@@ -174,7 +197,13 @@ mod tests {
     #[test]
     fn execute_bits_need_directory_or_program() {
         // u+rwX,go-w
-        let change = PermissionChange { owner: None, group: None, remove: 0o022, add: 0o600, add_execute: 0o100 };
+        let change = PermissionChange {
+            owner: None,
+            group: None,
+            remove: 0o022,
+            add: 0o600,
+            add_execute: 0o100,
+        };
         assert_eq!(change.mode(0o666, false), 0o644);
         assert_eq!(change.mode(0o050, true), 0o750);
         assert_eq!(change.mode(0o4011, false), 0o4711);

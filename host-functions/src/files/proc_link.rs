@@ -16,12 +16,18 @@ pub(super) struct ProcLink<'h> {
 
 impl<'h> ProcLink<'h> {
     /// Returns the link to the object behind `handle`, which is at `resolved`.
-    pub(super) fn to(resolved: &ResolvedPath, handle: BorrowedFd<'h>) -> Result<Self, HostCallError> {
+    pub(super) fn to(
+        resolved: &ResolvedPath,
+        handle: BorrowedFd<'h>,
+    ) -> Result<Self, HostCallError> {
         let failed = |errno| resolved.failed("accessing", errno);
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let links = rustix::fs::open("/proc/self/fd", flags, Mode::empty()).map_err(failed)?;
         if rustix::fs::fstatfs(links.as_fd()).map_err(failed)?.f_type as u64 != PROC_MAGIC {
-            return Err(HostCallError::Other(format!("accessing `{}`: `/proc` is not a procfs mount", resolved.display_path)));
+            return Err(HostCallError::Other(format!(
+                "accessing `{}`: `/proc` is not a procfs mount",
+                resolved.display_path
+            )));
         }
         Ok(Self { path: format!("/proc/self/fd/{}", handle.as_raw_fd()), _handle: handle })
     }

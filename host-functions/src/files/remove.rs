@@ -22,25 +22,37 @@ impl HostContext {
         recursive: bool,
     ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
-        let found = self.find_removable(request, object, recursive).inspect_err(|_| self.clear_change_mark(changed_before))?;
+        let found = self
+            .find_removable(request, object, recursive)
+            .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let Some((resolved, directory, stat)) = found else {
             object.last_observation.set(LastObservation::Nothing);
             return Ok(());
         };
         let is_directory = FileKind::of(&stat)? == FileKind::Directory;
         let path = object.path.as_bytes();
-        let recorded =
-            if recursive { self.record_tree(path, &resolved) } else { self.record_resolved(path, &resolved, Extent::Whole) };
+        let recorded = if recursive {
+            self.record_tree(path, &resolved)
+        } else {
+            self.record_resolved(path, &resolved, Extent::Whole)
+        };
         recorded.inspect_err(|_| self.clear_change_mark(changed_before))?;
         if is_directory && recursive {
             tree::empty(self, request, &resolved, directory.as_fd())?;
         }
         let removed = match is_directory {
             true => remove_directory(&resolved),
-            false => atomic_replace::take_out(&resolved, self.staging_name()?, object.last_observation.get()),
+            false => atomic_replace::take_out(
+                &resolved,
+                self.staging_name()?,
+                object.last_observation.get(),
+            ),
         };
         let is_there = |now: Stat| FileIdentity::of(&now) == FileIdentity::of(&stat);
-        if removed.is_err() && !(is_directory && recursive) && resolved.stat().is_ok_and(|now| now.is_some_and(is_there)) {
+        if removed.is_err()
+            && !(is_directory && recursive)
+            && resolved.stat().is_ok_and(|now| now.is_some_and(is_there))
+        {
             self.clear_change_mark(changed_before);
         }
         removed?;
@@ -58,7 +70,9 @@ impl HostContext {
         object: &FileHandle,
         recursive: bool,
     ) -> Result<Option<(ResolvedPath, OwnedFd, Stat)>, HostCallError> {
-        let Some(resolved) = self.locate(request, &object.path)?.existing() else { return Ok(None) };
+        let Some(resolved) = self.locate(request, &object.path)?.existing() else {
+            return Ok(None);
+        };
         let Some((handle, stat)) = resolved.handle()? else { return Ok(None) };
         self.guard(request, &stat)?;
         // The content of a directory may change while it stays the observed directory.
@@ -79,23 +93,34 @@ impl HostContext {
     /// objects beneath trees. If a removal fails, the log reports it. The leftover does no harm.
     pub fn discard_left_over(&mut self) {
         let Some(staging) = self.staging().map(ToString::to_string) else { return };
-        let written =
-            self.permissions().effects.iter().filter_map(|effect| NodePath::parse(effect.written_path()?.to_vec()).ok());
+        let written = self
+            .permissions()
+            .effects
+            .iter()
+            .filter_map(|effect| NodePath::parse(effect.written_path()?.to_vec()).ok());
         let paths: Vec<NodePath> = written.collect();
         for path in paths {
             let request = requests::discard_staged(&path, &staging);
-            let discarded = self.authorize(&request).and_then(|()| self.discard(&request, &path, &staging));
+            let discarded =
+                self.authorize(&request).and_then(|()| self.discard(&request, &path, &staging));
             match discarded {
                 Ok(false) => {}
                 Ok(true) => tracing::info!(%path, "cleaned up after an interrupted run"),
-                Err(error) => tracing::warn!(%path, %error, "cannot clean up after an interrupted run"),
+                Err(error) => {
+                    tracing::warn!(%path, %error, "cannot clean up after an interrupted run")
+                }
             }
         }
     }
 
     /// Implements `discard-staged`. The caller has authorized the request. A staged directory is
     /// empty, so at most one staged object is removed.
-    pub(super) fn discard(&mut self, request: &AccessRequest, path: &NodePath, staging: &str) -> Result<bool, HostCallError> {
+    pub(super) fn discard(
+        &mut self,
+        request: &AccessRequest,
+        path: &NodePath,
+        staging: &str,
+    ) -> Result<bool, HostCallError> {
         let Some(resolved) = self.locate(request, path)?.existing() else { return Ok(false) };
         if resolved.is_root() {
             return Ok(false);

@@ -1,6 +1,8 @@
 //! Permissions that the functions of `files` need.
 
-use host_access::{AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission};
+use host_access::{
+    AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission,
+};
 
 use super::{Detail, FileContent};
 
@@ -9,7 +11,8 @@ pub(crate) fn open(path: &NodePath) -> AccessRequest {
 }
 
 pub(crate) fn observe(path: &NodePath, detail: Detail) -> AccessRequest {
-    let operation = if detail == Detail::default() { Operation::Metadata } else { Operation::Content };
+    let operation =
+        if detail == Detail::default() { Operation::Metadata } else { Operation::Content };
     about("files.object.observe", operation, path, PathOperation::Read)
 }
 
@@ -18,23 +21,33 @@ pub(crate) fn destination(path: &NodePath) -> AccessRequest {
 }
 
 pub(crate) fn read(path: &NodePath) -> AccessRequest {
-    about("files.object.read", Operation::Content, path, PathOperation::Read).needs(Permission::Content)
+    about("files.object.read", Operation::Content, path, PathOperation::Read)
+        .needs(Permission::Content)
 }
 
 pub(crate) fn read_directory(path: &NodePath) -> AccessRequest {
     about("files.object.read-directory", Operation::Content, path, PathOperation::ReadDirectory)
 }
 
-pub(crate) fn stage(path: &NodePath, content: &FileContent, attributes: Attributes) -> AccessRequest {
+pub(crate) fn stage(
+    path: &NodePath,
+    content: &FileContent,
+    attributes: Attributes,
+) -> AccessRequest {
     write("files.object.stage", path, PathOperation::Replace, content, attributes)
 }
 
-pub(crate) fn write_in_place(path: &NodePath, content: &FileContent, attributes: Attributes) -> AccessRequest {
+pub(crate) fn write_in_place(
+    path: &NodePath,
+    content: &FileContent,
+    attributes: Attributes,
+) -> AccessRequest {
     write("files.object.write-in-place", path, PathOperation::Modify, content, attributes)
 }
 
 pub(crate) fn set_attributes(path: &NodePath, attributes: Attributes) -> AccessRequest {
-    change("files.object.set-attributes", path, PathOperation::Modify).needs(Permission::Attributes(attributes))
+    change("files.object.set-attributes", path, PathOperation::Modify)
+        .needs(Permission::Attributes(attributes))
 }
 
 pub(crate) fn make_directory(path: &NodePath, attributes: Attributes) -> AccessRequest {
@@ -43,14 +56,22 @@ pub(crate) fn make_directory(path: &NodePath, attributes: Attributes) -> AccessR
     change("files.object.make-directory", path, operation).needs(Permission::Attributes(attributes))
 }
 
-pub(crate) fn make_symlink(path: &NodePath, target: &[u8], attributes: Attributes) -> AccessRequest {
+pub(crate) fn make_symlink(
+    path: &NodePath,
+    target: &[u8],
+    attributes: Attributes,
+) -> AccessRequest {
     change("files.object.make-symlink", path, PathOperation::Replace)
         .needs(Permission::Attributes(attributes))
         .needs(Permission::LinkTarget { path: path.clone(), target: target.to_vec() })
 }
 
 pub(crate) fn remove(path: &NodePath, recursive: bool) -> AccessRequest {
-    change("files.object.remove", path, if recursive { PathOperation::RemoveTree } else { PathOperation::Replace })
+    change(
+        "files.object.remove",
+        path,
+        if recursive { PathOperation::RemoveTree } else { PathOperation::Replace },
+    )
 }
 
 pub(crate) fn compare_permissions(path: &NodePath) -> AccessRequest {
@@ -58,7 +79,8 @@ pub(crate) fn compare_permissions(path: &NodePath) -> AccessRequest {
 }
 
 pub(crate) fn set_permissions(path: &NodePath, attributes: Attributes) -> AccessRequest {
-    change("files.set-permissions", path, PathOperation::RemoveTree).needs(Permission::Attributes(attributes))
+    change("files.set-permissions", path, PathOperation::RemoveTree)
+        .needs(Permission::Attributes(attributes))
 }
 
 pub(crate) fn commit(path: &NodePath) -> AccessRequest {
@@ -66,7 +88,8 @@ pub(crate) fn commit(path: &NodePath) -> AccessRequest {
 }
 
 pub(crate) fn commit_keeping(path: &NodePath) -> AccessRequest {
-    change("files.staged.commit-keeping", path, PathOperation::Replace).needs(Permission::Backups { path: path.clone() })
+    change("files.staged.commit-keeping", path, PathOperation::Replace)
+        .needs(Permission::Backups { path: path.clone() })
 }
 
 /// The staged object may be a directory, so the right to make one is enough.
@@ -83,7 +106,9 @@ fn write(
     attributes: Attributes,
 ) -> AccessRequest {
     let asset = match content {
-        FileContent::Asset(name) => Some(Permission::Asset { name: name.clone(), usage: AssetUse::Write }),
+        FileContent::Asset(name) => {
+            Some(Permission::Asset { name: name.clone(), usage: AssetUse::Write })
+        }
         FileContent::Inline(_) => None,
     };
     change(function, path, operation).needs(Permission::Attributes(attributes)).needs_all(asset)
@@ -93,6 +118,12 @@ fn change(function: &'static str, path: &NodePath, operation: PathOperation) -> 
     about(function, Operation::Change, path, operation)
 }
 
-fn about(function: &'static str, kind: Operation, path: &NodePath, operation: PathOperation) -> AccessRequest {
-    AccessRequest::new(function, kind, path).needs(Permission::Path { path: path.clone(), operation })
+fn about(
+    function: &'static str,
+    kind: Operation,
+    path: &NodePath,
+    operation: PathOperation,
+) -> AccessRequest {
+    AccessRequest::new(function, kind, path)
+        .needs(Permission::Path { path: path.clone(), operation })
 }

@@ -66,7 +66,8 @@ impl ResolvedPath {
     /// renamed or removed.
     pub(crate) fn refuse_append_only(&self) -> Result<(), HostCallError> {
         let statx = rustix::fs::statx(&self.parent, "", AtFlags::EMPTY_PATH, StatxFlags::empty());
-        let statx = statx.map_err(|errno| self.failed("accessing the parent directory of", errno))?;
+        let statx =
+            statx.map_err(|errno| self.failed("accessing the parent directory of", errno))?;
         if statx.stx_attributes.contains(StatxAttributes::APPEND) {
             let display_path = &self.display_path;
             return Err(HostCallError::PermissionDenied(format!(
@@ -92,16 +93,27 @@ impl ResolvedPath {
 
     /// Returns true if the entry `name` has the attribute.
     pub(crate) fn has(&self, name: &[u8], attribute: StatxAttributes) -> bool {
-        let statx = rustix::fs::statx(&self.parent, name, AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT, StatxFlags::empty());
+        let statx = rustix::fs::statx(
+            &self.parent,
+            name,
+            AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT,
+            StatxFlags::empty(),
+        );
         statx.is_ok_and(|statx| statx.stx_attributes.contains(attribute))
     }
 
     fn obstacle(&self, errno: Errno) -> Option<&'static str> {
         match errno {
             Errno::BUSY if self.is_mount_point() => Some("it is a mount point"),
-            Errno::PERM if self.has(&self.name, StatxAttributes::IMMUTABLE) => Some("it is immutable (chattr +i)"),
-            Errno::PERM if self.has(&self.name, StatxAttributes::APPEND) => Some("it is append-only (chattr +a)"),
-            Errno::PERM if self.has(b".", StatxAttributes::IMMUTABLE) => Some("its parent directory is immutable (chattr +i)"),
+            Errno::PERM if self.has(&self.name, StatxAttributes::IMMUTABLE) => {
+                Some("it is immutable (chattr +i)")
+            }
+            Errno::PERM if self.has(&self.name, StatxAttributes::APPEND) => {
+                Some("it is append-only (chattr +a)")
+            }
+            Errno::PERM if self.has(b".", StatxAttributes::IMMUTABLE) => {
+                Some("its parent directory is immutable (chattr +i)")
+            }
             _ => None,
         }
     }
@@ -117,7 +129,10 @@ impl ResolvedPath {
         self.sync_through_directory(|directory| rustix::fs::syncfs(directory))
     }
 
-    fn sync_through_directory(&self, sync: impl FnOnce(BorrowedFd<'_>) -> Result<(), Errno>) -> Result<(), HostCallError> {
+    fn sync_through_directory(
+        &self,
+        sync: impl FnOnce(BorrowedFd<'_>) -> Result<(), Errno>,
+    ) -> Result<(), HostCallError> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let synced = match rustix::fs::openat(&self.parent, ".", flags, Mode::empty()) {
             Ok(directory) => sync(directory.as_fd()),

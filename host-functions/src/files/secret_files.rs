@@ -1,11 +1,13 @@
 //! Files that hold a secret. Their content stays hidden from other resources, in later runs too.
 //!
-//! A file is marked before a secret is written to it, and loses the mark when the host removes it or replaces its whole
-//! content with a plain one.
+//! A file is marked before a secret is written to it, and loses the mark when the host removes it
+//! or replaces its whole content with a plain one.
 
 use std::sync::Arc;
 
-use host_access::{Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, SecretLimit, split};
+use host_access::{
+    Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, SecretLimit, split,
+};
 use rustix::fd::BorrowedFd;
 use rustix::fs::{Dir, FileType, Mode, OFlags, Stat};
 
@@ -19,21 +21,30 @@ use crate::error::HostCallError;
 use crate::tree::resolve::{PathTarget, open_directory};
 use crate::tree::secret_files::SecretFile;
 
-/// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or in a JSON string.
+/// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or
+/// in a JSON string.
 pub(super) fn has_private_key(content: &[u8]) -> bool {
     let has_header = |line: &[u8]| {
         let Some(start) = memchr::memmem::find(line, b"-----BEGIN ") else { return false };
         let (before, header) = line.split_at(start);
         let end = memchr::memmem::find(header, b"\\n").filter(|_| before.ends_with(b"\""));
-        let header = end.map(|end| &header[..end]).or(before.trim_ascii().is_empty().then(|| header.trim_ascii()));
-        header.is_some_and(|header| header.ends_with(b"PRIVATE KEY-----") || header.ends_with(b"PRIVATE KEY BLOCK-----"))
+        let header = end
+            .map(|end| &header[..end])
+            .or(before.trim_ascii().is_empty().then(|| header.trim_ascii()));
+        header.is_some_and(|header| {
+            header.ends_with(b"PRIVATE KEY-----") || header.ends_with(b"PRIVATE KEY BLOCK-----")
+        })
     };
     content.split(|byte| *byte == b'\n').any(has_header)
 }
 
 impl HostContext {
     /// Returns the mark of the object at `resolved`, if it is a file that holds a secret.
-    pub(crate) fn secret_file(&mut self, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
+    pub(crate) fn secret_file(
+        &mut self,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+    ) -> Option<SecretFile> {
         if !FileType::from_raw_mode(stat.st_mode).is_file() {
             return None;
         }
@@ -63,7 +74,8 @@ impl HostContext {
         Ok(())
     }
 
-    /// Fails if the file holds a secret that stays in it, and the module may not give it this mode or another owner.
+    /// Fails if the file holds a secret that stays in it, and the module may not give it this mode
+    /// or another owner.
     pub(super) fn allow_exposing(
         &mut self,
         request: &AccessRequest,
@@ -72,27 +84,49 @@ impl HostContext {
         desired: Attributes,
     ) -> Result<(), HostCallError> {
         let gained = desired.mode.map_or(0, |mode| mode & 0o777 & !stat.st_mode);
-        // Another user may have moved a secret, or its closed directory, to a path that the manifest opens to them.
-        if (gained != 0 || ownership(stat, desired).is_some()) && self.has_moved_secret(resolved, stat)? {
+        // Another user may have moved a secret, or its closed directory, to a path that the
+        // manifest opens to them.
+        if (gained != 0 || ownership(stat, desired).is_some())
+            && self.has_moved_secret(resolved, stat)?
+        {
             return Err(self.deny(request, DenialRule::SecretExposed));
         }
-        let Some(SecretFile { path, widest_mode }) = self.secret_file(resolved, stat) else { return Ok(()) };
+        let Some(SecretFile { path, widest_mode }) = self.secret_file(resolved, stat) else {
+            return Ok(());
+        };
         let permissions = self.permissions();
-        if !permissions.grant.builtin && !permissions.conceals_content() && !self.may_read_secret(&path) {
+        if !permissions.grant.builtin
+            && !permissions.conceals_content()
+            && !self.may_read_secret(&path)
+        {
             return Err(self.deny(request, DenialRule::SecretFile { path }));
         }
-        let Some(widest) = widest_mode.filter(|widest| *widest != SecretLimit::ANY_MODE) else { return Ok(()) };
+        let Some(widest) = widest_mode.filter(|widest| *widest != SecretLimit::ANY_MODE) else {
+            return Ok(());
+        };
         // Only a resource that may use the secret has a row that names accounts.
-        let is_own = permissions.secret_limit.is_some() && self.node().secret_files().at(self.node().root(), resolved).is_some();
+        let is_own = permissions.secret_limit.is_some()
+            && self.node().secret_files().at(self.node().root(), resolved).is_some();
         let changes_ownership = !is_own && ownership(stat, desired).is_some();
         let is_widened = gained & !widest != 0;
-        if changes_ownership || is_widened { Err(self.deny(request, DenialRule::SecretExposed)) } else { Ok(()) }
+        if changes_ownership || is_widened {
+            Err(self.deny(request, DenialRule::SecretExposed))
+        } else {
+            Ok(())
+        }
     }
 
-    /// Returns true if the object is a secret that another user could have moved here, or a closed directory with one.
-    fn has_moved_secret(&self, resolved: &ResolvedPath, stat: &Stat) -> Result<bool, HostCallError> {
+    /// Returns true if the object is a secret that another user could have moved here, or a closed
+    /// directory with one.
+    fn has_moved_secret(
+        &self,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+    ) -> Result<bool, HostCallError> {
         let is_found = match FileType::from_raw_mode(stat.st_mode) {
-            FileType::RegularFile => self.node().secret_files().moved(self.node().root(), resolved).is_some(),
+            FileType::RegularFile => {
+                self.node().secret_files().moved(self.node().root(), resolved).is_some()
+            }
             FileType::Directory if stat.st_mode & 0o001 == 0 => {
                 self.may_be_planted(resolved)? && self.contains_moved_secret(resolved, 0)?
             }
@@ -104,30 +138,47 @@ impl HostContext {
     /// Returns true if a secret lies, or lay, in a directory from which another user can move it.
     pub(crate) fn has_movable_secret(&self) -> bool {
         self.node().secret_files().paths().iter().any(|path| {
-            let mut directories = std::iter::successors(split(path), |(directory, _)| split(directory));
-            let nearest = directories.find_map(|(directory, name)| match open_directory(self.node().root(), directory) {
-                Ok(PathTarget::Opened { fd, .. }) => {
-                    Some(ResolvedPath { parent: fd.into(), name: name.to_vec(), display_path: String::new() })
+            let mut directories =
+                std::iter::successors(split(path), |(directory, _)| split(directory));
+            let nearest = directories.find_map(|(directory, name)| {
+                match open_directory(self.node().root(), directory) {
+                    Ok(PathTarget::Opened { fd, .. }) => Some(ResolvedPath {
+                        parent: fd.into(),
+                        name: name.to_vec(),
+                        display_path: String::new(),
+                    }),
+                    _ => None,
                 }
-                _ => None,
             });
             nearest.is_none_or(|resolved| self.may_be_planted(&resolved).unwrap_or(true))
         })
     }
 
-    fn contains_moved_secret(&self, resolved: &ResolvedPath, depth: usize) -> Result<bool, HostCallError> {
+    fn contains_moved_secret(
+        &self,
+        resolved: &ResolvedPath,
+        depth: usize,
+    ) -> Result<bool, HostCallError> {
         /// Maximum depth of a secret that a manifest has put into the directory.
         const MAX_DEPTH: usize = 32;
         self.check_deadline()?;
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let Ok(parent) = rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty()).map(Arc::new) else {
+        let Ok(parent) = rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty())
+            .map(Arc::new)
+        else {
             return Ok(self.node().secret_files().moved(self.node().root(), resolved).is_some());
         };
         let failed = |errno| resolved.failed("listing", errno);
         for entry in Dir::read_from(&parent).map_err(failed)?.filter(|_| depth < MAX_DEPTH) {
             let name = entry.map_err(failed)?.file_name().to_bytes().to_vec();
-            let inner = ResolvedPath { parent: Arc::clone(&parent), name, display_path: resolved.display_path.clone() };
-            if !matches!(inner.name.as_slice(), b"." | b"..") && self.contains_moved_secret(&inner, depth + 1)? {
+            let inner = ResolvedPath {
+                parent: Arc::clone(&parent),
+                name,
+                display_path: resolved.display_path.clone(),
+            };
+            if !matches!(inner.name.as_slice(), b"." | b"..")
+                && self.contains_moved_secret(&inner, depth + 1)?
+            {
                 return Ok(true);
             }
         }
@@ -135,7 +186,11 @@ impl HostContext {
     }
 
     /// Fails if policy does not allow a file with the resource's secrets to have these attributes.
-    pub(super) fn allow_secret_readers(&mut self, request: &AccessRequest, attributes: Attributes) -> Result<(), HostCallError> {
+    pub(super) fn allow_secret_readers(
+        &mut self,
+        request: &AccessRequest,
+        attributes: Attributes,
+    ) -> Result<(), HostCallError> {
         self.broken_secret_rule(attributes)?.map_or(Ok(()), |rule| Err(self.deny(request, rule)))
     }
 
@@ -149,31 +204,59 @@ impl HostContext {
         if self.permissions().secret_limit.is_none() || found.kind != FileKind::File {
             return Ok(());
         }
-        let is_written = self.permissions().effects.iter().any(|effect| effect.permits(Access::Write, path.as_bytes()));
-        let has_limit =
-            self.node().secret_files().at(self.node().root(), resolved).is_some_and(|mark| mark.widest_mode.is_some());
+        let is_written = self
+            .permissions()
+            .effects
+            .iter()
+            .any(|effect| effect.permits(Access::Write, path.as_bytes()));
+        let has_limit = self
+            .node()
+            .secret_files()
+            .at(self.node().root(), resolved)
+            .is_some_and(|mark| mark.widest_mode.is_some());
         let has_secret = matches!(found.digest, Some(ContentName::Asset(AssetName::Secret(_))));
-        let attributes = Attributes { owner: Some(found.owner), group: Some(found.group), mode: Some(found.mode) };
+        let attributes = Attributes {
+            owner: Some(found.owner),
+            group: Some(found.group),
+            mode: Some(found.mode),
+        };
         if is_written
             && (has_limit || has_secret)
             && let Some(rule) = self.broken_secret_rule(attributes)?
         {
             self.spoil_trace();
-            self.exposed_secret = Some(format!("`{path}` holds a secret, and has too many readers: {rule}"));
+            self.exposed_secret =
+                Some(format!("`{path}` holds a secret, and has too many readers: {rule}"));
         }
         Ok(())
     }
 
-    fn broken_secret_rule(&self, attributes: Attributes) -> Result<Option<DenialRule>, HostCallError> {
-        let Some(SecretLimit { mode: widest, accounts }) = self.permissions().secret_limit.clone() else { return Ok(None) };
+    fn broken_secret_rule(
+        &self,
+        attributes: Attributes,
+    ) -> Result<Option<DenialRule>, HostCallError> {
+        let Some(SecretLimit { mode: widest, accounts }) = self.permissions().secret_limit.clone()
+        else {
+            return Ok(None);
+        };
         if attributes.mode.is_some_and(|mode| mode & 0o777 & !widest != 0) {
             return Ok(Some(DenialRule::SecretMode { widest }));
         }
-        let (Some(accounts), (own_user, own_group)) = (accounts, self.node().run_as()) else { return Ok(None) };
+        let (Some(accounts), (own_user, own_group)) = (accounts, self.node().run_as()) else {
+            return Ok(None);
+        };
         let owner = attributes.owner.filter(|owner| *owner != own_user);
         let group = attributes.group.filter(|group| *group != own_group && widest & 0o070 != 0);
-        for (kind, id) in owner.map(|id| (AccountKind::User, id)).into_iter().chain(group.map(|id| (AccountKind::Group, id))) {
-            let name = self.node().accounts().name(self.node().root(), kind, id)?.unwrap_or_else(|| id.to_string());
+        for (kind, id) in owner
+            .map(|id| (AccountKind::User, id))
+            .into_iter()
+            .chain(group.map(|id| (AccountKind::Group, id)))
+        {
+            let name = self
+                .node()
+                .accounts()
+                .name(self.node().root(), kind, id)?
+                .unwrap_or_else(|| id.to_string());
             if !accounts.contains(&name) && !accounts.contains(&id.to_string()) {
                 return Ok(Some(DenialRule::SecretAccount { name }));
             }
@@ -195,11 +278,14 @@ impl HostContext {
             FileContent::Asset(_) => self.is_secret(content),
             FileContent::Inline(_) if self.adds_secret => true,
             // An editor of a file with a key has read it.
-            FileContent::Inline(bytes) => !self.has_read_secret && bytes.starts_with(b"-----BEGIN ") && has_private_key(bytes),
+            FileContent::Inline(bytes) => {
+                !self.has_read_secret && bytes.starts_with(b"-----BEGIN ") && has_private_key(bytes)
+            }
         }
     }
 
-    /// Marks `path` and labels `file`, if `content` is a secret. Call it before the first byte is written.
+    /// Marks `path` and labels `file`, if `content` is a secret. Call it before the first byte is
+    /// written.
     pub(super) fn mark_if_secret(
         &mut self,
         path: &NodePath,
@@ -211,17 +297,30 @@ impl HostContext {
             return Ok(());
         }
         let (root, marks) = (self.node().root(), self.node().secret_files());
-        let old = || marks.at(root, resolved).or_else(|| marks.find(root, resolved, &resolved.stat().ok()??));
+        let old = || {
+            marks.at(root, resolved).or_else(|| marks.find(root, resolved, &resolved.stat().ok()??))
+        };
         // An edit keeps the limit.
-        let widest_mode = self.permissions().secret_limit.as_ref().map(|limit| limit.mode).or_else(|| old()?.widest_mode);
+        let widest_mode = self
+            .permissions()
+            .secret_limit
+            .as_ref()
+            .map(|limit| limit.mode)
+            .or_else(|| old()?.widest_mode);
         let mark = SecretFile { path: path.as_bytes().to_vec(), widest_mode };
         // An edit of a moved secret leaves it one.
-        let moved = marks.moved(root, resolved).filter(|_| matches!(content, FileContent::Inline(_)) && self.has_read_secret);
-        let label =
-            moved.map_or_else(|| mark.label(), |widest| SecretFile { path: Vec::new(), widest_mode: Some(widest) }.label());
+        let moved = marks
+            .moved(root, resolved)
+            .filter(|_| matches!(content, FileContent::Inline(_)) && self.has_read_secret);
+        let label = moved.map_or_else(
+            || mark.label(),
+            |widest| SecretFile { path: Vec::new(), widest_mode: Some(widest) }.label(),
+        );
         Label::Secret.set(file, label.as_bytes());
         let marked = marks.add([mark]);
-        marked.map_err(|error| HostCallError::Other(format!("recording that `{path}` holds a secret: {error}")))
+        marked.map_err(|error| {
+            HostCallError::Other(format!("recording that `{path}` holds a secret: {error}"))
+        })
     }
 
     /// Removes the mark at `resolved`, after the file was removed or `plain` has taken its place.

@@ -32,7 +32,9 @@ const NEW_SECRET_MODE: u32 = 0o600;
 fn usual_mode(resolved: &ResolvedPath, content: &FileContent) -> Result<u32, HostCallError> {
     match content {
         FileContent::Asset(AssetName::Secret(_)) => Ok(NEW_SECRET_MODE),
-        FileContent::Asset(AssetName::Plain(_)) | FileContent::Inline(_) => mode_of_new(resolved, NEW_FILE_MODE),
+        FileContent::Asset(AssetName::Plain(_)) | FileContent::Inline(_) => {
+            mode_of_new(resolved, NEW_FILE_MODE)
+        }
     }
 }
 
@@ -86,14 +88,21 @@ impl HostContext {
 
     /// Returns true if nothing exists under the staging name next to the object. A failed attempt
     /// to stage has then changed nothing.
-    fn has_nothing_staged(&mut self, request: &AccessRequest, object: &FileHandle, error: &HostCallError) -> bool {
+    fn has_nothing_staged(
+        &mut self,
+        request: &AccessRequest,
+        object: &FileHandle,
+        error: &HostCallError,
+    ) -> bool {
         if matches!(error, HostCallError::Denied(_)) {
             // Another lookup would be denied again.
             return false;
         }
         let resolved = self.locate(request, &object.path).and_then(PathLookup::needed);
         resolved.is_ok_and(|resolved| {
-            self.staging_name().and_then(|name| resolved.stat_name(name.as_bytes())).is_ok_and(|stat| stat.is_none())
+            self.staging_name()
+                .and_then(|name| resolved.stat_name(name.as_bytes()))
+                .is_ok_and(|stat| stat.is_none())
         })
     }
 
@@ -110,9 +119,14 @@ impl HostContext {
         let is_new_secret = self.is_new_secret(content);
         let may_be_planted = is_new_secret && self.may_be_planted(&resolved)?;
         let declared = attributes;
-        let attributes = if may_be_planted { self.attributes_of_secret(declared) } else { declared };
+        let attributes =
+            if may_be_planted { self.attributes_of_secret(declared) } else { declared };
         // The program that owns the file could no longer read it.
-        if self.adds_secret && now.as_ref().is_some_and(|stat| filled_from(attributes, stat) != filled_from(declared, stat)) {
+        if self.adds_secret
+            && now
+                .as_ref()
+                .is_some_and(|stat| filled_from(attributes, stat) != filled_from(declared, stat))
+        {
             return Err(HostCallError::UnsafePath(format!(
                 "another user could have planted `{}`, so its readers do not get a secret; declare `owner`, `group` and `mode`",
                 resolved.display_path
@@ -120,24 +134,43 @@ impl HostContext {
         }
         let changes_owner = now.as_ref().is_some_and(|stat| ownership(stat, attributes).is_some());
         let owner = attributes.owner;
-        let is_takeover =
-            now.as_ref().map_or_else(|| inherits_from_other(&resolved.parent, owner), |stat| is_takeover(stat, owner));
+        let is_takeover = now.as_ref().map_or_else(
+            || inherits_from_other(&resolved.parent, owner),
+            |stat| is_takeover(stat, owner),
+        );
         // Policy names the readers of the secret, so no access list adds any.
-        let has_named_readers =
-            is_new_secret && self.permissions().secret_limit.as_ref().is_some_and(|limit| limit.accounts.is_some());
-        let attributes = self.attributes_of_new(request, &resolved, now.as_ref(), attributes, content)?;
-        object.last_observation.get().expect(now.as_ref(), MatchLevel::State, &resolved.display_path)?;
+        let has_named_readers = is_new_secret
+            && self
+                .permissions()
+                .secret_limit
+                .as_ref()
+                .is_some_and(|limit| limit.accounts.is_some());
+        let attributes =
+            self.attributes_of_new(request, &resolved, now.as_ref(), attributes, content)?;
+        object.last_observation.get().expect(
+            now.as_ref(),
+            MatchLevel::State,
+            &resolved.display_path,
+        )?;
         let extended = match self.extended_of_replaced(request, &resolved)? {
             _ if may_be_planted => Some(ExtendedAttributes::default()),
             None if is_new_secret => Some(ExtendedAttributes::default()),
-            Some(extended) if changes_owner && is_new_secret => Some(extended.without(&[CAPABILITY, ACCESS_LIST])),
+            Some(extended) if changes_owner && is_new_secret => {
+                Some(extended.without(&[CAPABILITY, ACCESS_LIST]))
+            }
             Some(extended) if changes_owner => Some(extended.without(&[CAPABILITY])),
             extended => extended,
         };
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let (file, staging) = self.create_staged(resolved)?;
         self.mark_if_secret(&object.path, &staging.resolved, file.as_fd(), content)?;
-        copy_content(&staging.resolved, file.as_fd(), content, self.assets().as_ref(), self.deadline())?;
+        copy_content(
+            &staging.resolved,
+            file.as_fd(),
+            content,
+            self.assets().as_ref(),
+            self.deadline(),
+        )?;
         if let Some(extended) = extended {
             set_on_open(&staging.resolved, file.as_fd(), Attributes { mode: None, ..attributes })?;
             extended.give(&staging.resolved, file.as_fd())?;
@@ -146,7 +179,8 @@ impl HostContext {
             clear_access_lists(&staging.resolved, file.as_fd())?;
         }
         set_on_open(&staging.resolved, file.as_fd(), attributes)?;
-        rustix::fs::fsync(&file).map_err(|errno| staging.resolved.failed("syncing the new content of", errno))?;
+        rustix::fs::fsync(&file)
+            .map_err(|errno| staging.resolved.failed("syncing the new content of", errno))?;
         let (changes, is_secret) = (self.changes(), self.is_secret(content));
         Ok(Staged {
             path: object.path.clone(),
@@ -159,11 +193,16 @@ impl HostContext {
         })
     }
 
-    /// Returns the attributes of a secret in a directory that others can write. It takes none from the existing file or
-    /// the directory.
+    /// Returns the attributes of a secret in a directory that others can write. It takes none from
+    /// the existing file or the directory.
     pub(super) fn attributes_of_secret(&self, declared: Attributes) -> Attributes {
-        let ((user, group), Attributes { owner, group: declared_group, mode }) = (self.node().run_as(), declared);
-        Attributes { owner: owner.or(Some(user)), group: declared_group.or(Some(group)), mode: mode.or(Some(NEW_SECRET_MODE)) }
+        let ((user, group), Attributes { owner, group: declared_group, mode }) =
+            (self.node().run_as(), declared);
+        Attributes {
+            owner: owner.or(Some(user)),
+            group: declared_group.or(Some(group)),
+            mode: mode.or(Some(NEW_SECRET_MODE)),
+        }
     }
 
     /// Returns the attributes of the new file. Requested values come first, then those of the
@@ -190,18 +229,31 @@ impl HostContext {
                 }
                 let attributes = filled_from(attributes, stat);
                 // A mode that the file happens to have yields to the limit of policy.
-                let widest = self.permissions().secret_limit.as_ref().filter(|_| !has_mode).map(|limit| limit.mode | 0o7000);
-                Attributes { mode: attributes.mode.map(|mode| mode & widest.unwrap_or(mode)), ..attributes }
+                let widest = self
+                    .permissions()
+                    .secret_limit
+                    .as_ref()
+                    .filter(|_| !has_mode)
+                    .map(|limit| limit.mode | 0o7000);
+                Attributes {
+                    mode: attributes.mode.map(|mode| mode & widest.unwrap_or(mode)),
+                    ..attributes
+                }
             }
             _ if attributes.mode.is_some() => attributes,
             _ => Attributes { mode: Some(usual_mode(resolved, content)?), ..attributes },
         };
         self.allow_mode(request, attributes.mode)?;
-        let directory = self.permissions().secret_limit.as_ref().and_then(|_| resolved.stat_name(b".").ok()?);
+        let directory =
+            self.permissions().secret_limit.as_ref().and_then(|_| resolved.stat_name(b".").ok()?);
         let directory = directory.filter(|directory| directory.st_mode & SET_GROUP_ID != 0);
-        let inherited =
-            directory.map(|directory| directory.st_gid).filter(|_| attributes.mode.is_some_and(|mode| mode & 0o070 != 0));
-        self.allow_secret_readers(request, Attributes { group: attributes.group.or(inherited), ..attributes })?;
+        let inherited = directory
+            .map(|directory| directory.st_gid)
+            .filter(|_| attributes.mode.is_some_and(|mode| mode & 0o070 != 0));
+        self.allow_secret_readers(
+            request,
+            Attributes { group: attributes.group.or(inherited), ..attributes },
+        )?;
         Ok(attributes)
     }
 
@@ -219,39 +271,55 @@ impl HostContext {
         ExtendedAttributes::of(resolved, handle.as_fd()).map(Some)
     }
 
-    pub(super) fn create_staged(&self, resolved: ResolvedPath) -> Result<(OwnedFd, StagedObject), HostCallError> {
+    pub(super) fn create_staged(
+        &self,
+        resolved: ResolvedPath,
+    ) -> Result<(OwnedFd, StagedObject), HostCallError> {
         resolved.refuse_append_only()?;
         let name = self.staging_name()?;
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let file = rustix::fs::openat(&resolved.parent, name, flags, Mode::RUSR | Mode::WUSR).map_err(|errno| match errno {
-            Errno::EXIST => occupied(&resolved),
-            _ => resolved.failed("creating a staged file next to", errno),
-        })?;
-        let stat = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("creating a staged file next to", errno))?;
+        let flags =
+            OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let file = rustix::fs::openat(&resolved.parent, name, flags, Mode::RUSR | Mode::WUSR)
+            .map_err(|errno| match errno {
+                Errno::EXIST => occupied(&resolved),
+                _ => resolved.failed("creating a staged file next to", errno),
+            })?;
+        let stat = rustix::fs::fstat(&file)
+            .map_err(|errno| resolved.failed("creating a staged file next to", errno))?;
         let staging = StagedObject::new(resolved, name, &stat)?;
         Ok((file, staging))
     }
 
     /// Returns the name to stage under. An authorized change always has one.
     pub(crate) fn staging_name(&self) -> Result<&str, HostCallError> {
-        let missing = || HostCallError::Other("the host has no staging name for this operation".to_owned());
+        let missing =
+            || HostCallError::Other("the host has no staging name for this operation".to_owned());
         self.staging().map(crate::tree::staging::StagingName::as_str).ok_or_else(missing)
     }
 
     /// Implements `staged.commit`. The caller has authorized the request.
-    pub(super) fn commit_staged(&mut self, request: &AccessRequest, staged: &mut Staged) -> Result<(), HostCallError> {
+    pub(super) fn commit_staged(
+        &mut self,
+        request: &AccessRequest,
+        staged: &mut Staged,
+    ) -> Result<(), HostCallError> {
         self.ready_to_commit(request, staged)?;
         staged.replace(None)
     }
 
     /// Returns the target of the staged file. Fails if the file can no longer be put there.
-    pub(super) fn ready_to_commit(&mut self, request: &AccessRequest, staged: &Staged) -> Result<ResolvedPath, HostCallError> {
+    pub(super) fn ready_to_commit(
+        &mut self,
+        request: &AccessRequest,
+        staged: &Staged,
+    ) -> Result<ResolvedPath, HostCallError> {
         if staged.staging.is_in_place() {
             return Err(HostCallError::invalid(format!("`{}` is already committed", staged.path)));
         }
         let resolved = self.locate(request, &staged.path)?.needed()?;
         let directory = |resolved: &ResolvedPath| {
-            FileIdentity::of_fd(&resolved.parent).map_err(|errno| resolved.failed("accessing the parent directory of", errno))
+            FileIdentity::of_fd(&resolved.parent)
+                .map_err(|errno| resolved.failed("accessing the parent directory of", errno))
         };
         if directory(&resolved)? != directory(&staged.staging.resolved)? {
             return Err(HostCallError::Changed(format!(

@@ -41,9 +41,15 @@ impl Staged {
 
     /// Puts the file in place. `seen` is the current state of the target, if it differs from the
     /// last observation.
-    pub(super) fn replace(&mut self, observed: Option<StatFingerprint>) -> Result<(), HostCallError> {
-        self.staging.replace(observed.map_or_else(|| self.last_observation.get(), LastObservation::There))?;
-        let now = rustix::fs::fstat(&self.file).map_err(|errno| self.staging.resolved.failed("accessing", errno))?;
+    pub(super) fn replace(
+        &mut self,
+        observed: Option<StatFingerprint>,
+    ) -> Result<(), HostCallError> {
+        self.staging.replace(
+            observed.map_or_else(|| self.last_observation.get(), LastObservation::There),
+        )?;
+        let now = rustix::fs::fstat(&self.file)
+            .map_err(|errno| self.staging.resolved.failed("accessing", errno))?;
         self.last_observation.set(LastObservation::from(Some(&now)));
         Ok(())
     }

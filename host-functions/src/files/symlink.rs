@@ -19,15 +19,22 @@ use crate::undo::Extent;
 impl HostContext {
     /// Implements `object.destination`. The caller has authorized the request. The result is only
     /// a path. Any access to it needs a handle of its own.
-    pub(super) fn destination_of(&mut self, request: &AccessRequest, object: &FileHandle) -> Result<Vec<u8>, HostCallError> {
-        let (path, blocked) = match resolve::open(self.node().root(), object.path.as_bytes(), OFlags::PATH)? {
-            PathTarget::Opened { path, .. } | PathTarget::Missing { path } => (path, None),
-            PathTarget::NotDirectory { at, path } => (path, Some(at)),
-        };
+    pub(super) fn destination_of(
+        &mut self,
+        request: &AccessRequest,
+        object: &FileHandle,
+    ) -> Result<Vec<u8>, HostCallError> {
+        let (path, blocked) =
+            match resolve::open(self.node().root(), object.path.as_bytes(), OFlags::PATH)? {
+                PathTarget::Opened { path, .. } | PathTarget::Missing { path } => (path, None),
+                PathTarget::NotDirectory { at, path } => (path, Some(at)),
+            };
         self.authorize_resolved(request, &path)?;
         match blocked {
             None => Ok(path),
-            Some(at) => Err(HostCallError::WrongKind(format!("`{}` is not a directory", escape_bytes(&at)))),
+            Some(at) => {
+                Err(HostCallError::WrongKind(format!("`{}` is not a directory", escape_bytes(&at))))
+            }
         }
     }
 
@@ -41,7 +48,9 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let staged = self.stage_symlink(request, object, target, attributes);
-        self.put_in_place(request, object, changed_before, staged, |staging| staging.replace(object.last_observation.get()))
+        self.put_in_place(request, object, changed_before, staged, |staging| {
+            staging.replace(object.last_observation.get())
+        })
     }
 
     fn stage_symlink(
@@ -54,7 +63,11 @@ impl HostContext {
         let resolved = self.locate(request, &object.path)?.needed()?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let now = resolved.stat()?;
-        let attributes = match now.as_ref().map(|stat| FileKind::of(stat).map(|kind| (kind, stat))).transpose()? {
+        let attributes = match now
+            .as_ref()
+            .map(|stat| FileKind::of(stat).map(|kind| (kind, stat)))
+            .transpose()?
+        {
             // A link that replaces a link keeps its owner.
             Some((FileKind::Symlink, stat)) => filled_from(attributes, stat),
             None | Some((FileKind::File, _)) => attributes,
@@ -66,13 +79,22 @@ impl HostContext {
                 )));
             }
         };
-        object.last_observation.get().expect(now.as_ref(), MatchLevel::State, &resolved.display_path)?;
+        object.last_observation.get().expect(
+            now.as_ref(),
+            MatchLevel::State,
+            &resolved.display_path,
+        )?;
         stage_link(resolved, self.staging_name()?, target, attributes)
     }
 }
 
 /// Creates the link next to its target.
-fn stage_link(resolved: ResolvedPath, name: &str, target: &[u8], attributes: Attributes) -> Result<StagedObject, HostCallError> {
+fn stage_link(
+    resolved: ResolvedPath,
+    name: &str,
+    target: &[u8],
+    attributes: Attributes,
+) -> Result<StagedObject, HostCallError> {
     resolved.refuse_append_only()?;
     rustix::fs::symlinkat(target, &resolved.parent, name).map_err(|errno| match errno {
         Errno::EXIST => occupied(&resolved),
@@ -80,7 +102,12 @@ fn stage_link(resolved: ResolvedPath, name: &str, target: &[u8], attributes: Att
     })?;
     let stat: Stat = match resolved.stat_name(name.as_bytes())? {
         Some(stat) => stat,
-        None => return Err(HostCallError::Changed(format!("the staged link next to `{}` was removed", resolved.display_path))),
+        None => {
+            return Err(HostCallError::Changed(format!(
+                "the staged link next to `{}` was removed",
+                resolved.display_path
+            )));
+        }
     };
     let staging = StagedObject::new(resolved, name, &stat)?;
     let resolved = &staging.resolved;
@@ -94,7 +121,9 @@ fn stage_link(resolved: ResolvedPath, name: &str, target: &[u8], attributes: Att
 /// Fails for a target that no link can have.
 pub(super) fn check_target(target: &[u8]) -> Result<(), HostCallError> {
     if target.is_empty() || target.contains(&0) {
-        return Err(HostCallError::invalid("the target of a symbolic link must not be empty or contain a NUL byte"));
+        return Err(HostCallError::invalid(
+            "the target of a symbolic link must not be empty or contain a NUL byte",
+        ));
     }
     if target.len() >= MAX_PATH {
         return Err(HostCallError::TooLarge(format!(

@@ -1,4 +1,5 @@
-//! Objects that pass from other users to a new owner. What those users have prepared must not outlast that.
+//! Objects that pass from other users to a new owner. What those users have prepared must not
+//! outlast that.
 
 use rustix::fd::{AsFd, BorrowedFd};
 use rustix::fs::{FileType, Stat, XattrFlags};
@@ -22,24 +23,32 @@ pub(super) fn is_takeover(before: &Stat, owner: Option<u32>) -> bool {
     !is_own(before.st_uid) && owner.is_some_and(|owner| owner != before.st_uid)
 }
 
-/// Returns true if a new object is for somebody else than the user whose directory passes on an access list to it.
+/// Returns true if a new object is for somebody else than the user whose directory passes on an
+/// access list to it.
 pub(crate) fn inherits_from_other(directory: impl AsFd, owner: Option<u32>) -> bool {
     rustix::fs::fstat(directory).is_ok_and(|directory| is_takeover(&directory, owner.or(Some(0))))
 }
 
 /// Removes the users and groups that the access list names, and the default list of a directory.
-pub(super) fn clear_access_lists(resolved: &ResolvedPath, object: BorrowedFd<'_>) -> Result<(), HostCallError> {
-    remove_named_entries(object).map_err(|errno| resolved.failed("clearing the access list of", errno))
+pub(super) fn clear_access_lists(
+    resolved: &ResolvedPath,
+    object: BorrowedFd<'_>,
+) -> Result<(), HostCallError> {
+    remove_named_entries(object)
+        .map_err(|errno| resolved.failed("clearing the access list of", errno))
 }
 
 pub(crate) fn remove_named_entries(object: BorrowedFd<'_>) -> Result<(), Errno> {
-    let done = |result| if matches!(result, Err(Errno::NODATA | Errno::OPNOTSUPP)) { Ok(()) } else { result };
+    let done = |result| {
+        if matches!(result, Err(Errno::NODATA | Errno::OPNOTSUPP)) { Ok(()) } else { result }
+    };
     done(rustix::fs::fremovexattr(object, DEFAULT_ACCESS_LIST))?;
     let mut list = vec![0; MAX_BYTES];
     done(rustix::fs::fgetxattr(object, ACCESS_LIST, list.as_mut_slice()).and_then(|length| {
         // Without the whole list, the group would get the rights of the mask.
         let (version, entries) = list[..length].split_at(length.min(4));
-        let base_entries = entries.chunks_exact(8).filter(|entry| !NAMED_TAGS.contains(&entry[0])).flatten();
+        let base_entries =
+            entries.chunks_exact(8).filter(|entry| !NAMED_TAGS.contains(&entry[0])).flatten();
         rustix::fs::fsetxattr(
             object,
             ACCESS_LIST,
@@ -49,7 +58,8 @@ pub(crate) fn remove_named_entries(object: BorrowedFd<'_>) -> Result<(), Errno> 
     }))
 }
 
-/// Labels a directory that others could write before a change, and cannot write after it. Their files may still be in it.
+/// Labels a directory that others could write before a change, and cannot write after it. Their
+/// files may still be in it.
 pub(super) fn label_closed_directory(directory: BorrowedFd<'_>, before: &Stat) {
     let is_closed = |stat: &Stat| is_own(stat.st_uid) && stat.st_mode & 0o022 == 0;
     let was_open = FileType::from_raw_mode(before.st_mode).is_dir() && !is_closed(before);

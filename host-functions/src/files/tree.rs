@@ -32,7 +32,8 @@ impl HostContext {
         request: &AccessRequest,
         object: &FileHandle,
     ) -> Result<Vec<Vec<u8>>, HostCallError> {
-        let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
+        let resolved =
+            self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
@@ -44,7 +45,8 @@ impl HostContext {
             )));
         }
         if is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
-            return Err(self.deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
+            return Err(self
+                .deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
         }
         let (mut names, mut size) = (Vec::new(), 0);
         for name in names_in(&resolved, &top(&resolved, handle.as_fd())?)? {
@@ -101,10 +103,12 @@ pub(super) fn empty(
 }
 
 fn top(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<OwnedFd, HostCallError> {
-    rustix::fs::openat(handle, ".", FLAGS, Mode::empty()).map_err(|errno| resolved.failed("opening", errno))
+    rustix::fs::openat(handle, ".", FLAGS, Mode::empty())
+        .map_err(|errno| resolved.failed("opening", errno))
 }
 
-const FLAGS: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+const FLAGS: OFlags =
+    OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 fn walk(
     context: &mut HostContext,
@@ -120,7 +124,11 @@ fn walk(
             finish(resolved, &mut levels, pass)?;
             continue;
         };
-        let Some(directory) = visit(context, request, resolved, current.directory.as_fd(), &name, pass)? else { continue };
+        let Some(directory) =
+            visit(context, request, resolved, current.directory.as_fd(), &name, pass)?
+        else {
+            continue;
+        };
         if levels.len() == MAX_DEPTH {
             return Err(HostCallError::TooLarge(format!(
                 "`{}` is more than {MAX_DEPTH} directories deep",
@@ -132,7 +140,11 @@ fn walk(
     Ok(())
 }
 
-fn level(resolved: &ResolvedPath, directory: OwnedFd, name: Option<CString>) -> Result<WalkLevel, HostCallError> {
+fn level(
+    resolved: &ResolvedPath,
+    directory: OwnedFd,
+    name: Option<CString>,
+) -> Result<WalkLevel, HostCallError> {
     let names = names_in(resolved, &directory)?.collect::<Result<_, _>>()?;
     Ok(WalkLevel { directory, names, name })
 }
@@ -145,12 +157,17 @@ fn names_in<'r>(
     let failed = |errno| resolved.failed("listing", errno);
     let entries = Dir::read_from(directory).map_err(failed)?;
     let is_own = |name: &CString| !matches!(name.to_bytes(), b"." | b"..");
-    let names = entries.map(move |entry| entry.map(|entry| entry.file_name().to_owned()).map_err(failed));
+    let names =
+        entries.map(move |entry| entry.map(|entry| entry.file_name().to_owned()).map_err(failed));
     Ok(names.filter(move |name| name.as_ref().map_or(true, is_own)))
 }
 
 /// Leaves a directory after its last entry. The second walk also removes it.
-fn finish(resolved: &ResolvedPath, levels: &mut Vec<WalkLevel>, pass: WalkPurpose) -> Result<(), HostCallError> {
+fn finish(
+    resolved: &ResolvedPath,
+    levels: &mut Vec<WalkLevel>,
+    pass: WalkPurpose,
+) -> Result<(), HostCallError> {
     let done = levels.pop().and_then(|level| level.name);
     if pass == WalkPurpose::Judge {
         return Ok(());
@@ -178,7 +195,9 @@ fn visit(
         Err(Errno::NOENT) => return Ok(None),
         Err(errno) => return Err(resolved.failed("accessing an object beneath", errno)),
     };
-    if let Some(what) = context.node().protected().find_object(FileIdentity::of(&stat), ObjectImpact::Displace) {
+    if let Some(what) =
+        context.node().protected().find_object(FileIdentity::of(&stat), ObjectImpact::Displace)
+    {
         return Err(context.deny(request, DenialRule::Protected { what }));
     }
     if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
@@ -194,13 +213,26 @@ fn visit(
 }
 
 /// Opens a directory for the walk. Fails if something is mounted there.
-fn enter(resolved: &ResolvedPath, directory: BorrowedFd<'_>, name: &CString) -> Result<OwnedFd, HostCallError> {
-    let within = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS | ResolveFlags::NO_XDEV;
-    rustix::fs::openat2(directory, name, FLAGS, Mode::empty(), within).map_err(|errno| match errno {
-        Errno::XDEV => HostCallError::UnsafePath(format!("`{}` contains a mount point", resolved.display_path)),
-        Errno::LOOP | Errno::NOTDIR | Errno::NOENT => {
-            HostCallError::Busy(format!("another process changed `{}` during its removal", resolved.display_path))
-        }
-        _ => resolved.failed("opening a directory beneath", errno),
-    })
+fn enter(
+    resolved: &ResolvedPath,
+    directory: BorrowedFd<'_>,
+    name: &CString,
+) -> Result<OwnedFd, HostCallError> {
+    let within = ResolveFlags::BENEATH
+        | ResolveFlags::NO_SYMLINKS
+        | ResolveFlags::NO_MAGICLINKS
+        | ResolveFlags::NO_XDEV;
+    rustix::fs::openat2(directory, name, FLAGS, Mode::empty(), within).map_err(
+        |errno| match errno {
+            Errno::XDEV => HostCallError::UnsafePath(format!(
+                "`{}` contains a mount point",
+                resolved.display_path
+            )),
+            Errno::LOOP | Errno::NOTDIR | Errno::NOENT => HostCallError::Busy(format!(
+                "another process changed `{}` during its removal",
+                resolved.display_path
+            )),
+            _ => resolved.failed("opening a directory beneath", errno),
+        },
+    )
 }

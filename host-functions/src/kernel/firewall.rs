@@ -20,18 +20,26 @@ const NFT: &[&str] = &["/usr/sbin/nft", "/sbin/nft"];
 /// Name of a table in the family `inet`: letters, digits, `_` and `-`, starting with a letter.
 pub(super) fn check_name(name: &str) -> Result<(), HostCallError> {
     let is_known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
-    if name.len() <= MAX_NAME && name.starts_with(|first: char| first.is_ascii_alphabetic()) && name.chars().all(is_known) {
+    if name.len() <= MAX_NAME
+        && name.starts_with(|first: char| first.is_ascii_alphabetic())
+        && name.chars().all(is_known)
+    {
         return Ok(());
     }
-    Err(HostCallError::invalid("the name of a firewall table needs letters, digits, `_` or `-`, starting with a letter"))
+    Err(HostCallError::invalid(
+        "the name of a firewall table needs letters, digits, `_` or `-`, starting with a letter",
+    ))
 }
 
 /// Checks that the rules cannot reach beyond the braces of their table.
 pub(super) fn check_rules(rules: &str) -> Result<(), HostCallError> {
     if rules.len() > MAX_RULES {
-        return Err(HostCallError::TooLarge(format!("the rules exceed the limit of {MAX_RULES} bytes")));
+        return Err(HostCallError::TooLarge(format!(
+            "the rules exceed the limit of {MAX_RULES} bytes"
+        )));
     }
-    let (mut depth, mut plain, mut is_quoted, mut is_comment) = (0_i32, String::new(), false, false);
+    let (mut depth, mut plain, mut is_quoted, mut is_comment) =
+        (0_i32, String::new(), false, false);
     for c in rules.chars() {
         match c {
             '\n' => is_comment = false,
@@ -49,7 +57,9 @@ pub(super) fn check_rules(rules: &str) -> Result<(), HostCallError> {
         plain.push(c);
     }
     if depth != 0 || is_quoted {
-        return Err(HostCallError::invalid("the rules have a `{` without its `}`, or an open quotation mark"));
+        return Err(HostCallError::invalid(
+            "the rules have a `{` without its `}`, or an open quotation mark",
+        ));
     }
     let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
     if plain.split(|c| !is_word(c)).any(|word| word == "include") || rules.contains('\0') {
@@ -60,14 +70,19 @@ pub(super) fn check_rules(rules: &str) -> Result<(), HostCallError> {
 
 /// Returns a script that replaces the whole table in one step. Deleting needs an existing table.
 fn script(name: &str, rules: Option<&str>) -> String {
-    let table = rules.map(|rules| format!("table inet {name} {{\n{rules}\n}}\n")).unwrap_or_default();
+    let table =
+        rules.map(|rules| format!("table inet {name} {{\n{rules}\n}}\n")).unwrap_or_default();
     format!("table inet {name}\ndelete table inet {name}\n{table}")
 }
 
 impl HostContext {
     /// Returns the rules of a table, or `None` if it does not exist.
     pub(crate) fn firewall_table(&self, name: &str) -> Result<Option<String>, HostCallError> {
-        let invocation = ToolInvocation::new(ToolMode::Fetch, NFT, &["--stateless", "list", "table", "inet", name]);
+        let invocation = ToolInvocation::new(
+            ToolMode::Fetch,
+            NFT,
+            &["--stateless", "list", "table", "inet", name],
+        );
         let finished = self.nft(&invocation)?;
         match finished.code {
             Some(0) => Ok(Some(rules_of(&finished))),
@@ -76,31 +91,52 @@ impl HostContext {
         }
     }
 
-    /// Returns the rules as the kernel lists them. Tries them in a network of its own. The caller has checked them.
-    pub(super) fn tried_firewall_table(&self, name: &str, rules: &str) -> Result<String, HostCallError> {
+    /// Returns the rules as the kernel lists them. Tries them in a network of its own. The caller
+    /// has checked them.
+    pub(super) fn tried_firewall_table(
+        &self,
+        name: &str,
+        rules: &str,
+    ) -> Result<String, HostCallError> {
         let script = script(name, Some(rules));
-        let invocation =
-            ToolInvocation::new(ToolMode::Fetch, UNSHARE, &["--net", "--", SHELL[0], "-c", TRY, "sh", name, &script]);
+        let invocation = ToolInvocation::new(
+            ToolMode::Fetch,
+            UNSHARE,
+            &["--net", "--", SHELL[0], "-c", TRY, "sh", name, &script],
+        );
         let finished = self.nft(&invocation)?;
         match finished.code {
             Some(0) => Ok(rules_of(&finished)),
             Some(127) => Err(HostCallError::Unsupported("`nft` is not installed".to_owned())),
             // The output quotes only the rules themselves.
-            _ => Err(HostCallError::invalid(host_access::text::with_output("nft rejects the rules", &finished.stderr))),
+            _ => Err(HostCallError::invalid(host_access::text::with_output(
+                "nft rejects the rules",
+                &finished.stderr,
+            ))),
         }
     }
 
     /// Replaces the table, or removes it.
-    pub(crate) fn replace_firewall_table(&self, name: &str, rules: Option<&str>) -> Result<(), HostCallError> {
+    pub(crate) fn replace_firewall_table(
+        &self,
+        name: &str,
+        rules: Option<&str>,
+    ) -> Result<(), HostCallError> {
         rules.map_or(Ok(()), check_rules)?;
-        let finished = self.nft(&ToolInvocation::new(ToolMode::Fetch, NFT, &[&script(name, rules)]))?;
+        let finished =
+            self.nft(&ToolInvocation::new(ToolMode::Fetch, NFT, &[&script(name, rules)]))?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("nft")) }
     }
 
     fn nft(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
         let node = self.node();
-        NodeTools { root: node.root(), systemd: node.systemd(), interrupt: node.interrupt(), deadline: self.deadline() }
-            .run(invocation)
+        NodeTools {
+            root: node.root(),
+            systemd: node.systemd(),
+            interrupt: node.interrupt(),
+            deadline: self.deadline(),
+        }
+        .run(invocation)
     }
 }
 
@@ -109,11 +145,14 @@ fn rules_of(finished: &ToolOutput) -> String {
     let text = finished.text();
     let lines: Vec<&str> = text.trim_end().lines().collect();
     let inner = lines.get(1..lines.len().saturating_sub(1)).unwrap_or_default();
-    without_live_elements(inner).iter().flat_map(|line| [line.strip_prefix('\t').unwrap_or(line), "\n"]).collect()
+    without_live_elements(inner)
+        .iter()
+        .flat_map(|line| [line.strip_prefix('\t').unwrap_or(line), "\n"])
+        .collect()
 }
 
-/// Leaves out the elements of sets that packets and other programs fill while the firewall works. `nft` lists
-/// the flags of a set before its elements.
+/// Leaves out the elements of sets that packets and other programs fill while the firewall works.
+/// `nft` lists the flags of a set before its elements.
 fn without_live_elements<'t>(lines: &[&'t str]) -> Vec<&'t str> {
     let (mut static_lines, mut is_live, mut open) = (Vec::new(), false, 0_usize);
     for line in lines {
@@ -121,7 +160,10 @@ fn without_live_elements<'t>(lines: &[&'t str]) -> Vec<&'t str> {
         is_live = match text {
             "}" => false,
             _ => {
-                is_live || text.strip_prefix("flags ").is_some_and(|flags| flags.contains("dynamic") || flags.contains("timeout"))
+                is_live
+                    || text
+                        .strip_prefix("flags ")
+                        .is_some_and(|flags| flags.contains("dynamic") || flags.contains("timeout"))
             }
         };
         let is_element = open > 0 || (is_live && text.starts_with("elements = {"));
@@ -140,21 +182,39 @@ mod tests {
 
     #[test]
     fn rules_stay_in_their_table() {
-        for rules in ["", "chain a {\n  tcp dport { 22, 80 } accept # }\n}", "chain a { log prefix \"} include\" }"] {
+        for rules in [
+            "",
+            "chain a {\n  tcp dport { 22, 80 } accept # }\n}",
+            "chain a { log prefix \"} include\" }",
+        ] {
             assert!(check_rules(rules).is_ok(), "{rules}");
         }
-        for rules in ["}", "} flush ruleset; table inet b {", "chain a {", "include \"/etc/shadow\"", "# \n }", "\"", "a\0"] {
+        for rules in [
+            "}",
+            "} flush ruleset; table inet b {",
+            "chain a {",
+            "include \"/etc/shadow\"",
+            "# \n }",
+            "\"",
+            "a\0",
+        ] {
             assert!(check_rules(rules).is_err(), "{rules:?}");
         }
     }
 
     #[test]
     fn live_elements_are_left_out() {
-        let set = |flags, elements| ["set a {", "\ttype ipv4_addr", flags, elements, "\t\t10.0.0.2 }", "}", "chain b {"];
+        let set = |flags, elements| {
+            ["set a {", "\ttype ipv4_addr", flags, elements, "\t\t10.0.0.2 }", "}", "chain b {"]
+        };
         let elements = "\telements = { 10.0.0.1 timeout 1h expires 9m,";
         let line_count = |flags| without_live_elements(&set(flags, elements)).len();
         assert_eq!(
-            (line_count("\tflags dynamic,timeout"), line_count("\tflags timeout"), line_count("\tflags interval")),
+            (
+                line_count("\tflags dynamic,timeout"),
+                line_count("\tflags timeout"),
+                line_count("\tflags interval")
+            ),
             (5, 5, 7)
         );
     }

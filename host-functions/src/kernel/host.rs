@@ -23,14 +23,21 @@ impl kernel::Host for HostContext {
         let name = ParameterName::parse(&name)?;
         self.authorize(&requests::set(&name))?;
         self.require_running_kernel()?;
-        for changed in super::undo::coupled_parameters(name.as_str()).into_iter().chain([name.as_str().to_owned()]) {
+        for changed in super::undo::coupled_parameters(name.as_str())
+            .into_iter()
+            .chain([name.as_str().to_owned()])
+        {
             self.record_object(ObjectName::Parameter(changed), Extent::Whole)?;
         }
         self.mark_change();
         super::set(&name, &value)
     }
 
-    fn read_mount(&mut self, path: Vec<u8>, source: String) -> Result<Option<kernel::Mount>, HostCallError> {
+    fn read_mount(
+        &mut self,
+        path: Vec<u8>,
+        source: String,
+    ) -> Result<Option<kernel::Mount>, HostCallError> {
         let path = NodePath::parse(path)?;
         let request = requests::read_mount("kernel.read-mount", &path);
         self.authorize(&request)?;
@@ -43,11 +50,17 @@ impl kernel::Host for HostContext {
         }))
     }
 
-    fn is_same_mount_point(&mut self, path: Vec<u8>, other: Vec<u8>) -> Result<bool, HostCallError> {
+    fn is_same_mount_point(
+        &mut self,
+        path: Vec<u8>,
+        other: Vec<u8>,
+    ) -> Result<bool, HostCallError> {
         let path = NodePath::parse(path)?;
         self.authorize(&requests::read_mount("kernel.is-same-mount-point", &path))?;
         let other = NodePath::parse(other)?;
-        Ok(self.real_mount_point(&path).is_some_and(|real| self.real_mount_point(&other) == Some(real)))
+        Ok(self
+            .real_mount_point(&path)
+            .is_some_and(|real| self.real_mount_point(&other) == Some(real)))
     }
 
     fn read_firewall(&mut self, table: String) -> Result<Option<String>, HostCallError> {
@@ -83,8 +96,11 @@ impl kernel::Host for HostContext {
 
 impl HostContext {
     fn require_running_kernel(&self) -> Result<(), HostCallError> {
-        let unsupported =
-            || HostCallError::Unsupported("the kernel belongs to the running system, not to another root".to_owned());
+        let unsupported = || {
+            HostCallError::Unsupported(
+                "the kernel belongs to the running system, not to another root".to_owned(),
+            )
+        };
         if self.node().root().is_system() { Ok(()) } else { Err(unsupported()) }
     }
 }

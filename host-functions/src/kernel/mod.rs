@@ -35,7 +35,9 @@ impl ParameterName {
         if name.len() <= 255 && name.chars().all(is_known) && name.split('.').all(is_part) {
             return Ok(Self(name.to_owned()));
         }
-        Err(HostCallError::invalid("invalid name of a kernel parameter, expected one such as `net.ipv4.ip_forward`"))
+        Err(HostCallError::invalid(
+            "invalid name of a kernel parameter, expected one such as `net.ipv4.ip_forward`",
+        ))
     }
 
     /// Returns the name.
@@ -59,10 +61,15 @@ impl fmt::Display for ParameterName {
 #[expect(clippy::disallowed_methods, reason = "a parameter is a file of the kernel")]
 fn read(name: &ParameterName) -> Result<Option<String>, HostCallError> {
     let mut bytes = Vec::new();
-    let read = File::open(name.path()).and_then(|file| file.take(MAX_VALUE as u64).read_to_end(&mut bytes));
+    let read = File::open(name.path())
+        .and_then(|file| file.take(MAX_VALUE as u64).read_to_end(&mut bytes));
     match read {
         Ok(_) => Ok(Some(String::from_utf8_lossy(&bytes).trim_end_matches('\n').to_owned())),
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory) => Ok(None),
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory) =>
+        {
+            Ok(None)
+        }
         Err(error) => Err(failed(&error, name)),
     }
 }
@@ -74,19 +81,28 @@ fn set(name: &ParameterName, value: &str) -> Result<(), HostCallError> {
     }
     // This also works in a container, where `/proc/sys` is read-only.
     if name.as_str() == "kernel.hostname" {
-        return rustix::system::sethostname(value.as_bytes()).map_err(|errno| failed(&errno.into(), name));
+        return rustix::system::sethostname(value.as_bytes())
+            .map_err(|errno| failed(&errno.into(), name));
     }
     // The kernel takes a value as a whole.
     let line = format!("{value}\n");
-    let written = OpenOptions::new().write(true).open(name.path()).and_then(|mut file| file.write_all(line.as_bytes()));
+    let written = OpenOptions::new()
+        .write(true)
+        .open(name.path())
+        .and_then(|mut file| file.write_all(line.as_bytes()));
     written.map_err(|error| failed(&error, name))
 }
 
 fn failed(error: &io::Error, name: &ParameterName) -> HostCallError {
     match error.kind() {
-        io::ErrorKind::InvalidInput => HostCallError::invalid(format!("the kernel rejects the value of `{name}`")),
+        io::ErrorKind::InvalidInput => {
+            HostCallError::invalid(format!("the kernel rejects the value of `{name}`"))
+        }
         _ => match error.raw_os_error() {
-            Some(code) => HostCallError::system(rustix::io::Errno::from_raw_os_error(code), &format!("the parameter `{name}`")),
+            Some(code) => HostCallError::system(
+                rustix::io::Errno::from_raw_os_error(code),
+                &format!("the parameter `{name}`"),
+            ),
             None => HostCallError::Other(format!("the parameter `{name}`: {error}")),
         },
     }
@@ -98,9 +114,14 @@ mod tests {
 
     #[test]
     fn name_becomes_path_within_directory() {
-        let path = |name: &str| ParameterName::parse(name).map(|name| name.path().display().to_string()).ok();
+        let path = |name: &str| {
+            ParameterName::parse(name).map(|name| name.path().display().to_string()).ok()
+        };
         assert_eq!(path("net.ipv4.ip_forward").as_deref(), Some("/proc/sys/net/ipv4/ip_forward"));
-        assert_eq!(path("net.ipv4.conf.eth0/100.rp_filter").as_deref(), Some("/proc/sys/net/ipv4/conf/eth0.100/rp_filter"));
+        assert_eq!(
+            path("net.ipv4.conf.eth0/100.rp_filter").as_deref(),
+            Some("/proc/sys/net/ipv4/conf/eth0.100/rp_filter")
+        );
         for name in ["", "net..x", ".net", "a./.b", "a.//.b", "a b", "a\n"] {
             assert_eq!(path(name), None, "{name:?}");
         }
@@ -109,6 +130,9 @@ mod tests {
     #[test]
     fn missing_parameter_has_no_value() {
         let read = |name: &str| read(&ParameterName::parse(name).unwrap()).unwrap();
-        assert_eq!((read("kernel.ostype").as_deref(), read("kernel.none"), read("kernel")), (Some("Linux"), None, None));
+        assert_eq!(
+            (read("kernel.ostype").as_deref(), read("kernel.none"), read("kernel")),
+            (Some("Linux"), None, None)
+        );
     }
 }

@@ -23,8 +23,8 @@ const TAGS: [(&str, &str); 4] = [
 ];
 
 impl HostContext {
-    /// Checks a mount point and its source like the paths of file functions. mount(8) takes both by name, now and at each
-    /// boot, so no other user may be able to redirect them.
+    /// Checks a mount point and its source like the paths of file functions. mount(8) takes both by
+    /// name, now and at each boot, so no other user may be able to redirect them.
     pub(super) fn check_mount_paths(
         &mut self,
         request: &AccessRequest,
@@ -40,41 +40,72 @@ impl HostContext {
             return Err(HostCallError::invalid("the source of a mount must not contain `..`"));
         }
         // mount(8) starts in `/`, so `etc` may be a directory. `tmpfs` names nothing there.
-        let source_path = NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
+        let source_path =
+            NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
         let real_source = self.resolve_fixed(source_path.as_bytes())?;
         let source_type = match resolve::open(self.node().root(), &real_source, OFlags::PATH)? {
-            PathTarget::Opened { fd, .. } => rustix::fs::fstat(fd).ok().map(|stat| FileType::from_raw_mode(stat.st_mode)),
+            PathTarget::Opened { fd, .. } => {
+                rustix::fs::fstat(fd).ok().map(|stat| FileType::from_raw_mode(stat.st_mode))
+            }
             _ => None,
         };
         // The files of the kernel are recognized under any path.
-        if !source.is_empty() && !is_kernel_path(&real_source) && (source_type.is_some() || source.starts_with('/')) {
+        if !source.is_empty()
+            && !is_kernel_path(&real_source)
+            && (source_type.is_some() || source.starts_with('/'))
+        {
             self.refuse_guarded_tree(request, &real_source)?;
         }
-        // A partition such as `/var` holds the host's own files. Anything else would hide or replace them.
-        let is_device = is_beneath(&real_source, b"/dev") && source_type.is_none_or(|found| found == FileType::BlockDevice);
+        // A partition such as `/var` holds the host's own files. Anything else would hide or
+        // replace them.
+        let is_device = is_beneath(&real_source, b"/dev")
+            && source_type.is_none_or(|found| found == FileType::BlockDevice);
         let is_disk = is_device || tagged_device(source).is_some();
-        let is_mounted = self.node().root().is_system() && find(path, source).is_some_and(|(_, is_from_source)| is_from_source);
-        if is_disk || is_mounted || is_kernel_path(&real_path) { Ok(()) } else { self.refuse_guarded_tree(request, &real_path) }
+        let is_mounted = self.node().root().is_system()
+            && find(path, source).is_some_and(|(_, is_from_source)| is_from_source);
+        if is_disk || is_mounted || is_kernel_path(&real_path) {
+            Ok(())
+        } else {
+            self.refuse_guarded_tree(request, &real_path)
+        }
     }
 
-    /// Fails if `path` is protected or denied, or contains such a path. Under an overlay, they would have another identity.
-    fn refuse_guarded_tree(&mut self, request: &AccessRequest, path: &[u8]) -> Result<(), HostCallError> {
+    /// Fails if `path` is protected or denied, or contains such a path. Under an overlay, they
+    /// would have another identity.
+    fn refuse_guarded_tree(
+        &mut self,
+        request: &AccessRequest,
+        path: &[u8],
+    ) -> Result<(), HostCallError> {
         if let Some(what) = self.node().protected().find_path(path, ObjectImpact::Displace) {
             return Err(self.deny(request, DenialRule::Protected { what }));
         }
-        let denied =
-            self.permissions().grant.files.deny.iter().find(|pattern| pattern.matches(path) || pattern.touches_beneath(path));
-        denied.map(ToString::to_string).map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
+        let denied = self
+            .permissions()
+            .grant
+            .files
+            .deny
+            .iter()
+            .find(|pattern| pattern.matches(path) || pattern.touches_beneath(path));
+        denied
+            .map(ToString::to_string)
+            .map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
     }
 
     /// Returns `path` without symbolic links, or `None` if another user could redirect it.
     pub(super) fn real_mount_point(&self, path: &NodePath) -> Option<Vec<u8>> {
         // Opening a mounted file system may wait for a server that is gone.
-        let is_mounted = self.node().root().is_system() && read().is_some_and(|mounts| mounts.contains_key(path.as_bytes()));
-        if is_mounted { Some(path.as_bytes().to_vec()) } else { self.resolve_fixed(path.as_bytes()).ok() }
+        let is_mounted = self.node().root().is_system()
+            && read().is_some_and(|mounts| mounts.contains_key(path.as_bytes()));
+        if is_mounted {
+            Some(path.as_bytes().to_vec())
+        } else {
+            self.resolve_fixed(path.as_bytes()).ok()
+        }
     }
 
-    /// Returns `path` without symbolic links. Fails if another user can write to a directory above it.
+    /// Returns `path` without symbolic links. Fails if another user can write to a directory above
+    /// it.
     fn resolve_fixed(&self, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
         let root = self.node().root();
         let (PathTarget::Opened { path: real, .. }
@@ -101,7 +132,9 @@ fn tagged_device(source: &str) -> Option<PathBuf> {
 }
 
 fn is_source(declared: &str, mount: &Mount, path: &Path) -> bool {
-    let Some(device) = tagged_device(declared).or_else(|| declared.starts_with('/').then(|| declared.into())) else {
+    let Some(device) =
+        tagged_device(declared).or_else(|| declared.starts_with('/').then(|| declared.into()))
+    else {
         // A remote directory, or the name of a file system without a device.
         return declared.trim_end_matches('/') == mount.source.trim_end_matches('/');
     };
@@ -141,7 +174,8 @@ mod tests {
 
     #[test]
     fn source_is_compared_by_object() {
-        let is_source = |declared: &str, found: &str| is_source(declared, &mount(found), Path::new("/proc"));
+        let is_source =
+            |declared: &str, found: &str| is_source(declared, &mount(found), Path::new("/proc"));
         assert!(is_source("server:/export/", "server:/export") && is_source("tmpfs", "tmpfs"));
         assert!(is_source("/dev/null", "/dev/../dev/null") && !is_source("/dev/null", "/dev/zero"));
         assert!(is_source("/proc/../proc", "/dev/sda1"), "a bind mount");
@@ -151,7 +185,10 @@ mod tests {
     #[test]
     fn only_mount_points_are_found() {
         let find = |path: &str| find(&NodePath::parse(path.into()).unwrap(), "proc");
-        assert!(find("/proc").is_some_and(|(mount, is_from_source)| mount.kind == "proc" && is_from_source));
+        assert!(
+            find("/proc")
+                .is_some_and(|(mount, is_from_source)| mount.kind == "proc" && is_from_source)
+        );
         assert!(find("/proc/self").is_none() && find("/none").is_none());
     }
 }

@@ -11,8 +11,13 @@ use crate::processes::own::run_tool;
 use crate::undo::ObjectState;
 
 /// Flags that a remount keeps unless it names their opposite.
-const FLAGS: [(&str, &str); 5] =
-    [("nosuid", "suid"), ("nodev", "dev"), ("noexec", "exec"), ("noatime", "atime"), ("nodiratime", "diratime")];
+const FLAGS: [(&str, &str); 5] = [
+    ("nosuid", "suid"),
+    ("nodev", "dev"),
+    ("noexec", "exec"),
+    ("noatime", "atime"),
+    ("nodiratime", "diratime"),
+];
 
 pub(crate) fn parameter_value(name: &str) -> Result<Option<String>, HostCallError> {
     match super::read(&ParameterName::parse(name)?) {
@@ -34,25 +39,41 @@ pub(crate) fn coupled_parameters(name: &str) -> Vec<String> {
         "net.ipv6.conf.all.forwarding" => "ipv6",
         _ => return Vec::new(),
     };
-    let entries = std::fs::read_dir(format!("/proc/sys/net/{family}/conf")).into_iter().flatten().flatten();
-    let interfaces = entries.filter_map(|entry| entry.file_name().into_string().ok()).filter(|interface| interface != "all");
-    let names = interfaces.map(|interface| format!("net.{family}.conf.{}.forwarding", interface.replace('.', "/")));
+    let entries =
+        std::fs::read_dir(format!("/proc/sys/net/{family}/conf")).into_iter().flatten().flatten();
+    let interfaces = entries
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .filter(|interface| interface != "all");
+    let names = interfaces
+        .map(|interface| format!("net.{family}.conf.{}.forwarding", interface.replace('.', "/")));
     let redirects = (family == "ipv4").then(|| "net.ipv4.conf.all.accept_redirects".to_owned());
     names.chain(redirects).filter(|name| ParameterName::parse(name).is_ok()).collect()
 }
 
 impl HostContext {
     pub(crate) fn mount_state(&self, path: &str) -> ObjectState {
-        let mount = self.node().real_directory(path.as_bytes()).and_then(|real| mounts::read()?.remove(&real));
-        mount.map_or(ObjectState::Absent, |Mount { kind, source, options }| ObjectState::Mount { source, kind, options })
+        let mount = self
+            .node()
+            .real_directory(path.as_bytes())
+            .and_then(|real| mounts::read()?.remove(&real));
+        mount.map_or(ObjectState::Absent, |Mount { kind, source, options }| ObjectState::Mount {
+            source,
+            kind,
+            options,
+        })
     }
 
     pub(crate) fn is_tmpfs(&self, path: &str) -> bool {
         matches!(self.mount_state(path), ObjectState::Mount { kind, .. } if kind == "tmpfs" || kind == "ramfs")
     }
 
-    /// Takes a file system from `/etc/fstab`, which is restored before. Only that knows the source of a bind mount.
-    pub(crate) fn restore_mount(&self, path: &str, earlier: &ObjectState) -> Result<(), HostCallError> {
+    /// Takes a file system from `/etc/fstab`, which is restored before. Only that knows the source
+    /// of a bind mount.
+    pub(crate) fn restore_mount(
+        &self,
+        path: &str,
+        earlier: &ObjectState,
+    ) -> Result<(), HostCallError> {
         self.check_directories_above(path.as_bytes())?;
         let origin = |state: &ObjectState| match state {
             ObjectState::Mount { source, kind, .. } => Some((source.clone(), kind.clone())),
@@ -65,29 +86,47 @@ impl HostContext {
         let ObjectState::Mount { source, kind, options } = earlier else { return Ok(()) };
         if present != origin(earlier) {
             match self.mount_tool(&[MOUNT, path]) {
-                Err(_) if !source.starts_with('/') => {
-                    self.mount_tool(&[MOUNT, "-t", kind, "-o", &options.join(","), "--", source, path])?
-                }
+                Err(_) if !source.starts_with('/') => self.mount_tool(&[
+                    MOUNT,
+                    "-t",
+                    kind,
+                    "-o",
+                    &options.join(","),
+                    "--",
+                    source,
+                    path,
+                ])?,
                 mounted => mounted?,
             }
         }
         if self.mount_state(path) == *earlier {
             return Ok(());
         }
-        let cleared =
-            FLAGS.iter().filter(|(flag, _)| !options.iter().any(|option| option == flag)).map(|(_, opposite)| *opposite);
-        let options: Vec<&str> = ["remount"].into_iter().chain(cleared).chain(options.iter().map(String::as_str)).collect();
+        let cleared = FLAGS
+            .iter()
+            .filter(|(flag, _)| !options.iter().any(|option| option == flag))
+            .map(|(_, opposite)| *opposite);
+        let options: Vec<&str> = ["remount"]
+            .into_iter()
+            .chain(cleared)
+            .chain(options.iter().map(String::as_str))
+            .collect();
         self.mount_tool(&[MOUNT, "-o", &options.join(","), path])
     }
 
     fn mount_tool(&self, command: &[&str]) -> Result<(), HostCallError> {
         let words: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
         let report = run_tool(self.node().root(), self.node().runner(), &words, self.remaining());
-        let report = report.map_err(|error| HostCallError::Other(format!("cannot run `{}`: {error}", command[0])))?;
+        let report = report.map_err(|error| {
+            HostCallError::Other(format!("cannot run `{}`: {error}", command[0]))
+        })?;
         if report.ended == ProcessStatus::Exited(0) {
             Ok(())
         } else {
-            Err(HostCallError::Other(with_output(&format!("`{}` failed", command[0]), &report.stderr)))
+            Err(HostCallError::Other(with_output(
+                &format!("`{}` failed", command[0]),
+                &report.stderr,
+            )))
         }
     }
 }

@@ -14,7 +14,8 @@ pub const MAX_MESSAGE: usize = 4 * 1024;
 pub const MAX_TOTAL: usize = 64 * 1024;
 
 /// Replaces the message of a guest that has read a secret.
-pub const WITHHELD: &str = "the module's message is withheld, because it has read a file that holds a secret";
+pub const WITHHELD: &str =
+    "the module's message is withheld, because it has read a file that holds a secret";
 
 /// Error that ends a call in which the guest panicked. Contains the guest's message.
 #[derive(Debug, thiserror::Error)]
@@ -82,7 +83,9 @@ impl LogBook {
         self.bytes += text.len().max(1);
         if self.bytes > MAX_TOTAL {
             self.full = true;
-            let text = format!("further messages are dropped: a resource can log at most {MAX_TOTAL} bytes");
+            let text = format!(
+                "further messages are dropped: a resource can log at most {MAX_TOTAL} bytes"
+            );
             self.lines.push(Line { level: Level::Warning, text });
         } else {
             self.lines.push(Line { level, text });
@@ -116,7 +119,10 @@ mod tests {
     #[test]
     fn messages_are_escaped_and_truncated() {
         let mut book = LogBook::default();
-        assert_eq!(book.add(Level::Info, "a\u{1b}]0;x\u{7}\nb").unwrap().text, "a\\u{1b}]0;x\\u{7}\\u{a}b");
+        assert_eq!(
+            book.add(Level::Info, "a\u{1b}]0;x\u{7}\nb").unwrap().text,
+            "a\\u{1b}]0;x\\u{7}\\u{a}b"
+        );
         let long = "é".repeat(MAX_MESSAGE);
         let text = &book.add(Level::Info, &long).unwrap().text;
         assert!(text.ends_with("(truncated: the message had 8192 bytes)"), "{text}");

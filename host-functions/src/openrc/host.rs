@@ -44,23 +44,39 @@ impl wit::Host for HostContext {
 
     fn add(&mut self, name: String, runlevel: String) -> ChangeResult {
         let runlevel = service_name(&runlevel)?;
-        self.openrc(|name| requests::add(name, &runlevel), &name, OpenrcChange::Add(runlevel.clone()))
+        self.openrc(
+            |name| requests::add(name, &runlevel),
+            &name,
+            OpenrcChange::Add(runlevel.clone()),
+        )
     }
 
     fn remove(&mut self, name: String, runlevel: String) -> ChangeResult {
         let runlevel = service_name(&runlevel)?;
-        self.openrc(|name| requests::remove(name, &runlevel), &name, OpenrcChange::Remove(runlevel.clone()))
+        self.openrc(
+            |name| requests::remove(name, &runlevel),
+            &name,
+            OpenrcChange::Remove(runlevel.clone()),
+        )
     }
 }
 
 impl HostContext {
-    fn openrc(&mut self, request: impl FnOnce(&ServiceName) -> AccessRequest, name: &str, change: OpenrcChange) -> ChangeResult {
+    fn openrc(
+        &mut self,
+        request: impl FnOnce(&ServiceName) -> AccessRequest,
+        name: &str,
+        change: OpenrcChange,
+    ) -> ChangeResult {
         let name = service_name(name)?;
         self.authorize(&request(&name))?;
         let service = ObjectName::OpenrcService(name.as_str().to_owned());
         self.record_object(service.clone(), Extent::Whole)?;
         if matches!(change, OpenrcChange::Restart | OpenrcChange::Reload) {
-            self.record_action(UndoAction::Refresh { service, is_reload: matches!(change, OpenrcChange::Reload) })?;
+            self.record_action(UndoAction::Refresh {
+                service,
+                is_reload: matches!(change, OpenrcChange::Reload),
+            })?;
         }
         self.mark_change();
         let result = self.node().openrc().change(&change, &name, self.deadline());
@@ -73,7 +89,10 @@ impl HostContext {
 pub(super) fn service_name(name: &str) -> Result<ServiceName, HostCallError> {
     ServiceName::parse(name).map_err(|error| {
         let display_name: String = truncate(name, MAX_DISPLAY_NAME);
-        HostCallError::invalid(format!("invalid service or runlevel name `{}`: {error}", escape(&display_name)))
+        HostCallError::invalid(format!(
+            "invalid service or runlevel name `{}`: {error}",
+            escape(&display_name)
+        ))
     })
 }
 
@@ -93,8 +112,9 @@ pub(super) fn failed(error: OpenrcError) -> HostCallError {
     match error {
         OpenrcError::Unsupported(why) => HostCallError::Unsupported(why.to_owned()),
         OpenrcError::Deadline => HostCallError::Deadline,
-        OpenrcError::System { doing, source } => {
-            HostCallError::Other(truncate(format!("{doing}: {}", escape(&source.to_string())), MAX_ERROR_TEXT))
-        }
+        OpenrcError::System { doing, source } => HostCallError::Other(truncate(
+            format!("{doing}: {}", escape(&source.to_string())),
+            MAX_ERROR_TEXT,
+        )),
     }
 }

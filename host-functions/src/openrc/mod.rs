@@ -78,9 +78,14 @@ impl Openrc {
 
     fn require(&self) -> Result<&Path, OpenrcError> {
         let base = self.base.as_deref();
-        let base =
-            base.ok_or(OpenrcError::Unsupported("services are supported only on the running system, not with `--root`"))?;
-        if self.is_init() { Ok(base) } else { Err(OpenrcError::Unsupported("OpenRC is not the init system of this node")) }
+        let base = base.ok_or(OpenrcError::Unsupported(
+            "services are supported only on the running system, not with `--root`",
+        ))?;
+        if self.is_init() {
+            Ok(base)
+        } else {
+            Err(OpenrcError::Unsupported("OpenRC is not the init system of this node"))
+        }
     }
 
     /// Returns the state of a service, or `None` if it does not exist.
@@ -97,7 +102,12 @@ impl Openrc {
     /// # Errors
     /// Fails if the tool cannot be run. Kills the tool at the deadline and fails, but processes
     /// that it started may continue.
-    pub fn change(&self, change: &OpenrcChange, name: &ServiceName, deadline: Instant) -> Result<Option<String>, OpenrcError> {
+    pub fn change(
+        &self,
+        change: &OpenrcChange,
+        name: &ServiceName,
+        deadline: Instant,
+    ) -> Result<Option<String>, OpenrcError> {
         self.require()?;
         let name = name.as_str();
         let (program, arguments): (&str, &[&str]) = match change {

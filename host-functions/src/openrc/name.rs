@@ -11,7 +11,9 @@ pub struct ServiceName(String);
 
 /// Error for an invalid name of a service or runlevel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("expected 1 to {MAX_BYTES} letters, digits and `_.+@-`, starting with a letter, a digit or `_`")]
+#[error(
+    "expected 1 to {MAX_BYTES} letters, digits and `_.+@-`, starting with a letter, a digit or `_`"
+)]
 pub struct ServiceNameError;
 
 impl ServiceName {
@@ -21,9 +23,15 @@ impl ServiceName {
     /// Fails if the name has other characters, is too long, or starts like an option or hidden
     /// file.
     pub fn parse(name: &str) -> Result<Self, ServiceNameError> {
-        let first = name.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        let sound = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.+@-".contains(&byte));
-        if first && sound && name.len() <= MAX_BYTES { Ok(Self(name.to_owned())) } else { Err(ServiceNameError) }
+        let first =
+            name.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let sound =
+            name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.+@-".contains(&byte));
+        if first && sound && name.len() <= MAX_BYTES {
+            Ok(Self(name.to_owned()))
+        } else {
+            Err(ServiceNameError)
+        }
     }
 
     /// Returns the name as text.

@@ -5,7 +5,11 @@ use host_access::{AccessRequest, Domain, Operation};
 use super::ServiceName;
 
 pub(crate) fn status(service: &ServiceName) -> AccessRequest {
-    AccessRequest::new("openrc.status", Operation::Content, service).needs_object(Domain::Unit, "read", &service.unit())
+    AccessRequest::new("openrc.status", Operation::Content, service).needs_object(
+        Domain::Unit,
+        "read",
+        &service.unit(),
+    )
 }
 
 pub(crate) fn start(service: &ServiceName) -> AccessRequest {
@@ -41,5 +45,9 @@ fn in_runlevel(request: AccessRequest, runlevel: &ServiceName) -> AccessRequest 
 }
 
 fn change(function: &'static str, verb: &'static str, service: &ServiceName) -> AccessRequest {
-    AccessRequest::new(function, Operation::Change, service).needs_object(Domain::Unit, verb, &service.unit())
+    AccessRequest::new(function, Operation::Change, service).needs_object(
+        Domain::Unit,
+        verb,
+        &service.unit(),
+    )
 }

@@ -86,11 +86,17 @@ fn exists(path: &Path) -> Result<bool, OpenrcError> {
 fn has_crashed(base: &Path, daemons: &Path) -> Result<bool, OpenrcError> {
     for daemon in names(daemons)? {
         let record = text(&daemons.join(daemon))?;
-        let pid_file = record.lines().find_map(|line| line.strip_prefix("pidfile=")).filter(|path| path.starts_with('/'));
+        let pid_file = record
+            .lines()
+            .find_map(|line| line.strip_prefix("pidfile="))
+            .filter(|path| path.starts_with('/'));
         let Some(pid_file) = pid_file else { continue };
         let pid = text(&base.join(pid_file.trim_start_matches('/')))?;
-        let is_there =
-            pid.split_whitespace().next().and_then(|pid| pid.parse::<u32>().ok()).is_some_and(|pid| is_alive(base, pid));
+        let is_there = pid
+            .split_whitespace()
+            .next()
+            .and_then(|pid| pid.parse::<u32>().ok())
+            .is_some_and(|pid| is_alive(base, pid));
         if !is_there {
             return Ok(true);
         }
@@ -101,7 +107,8 @@ fn has_crashed(base: &Path, daemons: &Path) -> Result<bool, OpenrcError> {
 /// Returns true if a process exists and is not a zombie.
 fn is_alive(base: &Path, pid: u32) -> bool {
     let status = text(&base.join(format!("proc/{pid}/status"))).unwrap_or_default();
-    status.lines().any(|line| line.starts_with("State:")) && !status.lines().any(|line| line.starts_with("State:\tZ"))
+    status.lines().any(|line| line.starts_with("State:"))
+        && !status.lines().any(|line| line.starts_with("State:\tZ"))
 }
 
 fn runlevels(directory: &Path, name: &str) -> Result<Vec<String>, OpenrcError> {
@@ -118,14 +125,25 @@ fn runlevels(directory: &Path, name: &str) -> Result<Vec<String>, OpenrcError> {
 /// Returns the names in a directory, or an empty list if it does not exist.
 fn names(directory: &Path) -> Result<Vec<String>, OpenrcError> {
     let doing = "listing the records of OpenRC";
-    let fd = match rustix::fs::open(directory, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty()) {
+    let fd = match rustix::fs::open(
+        directory,
+        OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC,
+        Mode::empty(),
+    ) {
         Err(Errno::NOENT) => return Ok(Vec::new()),
         opened => opened.map_err(|errno| failed(doing, errno))?,
     };
     let mut names = Vec::new();
     for entry in Dir::read_from(&fd).map_err(|errno| failed(doing, errno))?.take(MAX_ENTRIES) {
         let entry = entry.map_err(|errno| failed(doing, errno))?;
-        names.extend(entry.file_name().to_str().ok().filter(|name| !matches!(*name, "." | "..")).map(str::to_owned));
+        names.extend(
+            entry
+                .file_name()
+                .to_str()
+                .ok()
+                .filter(|name| !matches!(*name, "." | ".."))
+                .map(str::to_owned),
+        );
     }
     Ok(names)
 }
@@ -133,7 +151,11 @@ fn names(directory: &Path) -> Result<Vec<String>, OpenrcError> {
 /// Reads the beginning of a file as text. Returns an empty string if the file does not exist.
 fn text(path: &PathBuf) -> Result<String, OpenrcError> {
     let doing = "reading the records of OpenRC";
-    let fd = match rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()) {
+    let fd = match rustix::fs::open(
+        path,
+        OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC,
+        Mode::empty(),
+    ) {
         Err(Errno::NOENT) => return Ok(String::new()),
         opened => opened.map_err(|errno| failed(doing, errno))?,
     };
@@ -166,7 +188,11 @@ mod tests {
         fn new() -> Self {
             let root = Self(tempfile::tempdir().unwrap());
             root.write("etc/init.d/demo", "#!/sbin/openrc-run\n");
-            fs::set_permissions(root.0.path().join("etc/init.d/demo"), fs::Permissions::from_mode(0o755)).unwrap();
+            fs::set_permissions(
+                root.0.path().join("etc/init.d/demo"),
+                fs::Permissions::from_mode(0o755),
+            )
+            .unwrap();
             root
         }
 

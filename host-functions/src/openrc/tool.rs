@@ -19,11 +19,18 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 ///
 /// Processes that the tool leaves behind keep running: they are the service. A daemon may also
 /// keep the error stream open, so the stream is not read to its end.
-pub(super) fn run(program: &str, arguments: &[&str], deadline: Instant) -> Result<Option<String>, OpenrcError> {
+pub(super) fn run(
+    program: &str,
+    arguments: &[&str],
+    deadline: Instant,
+) -> Result<Option<String>, OpenrcError> {
     let failed = |source| OpenrcError::System { doing: "running a program of OpenRC", source };
     let mut child = start(program, arguments).map_err(failed)?;
     let mut stderr = StderrTail::new(child.stderr.take()).map_err(failed)?;
-    let Some(status) = system_tool::wait_until(&mut child, deadline, POLL_INTERVAL, || stderr.read()).map_err(failed)? else {
+    let Some(status) =
+        system_tool::wait_until(&mut child, deadline, POLL_INTERVAL, || stderr.read())
+            .map_err(failed)?
+    else {
         // Not the process group: it may contain the service.
         let _ = child.kill();
         let _ = child.wait();
@@ -37,8 +44,18 @@ pub(super) fn run(program: &str, arguments: &[&str], deadline: Instant) -> Resul
 }
 
 fn start(program: &str, arguments: &[&str]) -> io::Result<Child> {
-    let mut command = system_tool::command(program, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "C");
-    command.args(arguments).current_dir("/").process_group(0).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()
+    let mut command = system_tool::command(
+        program,
+        "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        "C",
+    );
+    command
+        .args(arguments)
+        .current_dir("/")
+        .process_group(0)
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
 }
 
 /// Last part of a tool's error output.
@@ -70,8 +87,11 @@ impl StderrTail {
 
     fn message(&self) -> Option<String> {
         let text = String::from_utf8_lossy(&self.end);
-        let lines: Vec<&str> =
-            text.lines().map(|line| line.trim().trim_start_matches("* ")).filter(|line| !line.is_empty()).collect();
+        let lines: Vec<&str> = text
+            .lines()
+            .map(|line| line.trim().trim_start_matches("* "))
+            .filter(|line| !line.is_empty())
+            .collect();
         (!lines.is_empty()).then(|| lines.join("; "))
     }
 }
@@ -91,11 +111,19 @@ mod tests {
     #[test]
     fn failed_tool_returns_error_output() {
         assert!(matches!(shell("echo ignored; echo warning >&2", soon()), Ok(None)));
-        let stderr = shell("echo ' * demo failed to start' >&2; echo why >&2; exit 3", soon()).unwrap();
+        let stderr =
+            shell("echo ' * demo failed to start' >&2; echo why >&2; exit 3", soon()).unwrap();
         assert_eq!(stderr.as_deref(), Some("demo failed to start; why"));
         assert_eq!(shell("exit 3", soon()).unwrap().as_deref(), Some("exit status: 3"));
-        let truncated = shell("head -c 1000000 /dev/zero | tr '\\0' x >&2; echo end >&2; exit 1", soon()).unwrap().unwrap();
-        assert!(truncated.ends_with("xx; end") || truncated.ends_with("xxend"), "{} bytes", truncated.len());
+        let truncated =
+            shell("head -c 1000000 /dev/zero | tr '\\0' x >&2; echo end >&2; exit 1", soon())
+                .unwrap()
+                .unwrap();
+        assert!(
+            truncated.ends_with("xx; end") || truncated.ends_with("xxend"),
+            "{} bytes",
+            truncated.len()
+        );
         assert!(truncated.len() <= MAX_STDERR + 2);
         assert!(matches!(run("/nonexistent", &[], soon()), Err(OpenrcError::System { .. })));
     }

@@ -16,32 +16,54 @@ impl HostContext {
     }
 
     /// Takes away what the `earlier` state lacks. With `adds`, gives back what it has.
-    pub(crate) fn restore_openrc_service(&self, name: &str, earlier: &ServiceState, adds: bool) -> Result<(), HostCallError> {
+    pub(crate) fn restore_openrc_service(
+        &self,
+        name: &str,
+        earlier: &ServiceState,
+        adds: bool,
+    ) -> Result<(), HostCallError> {
         let present = self.openrc_state(name)?;
         let (from, to) = if adds { (earlier, &present) } else { (&present, earlier) };
         for runlevel in from.boot.difference(&to.boot) {
             let runlevel = service_name(runlevel)?;
-            self.change_openrc_service(name, &if adds { OpenrcChange::Add(runlevel) } else { OpenrcChange::Remove(runlevel) })?;
+            self.change_openrc_service(
+                name,
+                &if adds { OpenrcChange::Add(runlevel) } else { OpenrcChange::Remove(runlevel) },
+            )?;
         }
         match (from.is_active && !to.is_active, adds) {
             (false, _) => Ok(()),
             (true, false) => self.change_openrc_service(name, &OpenrcChange::Stop),
-            (true, true) => {
-                [OpenrcChange::Zap, OpenrcChange::Start].iter().try_for_each(|change| self.change_openrc_service(name, change))
-            }
+            (true, true) => [OpenrcChange::Zap, OpenrcChange::Start]
+                .iter()
+                .try_for_each(|change| self.change_openrc_service(name, change)),
         }
     }
 
-    pub(crate) fn refresh_openrc_service(&self, name: &str, is_reload: bool) -> Result<(), HostCallError> {
-        self.change_openrc_service(name, if is_reload { &OpenrcChange::Reload } else { &OpenrcChange::Restart })
+    pub(crate) fn refresh_openrc_service(
+        &self,
+        name: &str,
+        is_reload: bool,
+    ) -> Result<(), HostCallError> {
+        self.change_openrc_service(
+            name,
+            if is_reload { &OpenrcChange::Reload } else { &OpenrcChange::Restart },
+        )
     }
 
     /// Does nothing if the script of the service is gone.
-    fn change_openrc_service(&self, name: &str, change: &OpenrcChange) -> Result<(), HostCallError> {
+    fn change_openrc_service(
+        &self,
+        name: &str,
+        change: &OpenrcChange,
+    ) -> Result<(), HostCallError> {
         let (openrc, name) = (self.node().openrc(), service_name(name)?);
         if openrc.service(&name).map_err(failed)?.is_none() {
             return Ok(());
         }
-        openrc.change(change, &name, self.deadline()).map_err(failed)?.map_or(Ok(()), |output| Err(HostCallError::Other(output)))
+        openrc
+            .change(change, &name, self.deadline())
+            .map_err(failed)?
+            .map_or(Ok(()), |output| Err(HostCallError::Other(output)))
     }
 }

@@ -12,7 +12,9 @@ use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::verify_transaction::{TransactionStep, removed_besides};
-use super::{Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction};
+use super::{
+    Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction,
+};
 use crate::error::HostCallError;
 
 const APK: &[&str] = &["/sbin/apk", "/usr/sbin/apk", "/usr/bin/apk"];
@@ -41,21 +43,34 @@ impl Driver for Apk {
                 return Ok(table);
             }
         }
-        Err(HostCallError::Unsupported("`apk` is not installed on this node: its database does not exist".into()))
+        Err(HostCallError::Unsupported(
+            "`apk` is not installed on this node: its database does not exist".into(),
+        ))
     }
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
-        Ok(tools.run(&ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "search", "--quiet"]))?.text().into_owned())
+        Ok(tools
+            .run(&ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "search", "--quiet"]))?
+            .text()
+            .into_owned())
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
+    fn offers(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<Vec<PackageOffer>, HostCallError> {
         let invocation = ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "policy"]);
-        let finished = tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())))?;
+        let finished =
+            tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())))?;
         let mut offers = policy(&finished.text());
         if finished.code.is_none() {
             return Err(finished.failure("apk"));
         }
-        Ok(subjects.iter().map(|subject| offers.remove(&subject.name).unwrap_or_default()).collect())
+        Ok(subjects
+            .iter()
+            .map(|subject| offers.remove(&subject.name).unwrap_or_default())
+            .collect())
     }
 
     fn simulate(
@@ -67,21 +82,36 @@ impl Driver for Apk {
         let mut steps = Vec::new();
         for (arguments, words) in commands(transaction) {
             let invocation =
-                ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "--no-progress"]).and(arguments).and(["--simulate"]);
+                ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "--no-progress"])
+                    .and(arguments)
+                    .and(["--simulate"]);
             steps.extend(simulated(tools, invocation.and(words))?);
         }
         Ok(steps)
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
-        if transaction.changes.iter().any(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold)) {
+    fn execute(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        steps: &[TransactionStep],
+    ) -> Result<(), HostCallError> {
+        if transaction
+            .changes
+            .iter()
+            .any(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold))
+        {
             return Err(HostCallError::Unsupported("apk does not support holding packages".into()));
         }
-        let change =
-            |arguments: Vec<&str>| ToolInvocation::new(ToolMode::Change, APK, &["--no-progress"]).and(wait(tools)).and(arguments);
+        let change = |arguments: Vec<&str>| {
+            ToolInvocation::new(ToolMode::Change, APK, &["--no-progress"])
+                .and(wait(tools))
+                .and(arguments)
+        };
         let excluded: Vec<&str> = removed_besides(transaction, steps).collect();
         for (arguments, words) in commands(transaction) {
-            let constraints = excluded.iter().filter(|_| arguments[0] == "add").map(|name| format!("!{name}"));
+            let constraints =
+                excluded.iter().filter(|_| arguments[0] == "add").map(|name| format!("!{name}"));
             changed(tools, change(arguments.clone()).and(words).and(constraints))?;
         }
         // Removes the constraints, which are no longer needed: the packages are gone.
@@ -89,19 +119,34 @@ impl Driver for Apk {
     }
 
     /// Adds the packages to `/etc/apk/world`. apk never removes packages in this file by itself.
-    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+    fn mark_manual(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<(), HostCallError> {
         let invocation =
-            ToolInvocation::new(ToolMode::Change, APK, &["--no-network", "--no-progress"]).and(wait(tools)).and(["add"]);
+            ToolInvocation::new(ToolMode::Change, APK, &["--no-network", "--no-progress"])
+                .and(wait(tools))
+                .and(["add"]);
         changed(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(tools, ToolInvocation::new(ToolMode::Fetch, APK, &["--no-progress"]).and(wait(tools)).and(["update"]))
+        changed(
+            tools,
+            ToolInvocation::new(ToolMode::Fetch, APK, &["--no-progress"])
+                .and(wait(tools))
+                .and(["update"]),
+        )
     }
 
     fn index(&self) -> PackageIndex {
         let sources = &["/etc/apk/repositories", "/etc/apk/repositories.d"];
-        PackageIndex { directories: &["/etc/apk/cache", "/var/cache/apk"], dated: FetchTimeSource::Directory, sources }
+        PackageIndex {
+            directories: &["/etc/apk/cache", "/var/cache/apk"],
+            dated: FetchTimeSource::Directory,
+            sources,
+        }
     }
 
     /// Returns no files. apk uses a kind of lock whose holder the kernel does not report, and apk
@@ -123,7 +168,12 @@ impl Driver for Apk {
         Err(HostCallError::Unsupported("package files are not supported with apk".into()))
     }
 
-    fn execute_file(&self, _tools: &dyn Tools, _path: &str, _transaction: &Transaction) -> Result<(), HostCallError> {
+    fn execute_file(
+        &self,
+        _tools: &dyn Tools,
+        _path: &str,
+        _transaction: &Transaction,
+    ) -> Result<(), HostCallError> {
         Err(HostCallError::Unsupported("package files are not supported with apk".into()))
     }
 
@@ -151,8 +201,17 @@ fn commands(transaction: &Transaction) -> Vec<(Vec<&'static str>, Vec<String>)> 
     let commands = [
         (vec!["del"], of(&|change| change.verb == PackageVerb::Remove)),
         (vec!["del", "--purge"], of(&|change| change.verb == PackageVerb::Purge)),
-        (vec!["add"], of(&|change| change.verb.installs() && (change.verb == PackageVerb::Install || change.version.is_some()))),
-        (vec!["add", "--upgrade"], of(&|change| change.verb == PackageVerb::Upgrade && change.version.is_none())),
+        (
+            vec!["add"],
+            of(&|change| {
+                change.verb.installs()
+                    && (change.verb == PackageVerb::Install || change.version.is_some())
+            }),
+        ),
+        (
+            vec!["add", "--upgrade"],
+            of(&|change| change.verb == PackageVerb::Upgrade && change.version.is_none()),
+        ),
     ];
     commands.into_iter().filter(|(_, words)| !words.is_empty()).collect()
 }
@@ -170,7 +229,9 @@ fn table(text: &str) -> PackageTable {
         let field = |key: &str| paragraph.lines().find_map(|line| line.strip_prefix(key));
         // The first `f:` line belongs to the package. Lines after the first `F:` describe
         // directories and files.
-        let broken = field("f:").map(|flags| flags.replace(|flag| !"fsx".contains(flag), "")).filter(|flags| !flags.is_empty());
+        let broken = field("f:")
+            .map(|flags| flags.replace(|flag| !"fsx".contains(flag), ""))
+            .filter(|flags| !flags.is_empty());
         Some(Package {
             name: field("P:")?.to_owned(),
             architecture: field("A:").unwrap_or_default().to_owned(),
@@ -193,14 +254,19 @@ fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
     for line in text.lines() {
         if let Some(name) = line.strip_suffix(" policy:") {
             package = Some(name.to_owned());
-        } else if let Some(found) =
-            line.strip_prefix("  ").filter(|rest| !rest.starts_with(' ')).and_then(|rest| rest.strip_suffix(':'))
+        } else if let Some(found) = line
+            .strip_prefix("  ")
+            .filter(|rest| !rest.starts_with(' '))
+            .and_then(|rest| rest.strip_suffix(':'))
         {
             version = Some(found.to_owned());
         } else if !line.trim().ends_with("apk/db/installed") {
             let (Some(package), Some(version)) = (&package, &version) else { continue };
             let PackageOffer { candidate, versions } = offers.entry(package.clone()).or_default();
-            if candidate.as_ref().is_none_or(|best| super::versions::apk::compare(version, best).is_gt()) {
+            if candidate
+                .as_ref()
+                .is_none_or(|best| super::versions::apk::compare(version, best).is_gt())
+            {
                 *candidate = Some(version.clone());
             }
             versions.push(version.clone());
@@ -213,12 +279,18 @@ fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
 fn steps(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     let lines = text.lines().filter(|line| line.starts_with('('));
     lines
-        .map(|line| step(line).ok_or_else(|| HostCallError::Other("unexpected line in the output of `apk --simulate`".into())))
+        .map(|line| {
+            step(line).ok_or_else(|| {
+                HostCallError::Other("unexpected line in the output of `apk --simulate`".into())
+            })
+        })
         .collect()
 }
 
 fn step(line: &str) -> Option<TransactionStep> {
-    let [_, action, name, versions] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else { return None };
+    let [_, action, name, versions] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else {
+        return None;
+    };
     let versions = versions.split_once('(')?.1.split_once(')')?.0;
     let (before, after) = match action {
         "Purging" => (Some(versions), None),
@@ -229,12 +301,20 @@ fn step(line: &str) -> Option<TransactionStep> {
         _ => return None,
     };
     let owned = |version: Option<&str>| version.map(str::to_owned);
-    Some(TransactionStep { name: name.to_owned(), before: owned(before), after: owned(after), ..TransactionStep::default() })
+    Some(TransactionStep {
+        name: name.to_owned(),
+        before: owned(before),
+        after: owned(after),
+        ..TransactionStep::default()
+    })
 }
 
 /// Simulates a command. apk never removes a package that is in `/etc/apk/world`. If such a package
 /// conflicts, this repeats the simulation with a constraint that excludes it.
-fn simulated(tools: &dyn Tools, invocation: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
+fn simulated(
+    tools: &dyn Tools,
+    invocation: ToolInvocation,
+) -> Result<Vec<TransactionStep>, HostCallError> {
     let mut finished = tools.run(&invocation)?;
     let excluded = excluded(&finished.everything());
     if finished.code != Some(0) && !excluded.is_empty() {
@@ -250,7 +330,10 @@ fn simulated(tools: &dyn Tools, invocation: ToolInvocation) -> Result<Vec<Transa
 /// Returns constraints for the conflicting packages in apk's error: `!exim` for `breaks:
 /// postfix-1.0-r0[!exim]`.
 fn excluded(text: &str) -> BTreeSet<String> {
-    let broken = text.lines().filter_map(|line| line.trim().strip_prefix("breaks: ")).flat_map(str::split_whitespace);
+    let broken = text
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("breaks: "))
+        .flat_map(str::split_whitespace);
     let constraint = |word: &str| Some(word.split_once("[!")?.1.strip_suffix(']')?.to_owned());
     broken.filter_map(constraint).map(|excluded| format!("!{}", name_of(&excluded))).collect()
 }
@@ -277,10 +360,15 @@ mod tests {
 
     #[test]
     fn table_parses_database_paragraphs() {
-        let table = table("C:Q1\nP:busybox\nV:1.37-r1\nA:x86_64\nf:S\nF:etc\nR:motd\n\nP:half\nV:1-r0\nA:x86_64\nf:s\n\n");
+        let table = table(
+            "C:Q1\nP:busybox\nV:1.37-r1\nA:x86_64\nf:S\nF:etc\nR:motd\n\nP:half\nV:1-r0\nA:x86_64\nf:s\n\n",
+        );
         let find = |name: &str| {
             table
-                .find(super::super::PackageManager::Apk, &PackageName { name: name.into(), architecture: None })
+                .find(
+                    super::super::PackageManager::Apk,
+                    &PackageName { name: name.into(), architecture: None },
+                )
                 .map(|p| (p.version.clone(), p.state))
         };
         assert_eq!(find("busybox"), Some(("1.37-r1".into(), PackageState::Installed)));
@@ -297,13 +385,17 @@ mod tests {
 
     #[test]
     fn steps_parse_simulation_output() {
-        let text =
-            "(1/3) Upgrading demo (1.0-r0 -> 2.0-r0)\n(2/3) Installing needs (1.0-r0)\n(3/3) Purging old (1-r0)\nOK: 67 MiB\n";
+        let text = "(1/3) Upgrading demo (1.0-r0 -> 2.0-r0)\n(2/3) Installing needs (1.0-r0)\n(3/3) Purging old (1-r0)\nOK: 67 MiB\n";
         let steps = steps(text).unwrap();
-        let summary: Vec<_> = steps.iter().map(|s| (&*s.name, s.before.as_deref(), s.after.as_deref())).collect();
+        let summary: Vec<_> =
+            steps.iter().map(|s| (&*s.name, s.before.as_deref(), s.after.as_deref())).collect();
         assert_eq!(
             summary,
-            [("demo", Some("1.0-r0"), Some("2.0-r0")), ("needs", None, Some("1.0-r0")), ("old", Some("1-r0"), None)]
+            [
+                ("demo", Some("1.0-r0"), Some("2.0-r0")),
+                ("needs", None, Some("1.0-r0")),
+                ("old", Some("1-r0"), None)
+            ]
         );
         assert!(super::steps("(1/1) Frobnicating demo (1)\n").is_err());
     }

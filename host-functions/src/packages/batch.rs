@@ -3,10 +3,12 @@
 //! A manager is faster with ten packages at once than with one package ten times, and it resolves
 //! conflicts between them: `at` with `postfix` does not install another mail server first. Each
 //! resource puts its transaction into a queue. Once no further one can join
-//! ([`DeclaredPackageChanges`](super::declared::DeclaredPackageChanges)), one of them makes all that are compatible.
+//! ([`DeclaredPackageChanges`](super::declared::DeclaredPackageChanges)), one of them makes all
+//! that are compatible.
 //!
 //! If they fail together before anything has changed, each half is tried. What is left runs one by
-//! one, so that each resource gets its own error. Removals come last, since an installation may replace what they remove.
+//! one, so that each resource gets its own error. Removals come last, since an installation may
+//! replace what they remove.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -44,7 +46,11 @@ enum TicketOutcome {
 }
 
 impl BatchTicket {
-    pub(super) fn new(manager: PackageManager, transaction: Transaction, deadline: Instant) -> Arc<Self> {
+    pub(super) fn new(
+        manager: PackageManager,
+        transaction: Transaction,
+        deadline: Instant,
+    ) -> Arc<Self> {
         Arc::new(Self {
             manager,
             transaction,
@@ -67,7 +73,9 @@ impl BatchTicket {
     pub(super) fn result(&self) -> Option<Result<Vec<Changed>, HostCallError>> {
         match &*self.answer.lock().unwrap_or_else(PoisonError::into_inner) {
             TicketOutcome::Applied(changed) => Some(Ok(changed.clone())),
-            TicketOutcome::StillAtWork(message) => Some(Err(HostCallError::StillAtWork(message.clone()))),
+            TicketOutcome::StillAtWork(message) => {
+                Some(Err(HostCallError::StillAtWork(message.clone())))
+            }
             TicketOutcome::Waiting | TicketOutcome::Alone => None,
         }
     }
@@ -95,9 +103,11 @@ impl BatchTicket {
 
     /// Returns true if all requested changes are in place.
     fn is_done(&self, before: &PackageTable, after: &PackageTable) -> bool {
-        let is_unmarked = |subject| after.find(self.manager, subject).is_some_and(|package| package.automatic);
+        let is_unmarked =
+            |subject| after.find(self.manager, subject).is_some_and(|package| package.automatic);
         self.transaction.changes.iter().all(|change| {
-            transaction::is_done(self.manager, change, before, after) && !(change.verb.installs() && is_unmarked(&change.subject))
+            transaction::is_done(self.manager, change, before, after)
+                && !(change.verb.installs() && is_unmarked(&change.subject))
         })
     }
 
@@ -105,7 +115,9 @@ impl BatchTicket {
     /// packages that no ticket names.
     fn share(&self, changed: &[Changed], dependencies: bool) -> Vec<Changed> {
         let is_named = |changed: &Changed| self.names().any(|subject| subject.name == changed.name);
-        let own = changed.iter().filter(|changed| is_named(changed) || (dependencies && !changed.requested));
+        let own = changed
+            .iter()
+            .filter(|changed| is_named(changed) || (dependencies && !changed.requested));
         own.map(|changed| Changed { requested: is_named(changed), ..changed.clone() }).collect()
     }
 }
@@ -138,7 +150,8 @@ impl TicketQueue {
         }
         self.waiting(|waiting| {
             let mut taken = vec![Arc::clone(ticket)];
-            let mut named: BTreeSet<String> = ticket.names().map(|subject| subject.name.clone()).collect();
+            let mut named: BTreeSet<String> =
+                ticket.names().map(|subject| subject.name.clone()).collect();
             let mut count = ticket.transaction.changes.len();
             waiting.retain(|other| {
                 let more = other.transaction.changes.len();
@@ -168,18 +181,27 @@ impl TicketQueue {
 /// The deadline of `tools` must be the earliest of all tickets.
 pub(super) fn run(tools: &dyn Tools, group: &[Arc<BatchTicket>]) -> bool {
     for ticket in group.iter().filter(|ticket| !ticket.installs()) {
-        ticket.installations.get_or_init(|| group.iter().filter(|other| other.installs()).map(Arc::downgrade).collect());
+        ticket.installations.get_or_init(|| {
+            group.iter().filter(|other| other.installs()).map(Arc::downgrade).collect()
+        });
     }
     let begun = Cell::new(false);
     let answers = if group.len() > 1 { run_combined(tools, group, &begun) } else { Ok(Vec::new()) };
-    if group.len() > 2 && !begun.get() && !matches!(answers, Ok(_) | Err(HostCallError::Deadline | HostCallError::Busy(_))) {
+    if group.len() > 2
+        && !begun.get()
+        && !matches!(answers, Ok(_) | Err(HostCallError::Deadline | HostCallError::Busy(_)))
+    {
         let (first, second) = group.split_at(group.len() / 2);
         // Both must run.
         return run(tools, first) | run(tools, second);
     }
     for (at, ticket) in group.iter().enumerate() {
         ticket.answer(match &answers {
-            Ok(answers) => answers.get(at).cloned().flatten().map_or(TicketOutcome::Alone, TicketOutcome::Applied),
+            Ok(answers) => answers
+                .get(at)
+                .cloned()
+                .flatten()
+                .map_or(TicketOutcome::Alone, TicketOutcome::Applied),
             Err(HostCallError::StillAtWork(message)) => TicketOutcome::StillAtWork(message.clone()),
             Err(_) => TicketOutcome::Alone,
         });
@@ -193,11 +215,15 @@ fn run_combined(
     group: &[Arc<BatchTicket>],
     begun: &Cell<bool>,
 ) -> Result<Vec<Option<Vec<Changed>>>, HostCallError> {
-    let first = group.first().ok_or_else(|| HostCallError::Other("the batch has no transactions".into()))?;
-    let changes = group.iter().flat_map(|ticket| ticket.transaction.changes.iter().cloned()).collect();
+    let first = group
+        .first()
+        .ok_or_else(|| HostCallError::Other("the batch has no transactions".into()))?;
+    let changes =
+        group.iter().flat_map(|ticket| ticket.transaction.changes.iter().cloned()).collect();
     let transaction = Transaction { changes, ..first.transaction.clone() };
     let before = first.manager.driver().read(tools)?;
-    let work = TransactionJob { manager: first.manager, transaction: &transaction, file: None, begun };
+    let work =
+        TransactionJob { manager: first.manager, transaction: &transaction, file: None, begun };
     // An extra change, such as a removal, needs a permission. It is unknown which resource has to
     // provide it, so this refuses all extra changes. Each ticket then runs alone.
     let all = transaction::apply(tools, &work, &mut |_| {
@@ -216,7 +242,10 @@ fn run_combined(
     }
     let after = first.manager.driver().read(tools)?;
     let changed = before.changes(&after, &transaction);
-    Ok(group.iter().map(|ticket| ticket.is_done(&before, &after).then(|| share(ticket, &changed))).collect())
+    Ok(group
+        .iter()
+        .map(|ticket| ticket.is_done(&before, &after).then(|| share(ticket, &changed)))
+        .collect())
 }
 
 #[cfg(test)]
@@ -237,7 +266,13 @@ mod tests {
     fn ticket(names: &[&str], change_held: bool) -> Arc<BatchTicket> {
         let changes = names.iter().map(|name| change(PackageVerb::Install, name, None)).collect();
         let configuration_files = ConfigurationFiles::Keep;
-        let transaction = Transaction { changes, configuration_files, change_held, recommends: None, start_services: true };
+        let transaction = Transaction {
+            changes,
+            configuration_files,
+            change_held,
+            recommends: None,
+            start_services: true,
+        };
         BatchTicket::new(PackageManager::Apt, transaction, Instant::now() + Duration::from_secs(60))
     }
 
@@ -257,15 +292,27 @@ mod tests {
     #[test]
     fn take_with_returns_compatible_tickets() {
         let queue = TicketQueue::default();
-        let [one, two, other, same] =
-            [ticket(&["a"], false), ticket(&["b", "c"], false), ticket(&["d"], true), ticket(&["c"], false)];
+        let [one, two, other, same] = [
+            ticket(&["a"], false),
+            ticket(&["b", "c"], false),
+            ticket(&["d"], true),
+            ticket(&["c"], false),
+        ];
         for ticket in [&one, &two, &other, &same] {
             queue.join(ticket);
         }
         let names = |group: &[Arc<BatchTicket>]| {
-            group.iter().flat_map(|ticket| ticket.names().map(|subject| subject.name.clone())).collect::<Vec<_>>().join(" ")
+            group
+                .iter()
+                .flat_map(|ticket| ticket.names().map(|subject| subject.name.clone()))
+                .collect::<Vec<_>>()
+                .join(" ")
         };
-        assert_eq!(names(&queue.take_with(&one)), "a b c", "neither another way of doing it, nor a package twice");
+        assert_eq!(
+            names(&queue.take_with(&one)),
+            "a b c",
+            "neither another way of doing it, nor a package twice"
+        );
         assert_eq!(names(&queue.take_with(&other)), "d");
         assert!(queue.leave(&same) && !queue.leave(&same));
         assert!(!queue.leave(&one), "it was taken");
@@ -291,7 +338,10 @@ mod tests {
             requested,
         };
         let all = [changed("a", true), changed("b", true), changed("lib", false)];
-        assert_eq!(ticket(&["a"], false).share(&all, true), [changed("a", true), changed("lib", false)]);
+        assert_eq!(
+            ticket(&["a"], false).share(&all, true),
+            [changed("a", true), changed("lib", false)]
+        );
         assert_eq!(ticket(&["b"], false).share(&all, false), [changed("b", true)]);
     }
 
@@ -305,16 +355,30 @@ mod tests {
 
     impl Tools for RefusingApt {
         fn run(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
-            let names: Vec<&String> = invocation.arguments.iter().skip_while(|word| *word != "--").skip(1).collect();
+            let names: Vec<&String> =
+                invocation.arguments.iter().skip_while(|word| *word != "--").skip(1).collect();
             let (code, lines) = match invocation.name() {
                 "dpkg-query" => {
-                    let line = |name: &String| format!("{name}\tamd64\t1\tinstall\tok\tinstalled\n");
-                    (0, std::iter::once(&"dpkg".to_owned()).chain(self.installed.borrow().iter()).map(line).collect())
+                    let line =
+                        |name: &String| format!("{name}\tamd64\t1\tinstall\tok\tinstalled\n");
+                    (
+                        0,
+                        std::iter::once(&"dpkg".to_owned())
+                            .chain(self.installed.borrow().iter())
+                            .map(line)
+                            .collect(),
+                    )
                 }
                 "apt-get" if names.iter().any(|name| *name == "bad") => (100, String::new()),
-                "apt-get" if invocation.mode == ToolMode::Read => {
-                    (0, names.iter().map(|name| format!("Inst {name} (1 x [amd64])\nConf {name} (1 x [amd64])\n")).collect())
-                }
+                "apt-get" if invocation.mode == ToolMode::Read => (
+                    0,
+                    names
+                        .iter()
+                        .map(|name| {
+                            format!("Inst {name} (1 x [amd64])\nConf {name} (1 x [amd64])\n")
+                        })
+                        .collect(),
+                ),
                 "apt-get" => {
                     self.batch_sizes.borrow_mut().push(names.len());
                     self.installed.borrow_mut().extend(names.into_iter().cloned());
@@ -338,11 +402,15 @@ mod tests {
     fn refused_transaction_is_halved() {
         let directory = tempfile::tempdir().unwrap();
         let root = Root::open(directory.path()).unwrap();
-        let tools = RefusingApt { root, installed: RefCell::default(), batch_sizes: RefCell::default() };
+        let tools =
+            RefusingApt { root, installed: RefCell::default(), batch_sizes: RefCell::default() };
         let group = ["a", "b", "c", "bad"].map(|name| ticket(&[name], false));
         assert!(run(&tools, &group));
         assert_eq!(*tools.batch_sizes.borrow(), [2], "`a` and `b` together");
-        assert_eq!(group.each_ref().map(|ticket| ticket.result().is_some()), [true, true, false, false]);
+        assert_eq!(
+            group.each_ref().map(|ticket| ticket.result().is_some()),
+            [true, true, false, false]
+        );
     }
 
     #[test]
@@ -352,7 +420,12 @@ mod tests {
         let done = |verb, name, version, after: &PackageTable| {
             transaction::is_done(PackageManager::Apt, &change(verb, name, version), &before, after)
         };
-        let after = table(&[("a", "1", Installed), ("b", "2", Installed), ("c", "1", Partial), ("r", "1", ConfigurationFiles)]);
+        let after = table(&[
+            ("a", "1", Installed),
+            ("b", "2", Installed),
+            ("c", "1", Partial),
+            ("r", "1", ConfigurationFiles),
+        ]);
         assert!(done(PackageVerb::Install, "b", None, &after));
         assert!(done(PackageVerb::Install, "b", Some("2"), &after));
         assert!(!done(PackageVerb::Install, "b", Some("3"), &after));
@@ -361,6 +434,9 @@ mod tests {
         assert!(done(PackageVerb::Upgrade, "a", None, &table(&[("a", "2", Installed)])));
         assert!(done(PackageVerb::Remove, "r", None, &after));
         assert!(!done(PackageVerb::Purge, "r", None, &after));
-        assert!(!done(PackageVerb::Hold, "a", None, &after) && done(PackageVerb::Unhold, "a", None, &after));
+        assert!(
+            !done(PackageVerb::Hold, "a", None, &after)
+                && done(PackageVerb::Unhold, "a", None, &after)
+        );
     }
 }

@@ -93,8 +93,10 @@ impl PackageCache {
     /// Records the objects that resources of this run may touch, as domain and key. Only packages
     /// matter here.
     pub(crate) fn announce<'e>(&self, objects: impl IntoIterator<Item = (&'e str, &'e [u8])>) {
-        let packages = objects.into_iter().filter(|(domain, _)| *domain == Domain::Package.as_str());
-        let names = packages.filter_map(|(_, key)| std::str::from_utf8(key).ok()).map(str::to_owned);
+        let packages =
+            objects.into_iter().filter(|(domain, _)| *domain == Domain::Package.as_str());
+        let names =
+            packages.filter_map(|(_, key)| std::str::from_utf8(key).ok()).map(str::to_owned);
         self.announced.lock().unwrap_or_else(PoisonError::into_inner).extend(names);
     }
 
@@ -136,7 +138,10 @@ impl PackageCache {
     ///
     /// # Errors
     /// Fails at the deadline.
-    pub(super) fn begin_or_join(&self, ticket: &Arc<BatchTicket>) -> Result<LockOutcome<'_>, HostCallError> {
+    pub(super) fn begin_or_join(
+        &self,
+        ticket: &Arc<BatchTicket>,
+    ) -> Result<LockOutcome<'_>, HostCallError> {
         let joined = Instant::now();
         // The transaction itself needs time too.
         let latest = joined + ticket.deadline.saturating_duration_since(joined) / 2;
@@ -156,7 +161,9 @@ impl PackageCache {
                 Some(guard) => return Ok(LockOutcome::Own(guard, self.queue.take_with(ticket))),
                 // A ticket that another resource has already taken keeps waiting. The combined
                 // transaction ends at the earliest deadline of all.
-                None if Instant::now() >= ticket.deadline && self.queue.leave(ticket) => return Err(HostCallError::Deadline),
+                None if Instant::now() >= ticket.deadline && self.queue.leave(ticket) => {
+                    return Err(HostCallError::Deadline);
+                }
                 // Many resources may wait for a long transaction.
                 None => std::thread::sleep((joined.elapsed() / 20).clamp(INTERVAL, 10 * INTERVAL)),
             }
@@ -178,9 +185,12 @@ impl PackageCache {
             known.insert(manager, CachedPackages { generation, table, offers: BTreeMap::new() });
         }
         let Some(entry) = known.get_mut(&manager) else {
-            return Err(HostCallError::Other("the package cache has no entry for this manager".into()));
+            return Err(HostCallError::Other(
+                "the package cache has no entry for this manager".into(),
+            ));
         };
-        let offers = if with_offers { self.offers(entry, tools, manager, subjects)? } else { Vec::new() };
+        let offers =
+            if with_offers { self.offers(entry, tools, manager, subjects)? } else { Vec::new() };
         Ok(PackageReading { table: Arc::clone(&entry.table), offers })
     }
 
@@ -194,7 +204,8 @@ impl PackageCache {
     ) -> Result<PackageReading, HostCallError> {
         let generation = self.generation.load(Ordering::SeqCst);
         let table = Arc::new(read_with_retry(tools, manager, || manager.driver().read(tools))?);
-        let read_offers = || read_with_retry(tools, manager, || manager.driver().offers(tools, subjects));
+        let read_offers =
+            || read_with_retry(tools, manager, || manager.driver().offers(tools, subjects));
         let offers = if with_offers { read_offers()? } else { Vec::new() };
         self.keep(manager, generation, &table);
         Ok(PackageReading { table, offers })
@@ -210,7 +221,14 @@ impl PackageCache {
         match known.get_mut(&manager) {
             Some(entry) if entry.generation == generation => entry.table = Arc::clone(table),
             _ => {
-                known.insert(manager, CachedPackages { generation, table: Arc::clone(table), offers: BTreeMap::new() });
+                known.insert(
+                    manager,
+                    CachedPackages {
+                        generation,
+                        table: Arc::clone(table),
+                        offers: BTreeMap::new(),
+                    },
+                );
             }
         }
     }
@@ -224,13 +242,18 @@ impl PackageCache {
         manager: PackageManager,
         subjects: &[PackageName],
     ) -> Result<Vec<PackageOffer>, HostCallError> {
-        let missing: BTreeSet<&PackageName> = subjects.iter().filter(|subject| !known.offers.contains_key(subject)).collect();
+        let missing: BTreeSet<&PackageName> =
+            subjects.iter().filter(|subject| !known.offers.contains_key(subject)).collect();
         if !missing.is_empty() {
             let to_query = self.with_announced(known, manager, &missing);
-            let found = read_with_retry(tools, manager, || manager.driver().offers(tools, &to_query))?;
+            let found =
+                read_with_retry(tools, manager, || manager.driver().offers(tools, &to_query))?;
             known.offers.extend(to_query.into_iter().zip(found));
         }
-        Ok(subjects.iter().map(|subject| known.offers.get(subject).cloned().unwrap_or_default()).collect())
+        Ok(subjects
+            .iter()
+            .map(|subject| known.offers.get(subject).cloned().unwrap_or_default())
+            .collect())
     }
 
     /// Returns these subjects and all announced packages that are not cached, for the same
@@ -242,11 +265,16 @@ impl PackageCache {
         missing: &BTreeSet<&PackageName>,
     ) -> Vec<PackageName> {
         let announced = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
-        let architectures: BTreeSet<&Option<String>> = missing.iter().map(|subject| &subject.architecture).collect();
+        let architectures: BTreeSet<&Option<String>> =
+            missing.iter().map(|subject| &subject.architecture).collect();
         // Names that are invalid for this manager were announced for another one.
-        let names: Vec<&String> = announced.iter().filter(|name| manager.check_name(name).is_ok()).collect();
+        let names: Vec<&String> =
+            announced.iter().filter(|name| manager.check_name(name).is_ok()).collect();
         let of = |architecture: &Option<String>| {
-            let subject = |name: &&String| PackageName { name: (*name).clone(), architecture: architecture.clone() };
+            let subject = |name: &&String| PackageName {
+                name: (*name).clone(),
+                architecture: architecture.clone(),
+            };
             names.iter().map(subject).collect::<Vec<_>>()
         };
         let mut to_query: BTreeSet<PackageName> = architectures.into_iter().flat_map(of).collect();
@@ -277,7 +305,9 @@ fn acquire<T>(mutex: &Mutex<T>, deadline: Instant) -> Result<MutexGuard<'_, T>, 
         match mutex.try_lock() {
             Ok(guard) => return Ok(guard),
             Err(TryLockError::Poisoned(poisoned)) => return Ok(PoisonError::into_inner(poisoned)),
-            Err(TryLockError::WouldBlock) if Instant::now() >= deadline => return Err(HostCallError::Deadline),
+            Err(TryLockError::WouldBlock) if Instant::now() >= deadline => {
+                return Err(HostCallError::Deadline);
+            }
             Err(TryLockError::WouldBlock) => std::thread::sleep(INTERVAL),
         }
     }

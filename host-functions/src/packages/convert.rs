@@ -2,7 +2,10 @@
 
 use std::cmp::Ordering;
 
-use super::{ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction};
+use super::{
+    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
+    Transaction,
+};
 use crate::bindings::runtime::host::packages;
 
 impl From<packages::Manager> for PackageManager {
@@ -71,8 +74,20 @@ impl From<packages::ConfigurationFiles> for ConfigurationFiles {
 
 impl From<packages::Transaction> for Transaction {
     fn from(transaction: packages::Transaction) -> Self {
-        let packages::Transaction { changes, configuration_files, change_held, recommends, start_services } = transaction;
+        let packages::Transaction {
+            changes,
+            configuration_files,
+            change_held,
+            recommends,
+            start_services,
+        } = transaction;
         let changes = changes.into_iter().map(Into::into).collect();
-        Self { changes, configuration_files: configuration_files.into(), change_held, recommends, start_services }
+        Self {
+            changes,
+            configuration_files: configuration_files.into(),
+            change_held,
+            recommends,
+            start_services,
+        }
     }
 }

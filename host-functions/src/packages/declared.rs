@@ -14,7 +14,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use host_access::{AuthorizationContext, Domain, Permissions};
 
 use super::verify_transaction::ExtraStep;
-use super::{ConfigurationFiles, MAX_WAITING, PackageChange, PackageName, PackageVerb, Transaction, requests};
+use super::{
+    ConfigurationFiles, MAX_WAITING, PackageChange, PackageName, PackageVerb, Transaction, requests,
+};
 
 /// Declared changes of one run, by resource address.
 #[derive(Debug, Default)]
@@ -36,7 +38,8 @@ impl DeclaredPackageChanges {
     pub(crate) fn add(&self, permissions: Permissions, requires: impl IntoIterator<Item = String>) {
         if permissions.effects.iter().any(|effect| effect.domain == Domain::Package.as_str()) {
             let waits_for = requires.into_iter().collect();
-            let declaration = Declaration { waits_for, has_joined: false, has_ended: false, permissions };
+            let declaration =
+                Declaration { waits_for, has_joined: false, has_ended: false, permissions };
             self.lock().insert(declaration.permissions.resource.clone(), declaration);
         }
     }
@@ -75,9 +78,13 @@ impl DeclaredPackageChanges {
     /// Returns true if a resource may still join the next transaction.
     pub(super) fn is_joining(&self) -> bool {
         let declared = self.lock();
-        let waiting = declared.values().filter(|declaration| declaration.has_joined && !declaration.has_ended).count();
-        let may_join =
-            |declaration: &Declaration| declaration.waits_for.is_empty() && !declaration.has_joined && !declaration.has_ended;
+        let waiting = declared
+            .values()
+            .filter(|declaration| declaration.has_joined && !declaration.has_ended)
+            .count();
+        let may_join = |declaration: &Declaration| {
+            declaration.waits_for.is_empty() && !declaration.has_joined && !declaration.has_ended
+        };
         waiting < MAX_WAITING && declared.values().any(may_join)
     }
 
@@ -86,12 +93,20 @@ impl DeclaredPackageChanges {
     pub(super) fn has(&self, context: &AuthorizationContext<'_>, extra: &ExtraStep) -> bool {
         let own = &context.permissions.resource;
         // Purging a package includes removing it.
-        let verbs = [Some(extra.verb), (extra.verb == PackageVerb::Remove).then_some(PackageVerb::Purge)];
-        self.lock().values().filter(|declaration| declaration.waits_for.iter().all(|other| other == own)).any(|declaration| {
-            let context = AuthorizationContext { permissions: &declaration.permissions, ..*context };
-            let permits = |verb| context.permits(&requests::apply(&transaction_of([(extra.name.as_str(), verb)])));
-            verbs.into_iter().flatten().any(permits)
-        })
+        let verbs =
+            [Some(extra.verb), (extra.verb == PackageVerb::Remove).then_some(PackageVerb::Purge)];
+        self.lock()
+            .values()
+            .filter(|declaration| declaration.waits_for.iter().all(|other| other == own))
+            .any(|declaration| {
+                let context =
+                    AuthorizationContext { permissions: &declaration.permissions, ..*context };
+                let permits = |verb| {
+                    context
+                        .permits(&requests::apply(&transaction_of([(extra.name.as_str(), verb)])))
+                };
+                verbs.into_iter().flatten().any(permits)
+            })
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Declaration>> {
@@ -100,7 +115,9 @@ impl DeclaredPackageChanges {
 }
 
 /// Creates a transaction with these package names and verbs.
-pub(super) fn transaction_of<'n>(changes: impl IntoIterator<Item = (&'n str, PackageVerb)>) -> Transaction {
+pub(super) fn transaction_of<'n>(
+    changes: impl IntoIterator<Item = (&'n str, PackageVerb)>,
+) -> Transaction {
     let change = |(name, verb): (&str, PackageVerb)| PackageChange {
         subject: PackageName { name: name.to_owned(), architecture: None },
         verb,
@@ -126,7 +143,12 @@ mod tests {
     /// Returns the permissions of a resource that may apply one verb to one package.
     fn permissions(resource: &str, package: &str, verb: PackageVerb) -> Permissions {
         let actions = vec![verb.as_str().to_owned()];
-        let effect = PermittedEffect { domain: "package".into(), key: package.as_bytes().to_vec(), actions, qualifier: None };
+        let effect = PermittedEffect {
+            domain: "package".into(),
+            key: package.as_bytes().to_vec(),
+            actions,
+            qualifier: None,
+        };
         Permissions { effects: vec![effect], ..all_permissions(resource) }
     }
 
@@ -152,7 +174,10 @@ mod tests {
         declared.end("exec.backup", true);
         assert!(declared.has(&context, &removal("exim")));
         assert!(!declared.has(&context, &removal("apache2")), "no resource declares it");
-        assert!(!declared.has(&context, &ExtraStep { name: "exim".into(), verb: PackageVerb::Downgrade }));
+        assert!(
+            !declared
+                .has(&context, &ExtraStep { name: "exim".into(), verb: PackageVerb::Downgrade })
+        );
     }
 
     #[test]
@@ -160,7 +185,8 @@ mod tests {
         let declared = DeclaredPackageChanges::default();
         assert!(!declared.is_joining());
         for (name, requires) in [("a", None), ("b", None), ("late", Some("package.a".to_owned()))] {
-            declared.add(permissions(&format!("package.{name}"), name, PackageVerb::Install), requires);
+            declared
+                .add(permissions(&format!("package.{name}"), name, PackageVerb::Install), requires);
         }
         declared.join("package.a");
         assert!(declared.is_joining(), "`b` may need a change too");

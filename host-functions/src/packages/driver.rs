@@ -5,7 +5,9 @@ use super::index::PackageIndex;
 use super::table::PackageTable;
 use super::tools::Tools;
 use super::verify_transaction::TransactionStep;
-use super::{PackageManager, PackageName, PackageOffer, Transaction, apk, apt, dnf, pacman, zypper};
+use super::{
+    PackageManager, PackageName, PackageOffer, Transaction, apk, apt, dnf, pacman, zypper,
+};
 use crate::error::HostCallError;
 
 /// Metadata of a package file on the node.
@@ -23,7 +25,11 @@ pub(super) trait Driver: Sync {
 
     /// Returns the versions that the repositories offer for each subject, in the order of the
     /// subjects.
-    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError>;
+    fn offers(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<Vec<PackageOffer>, HostCallError>;
 
     /// Returns the names of all packages that the repositories offer, one per line.
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError>;
@@ -37,10 +43,17 @@ pub(super) trait Driver: Sync {
     ) -> Result<Vec<TransactionStep>, HostCallError>;
 
     /// Makes the changes of a transaction.
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError>;
+    fn execute(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        steps: &[TransactionStep],
+    ) -> Result<(), HostCallError>;
 
-    /// Marks installed packages as manually installed, so that they stay when no other package needs them.
-    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError>;
+    /// Marks installed packages as manually installed, so that they stay when no other package
+    /// needs them.
+    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName])
+    -> Result<(), HostCallError>;
 
     /// Fetches the index.
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError>;
@@ -64,7 +77,12 @@ pub(super) trait Driver: Sync {
     ) -> Result<Vec<TransactionStep>, HostCallError>;
 
     /// Installs a package file.
-    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError>;
+    fn execute_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        transaction: &Transaction,
+    ) -> Result<(), HostCallError>;
 
     /// Returns the suffix that the manager requires for the name of a package file.
     fn file_suffix(&self) -> &'static str;

@@ -38,8 +38,10 @@ impl WaitingFile {
             return Err(HostCallError::NotFound);
         };
         let failed = |errno| HostCallError::system(errno, "writing a package file to `/var/cache`");
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let file = rustix::fs::openat(&directory, name.as_str(), flags, Mode::from_raw_mode(0o644)).map_err(failed)?;
+        let flags =
+            OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let file = rustix::fs::openat(&directory, name.as_str(), flags, Mode::from_raw_mode(0o644))
+            .map_err(failed)?;
         let waiting = Self { directory, name };
         copy(file, assets, digest, deadline)?;
         Ok(waiting)
@@ -53,15 +55,24 @@ impl WaitingFile {
 
 impl Drop for WaitingFile {
     fn drop(&mut self) {
-        if let Err(errno) = rustix::fs::unlinkat(&self.directory, self.name.as_str(), AtFlags::empty()) {
+        if let Err(errno) =
+            rustix::fs::unlinkat(&self.directory, self.name.as_str(), AtFlags::empty())
+        {
             tracing::warn!(name = %self.name, %errno, "cannot remove a temporary package file from `/var/cache`");
         }
     }
 }
 
 /// Copies an asset and checks its digest.
-fn copy(file: OwnedFd, assets: &dyn AssetSource, digest: &Digest, deadline: Instant) -> Result<(), HostCallError> {
-    let failed = |error: std::io::Error| HostCallError::Other(format!("copying a package file: {}", error.kind()));
+fn copy(
+    file: OwnedFd,
+    assets: &dyn AssetSource,
+    digest: &Digest,
+    deadline: Instant,
+) -> Result<(), HostCallError> {
+    let failed = |error: std::io::Error| {
+        HostCallError::Other(format!("copying a package file: {}", error.kind()))
+    };
     let mut content = assets.open(digest).map_err(failed)?.take(MAX_PACKAGE + 1);
     let mut file = std::fs::File::from(file);
     let (mut hasher, mut size, mut block) = (Sha256::new(), 0, vec![0; 256 * 1024]);
@@ -73,7 +84,9 @@ fn copy(file: OwnedFd, assets: &dyn AssetSource, digest: &Digest, deadline: Inst
         }
         size += read as u64;
         if size > MAX_PACKAGE {
-            return Err(HostCallError::TooLarge(format!("the package file exceeds the limit of {MAX_PACKAGE} bytes")));
+            return Err(HostCallError::TooLarge(format!(
+                "the package file exceeds the limit of {MAX_PACKAGE} bytes"
+            )));
         }
         hasher.update(&block[..read]);
         std::io::Write::write_all(&mut file, &block[..read]).map_err(failed)?;
@@ -81,6 +94,8 @@ fn copy(file: OwnedFd, assets: &dyn AssetSource, digest: &Digest, deadline: Inst
     if Digest(hasher.finalize().into()) == *digest {
         Ok(())
     } else {
-        Err(HostCallError::Other("digest mismatch: the package file in the bundle is damaged".into()))
+        Err(HostCallError::Other(
+            "digest mismatch: the package file in the bundle is damaged".into(),
+        ))
     }
 }

@@ -13,7 +13,10 @@ use super::driver::PackageFile;
 use super::files::WaitingFile;
 use super::tools::NodeTools;
 use super::transaction::{self, TransactionJob};
-use super::{Changed, MAX_PACKAGES, PackageChange, PackageManager, PackageName, PackageState, Transaction, batch, requests};
+use super::{
+    Changed, MAX_PACKAGES, PackageChange, PackageManager, PackageName, PackageState, Transaction,
+    batch, requests,
+};
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -36,7 +39,10 @@ impl packages::Host for HostContext {
         let manager = PackageManager::from(manager);
         check_count("query", subjects.len())?;
         let subjects: Vec<PackageName> = subjects.into_iter().map(PackageName::from).collect();
-        let (offers, similar) = (detail.contains(packages::Detail::CANDIDATE), detail.contains(packages::Detail::SIMILAR));
+        let (offers, similar) = (
+            detail.contains(packages::Detail::CANDIDATE),
+            detail.contains(packages::Detail::SIMILAR),
+        );
         self.query_traced(manager, &subjects, offers, similar)
     }
 
@@ -51,9 +57,9 @@ impl packages::Host for HostContext {
             age_seconds: fetched.map(age),
             // Compares with the fetch of this run, if any. A later fetch by another program may
             // not include every repository.
-            outdated: in_run
-                .or(fetched)
-                .is_some_and(|fetched| index.sources_changed(root).is_ok_and(|changed| changed > fetched)),
+            outdated: in_run.or(fetched).is_some_and(|fetched| {
+                index.sources_changed(root).is_ok_and(|changed| changed > fetched)
+            }),
             fetched_in_run: in_run.is_some(),
         })
     }
@@ -77,9 +83,11 @@ impl packages::Host for HostContext {
         let transaction = Transaction::from(transaction);
         let request = requests::apply(&transaction);
         self.authorize(&request)?;
-        transaction::check(manager, &transaction).map_err(|error| self.deny_invalid_name(&request, error))?;
-        let changed =
-            self.recording(manager, &transaction.changes.clone(), |context| context.change_together(manager, transaction));
+        transaction::check(manager, &transaction)
+            .map_err(|error| self.deny_invalid_name(&request, error))?;
+        let changed = self.recording(manager, &transaction.changes.clone(), |context| {
+            context.change_together(manager, transaction)
+        });
         self.note_still_at_work(changed)
     }
 
@@ -92,13 +100,19 @@ impl packages::Host for HostContext {
         start_services: bool,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
         let manager = PackageManager::from(manager);
-        let asset: AssetName = asset.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
+        let asset: AssetName = asset
+            .parse()
+            .map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
         let change = PackageChange::from(change);
         let request = requests::install_file(&asset, &change);
         self.authorize(&request)?;
-        transaction::check_change(manager, &change).map_err(|error| self.deny_invalid_name(&request, error))?;
+        transaction::check_change(manager, &change)
+            .map_err(|error| self.deny_invalid_name(&request, error))?;
         if !change.verb.installs() {
-            return Err(HostCallError::invalid(format!("`{}` does not accept a package file", change.verb)));
+            return Err(HostCallError::invalid(format!(
+                "`{}` does not accept a package file",
+                change.verb
+            )));
         }
         let AssetName::Plain(digest) = asset else {
             return Err(HostCallError::invalid("a package file cannot be sensitive"));
@@ -106,7 +120,13 @@ impl packages::Host for HostContext {
         let node = Arc::clone(self.node());
         let staging = self.staging().map(ToString::to_string).unwrap_or_default();
         let name = format!("{staging}{}", manager.driver().file_suffix());
-        let file = WaitingFile::write(node.root(), name, self.assets().as_ref(), &digest, self.deadline())?;
+        let file = WaitingFile::write(
+            node.root(),
+            name,
+            self.assets().as_ref(),
+            &digest,
+            self.deadline(),
+        )?;
         let path = file.path();
         check_file(&change, manager, &manager.driver().inspect_file(&self.tools(&node), &path)?)?;
         let changes = vec![change];
@@ -117,8 +137,14 @@ impl packages::Host for HostContext {
             recommends: None,
             start_services,
         };
-        let work = TransactionJob { manager, transaction: &transaction, file: Some(&path), begun: &Cell::new(false) };
-        let changed = self.recording(manager, &transaction.changes, |context| context.change(&work));
+        let work = TransactionJob {
+            manager,
+            transaction: &transaction,
+            file: Some(&path),
+            begun: &Cell::new(false),
+        };
+        let changed =
+            self.recording(manager, &transaction.changes, |context| context.change(&work));
         self.note_still_at_work(changed)
     }
 
@@ -162,7 +188,12 @@ impl HostContext {
         };
         let names = if similar { manager.driver().names(&tools)? } else { String::new() };
         let found = observations(manager, subjects, &reading, &names);
-        self.trace_debug(&found, || Call::Packages { manager, subjects: subjects.to_vec(), offers, similar });
+        self.trace_debug(&found, || Call::Packages {
+            manager,
+            subjects: subjects.to_vec(),
+            offers,
+            similar,
+        });
         Ok(found)
     }
 
@@ -176,7 +207,11 @@ impl HostContext {
         [left, right].into_iter().try_for_each(|version| manager.check_version(version))?;
         let ordering = manager.compare(left, right).into();
         let text = str::to_owned;
-        self.trace_debug(&ordering, || Call::CompareVersions { manager, left: text(left), right: text(right) });
+        self.trace_debug(&ordering, || Call::CompareVersions {
+            manager,
+            left: text(left),
+            right: text(right),
+        });
         Ok(ordering)
     }
 }
@@ -187,7 +222,10 @@ impl HostContext {
     }
 
     /// Records if the package manager continues after the deadline.
-    fn note_still_at_work<T>(&mut self, result: Result<T, HostCallError>) -> Result<T, HostCallError> {
+    fn note_still_at_work<T>(
+        &mut self,
+        result: Result<T, HostCallError>,
+    ) -> Result<T, HostCallError> {
         if let Err(HostCallError::StillAtWork(message)) = &result {
             self.mark_change();
             self.set_still_at_work(message.clone());
@@ -197,9 +235,15 @@ impl HostContext {
 
     /// Converts an invalid name or version to a denial. It may be an attempt to pass something
     /// else to the manager, such as an option.
-    fn deny_invalid_name(&mut self, request: &AccessRequest, error: HostCallError) -> HostCallError {
+    fn deny_invalid_name(
+        &mut self,
+        request: &AccessRequest,
+        error: HostCallError,
+    ) -> HostCallError {
         match error {
-            HostCallError::InvalidArgument(what) => self.deny(request, DenialRule::PackageWords { what }),
+            HostCallError::InvalidArgument(what) => {
+                self.deny(request, DenialRule::PackageWords { what })
+            }
             other => other,
         }
     }
@@ -236,7 +280,12 @@ impl HostContext {
                 return Ok(result?.into_iter().map(Into::into).collect());
             }
         }
-        let work = TransactionJob { manager, transaction: &ticket.transaction, file: None, begun: &Cell::new(false) };
+        let work = TransactionJob {
+            manager,
+            transaction: &ticket.transaction,
+            file: None,
+            begun: &Cell::new(false),
+        };
         drop(group);
         if !ticket.awaits_installation() {
             return self.change_alone(&work);
@@ -251,7 +300,10 @@ impl HostContext {
     }
 
     /// Makes the change of an authorised call in a transaction of its own.
-    fn change(&mut self, work: &TransactionJob<'_>) -> Result<Vec<packages::Changed>, HostCallError> {
+    fn change(
+        &mut self,
+        work: &TransactionJob<'_>,
+    ) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let _alone = node.packages().begin(self.deadline())?;
         self.change_alone(work)
@@ -259,13 +311,18 @@ impl HostContext {
 
     /// Makes changes while the caller holds the transaction lock. Invalidates the cache before and
     /// after.
-    fn change_alone(&mut self, work: &TransactionJob<'_>) -> Result<Vec<packages::Changed>, HostCallError> {
+    fn change_alone(
+        &mut self,
+        work: &TransactionJob<'_>,
+    ) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let tools = self.tools(&node);
         node.packages().invalidate();
         let changed = transaction::apply(&tools, work, &mut |extras| {
-            let surprises: Vec<_> =
-                extras.iter().filter(|extra| !node.packages().declared().has(&self.authorization(), extra)).collect();
+            let surprises: Vec<_> = extras
+                .iter()
+                .filter(|extra| !node.packages().declared().has(&self.authorization(), extra))
+                .collect();
             if surprises.is_empty() {
                 return Ok(());
             }
@@ -290,9 +347,12 @@ pub(super) fn tools(node: &Node, deadline: Instant) -> NodeTools<'_> {
 fn most_similar(name: &str, names: &str) -> Option<String> {
     let most = MAX_SLIPS.min(name.len() / 3);
     let near = names.lines().filter(|other| other.len().abs_diff(name.len()) <= most);
-    let near = near.map(|other| (strsim::osa_distance(name, other), other)).filter(|(slips, _)| (1..=most).contains(slips));
+    let near = near
+        .map(|other| (strsim::osa_distance(name, other), other))
+        .filter(|(slips, _)| (1..=most).contains(slips));
     let likeness = |other: &str| strsim::jaro_winkler(name, other);
-    let best = near.min_by(|a, b| a.0.cmp(&b.0).then_with(|| likeness(b.1).total_cmp(&likeness(a.1))));
+    let best =
+        near.min_by(|a, b| a.0.cmp(&b.0).then_with(|| likeness(b.1).total_cmp(&likeness(a.1))));
     best.map(|(_, name)| name.to_owned())
 }
 
@@ -300,25 +360,43 @@ fn check_count(what: &str, count: usize) -> Result<(), HostCallError> {
     if count <= MAX_PACKAGES {
         return Ok(());
     }
-    Err(HostCallError::TooLarge(format!("{count} packages exceed the limit of {MAX_PACKAGES} for a {what}")))
+    Err(HostCallError::TooLarge(format!(
+        "{count} packages exceed the limit of {MAX_PACKAGES} for a {what}"
+    )))
 }
 
 fn check_subject(manager: PackageManager, subject: &PackageName) -> Result<(), HostCallError> {
     manager.check_name(&subject.name)?;
-    subject.architecture.iter().try_for_each(|architecture| manager.check_architecture(architecture))
+    subject
+        .architecture
+        .iter()
+        .try_for_each(|architecture| manager.check_architecture(architecture))
 }
 
 /// Checks that a package file has the name, version and architecture that the change declares.
-fn check_file(change: &PackageChange, manager: PackageManager, file: &PackageFile) -> Result<(), HostCallError> {
-    let display_name = host_access::text::escape(&format!("{} {} ({})", file.name, file.version, file.architecture));
-    let version = change.version.as_ref().is_none_or(|requested| manager.compare(requested, &file.version).is_eq());
+fn check_file(
+    change: &PackageChange,
+    manager: PackageManager,
+    file: &PackageFile,
+) -> Result<(), HostCallError> {
+    let display_name = host_access::text::escape(&format!(
+        "{} {} ({})",
+        file.name, file.version, file.architecture
+    ));
+    let version = change
+        .version
+        .as_ref()
+        .is_none_or(|requested| manager.compare(requested, &file.version).is_eq());
     let architecture = change.subject.architecture.as_ref().is_none_or(|requested| {
-        *requested == file.architecture || matches!(file.architecture.as_str(), "all" | "noarch" | "any")
+        *requested == file.architecture
+            || matches!(file.architecture.as_str(), "all" | "noarch" | "any")
     });
     if file.name == change.subject.name && version && architecture {
         return Ok(());
     }
-    Err(HostCallError::invalid(format!("the package file contains {display_name}, which does not match the declaration")))
+    Err(HostCallError::invalid(format!(
+        "the package file contains {display_name}, which does not match the declaration"
+    )))
 }
 
 fn observations(
@@ -341,7 +419,9 @@ fn observations(
             version: found
                 .filter(|package| package.state != PackageState::ConfigurationFiles)
                 .map(|package| package.version.clone()),
-            architecture: found.map(|package| package.architecture.clone()).filter(|architecture| !architecture.is_empty()),
+            architecture: found
+                .map(|package| package.architecture.clone())
+                .filter(|architecture| !architecture.is_empty()),
             held: reading.table.is_held(&subject.name),
             automatic: found.is_some_and(|package| package.automatic),
             candidate: offer.candidate,

@@ -1,8 +1,8 @@
 //! Determines the age of a manager's package index, and when its list of repositories last
 //! changed.
 //!
-//! Managers also write other files next to the fetched ones, and failed fetches leave files
-//! behind. Each manager therefore defines which files show the time of a fetch ([`PackageIndex`]). Other
+//! Managers also write other files next to the fetched ones, and failed fetches leave files behind.
+//! Each manager therefore defines which files show the time of a fetch ([`PackageIndex`]). Other
 //! files do not affect the age.
 
 use std::time::{Duration, SystemTime};
@@ -45,9 +45,9 @@ impl FetchTimeSource {
     fn counts(self, name: &[u8]) -> bool {
         match self {
             FetchTimeSource::Directory => name != b"lock",
-            FetchTimeSource::Files(words) => {
-                words.iter().any(|word| name.windows(word.len()).any(|part| part == word.as_bytes()))
-            }
+            FetchTimeSource::Files(words) => words
+                .iter()
+                .any(|word| name.windows(word.len()).any(|part| part == word.as_bytes())),
         }
     }
 }
@@ -64,11 +64,21 @@ impl PackageIndex {
         Ok(self.newest(root, self.sources, FetchTimeSource::Directory)?.time)
     }
 
-    fn newest(&self, root: &Root, paths: &[&str], dated: FetchTimeSource) -> Result<NewestFileSearch, HostCallError> {
-        let mut newest = NewestFileSearch { dated, time: SystemTime::UNIX_EPOCH, has_files: false, entries: 0 };
+    fn newest(
+        &self,
+        root: &Root,
+        paths: &[&str],
+        dated: FetchTimeSource,
+    ) -> Result<NewestFileSearch, HostCallError> {
+        let mut newest =
+            NewestFileSearch { dated, time: SystemTime::UNIX_EPOCH, has_files: false, entries: 0 };
         let doing = |errno| HostCallError::system(errno, "reading the package index");
         for path in paths {
-            let PathTarget::Opened { fd, .. } = open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK)? else { continue };
+            let PathTarget::Opened { fd, .. } =
+                open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK)?
+            else {
+                continue;
+            };
             let stat = rustix::fs::fstat(&fd).map_err(doing)?;
             if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
                 newest.scan(fd, 0).map_err(doing)?;
@@ -83,10 +93,18 @@ impl PackageIndex {
     pub(super) fn before(&self, root: &Root) -> Result<IndexTimes, HostCallError> {
         let time = |directory: OwnedFd| {
             let stat = rustix::fs::fstat(&directory)?;
-            Ok((directory, Timespec { tv_sec: stat.st_mtime, tv_nsec: stat.st_mtime_nsec.try_into().unwrap_or(0) }))
+            Ok((
+                directory,
+                Timespec {
+                    tv_sec: stat.st_mtime,
+                    tv_nsec: stat.st_mtime_nsec.try_into().unwrap_or(0),
+                },
+            ))
         };
         let times: Result<_, Errno> = self.dated_directories(root)?.into_iter().map(time).collect();
-        times.map(IndexTimes).map_err(|errno| HostCallError::system(errno, "reading the time of the package index"))
+        times
+            .map(IndexTimes)
+            .map_err(|errno| HostCallError::system(errno, "reading the time of the package index"))
     }
 
     /// Sets the time of the index to `began`, the start of a fetch. Without this, an index with no
@@ -94,7 +112,10 @@ impl PackageIndex {
     /// from the index.
     pub(super) fn mark_fetched(&self, root: &Root, began: SystemTime) -> Result<(), HostCallError> {
         let began = began.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let time = Timespec { tv_sec: began.as_secs().cast_signed(), tv_nsec: began.subsec_nanos().into() };
+        let time = Timespec {
+            tv_sec: began.as_secs().cast_signed(),
+            tv_nsec: began.subsec_nanos().into(),
+        };
         self.dated_directories(root)?
             .iter()
             .try_for_each(|directory| set_time(directory, time))
@@ -112,7 +133,9 @@ impl PackageIndex {
     fn open(&self, root: &Root) -> Result<Vec<OwnedFd>, HostCallError> {
         let mut directories = Vec::new();
         for directory in self.directories {
-            if let PathTarget::Opened { fd, .. } = open(root, directory.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {
+            if let PathTarget::Opened { fd, .. } =
+                open(root, directory.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)?
+            {
                 directories.push(fd);
             }
         }
@@ -161,14 +184,17 @@ impl NewestFileSearch {
             if self.entries > MAX_ENTRIES {
                 return Ok(());
             }
-            let Ok(stat) = rustix::fs::statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW) else { continue };
+            let Ok(stat) = rustix::fs::statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW) else {
+                continue;
+            };
             match FileType::from_raw_mode(stat.st_mode) {
                 FileType::RegularFile if self.dated.counts(name.to_bytes()) => {
                     self.has_files = true;
                     self.record(&stat);
                 }
                 FileType::Directory if is_deep && depth < MAX_DEPTH => {
-                    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+                    let flags =
+                        OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
                     let inner = rustix::fs::openat(&directory, name, flags, Mode::empty())?;
                     self.scan(inner, depth + 1)?;
                 }
@@ -179,7 +205,10 @@ impl NewestFileSearch {
     }
 
     fn record(&mut self, stat: &Stat) {
-        let since = Duration::new(stat.st_mtime.try_into().unwrap_or(0), stat.st_mtime_nsec.try_into().unwrap_or(0));
+        let since = Duration::new(
+            stat.st_mtime.try_into().unwrap_or(0),
+            stat.st_mtime_nsec.try_into().unwrap_or(0),
+        );
         self.time = self.time.max(SystemTime::UNIX_EPOCH + since);
     }
 }
@@ -191,10 +220,16 @@ mod tests {
 
     use super::*;
 
-    const DIRECTORY: PackageIndex =
-        PackageIndex { directories: &["/lists"], dated: FetchTimeSource::Directory, sources: &["/sources.list", "/sources.d"] };
-    const FILES: PackageIndex =
-        PackageIndex { directories: &["/raw"], dated: FetchTimeSource::Files(&["repomd.xml"]), sources: &[] };
+    const DIRECTORY: PackageIndex = PackageIndex {
+        directories: &["/lists"],
+        dated: FetchTimeSource::Directory,
+        sources: &["/sources.list", "/sources.d"],
+    };
+    const FILES: PackageIndex = PackageIndex {
+        directories: &["/raw"],
+        dated: FetchTimeSource::Files(&["repomd.xml"]),
+        sources: &[],
+    };
 
     /// Minimum age of a file after `make_old`, more than eleven days.
     const OLD: Duration = Duration::from_secs(1_000_000);
@@ -271,7 +306,9 @@ mod tests {
         write(directory.path().join("lists/x_Packages"), "").unwrap();
         make_old(&directory.path().join("lists/x_Packages"));
         make_old(&directory.path().join("lists"));
-        let is_outdated = || DIRECTORY.sources_changed(&root).unwrap() > DIRECTORY.fetched(&root).unwrap().unwrap();
+        let is_outdated = || {
+            DIRECTORY.sources_changed(&root).unwrap() > DIRECTORY.fetched(&root).unwrap().unwrap()
+        };
         assert!(is_outdated());
         DIRECTORY.mark_fetched(&root, SystemTime::now() + Duration::from_secs(1)).unwrap();
         assert!(!is_outdated());

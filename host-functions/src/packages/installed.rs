@@ -8,18 +8,34 @@ use crate::error::HostCallError;
 use crate::node::Node;
 
 impl Node {
-    /// Returns the completely installed packages of the node's package manager, sorted by name. Of several
-    /// architectures, returns each.
+    /// Returns the completely installed packages of the node's package manager, sorted by name. Of
+    /// several architectures, returns each.
     ///
     /// # Errors
     /// If the node has no supported package manager, or it cannot be read.
     pub fn installed_packages(&self, deadline: Instant) -> Result<Vec<Package>, HostCallError> {
         let managers = self.facts().get(["package_managers"]);
-        let is_there =
-            |manager: &PackageManager| managers.iter().flat_map(|list| list.as_array()).flatten().any(|it| it == manager.name());
-        let unsupported = || HostCallError::Unsupported("the node has no supported package manager".to_owned());
+        let is_there = |manager: &PackageManager| {
+            managers
+                .iter()
+                .flat_map(|list| list.as_array())
+                .flatten()
+                .any(|it| it == manager.name())
+        };
+        let unsupported =
+            || HostCallError::Unsupported("the node has no supported package manager".to_owned());
         let manager = PackageManager::ALL.into_iter().find(is_there).ok_or_else(unsupported)?;
-        let tools = NodeTools { root: self.root(), systemd: self.systemd(), interrupt: self.interrupt(), deadline };
-        Ok(manager.driver().read(&tools)?.into_packages().filter(|package| package.state == PackageState::Installed).collect())
+        let tools = NodeTools {
+            root: self.root(),
+            systemd: self.systemd(),
+            interrupt: self.interrupt(),
+            deadline,
+        };
+        Ok(manager
+            .driver()
+            .read(&tools)?
+            .into_packages()
+            .filter(|package| package.state == PackageState::Installed)
+            .collect())
     }
 }

@@ -29,7 +29,11 @@ const RESERVE: Duration = Duration::from_secs(1);
 pub(super) fn wait(tools: &dyn Tools, files: &[&str]) -> Result<(), HostCallError> {
     let until = tools.deadline().checked_sub(RESERVE).unwrap_or_else(Instant::now);
     loop {
-        let Some(held) = files.iter().find_map(|path| holder(tools.root(), path).transpose()).transpose()? else { return Ok(()) };
+        let Some(held) =
+            files.iter().find_map(|path| holder(tools.root(), path).transpose()).transpose()?
+        else {
+            return Ok(());
+        };
         if Instant::now() >= until {
             return Err(HostCallError::Busy(held));
         }
@@ -42,22 +46,35 @@ fn holder(root: &Root, path: &str) -> Result<Option<String>, HostCallError> {
     // For a path with `!`, the existence of the file is the lock.
     if let Some(path) = path.strip_suffix('!') {
         let there = matches!(open(root, path.as_bytes(), OFlags::PATH)?, PathTarget::Opened { .. });
-        return Ok(there.then(|| format!("the lock file `{path}` exists: a package manager is running or was interrupted")));
+        return Ok(there.then(|| {
+            format!(
+                "the lock file `{path}` exists: a package manager is running or was interrupted"
+            )
+        }));
     }
-    let PathTarget::Opened { fd, .. } = open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)? else {
+    let PathTarget::Opened { fd, .. } =
+        open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)?
+    else {
         return Ok(None);
     };
-    let lock =
-        fcntl_getlk(&fd, &Flock::from(FlockType::WriteLock)).map_err(|errno| HostCallError::system(errno, "checking a lock"))?;
+    let lock = fcntl_getlk(&fd, &Flock::from(FlockType::WriteLock))
+        .map_err(|errno| HostCallError::system(errno, "checking a lock"))?;
     Ok(lock.map(|lock| match lock.pid {
-        Some(pid) => format!("`{path}` is locked by process {} ({})", pid.as_raw_nonzero(), program(pid.as_raw_nonzero().get())),
+        Some(pid) => format!(
+            "`{path}` is locked by process {} ({})",
+            pid.as_raw_nonzero(),
+            program(pid.as_raw_nonzero().get())
+        ),
         None => format!("`{path}` is locked by another process"),
     }))
 }
 
 /// Returns the name of a running program.
 fn program(pid: i32) -> String {
-    #[expect(clippy::disallowed_methods, reason = "reads a small file of the kernel; the process may have ended")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "reads a small file of the kernel; the process may have ended"
+    )]
     let name = std::fs::read_to_string(format!("/proc/{pid}/comm"));
     name.map_or_else(|_| "already ended".to_owned(), |name| escape(name.trim_end()))
 }

@@ -38,8 +38,13 @@ pub enum PackageManager {
 
 impl PackageManager {
     /// All managers.
-    pub const ALL: [PackageManager; 5] =
-        [PackageManager::Apt, PackageManager::Dnf, PackageManager::Zypper, PackageManager::Pacman, PackageManager::Apk];
+    pub const ALL: [PackageManager; 5] = [
+        PackageManager::Apt,
+        PackageManager::Dnf,
+        PackageManager::Zypper,
+        PackageManager::Pacman,
+        PackageManager::Apk,
+    ];
 
     /// Returns the common name of the manager, such as `apt`.
     pub fn name(self) -> &'static str {
@@ -68,23 +73,31 @@ impl PackageManager {
     /// Fails with `invalid-argument` and lists the allowed characters.
     pub fn check_name(self, name: &str) -> Result<(), HostCallError> {
         let (first, rest, what): (fn(u8) -> bool, &[u8], _) = match self {
-            PackageManager::Apt => {
-                (lower_or_digit, b"+-.", "lower-case letters, digits, `+`, `-` and `.`, starting with a letter or digit")
-            }
-            PackageManager::Dnf | PackageManager::Zypper => {
-                (letter_or_digit, b"+-._", "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit")
-            }
+            PackageManager::Apt => (
+                lower_or_digit,
+                b"+-.",
+                "lower-case letters, digits, `+`, `-` and `.`, starting with a letter or digit",
+            ),
+            PackageManager::Dnf | PackageManager::Zypper => (
+                letter_or_digit,
+                b"+-._",
+                "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit",
+            ),
             PackageManager::Pacman => (
                 lower_or_digit,
                 b"@._+-",
                 "lower-case letters, digits, `@`, `.`, `_`, `+` and `-`, starting with a letter or digit",
             ),
-            PackageManager::Apk => {
-                (letter_or_digit, b"+-._", "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit")
-            }
+            PackageManager::Apk => (
+                letter_or_digit,
+                b"+-._",
+                "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit",
+            ),
         };
         let lower_only = matches!(self, PackageManager::Apt | PackageManager::Pacman);
-        let allowed = |byte: u8| first(byte) || (!lower_only && byte.is_ascii_uppercase()) || rest.contains(&byte);
+        let allowed = |byte: u8| {
+            first(byte) || (!lower_only && byte.is_ascii_uppercase()) || rest.contains(&byte)
+        };
         self.check("package name", name, MAX_NAME, first, allowed, what)
     }
 
@@ -94,17 +107,31 @@ impl PackageManager {
     /// Fails with `invalid-argument` and lists the allowed characters.
     pub fn check_version(self, version: &str) -> Result<(), HostCallError> {
         let (rest, what): (&[u8], _) = match self {
-            PackageManager::Apt => (b".+-~:", "letters, digits, `.`, `+`, `-`, `~` and `:`, starting with a letter or digit"),
-            PackageManager::Dnf | PackageManager::Zypper => {
-                (b".+-~:^_", "letters, digits, `.`, `+`, `-`, `~`, `^`, `_` and `:`, starting with a letter or digit")
+            PackageManager::Apt => (
+                b".+-~:",
+                "letters, digits, `.`, `+`, `-`, `~` and `:`, starting with a letter or digit",
+            ),
+            PackageManager::Dnf | PackageManager::Zypper => (
+                b".+-~:^_",
+                "letters, digits, `.`, `+`, `-`, `~`, `^`, `_` and `:`, starting with a letter or digit",
+            ),
+            PackageManager::Pacman => (
+                b".+-~:_",
+                "letters, digits, `.`, `+`, `-`, `~`, `_` and `:`, starting with a letter or digit",
+            ),
+            PackageManager::Apk => {
+                (b".-_~", "letters, digits, `.`, `-`, `_` and `~`, starting with a letter or digit")
             }
-            PackageManager::Pacman => {
-                (b".+-~:_", "letters, digits, `.`, `+`, `-`, `~`, `_` and `:`, starting with a letter or digit")
-            }
-            PackageManager::Apk => (b".-_~", "letters, digits, `.`, `-`, `_` and `~`, starting with a letter or digit"),
         };
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || rest.contains(&byte);
-        self.check("version", version, MAX_VERSION, |byte| byte.is_ascii_alphanumeric(), allowed, what)
+        self.check(
+            "version",
+            version,
+            MAX_VERSION,
+            |byte| byte.is_ascii_alphanumeric(),
+            allowed,
+            what,
+        )
     }
 
     /// Checks the syntax of an architecture name.
@@ -114,7 +141,14 @@ impl PackageManager {
     pub fn check_architecture(self, architecture: &str) -> Result<(), HostCallError> {
         let allowed = |byte: u8| lower_or_digit(byte) || matches!(byte, b'_' | b'-');
         let what = "lower-case letters, digits, `-` and `_`, starting with a letter";
-        self.check("architecture", architecture, MAX_ARCHITECTURE, |byte| byte.is_ascii_lowercase(), allowed, what)
+        self.check(
+            "architecture",
+            architecture,
+            MAX_ARCHITECTURE,
+            |byte| byte.is_ascii_lowercase(),
+            allowed,
+            what,
+        )
     }
 
     fn check(
@@ -183,15 +217,23 @@ mod tests {
         ];
         for manager in PackageManager::ALL {
             for name in bad {
-                assert!(matches!(manager.check_name(name), Err(HostCallError::InvalidArgument(_))), "{manager:?} {name:?}");
+                assert!(
+                    matches!(manager.check_name(name), Err(HostCallError::InvalidArgument(_))),
+                    "{manager:?} {name:?}"
+                );
             }
             assert!(manager.check_name(&"a".repeat(MAX_NAME)).is_ok());
             assert!(manager.check_name(&"a".repeat(MAX_NAME + 1)).is_err());
-            for version in ["", "-t", "1 2", "1/2", "1=2", "1*", "~1", ":1", "1,2", "1\n", "(none)", "/x"] {
+            for version in
+                ["", "-t", "1 2", "1/2", "1=2", "1*", "~1", ":1", "1,2", "1\n", "(none)", "/x"]
+            {
                 assert!(manager.check_version(version).is_err(), "{manager:?} {version:?}");
             }
             for architecture in ["", "-a", "amd64 x", "a/b", "all,x", "X86"] {
-                assert!(manager.check_architecture(architecture).is_err(), "{manager:?} {architecture:?}");
+                assert!(
+                    manager.check_architecture(architecture).is_err(),
+                    "{manager:?} {architecture:?}"
+                );
             }
         }
     }
@@ -205,7 +247,10 @@ mod tests {
             PackageManager::Dnf.check_name(name).unwrap();
             PackageManager::Zypper.check_name(name).unwrap();
         }
-        assert!(PackageManager::Apt.check_name("NetworkManager").is_err(), "dpkg has no upper case");
+        assert!(
+            PackageManager::Apt.check_name("NetworkManager").is_err(),
+            "dpkg has no upper case"
+        );
         for name in ["gtk3", "lib32-glibc", "ca-certificates-utils"] {
             PackageManager::Pacman.check_name(name).unwrap();
         }

@@ -198,7 +198,11 @@ pub struct Changed {
 /// Formats changes for messages, escaped: `install nginx 1.2, remove apache2`.
 pub(crate) fn changes(changes: &[PackageChange]) -> String {
     let describe = |change: &PackageChange| {
-        let version = change.version.as_ref().map(|version| format!(" {}", escape(version))).unwrap_or_default();
+        let version = change
+            .version
+            .as_ref()
+            .map(|version| format!(" {}", escape(version)))
+            .unwrap_or_default();
         format!("{} {}{version}", change.verb, escape(&change.subject.name))
     };
     changes.iter().map(describe).collect::<Vec<_>>().join(", ")

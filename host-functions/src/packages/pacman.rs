@@ -2,8 +2,8 @@
 //!
 //! pacman only knows the version of a package that is in its index. Any other version needs a
 //! package file. pacman removes and installs in two separate transactions, removals first. An
-//! installation also removes the packages that it replaces. Holding a package is not supported, because the list of held packages (`IgnorePkg`) is in pacman's
-//! configuration file.
+//! installation also removes the packages that it replaces. Holding a package is not supported,
+//! because the list of held packages (`IgnorePkg`) is in pacman's configuration file.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,9 @@ use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::verify_transaction::{TransactionStep, removed_first};
-use super::{Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction};
+use super::{
+    Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction,
+};
 use crate::error::HostCallError;
 
 const PACMAN: &[&str] = &["/usr/bin/pacman"];
@@ -26,24 +28,34 @@ pub(super) struct Pacman;
 
 impl Driver for Pacman {
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
-        let finished = tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-Q", "--info"]))?;
+        let finished =
+            tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-Q", "--info"]))?;
         if finished.code != Some(0) && !finished.stdout.is_empty() {
             return Err(finished.failure("pacman"));
         }
         let text = finished.text();
-        let mut table = PackageTable::new(records(&text).filter_map(|record| package(&record)), None);
+        let mut table =
+            PackageTable::new(records(&text).filter_map(|record| package(&record)), None);
         let ignored = ignored(tools)?;
         table.hold(|name| ignored.iter().any(|ignored| ignored == name));
         Ok(table)
     }
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
-        Ok(tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-S", "--list", "--quiet"]))?.text().into_owned())
+        Ok(tools
+            .run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-S", "--list", "--quiet"]))?
+            .text()
+            .into_owned())
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
+    fn offers(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<Vec<PackageOffer>, HostCallError> {
         let invocation = ToolInvocation::new(ToolMode::Read, PACMAN, &["-S", "--info", "--"]);
-        let finished = tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())))?;
+        let finished =
+            tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())))?;
         if finished.code != Some(0) && !is_unknown(&finished) {
             return Err(finished.failure("pacman"));
         }
@@ -53,7 +65,10 @@ impl Driver for Pacman {
             // pacman uses the first repository that has a package.
             offers.entry(package.name).or_insert(package.version);
         }
-        let offer = |candidate: Option<String>| PackageOffer { versions: candidate.iter().cloned().collect(), candidate };
+        let offer = |candidate: Option<String>| PackageOffer {
+            versions: candidate.iter().cloned().collect(),
+            candidate,
+        };
         Ok(subjects.iter().map(|subject| offer(offers.get(&subject.name).cloned())).collect())
     }
 
@@ -75,11 +90,19 @@ impl Driver for Pacman {
         Ok(steps)
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+    fn execute(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        steps: &[TransactionStep],
+    ) -> Result<(), HostCallError> {
         refuse_holds(transaction)?;
         let change = |arguments: &[&str], words| {
-            let invocation =
-                ToolInvocation::new(ToolMode::Change, PACMAN, arguments).and(["--noconfirm", "--noprogressbar", "--"]);
+            let invocation = ToolInvocation::new(ToolMode::Change, PACMAN, arguments).and([
+                "--noconfirm",
+                "--noprogressbar",
+                "--",
+            ]);
             changed(tools, invocation.and(words))
         };
         for (arguments, words) in removals(transaction, steps) {
@@ -90,18 +113,34 @@ impl Driver for Pacman {
         change(if replaces { &["-S", REPLACING] } else { &["-S"] }, words)
     }
 
-    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
-        let invocation = ToolInvocation::new(ToolMode::Change, PACMAN, &["-D", "--asexplicit", "--"]);
+    fn mark_manual(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<(), HostCallError> {
+        let invocation =
+            ToolInvocation::new(ToolMode::Change, PACMAN, &["-D", "--asexplicit", "--"]);
         changed(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(tools, ToolInvocation::new(ToolMode::Fetch, PACMAN, &["-S", "--refresh", "--noconfirm", "--noprogressbar"]))
+        changed(
+            tools,
+            ToolInvocation::new(
+                ToolMode::Fetch,
+                PACMAN,
+                &["-S", "--refresh", "--noconfirm", "--noprogressbar"],
+            ),
+        )
     }
 
     fn index(&self) -> PackageIndex {
         let sources = &["/etc/pacman.conf", "/etc/pacman.d"];
-        PackageIndex { directories: &["/var/lib/pacman/sync"], dated: FetchTimeSource::Directory, sources }
+        PackageIndex {
+            directories: &["/var/lib/pacman/sync"],
+            dated: FetchTimeSource::Directory,
+            sources,
+        }
     }
 
     fn lock_files(&self) -> &'static [&'static str] {
@@ -109,11 +148,20 @@ impl Driver for Pacman {
     }
 
     fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
-        let finished = tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-Q", "--info", "--file", "--", path]))?;
+        let finished = tools.run(&ToolInvocation::new(
+            ToolMode::Read,
+            PACMAN,
+            &["-Q", "--info", "--file", "--", path],
+        ))?;
         let text = finished.text();
         match (finished.code, records(&text).find_map(|record| package(&record))) {
-            (Some(0), Some(Package { name, version, architecture, .. })) => Ok(PackageFile { name, version, architecture }),
-            _ => Err(HostCallError::invalid(format!("invalid pacman package file: {}", finished.failure("pacman")))),
+            (Some(0), Some(Package { name, version, architecture, .. })) => {
+                Ok(PackageFile { name, version, architecture })
+            }
+            _ => Err(HostCallError::invalid(format!(
+                "invalid pacman package file: {}",
+                finished.failure("pacman")
+            ))),
         }
     }
 
@@ -126,8 +174,20 @@ impl Driver for Pacman {
         simulated(tools, "-U", vec![path.to_owned()], false)
     }
 
-    fn execute_file(&self, tools: &dyn Tools, path: &str, _transaction: &Transaction) -> Result<(), HostCallError> {
-        changed(tools, ToolInvocation::new(ToolMode::Change, PACMAN, &["-U", "--noconfirm", "--noprogressbar", "--", path]))
+    fn execute_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        _transaction: &Transaction,
+    ) -> Result<(), HostCallError> {
+        changed(
+            tools,
+            ToolInvocation::new(
+                ToolMode::Change,
+                PACMAN,
+                &["-U", "--noconfirm", "--noprogressbar", "--", path],
+            ),
+        )
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -136,18 +196,27 @@ impl Driver for Pacman {
 }
 
 /// Returns the options of pacman that remove packages, each with its packages.
-fn removals(transaction: &Transaction, steps: &[TransactionStep]) -> Vec<(&'static [&'static str], Vec<String>)> {
+fn removals(
+    transaction: &Transaction,
+    steps: &[TransactionStep],
+) -> Vec<(&'static [&'static str], Vec<String>)> {
     let of = |verb| -> Vec<String> {
         let changes = removed_first(transaction, steps).filter(|change| change.verb == verb);
         changes.map(|change| change.subject.name.clone()).collect()
     };
-    let commands: [(&[&str], _); 2] = [(&["-R"], of(PackageVerb::Remove)), (&["-R", "--nosave"], of(PackageVerb::Purge))];
+    let commands: [(&[&str], _); 2] =
+        [(&["-R"], of(PackageVerb::Remove)), (&["-R", "--nosave"], of(PackageVerb::Purge))];
     commands.into_iter().filter(|(_, words)| !words.is_empty()).collect()
 }
 
 /// Returns the packages to install, or `None` if there are none.
 fn installed(transaction: &Transaction) -> Option<Vec<String>> {
-    let words: Vec<String> = transaction.changes.iter().filter(|change| change.verb.installs()).map(change_word).collect();
+    let words: Vec<String> = transaction
+        .changes
+        .iter()
+        .filter(|change| change.verb.installs())
+        .map(change_word)
+        .collect();
     (!words.is_empty()).then_some(words)
 }
 
@@ -157,10 +226,14 @@ fn change_word(change: &PackageChange) -> String {
 }
 
 fn refuse_holds(transaction: &Transaction) -> Result<(), HostCallError> {
-    match transaction.changes.iter().find(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold)) {
-        Some(_) => {
-            Err(HostCallError::Unsupported("pacman holds only the packages in `IgnorePkg`: edit `/etc/pacman.conf`".into()))
-        }
+    match transaction
+        .changes
+        .iter()
+        .find(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold))
+    {
+        Some(_) => Err(HostCallError::Unsupported(
+            "pacman holds only the packages in `IgnorePkg`: edit `/etc/pacman.conf`".into(),
+        )),
         None => Ok(()),
     }
 }
@@ -179,7 +252,10 @@ fn ignored(tools: &dyn Tools) -> Result<Vec<String>, HostCallError> {
 fn records(text: &str) -> impl Iterator<Item = BTreeMap<&str, &str>> {
     text.split("\n\n").map(|record| {
         let lines = record.lines().filter(|line| !line.starts_with(' '));
-        lines.filter_map(|line| line.split_once(':')).map(|(field, value)| (field.trim(), value.trim())).collect()
+        lines
+            .filter_map(|line| line.split_once(':'))
+            .map(|(field, value)| (field.trim(), value.trim()))
+            .collect()
     })
 }
 
@@ -192,13 +268,17 @@ fn package(record: &BTreeMap<&str, &str>) -> Option<Package> {
         state: PackageState::Installed,
         detail: None,
         held: false,
-        automatic: record.get("Install Reason").is_some_and(|reason| reason.starts_with("Installed as a dependency")),
+        automatic: record
+            .get("Install Reason")
+            .is_some_and(|reason| reason.starts_with("Installed as a dependency")),
     })
 }
 
 fn is_unknown(finished: &ToolOutput) -> bool {
     let output = finished.everything();
-    output.contains("target not found") || output.contains("was not found") || output.contains("could not find database")
+    output.contains("target not found")
+        || output.contains("was not found")
+        || output.contains("could not find database")
 }
 
 fn simulated(
@@ -226,8 +306,11 @@ fn simulated(
 /// print them in advance. This therefore runs the transaction on a copy of the database. It stops
 /// there, because it has no directory for package files.
 fn replaced(tools: &dyn Tools, words: Vec<String>) -> Result<Vec<TransactionStep>, HostCallError> {
-    let invocation =
-        ToolInvocation::new(ToolMode::Read, PACMAN, &["-S", "--noconfirm", "--noprogressbar", "--dbonly", REPLACING, "--"]);
+    let invocation = ToolInvocation::new(
+        ToolMode::Read,
+        PACMAN,
+        &["-S", "--noconfirm", "--noprogressbar", "--dbonly", REPLACING, "--"],
+    );
     let mut invocation = invocation.and(words).scratch(&["/var/lib/pacman"]);
     invocation.environment = &[("TMPDIR", "/nonexistent")];
     let finished = tools.run(&invocation)?;
@@ -250,10 +333,14 @@ fn replaced_in(line: &str) -> Option<String> {
 
 fn steps(text: &str, removes: bool) -> Result<Vec<TransactionStep>, HostCallError> {
     let step = |line: &str| {
-        let (name, version) = line
-            .split_once(' ')
-            .ok_or_else(|| HostCallError::Other("unexpected line in the output of `pacman --print`".into()))?;
-        let (before, after) = if removes { (Some(version.to_owned()), None) } else { (None, Some(version.to_owned())) };
+        let (name, version) = line.split_once(' ').ok_or_else(|| {
+            HostCallError::Other("unexpected line in the output of `pacman --print`".into())
+        })?;
+        let (before, after) = if removes {
+            (Some(version.to_owned()), None)
+        } else {
+            (None, Some(version.to_owned()))
+        };
         Ok(TransactionStep { name: name.to_owned(), before, after, ..TransactionStep::default() })
     };
     text.lines().filter(|line| !line.is_empty() && !line.starts_with("::")).map(step).collect()

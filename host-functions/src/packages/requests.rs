@@ -1,22 +1,27 @@
 //! Permissions for the functions of `packages`. Each package needs one for its name and verb, and
 //! for its version if an effect limits it.
 
-use host_access::{AccessRequest, AssetName, AssetUse, Domain, HostInterface, Operation, Permission};
+use host_access::{
+    AccessRequest, AssetName, AssetUse, Domain, HostInterface, Operation, Permission,
+};
 
 use super::{PackageChange, PackageManager, PackageName, PackageVerb, Transaction};
 
 pub(crate) fn query(subjects: &[PackageName]) -> AccessRequest {
     let names = subjects.iter().map(|subject| subject.name.as_str()).collect::<Vec<_>>().join(", ");
     let read = |subject: &PackageName| object("read", &subject.name);
-    AccessRequest::new("packages.query", Operation::Content, names).needs_all(subjects.iter().map(read))
+    AccessRequest::new("packages.query", Operation::Content, names)
+        .needs_all(subjects.iter().map(read))
 }
 
 pub(crate) fn index(manager: PackageManager) -> AccessRequest {
-    AccessRequest::new("packages.index", Operation::Content, manager.name()).needs(Permission::Packages)
+    AccessRequest::new("packages.index", Operation::Content, manager.name())
+        .needs(Permission::Packages)
 }
 
 pub(crate) fn compare_versions(manager: PackageManager) -> AccessRequest {
-    AccessRequest::new("packages.compare-versions", Operation::Metadata, manager.name()).needs(Permission::Packages)
+    AccessRequest::new("packages.compare-versions", Operation::Metadata, manager.name())
+        .needs(Permission::Packages)
 }
 
 /// A change of a held package also needs the permission to unhold it.
@@ -29,20 +34,29 @@ pub(crate) fn apply(transaction: &Transaction) -> AccessRequest {
 }
 
 pub(crate) fn install_file(asset: &AssetName, change: &PackageChange) -> AccessRequest {
-    AccessRequest::new("packages.install-file", Operation::Change, super::changes(std::slice::from_ref(change)))
-        .needs(Permission::Asset { name: asset.clone(), usage: AssetUse::Read })
-        .needs_all(to_change(change))
+    AccessRequest::new(
+        "packages.install-file",
+        Operation::Change,
+        super::changes(std::slice::from_ref(change)),
+    )
+    .needs(Permission::Asset { name: asset.clone(), usage: AssetUse::Read })
+    .needs_all(to_change(change))
 }
 
 pub(crate) fn refresh_index(manager: PackageManager) -> AccessRequest {
-    AccessRequest::new("packages.refresh-index", Operation::Maintenance, manager.name())
-        .needs(Permission::SharedAction { interface: HostInterface::Packages, verb: "refresh-index" })
+    AccessRequest::new("packages.refresh-index", Operation::Maintenance, manager.name()).needs(
+        Permission::SharedAction { interface: HostInterface::Packages, verb: "refresh-index" },
+    )
 }
 
 fn to_change(change: &PackageChange) -> impl Iterator<Item = Permission> {
     let (verb, name) = (change.verb.as_str(), change.subject.name.clone());
     let version = change.version.clone();
-    let version = change.verb.installs().then(|| Permission::PackageVersion { verb, name: name.clone(), version });
+    let version = change.verb.installs().then(|| Permission::PackageVersion {
+        verb,
+        name: name.clone(),
+        version,
+    });
     std::iter::once(object(verb, &name)).chain(version)
 }
 

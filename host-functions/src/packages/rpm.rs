@@ -18,7 +18,9 @@ const FORMAT: &str = "%{NAME}\t%{ARCH}\t%{EPOCHNUM}:%{VERSION}-%{RELEASE}\n";
 
 /// Reads the packages in rpm's database. Ignores repository keys, which rpm stores as packages.
 pub(super) fn read(tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
-    let finished = tools.run(&ToolInvocation::new(ToolMode::Read, RPM, &["-qa", "--qf", FORMAT]).scratch(DATABASES))?;
+    let finished = tools.run(
+        &ToolInvocation::new(ToolMode::Read, RPM, &["-qa", "--qf", FORMAT]).scratch(DATABASES),
+    )?;
     if finished.code != Some(0) {
         return Err(finished.failure("rpm"));
     }
@@ -27,26 +29,32 @@ pub(super) fn read(tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
 
 /// Trusts the keys in these files. rpm ignores those that it already has.
 pub(super) fn import_keys(tools: &dyn Tools, files: BTreeSet<String>) -> Result<(), HostCallError> {
-    let finished = tools.run(&ToolInvocation::new(ToolMode::Change, RPM, &["--import", "--"]).and(files))?;
+    let finished =
+        tools.run(&ToolInvocation::new(ToolMode::Change, RPM, &["--import", "--"]).and(files))?;
     if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("rpm")) }
 }
 
 fn table(text: &str) -> Result<PackageTable, HostCallError> {
     let mut packages = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("gpg-pubkey\t")) {
-        packages.push(package(line).ok_or_else(|| HostCallError::Other("unexpected line in the output of `rpm -qa`".into()))?);
+        packages.push(package(line).ok_or_else(|| {
+            HostCallError::Other("unexpected line in the output of `rpm -qa`".into())
+        })?);
     }
     // The most common architecture is the native one. Packages for all architectures do not count.
     let mut counts = std::collections::BTreeMap::<_, usize>::new();
     for package in packages.iter().filter(|package| package.architecture != "noarch") {
         *counts.entry(package.architecture.clone()).or_default() += 1;
     }
-    let native = counts.into_iter().max_by_key(|(_, count)| *count).map(|(architecture, _)| architecture);
+    let native =
+        counts.into_iter().max_by_key(|(_, count)| *count).map(|(architecture, _)| architecture);
     Ok(PackageTable::new(packages, native))
 }
 
 fn package(line: &str) -> Option<Package> {
-    let [name, architecture, version] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
+    let [name, architecture, version] = line.split('\t').collect::<Vec<_>>()[..] else {
+        return None;
+    };
     let version = plain(version);
     Some(Package {
         name: name.to_owned(),
@@ -72,11 +80,20 @@ pub(super) fn offer(versions: Vec<String>) -> PackageOffer {
 
 /// Reads the metadata of a package file.
 pub(super) fn inspect_file(tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
-    let invocation = ToolInvocation::new(ToolMode::Read, RPM, &["-q", "--nosignature", "--qf", FORMAT, "-p", "--", path]);
+    let invocation = ToolInvocation::new(
+        ToolMode::Read,
+        RPM,
+        &["-q", "--nosignature", "--qf", FORMAT, "-p", "--", path],
+    );
     let finished = tools.run(&invocation.scratch(DATABASES))?;
     match (finished.code, finished.text().lines().next().and_then(package)) {
-        (Some(0), Some(Package { name, version, architecture, .. })) => Ok(PackageFile { name, version, architecture }),
-        _ => Err(HostCallError::invalid(format!("invalid `.rpm` package file: {}", finished.failure("rpm")))),
+        (Some(0), Some(Package { name, version, architecture, .. })) => {
+            Ok(PackageFile { name, version, architecture })
+        }
+        _ => Err(HostCallError::invalid(format!(
+            "invalid `.rpm` package file: {}",
+            finished.failure("rpm")
+        ))),
     }
 }
 

@@ -33,7 +33,10 @@ impl PackageTable {
     pub(crate) fn find(&self, manager: PackageManager, subject: &PackageName) -> Option<&Package> {
         let named = self.packages.get(&subject.name)?;
         let highest = |predicate: &dyn Fn(&Package) -> bool| {
-            named.iter().filter(|package| predicate(package)).max_by(|a, b| manager.compare(&a.version, &b.version))
+            named
+                .iter()
+                .filter(|package| predicate(package))
+                .max_by(|a, b| manager.compare(&a.version, &b.version))
         };
         match &subject.architecture {
             Some(architecture) => highest(&|package| fits(architecture, &package.architecture)),
@@ -70,7 +73,10 @@ impl PackageTable {
         let mut installed: BTreeMap<_, Vec<&str>> = BTreeMap::new();
         for package in self.packages.values().flatten() {
             if matches!(package.state, PackageState::Installed | PackageState::Partial) {
-                installed.entry((package.name.as_str(), package.architecture.as_str())).or_default().push(&package.version);
+                installed
+                    .entry((package.name.as_str(), package.architecture.as_str()))
+                    .or_default()
+                    .push(&package.version);
             }
         }
         installed.values_mut().for_each(|versions| versions.sort_unstable());
@@ -81,7 +87,8 @@ impl PackageTable {
     /// name.
     pub(crate) fn changes(&self, after: &Self, transaction: &Transaction) -> Vec<Changed> {
         let (before, after) = (self.installed(), after.installed());
-        let keys: std::collections::BTreeSet<_> = before.keys().chain(after.keys()).copied().collect();
+        let keys: std::collections::BTreeSet<_> =
+            before.keys().chain(after.keys()).copied().collect();
         let differing = keys.into_iter().filter(|key| before.get(key) != after.get(key));
         let versions = |versions: Option<&Vec<&str>>| versions.map(|versions| versions.join(", "));
         differing
@@ -107,8 +114,17 @@ mod tests {
     use super::*;
 
     fn package(name: &str, architecture: &str, version: &str) -> Package {
-        let (name, architecture, version) = (name.to_owned(), architecture.to_owned(), version.to_owned());
-        Package { name, architecture, version, state: PackageState::Installed, detail: None, held: false, automatic: false }
+        let (name, architecture, version) =
+            (name.to_owned(), architecture.to_owned(), version.to_owned());
+        Package {
+            name,
+            architecture,
+            version,
+            state: PackageState::Installed,
+            detail: None,
+            held: false,
+            automatic: false,
+        }
     }
 
     fn subject(name: &str, architecture: Option<&str>) -> PackageName {
@@ -127,7 +143,9 @@ mod tests {
         ];
         let table = PackageTable::new(packages, Some("amd64".into()));
         let found = |name, architecture| {
-            table.find(PackageManager::Apt, &subject(name, architecture)).map(|p| (&*p.architecture, &*p.version))
+            table
+                .find(PackageManager::Apt, &subject(name, architecture))
+                .map(|p| (&*p.architecture, &*p.version))
         };
         assert_eq!(found("libc6", None), Some(("amd64", "2.36")));
         assert_eq!(found("libc6", Some("i386")), Some(("i386", "2.36")));

@@ -3,7 +3,10 @@
 //! The outer tests start a machine, copy this test program into it, and run the steps there. In a
 //! step, `/` is the root of the machine.
 
-#![allow(clippy::disallowed_methods, reason = "tests make files and run programs, in machines of their own")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "tests make files and run programs, in machines of their own"
+)]
 
 mod steps;
 mod versions;
@@ -15,7 +18,9 @@ use host_access::{CapabilityRequest, HostInterface, Permissions, PermittedEffect
 use test_machine::repositories::{self, Manager as Repository};
 use test_machine::{Machine, Setup, System};
 
-use crate::bindings::runtime::host::packages::{self, Change, ChangeKind, Changed, Detail, Host as _, Manager, State, Subject};
+use crate::bindings::runtime::host::packages::{
+    self, Change, ChangeKind, Changed, Detail, Host as _, Manager, State, Subject,
+};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::node::Node;
@@ -28,7 +33,9 @@ fn step(machine: &Machine, name: &str, manager: &str) {
     let program = format!("/run/machine/bin/{}", program.file_name().unwrap().to_string_lossy());
     let test = format!("packages::tests::{name}");
     let manager = format!("MANAGER={manager}");
-    let finished = machine.run(&["env", &manager, &program, &test, "--exact", "--ignored", "--nocapture"]).success();
+    let finished = machine
+        .run(&["env", &manager, &program, &test, "--exact", "--ignored", "--nocapture"])
+        .success();
     assert!(finished.stdout.contains("1 passed"), "{finished}");
 }
 
@@ -126,7 +133,8 @@ fn attempt(effects: &[(&str, &[&str])]) -> HostContext {
 fn attempt_of(node: &Arc<Node>, effects: &[(&str, &[&str])]) -> HostContext {
     let capability = |verb: &&'static str| CapabilityRequest::parse("packages", verb, "*").unwrap();
     let interface = HostInterface::Packages;
-    let requested: Vec<CapabilityRequest> = interface.verbs().iter().chain(interface.maintenance()).map(capability).collect();
+    let requested: Vec<CapabilityRequest> =
+        interface.verbs().iter().chain(interface.maintenance()).map(capability).collect();
     let effect = |(name, verbs): &(&str, &[&str])| PermittedEffect {
         domain: "package".into(),
         key: name.as_bytes().to_vec(),
@@ -177,7 +185,10 @@ fn find(context: &mut HostContext, name: &str) -> packages::Observation {
 }
 
 fn summary(changed: &[Changed]) -> Vec<(String, Option<String>, Option<String>, bool)> {
-    changed.iter().map(|c| (c.name.clone(), c.before.clone(), c.after.clone(), c.requested)).collect()
+    changed
+        .iter()
+        .map(|c| (c.name.clone(), c.before.clone(), c.after.clone(), c.requested))
+        .collect()
 }
 
 fn shell(script: &str) -> String {
@@ -188,5 +199,7 @@ fn shell(script: &str) -> String {
 
 /// Returns a digest of name, mode, size and times of all files on the machine's own disk.
 fn disk_digest() -> String {
-    shell("find /etc /usr /var /root /srv -xdev | sort | tr '\\n' '\\0' | xargs -0 stat -c '%n %a %s %Y %Z' | md5sum")
+    shell(
+        "find /etc /usr /var /root /srv -xdev | sort | tr '\\n' '\\0' | xargs -0 stat -c '%n %a %s %Y %Z' | md5sum",
+    )
 }

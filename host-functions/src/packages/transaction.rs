@@ -8,7 +8,8 @@ use super::table::PackageTable;
 use super::tools::Tools;
 use super::verify_transaction::{ExtraStep, TransactionStep, check_steps, preconditions};
 use super::{
-    Changed, ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction, lock,
+    Changed, ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState,
+    PackageVerb, Transaction, lock,
 };
 use crate::error::HostCallError;
 
@@ -34,7 +35,9 @@ pub(super) fn apply(
 ) -> Result<Vec<Changed>, HostCallError> {
     let (manager, transaction) = (work.manager, work.transaction);
     let driver = manager.driver();
-    if transaction.configuration_files == ConfigurationFiles::Replace && !driver.replaces_configuration() {
+    if transaction.configuration_files == ConfigurationFiles::Replace
+        && !driver.replaces_configuration()
+    {
         let message = format!("{} cannot replace changed configuration files", manager.name());
         return Err(HostCallError::Unsupported(message));
     }
@@ -48,15 +51,24 @@ pub(super) fn apply(
     } else {
         Some(make(
             tools,
-            &TransactionJob { transaction: &Transaction { changes, ..transaction.clone() }, ..*work },
+            &TransactionJob {
+                transaction: &Transaction { changes, ..transaction.clone() },
+                ..*work
+            },
             permit,
             &before,
         )?)
     };
     let after = after.as_ref().unwrap_or(&before);
-    let installed = transaction.changes.iter().filter(|change| change.verb.installs()).map(|change| &change.subject);
-    let unmarked: Vec<PackageName> =
-        installed.filter(|subject| after.find(manager, subject).is_some_and(|package| package.automatic)).cloned().collect();
+    let installed = transaction
+        .changes
+        .iter()
+        .filter(|change| change.verb.installs())
+        .map(|change| &change.subject);
+    let unmarked: Vec<PackageName> = installed
+        .filter(|subject| after.find(manager, subject).is_some_and(|package| package.automatic))
+        .cloned()
+        .collect();
     if !unmarked.is_empty() {
         work.begun.set(true);
         driver.mark_manual(tools, &unmarked)?;
@@ -104,11 +116,17 @@ fn is_in_place(manager: PackageManager, change: &PackageChange, table: &PackageT
     let found = table.find(manager, &change.subject);
     let state = found.map_or(PackageState::NotInstalled, |package| package.state);
     let installed = found.filter(|_| state == PackageState::Installed);
-    let has_version = |version: &String| installed.is_some_and(|package| manager.compare(version, &package.version).is_eq());
+    let has_version = |version: &String| {
+        installed.is_some_and(|package| manager.compare(version, &package.version).is_eq())
+    };
     match change.verb {
         PackageVerb::Install => change.version.as_ref().map_or(installed.is_some(), has_version),
-        PackageVerb::Upgrade | PackageVerb::Downgrade => change.version.as_ref().is_some_and(has_version),
-        PackageVerb::Remove => matches!(state, PackageState::NotInstalled | PackageState::ConfigurationFiles),
+        PackageVerb::Upgrade | PackageVerb::Downgrade => {
+            change.version.as_ref().is_some_and(has_version)
+        }
+        PackageVerb::Remove => {
+            matches!(state, PackageState::NotInstalled | PackageState::ConfigurationFiles)
+        }
         PackageVerb::Purge => state == PackageState::NotInstalled,
         PackageVerb::Hold => table.is_held(&change.subject.name),
         PackageVerb::Unhold => !table.is_held(&change.subject.name),
@@ -116,7 +134,12 @@ fn is_in_place(manager: PackageManager, change: &PackageChange, table: &PackageT
 }
 
 /// Returns true if a change was made between two reads.
-pub(super) fn is_done(manager: PackageManager, change: &PackageChange, before: &PackageTable, after: &PackageTable) -> bool {
+pub(super) fn is_done(
+    manager: PackageManager,
+    change: &PackageChange,
+    before: &PackageTable,
+    after: &PackageTable,
+) -> bool {
     if change.verb != PackageVerb::Upgrade || change.version.is_some() {
         return is_in_place(manager, change, after);
     }
@@ -136,12 +159,20 @@ fn hold_again(
 ) -> Result<(), HostCallError> {
     let let_go = |change: &PackageChange| {
         let name = &change.subject.name;
-        let unheld = transaction.changes.iter().any(|other| other.verb == PackageVerb::Unhold && other.subject.name == *name);
+        let unheld = transaction
+            .changes
+            .iter()
+            .any(|other| other.verb == PackageVerb::Unhold && other.subject.name == *name);
         change.verb.installs() && before.is_held(name) && !after.is_held(name) && !unheld
     };
     let lost = transaction.changes.iter().filter(|change| let_go(change));
-    let changes: Vec<PackageChange> =
-        lost.map(|change| PackageChange { subject: change.subject.clone(), verb: PackageVerb::Hold, version: None }).collect();
+    let changes: Vec<PackageChange> = lost
+        .map(|change| PackageChange {
+            subject: change.subject.clone(),
+            verb: PackageVerb::Hold,
+            version: None,
+        })
+        .collect();
     if changes.is_empty() {
         return Ok(());
     }
@@ -189,7 +220,10 @@ pub(super) fn changes_versions(change: &PackageChange) -> bool {
 
 /// Checks the syntax of a transaction. It must have 1 to `MAX_PACKAGES` changes. Each package can
 /// have one change of its version and one of its hold.
-pub(super) fn check(manager: PackageManager, transaction: &Transaction) -> Result<(), HostCallError> {
+pub(super) fn check(
+    manager: PackageManager,
+    transaction: &Transaction,
+) -> Result<(), HostCallError> {
     let changes = &transaction.changes;
     if changes.is_empty() || changes.len() > super::MAX_PACKAGES {
         return Err(HostCallError::invalid(format!(
@@ -212,9 +246,16 @@ pub(super) fn check(manager: PackageManager, transaction: &Transaction) -> Resul
 }
 
 /// Checks the names and the version in one change.
-pub(super) fn check_change(manager: PackageManager, change: &PackageChange) -> Result<(), HostCallError> {
+pub(super) fn check_change(
+    manager: PackageManager,
+    change: &PackageChange,
+) -> Result<(), HostCallError> {
     manager.check_name(&change.subject.name)?;
-    change.subject.architecture.iter().try_for_each(|architecture| manager.check_architecture(architecture))?;
+    change
+        .subject
+        .architecture
+        .iter()
+        .try_for_each(|architecture| manager.check_architecture(architecture))?;
     change.version.iter().try_for_each(|version| manager.check_version(version))?;
     if change.version.is_some() && !change.verb.installs() {
         return Err(HostCallError::invalid(format!("`{}` does not accept a version", change.verb)));

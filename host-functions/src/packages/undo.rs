@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use super::host::tools;
 use super::transaction::{self, TransactionJob};
-use super::{ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction};
+use super::{
+    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb,
+    Transaction,
+};
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -19,10 +22,13 @@ impl HostContext {
         subject: &PackageName,
     ) -> Result<(Option<String>, bool), HostCallError> {
         let node = self.node();
-        let table = node.packages().read(&tools(node, self.deadline()), manager, std::slice::from_ref(subject), false)?.table;
-        let package = table
-            .find(manager, subject)
-            .filter(|it| !matches!(it.state, PackageState::NotInstalled | PackageState::ConfigurationFiles));
+        let table = node
+            .packages()
+            .read(&tools(node, self.deadline()), manager, std::slice::from_ref(subject), false)?
+            .table;
+        let package = table.find(manager, subject).filter(|it| {
+            !matches!(it.state, PackageState::NotInstalled | PackageState::ConfigurationFiles)
+        });
         Ok((package.map(|package| package.version.clone()), table.is_held(&subject.name)))
     }
 
@@ -33,37 +39,71 @@ impl HostContext {
         changes: &[PackageChange],
         make: impl FnOnce(&mut Self) -> Result<Vec<packages::Changed>, HostCallError>,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
-        for change in changes.iter().filter(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold)) {
-            let before = if change.verb == PackageVerb::Hold { ObjectState::Absent } else { ObjectState::Value(String::new()) };
+        for change in changes
+            .iter()
+            .filter(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold))
+        {
+            let before = if change.verb == PackageVerb::Hold {
+                ObjectState::Absent
+            } else {
+                ObjectState::Value(String::new())
+            };
             self.record_state(ObjectName::Hold(manager, change.subject.clone()), before)?;
         }
         self.record_transaction(true)?;
         let count = self.changes();
         let changed = make(self);
         for package in changed.iter().flatten() {
-            let subject = PackageName { name: package.name.clone(), architecture: package.architecture.clone() };
+            let subject = PackageName {
+                name: package.name.clone(),
+                architecture: package.architecture.clone(),
+            };
             self.record_state(
                 ObjectName::Package(manager, subject),
                 package.before.clone().map_or(ObjectState::Absent, ObjectState::Value),
             )?;
         }
-        if changed.is_ok() || (self.changes() == count && !matches!(changed, Err(HostCallError::StillAtWork(_)))) {
+        if changed.is_ok()
+            || (self.changes() == count && !matches!(changed, Err(HostCallError::StillAtWork(_))))
+        {
             self.record_transaction(false)?;
         }
         changed
     }
 
-    /// Makes exactly these changes. Fails before the first if the manager would remove another package.
-    pub(crate) fn restore_packages(&mut self, manager: PackageManager, changes: Vec<PackageChange>) -> Result<(), HostCallError> {
+    /// Makes exactly these changes. Fails before the first if the manager would remove another
+    /// package.
+    pub(crate) fn restore_packages(
+        &mut self,
+        manager: PackageManager,
+        changes: Vec<PackageChange>,
+    ) -> Result<(), HostCallError> {
         let configuration_files = ConfigurationFiles::Keep;
-        let transaction = Transaction { changes, configuration_files, change_held: true, recommends: None, start_services: true };
+        let transaction = Transaction {
+            changes,
+            configuration_files,
+            change_held: true,
+            recommends: None,
+            start_services: true,
+        };
         let restored = self.recording(manager, &transaction.changes, |context| {
             let node = Arc::clone(context.node());
-            let work = TransactionJob { manager, transaction: &transaction, file: None, begun: &Cell::new(false) };
-            let changed = transaction::apply(&tools(&node, context.deadline()), &work, &mut |extras| {
-                let other = extras.iter().find(|extra| !extra.verb.installs());
-                other.map_or(Ok(()), |other| Err(HostCallError::invalid(format!("the package `{}` would go too", other.name))))
-            });
+            let work = TransactionJob {
+                manager,
+                transaction: &transaction,
+                file: None,
+                begun: &Cell::new(false),
+            };
+            let changed =
+                transaction::apply(&tools(&node, context.deadline()), &work, &mut |extras| {
+                    let other = extras.iter().find(|extra| !extra.verb.installs());
+                    other.map_or(Ok(()), |other| {
+                        Err(HostCallError::invalid(format!(
+                            "the package `{}` would go too",
+                            other.name
+                        )))
+                    })
+                });
             node.packages().invalidate();
             if work.begun.get() {
                 context.mark_change();

@@ -23,8 +23,8 @@ pub(super) struct TransactionStep {
     pub before: Option<String>,
     /// Version after the step, or `None` if the package would be removed.
     pub after: Option<String>,
-    /// True if the package is removed because it conflicts with an installed one. Only set by managers
-    /// that remove and install in separate transactions.
+    /// True if the package is removed because it conflicts with an installed one. Only set by
+    /// managers that remove and install in separate transactions.
     pub replaced: bool,
 }
 
@@ -45,7 +45,10 @@ pub(super) fn preconditions(
     transaction: &Transaction,
     before: &PackageTable,
 ) -> Result<(), HostCallError> {
-    transaction.changes.iter().try_for_each(|change| precondition(manager, change, transaction, before))
+    transaction
+        .changes
+        .iter()
+        .try_for_each(|change| precondition(manager, change, transaction, before))
 }
 
 fn precondition(
@@ -57,7 +60,9 @@ fn precondition(
     let found = before.find(manager, &change.subject);
     let state = found.map_or(PackageState::NotInstalled, |package| package.state);
     let name = &change.subject.name;
-    let changed = |what: String| Err(HostCallError::Changed(format!("cannot {} package `{name}`: {what}", change.verb)));
+    let changed = |what: String| {
+        Err(HostCallError::Changed(format!("cannot {} package `{name}`: {what}", change.verb)))
+    };
     let installed = found.map(|package| package.version.as_str());
     let order = match (&change.version, installed) {
         (Some(requested), Some(installed)) => Some(manager.compare(requested, installed)),
@@ -74,9 +79,10 @@ fn precondition(
         (PackageVerb::Install, PackageState::Installed) => {
             changed(format!("already installed at version {}", installed.unwrap_or_default()))
         }
-        (PackageVerb::Upgrade | PackageVerb::Downgrade, PackageState::NotInstalled | PackageState::ConfigurationFiles) => {
-            changed("not installed".to_owned())
-        }
+        (
+            PackageVerb::Upgrade | PackageVerb::Downgrade,
+            PackageState::NotInstalled | PackageState::ConfigurationFiles,
+        ) => changed("not installed".to_owned()),
         (PackageVerb::Upgrade, _) if order.is_some_and(Ordering::is_le) => {
             changed(format!("already installed at version {}", installed.unwrap_or_default()))
         }
@@ -96,7 +102,10 @@ fn precondition(
 
 /// Returns true if the transaction also unholds the package.
 fn unheld(transaction: &Transaction, name: &str) -> bool {
-    transaction.changes.iter().any(|change| change.verb == PackageVerb::Unhold && change.subject.name == name)
+    transaction
+        .changes
+        .iter()
+        .any(|change| change.verb == PackageVerb::Unhold && change.subject.name == name)
 }
 
 /// Checks the planned steps against the transaction. Returns the extra steps that need a
@@ -112,7 +121,9 @@ pub(super) fn check_steps(
     before: &PackageTable,
     steps: &[TransactionStep],
 ) -> Result<Vec<ExtraStep>, HostCallError> {
-    for change in transaction.changes.iter().filter(|change| change.verb.installs() || change.verb.removes()) {
+    for change in
+        transaction.changes.iter().filter(|change| change.verb.installs() || change.verb.removes())
+    {
         answered(manager, change, before, steps)?;
     }
     let mut extras = Vec::new();
@@ -134,9 +145,20 @@ pub(super) fn check_steps(
 
 /// Returns the packages that the manager removes although the transaction does not name them for
 /// removal.
-pub(super) fn removed_besides<'s>(transaction: &'s Transaction, steps: &'s [TransactionStep]) -> impl Iterator<Item = &'s str> {
-    let is_named = |name: &str| transaction.changes.iter().any(|change| change.verb.removes() && change.subject.name == name);
-    steps.iter().filter(move |step| step.after.is_none() && !is_named(&step.name)).map(|step| step.name.as_str())
+pub(super) fn removed_besides<'s>(
+    transaction: &'s Transaction,
+    steps: &'s [TransactionStep],
+) -> impl Iterator<Item = &'s str> {
+    let is_named = |name: &str| {
+        transaction
+            .changes
+            .iter()
+            .any(|change| change.verb.removes() && change.subject.name == name)
+    };
+    steps
+        .iter()
+        .filter(move |step| step.after.is_none() && !is_named(&step.name))
+        .map(|step| step.name.as_str())
 }
 
 /// Returns the packages to remove before the others are installed. The installation itself removes
@@ -146,45 +168,77 @@ pub(super) fn removed_first<'t>(
     steps: &[TransactionStep],
 ) -> impl Iterator<Item = &'t PackageChange> {
     let is_replaced = |name: &str| steps.iter().any(|step| step.replaced && step.name == name);
-    transaction.changes.iter().filter(move |change| change.verb.removes() && !is_replaced(&change.subject.name))
+    transaction
+        .changes
+        .iter()
+        .filter(move |change| change.verb.removes() && !is_replaced(&change.subject.name))
 }
 
 /// Returns the permission that an extra step needs, or `None` if it installs or upgrades a
 /// package.
-fn required_verb(manager: PackageManager, step: &TransactionStep, before: &PackageTable) -> Option<PackageVerb> {
+fn required_verb(
+    manager: PackageManager,
+    step: &TransactionStep,
+    before: &PackageTable,
+) -> Option<PackageVerb> {
     let Some(after) = &step.after else { return Some(PackageVerb::Remove) };
     let installed = installed_version(manager, step, before)?;
     manager.compare(after, &installed).is_lt().then_some(PackageVerb::Downgrade)
 }
 
-fn installed_version(manager: PackageManager, step: &TransactionStep, before: &PackageTable) -> Option<String> {
-    let subject = super::PackageName { name: step.name.clone(), architecture: step.architecture.clone() };
-    let found =
-        before.find(manager, &subject).filter(|package| matches!(package.state, PackageState::Installed | PackageState::Partial));
+fn installed_version(
+    manager: PackageManager,
+    step: &TransactionStep,
+    before: &PackageTable,
+) -> Option<String> {
+    let subject =
+        super::PackageName { name: step.name.clone(), architecture: step.architecture.clone() };
+    let found = before
+        .find(manager, &subject)
+        .filter(|package| matches!(package.state, PackageState::Installed | PackageState::Partial));
     found.map(|package| package.version.clone()).or_else(|| step.before.clone())
 }
 
 /// Returns true if the transaction requests this step.
-fn is_asked_for(manager: PackageManager, transaction: &Transaction, step: &TransactionStep, before: &PackageTable) -> bool {
-    transaction.changes.iter().any(|change| is_about(change, step) && performs(manager, change, step, before))
+fn is_asked_for(
+    manager: PackageManager,
+    transaction: &Transaction,
+    step: &TransactionStep,
+    before: &PackageTable,
+) -> bool {
+    transaction
+        .changes
+        .iter()
+        .any(|change| is_about(change, step) && performs(manager, change, step, before))
 }
 
 fn is_about(change: &PackageChange, step: &TransactionStep) -> bool {
     let architectures = match (&change.subject.architecture, &step.architecture) {
-        (Some(requested), Some(found)) => requested == found || matches!(found.as_str(), "all" | "noarch" | "any"),
+        (Some(requested), Some(found)) => {
+            requested == found || matches!(found.as_str(), "all" | "noarch" | "any")
+        }
         _ => true,
     };
     change.subject.name == step.name && architectures
 }
 
 /// Returns true if a step makes a change. Both must be for the same package.
-fn performs(manager: PackageManager, change: &PackageChange, step: &TransactionStep, before: &PackageTable) -> bool {
+fn performs(
+    manager: PackageManager,
+    change: &PackageChange,
+    step: &TransactionStep,
+    before: &PackageTable,
+) -> bool {
     match (change.verb, &step.after) {
         (PackageVerb::Remove | PackageVerb::Purge, after) => after.is_none(),
         (PackageVerb::Hold | PackageVerb::Unhold, _) | (_, None) => false,
         (verb, Some(after)) => {
-            let versions = change.version.as_ref().is_none_or(|requested| manager.compare(requested, after) == Ordering::Equal);
-            let order = installed_version(manager, step, before).map(|installed| manager.compare(after, &installed));
+            let versions = change
+                .version
+                .as_ref()
+                .is_none_or(|requested| manager.compare(requested, after) == Ordering::Equal);
+            let order = installed_version(manager, step, before)
+                .map(|installed| manager.compare(after, &installed));
             let direction = match verb {
                 PackageVerb::Upgrade => order.is_some_and(Ordering::is_gt),
                 PackageVerb::Downgrade => order.is_some_and(Ordering::is_lt),
@@ -208,11 +262,19 @@ fn answered(
     }
     let version = change.version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
     let name = &change.subject.name;
-    let does_instead: Vec<String> = steps.iter().filter(|step| step.name == *name).map(describe_step).collect();
+    let does_instead: Vec<String> =
+        steps.iter().filter(|step| step.name == *name).map(describe_step).collect();
     if change.verb == PackageVerb::Upgrade && change.version.is_none() && does_instead.is_empty() {
-        return Err(HostCallError::Changed(format!("{} offers no higher version of package `{name}`", manager.name())));
+        return Err(HostCallError::Changed(format!(
+            "{} offers no higher version of package `{name}`",
+            manager.name()
+        )));
     }
-    let instead = if does_instead.is_empty() { "leave it unchanged".to_owned() } else { does_instead.join(" and ") };
+    let instead = if does_instead.is_empty() {
+        "leave it unchanged".to_owned()
+    } else {
+        does_instead.join(" and ")
+    };
     Err(HostCallError::Unsupported(format!(
         "{} does not {} package `{name}`{version} as requested: it would {instead}",
         manager.name(),
@@ -273,10 +335,17 @@ mod tests {
     }
 
     fn step(name: &str, after: Option<&str>) -> TransactionStep {
-        TransactionStep { name: name.into(), after: after.map(str::to_owned), ..TransactionStep::default() }
+        TransactionStep {
+            name: name.into(),
+            after: after.map(str::to_owned),
+            ..TransactionStep::default()
+        }
     }
 
-    fn check_plan(changes: Vec<PackageChange>, steps: &[TransactionStep]) -> Result<Vec<ExtraStep>, HostCallError> {
+    fn check_plan(
+        changes: Vec<PackageChange>,
+        steps: &[TransactionStep],
+    ) -> Result<Vec<ExtraStep>, HostCallError> {
         check_steps(PackageManager::Apt, &transaction(changes), &before(), steps)
     }
 
@@ -284,8 +353,17 @@ mod tests {
     fn judge_returns_extra_removals_and_downgrades() {
         let install = || vec![change(PackageVerb::Install, "nginx", None)];
         let nginx = step("nginx", Some("1.22"));
-        assert_eq!(check_plan(install(), &[nginx.clone(), step("libx", Some("1")), step("lib", Some("6"))]).unwrap(), []);
-        let removes = check_plan(install(), &[nginx.clone(), step("apache2", None), step("lib", Some("4"))]).unwrap();
+        assert_eq!(
+            check_plan(
+                install(),
+                &[nginx.clone(), step("libx", Some("1")), step("lib", Some("6"))]
+            )
+            .unwrap(),
+            []
+        );
+        let removes =
+            check_plan(install(), &[nginx.clone(), step("apache2", None), step("lib", Some("4"))])
+                .unwrap();
         let expected = [
             ExtraStep { name: "apache2".into(), verb: PackageVerb::Remove },
             ExtraStep { name: "lib".into(), verb: PackageVerb::Downgrade },
@@ -297,22 +375,48 @@ mod tests {
 
     #[test]
     fn judge_rejects_other_package_or_version() {
-        let pattern = check_plan(vec![change(PackageVerb::Install, "dem.", None)], &[step("demo", Some("2.0"))]);
-        assert!(matches!(pattern, Err(HostCallError::Unsupported(text)) if text.contains("would leave it unchanged")));
-        let other = check_plan(vec![change(PackageVerb::Upgrade, "demo", Some("2.0"))], &[step("demo", Some("3.0"))]);
-        assert!(matches!(other, Err(HostCallError::Unsupported(text)) if text.contains("it would install version 3.0")));
-        let removed = check_plan(vec![change(PackageVerb::Install, "demo-", None)], &[step("demo", None)]);
+        let pattern = check_plan(
+            vec![change(PackageVerb::Install, "dem.", None)],
+            &[step("demo", Some("2.0"))],
+        );
+        assert!(
+            matches!(pattern, Err(HostCallError::Unsupported(text)) if text.contains("would leave it unchanged"))
+        );
+        let other = check_plan(
+            vec![change(PackageVerb::Upgrade, "demo", Some("2.0"))],
+            &[step("demo", Some("3.0"))],
+        );
+        assert!(
+            matches!(other, Err(HostCallError::Unsupported(text)) if text.contains("it would install version 3.0"))
+        );
+        let removed =
+            check_plan(vec![change(PackageVerb::Install, "demo-", None)], &[step("demo", None)]);
         assert!(removed.is_err(), "a name that a manager takes for a removal");
-        let backwards = check_plan(vec![change(PackageVerb::Upgrade, "demo", None)], &[step("demo", Some("0.9"))]);
+        let backwards = check_plan(
+            vec![change(PackageVerb::Upgrade, "demo", None)],
+            &[step("demo", Some("0.9"))],
+        );
         assert!(backwards.is_err(), "an upgrade goes up");
-        assert_eq!(check_plan(vec![change(PackageVerb::Upgrade, "demo", None)], &[step("demo", Some("1.1"))]).unwrap(), []);
-        assert_eq!(check_plan(vec![change(PackageVerb::Remove, "demo", None)], &[step("demo", None)]).unwrap(), []);
+        assert_eq!(
+            check_plan(
+                vec![change(PackageVerb::Upgrade, "demo", None)],
+                &[step("demo", Some("1.1"))]
+            )
+            .unwrap(),
+            []
+        );
+        assert_eq!(
+            check_plan(vec![change(PackageVerb::Remove, "demo", None)], &[step("demo", None)])
+                .unwrap(),
+            []
+        );
     }
 
     #[test]
     fn preconditions_reject_changed_package_state() {
-        let is_rejected =
-            |change: PackageChange| preconditions(PackageManager::Apt, &transaction(vec![change]), &before()).is_err();
+        let is_rejected = |change: PackageChange| {
+            preconditions(PackageManager::Apt, &transaction(vec![change]), &before()).is_err()
+        };
         assert!(is_rejected(change(PackageVerb::Install, "demo", None)), "installed already");
         assert!(is_rejected(change(PackageVerb::Upgrade, "nginx", None)), "not installed");
         assert!(is_rejected(change(PackageVerb::Upgrade, "demo", Some("1.0"))), "at it already");
@@ -323,7 +427,10 @@ mod tests {
             !is_rejected(change(PackageVerb::Upgrade, "demo", Some("1.1")))
                 && !is_rejected(change(PackageVerb::Hold, "nginx", None))
         );
-        let let_go = vec![change(PackageVerb::Unhold, "fixed", None), change(PackageVerb::Upgrade, "fixed", Some("2"))];
+        let let_go = vec![
+            change(PackageVerb::Unhold, "fixed", None),
+            change(PackageVerb::Upgrade, "fixed", Some("2")),
+        ];
         preconditions(PackageManager::Apt, &transaction(let_go), &before()).unwrap();
     }
 }

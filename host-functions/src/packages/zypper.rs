@@ -60,7 +60,10 @@ const LOCKED: i32 = 7;
 /// Creates a zypper command that waits for the lock. Otherwise a query of one resource would fail
 /// during a transaction of another.
 fn zypper(mode: ToolMode, arguments: &[&str]) -> ToolInvocation {
-    ToolInvocation { environment: &[("ZYPP_LOCK_TIMEOUT", "3600")], ..ToolInvocation::new(mode, ZYPPER, arguments) }
+    ToolInvocation {
+        environment: &[("ZYPP_LOCK_TIMEOUT", "3600")],
+        ..ToolInvocation::new(mode, ZYPPER, arguments)
+    }
 }
 
 /// Driver for zypper.
@@ -72,7 +75,11 @@ impl Driver for Zypper {
         let locks = tools.root().read_file(b"/etc/zypp/locks", 1024 * 1024)?.unwrap_or_default();
         let locks = String::from_utf8_lossy(&locks).into_owned();
         table.hold(|name| {
-            locks.lines().any(|line| line.trim().strip_prefix("solvable_name:").is_some_and(|locked| locked.trim() == name))
+            locks.lines().any(|line| {
+                line.trim()
+                    .strip_prefix("solvable_name:")
+                    .is_some_and(|locked| locked.trim() == name)
+            })
         });
         let automatic = automatic(tools)?;
         let automatic: BTreeSet<&str> = automatic.lines().collect();
@@ -81,13 +88,28 @@ impl Driver for Zypper {
     }
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
-        let finished = tools.run(&zypper(ToolMode::Read, &QUIET).and(["search", "-s", "-t", "package"]).scratch(SCRATCH))?;
+        let finished = tools.run(
+            &zypper(ToolMode::Read, &QUIET).and(["search", "-s", "-t", "package"]).scratch(SCRATCH),
+        )?;
         Ok(solvables(&finished.text()).map(|solvable| format!("{}\n", solvable.name)).collect())
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
-        let invocation = zypper(ToolMode::Read, &QUIET).and(["search", "-s", "--match-exact", "-t", "package", "--"]);
-        let finished = tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())).scratch(SCRATCH))?;
+    fn offers(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<Vec<PackageOffer>, HostCallError> {
+        let invocation = zypper(ToolMode::Read, &QUIET).and([
+            "search",
+            "-s",
+            "--match-exact",
+            "-t",
+            "package",
+            "--",
+        ]);
+        let finished = tools.run(
+            &invocation.and(subjects.iter().map(|subject| subject.name.clone())).scratch(SCRATCH),
+        )?;
         match finished.code {
             Some(0) => {}
             Some(UNKNOWN | 6) => return Ok(vec![PackageOffer::default(); subjects.len()]),
@@ -105,33 +127,54 @@ impl Driver for Zypper {
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         // The simulation may remove conflicting packages. `judge` checks these removals
         // afterwards.
-        simulated(tools, install(transaction, &["--force-resolution", "--dry-run"]).and(words(transaction)))
+        simulated(
+            tools,
+            install(transaction, &["--force-resolution", "--dry-run"]).and(words(transaction)),
+        )
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+    fn execute(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        steps: &[TransactionStep],
+    ) -> Result<(), HostCallError> {
         lock(tools, transaction, PackageVerb::Unhold, "removelock")?;
         if transaction.changes.iter().any(changes_versions) {
             let removes = removed_besides(transaction, steps).next().is_some();
             let resolution = if removes { "--force-resolution" } else { "--no-force-resolution" };
             changed(
                 tools,
-                ToolInvocation { mode: ToolMode::Change, ..install(transaction, &[resolution]).and(words(transaction)) },
+                ToolInvocation {
+                    mode: ToolMode::Change,
+                    ..install(transaction, &[resolution]).and(words(transaction))
+                },
             )?;
         }
         lock(tools, transaction, PackageVerb::Hold, "addlock")
     }
 
     /// Removes the packages from libzypp's list of automatic ones. zypper has no command for this.
-    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+    fn mark_manual(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<(), HostCallError> {
         let line = |subject: &PackageName| format!("-e/^{}$/d", subject.name.replace('.', "\\."));
-        let invocation = ToolInvocation::new(ToolMode::Change, SED, &["-i"]).and(subjects.iter().map(line)).and([AUTOMATIC]);
+        let invocation = ToolInvocation::new(ToolMode::Change, SED, &["-i"])
+            .and(subjects.iter().map(line))
+            .and([AUTOMATIC]);
         let finished = tools.run(&invocation)?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("sed")) }
     }
 
-    /// Also trusts the keys that repositories declare. Without a user to ask, zypper would reject them.
+    /// Also trusts the keys that repositories declare. Without a user to ask, zypper would reject
+    /// them.
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        let exported = tools.run(&zypper(ToolMode::Read, &["--non-interactive", "repos", "--export", "-"]).scratch(SCRATCH))?;
+        let exported = tools.run(
+            &zypper(ToolMode::Read, &["--non-interactive", "repos", "--export", "-"])
+                .scratch(SCRATCH),
+        )?;
         let keys = declared_keys(&exported.text());
         if !keys.is_empty() {
             rpm::import_keys(tools, keys)?;
@@ -142,7 +185,11 @@ impl Driver for Zypper {
     /// Each word matches the metadata file of one kind of repository.
     fn index(&self) -> PackageIndex {
         let dated = FetchTimeSource::Files(&["repomd.xml", "content", "cookie"]);
-        PackageIndex { directories: &["/var/cache/zypp/raw"], dated, sources: &["/etc/zypp/repos.d"] }
+        PackageIndex {
+            directories: &["/var/cache/zypp/raw"],
+            dated,
+            sources: &["/etc/zypp/repos.d"],
+        }
     }
 
     fn lock_files(&self) -> &'static [&'static str] {
@@ -159,11 +206,21 @@ impl Driver for Zypper {
         path: &str,
         transaction: &Transaction,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        simulated(tools, install(transaction, &["--no-force-resolution", "--dry-run", "--allow-unsigned-rpm"]).and(["--", path]))
+        simulated(
+            tools,
+            install(transaction, &["--no-force-resolution", "--dry-run", "--allow-unsigned-rpm"])
+                .and(["--", path]),
+        )
     }
 
-    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
-        let invocation = install(transaction, &["--no-force-resolution", "--allow-unsigned-rpm"]).and(["--", path]);
+    fn execute_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        transaction: &Transaction,
+    ) -> Result<(), HostCallError> {
+        let invocation = install(transaction, &["--no-force-resolution", "--allow-unsigned-rpm"])
+            .and(["--", path]);
         changed(tools, ToolInvocation { mode: ToolMode::Change, ..invocation })
     }
 
@@ -174,9 +231,15 @@ impl Driver for Zypper {
 
 fn install(transaction: &Transaction, more: &[&str]) -> ToolInvocation {
     let downgrades = transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade);
-    let recommends = transaction.recommends.map(|enabled| if enabled { "--recommends" } else { "--no-recommends" });
+    let recommends = transaction
+        .recommends
+        .map(|enabled| if enabled { "--recommends" } else { "--no-recommends" });
     let invocation = zypper(ToolMode::Read, &QUIET).and(["install", "--auto-agree-with-licenses"]);
-    invocation.and(more.iter().copied()).and(downgrades.then_some("--oldpackage")).and(recommends).scratch(SCRATCH)
+    invocation
+        .and(more.iter().copied())
+        .and(downgrades.then_some("--oldpackage"))
+        .and(recommends)
+        .scratch(SCRATCH)
 }
 
 /// Returns `--` and one argument for each change. A `!` before the name means removal.
@@ -186,7 +249,12 @@ fn words(transaction: &Transaction) -> Vec<String> {
 }
 
 fn word(change: &PackageChange) -> String {
-    let architecture = change.subject.architecture.as_ref().map(|architecture| format!(".{architecture}")).unwrap_or_default();
+    let architecture = change
+        .subject
+        .architecture
+        .as_ref()
+        .map(|architecture| format!(".{architecture}"))
+        .unwrap_or_default();
     let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
     let removes = if change.verb.removes() { "!" } else { "" };
     format!("{removes}{}{architecture}{version}", change.subject.name)
@@ -202,8 +270,15 @@ fn automatic(tools: &dyn Tools) -> Result<String, HostCallError> {
 /// Returns the versions of a subject that the repositories offer.
 fn offered(text: &str, subject: &PackageName) -> PackageOffer {
     let rows = solvables(text).filter(|solvable| {
-        let fits = |found: &str| subject.architecture.as_deref().is_none_or(|requested| requested == found || found == "noarch");
-        solvable.name == subject.name && fits(solvable.architecture) && solvable.repository != "(System Packages)"
+        let fits = |found: &str| {
+            subject
+                .architecture
+                .as_deref()
+                .is_none_or(|requested| requested == found || found == "noarch")
+        };
+        solvable.name == subject.name
+            && fits(solvable.architecture)
+            && solvable.repository != "(System Packages)"
     });
     rpm::offer(rows.map(|solvable| rpm::plain(solvable.edition)).collect())
 }
@@ -228,7 +303,8 @@ fn solvable(text: &str) -> Option<Solvable<'_>> {
         let (_, value) = element.split_once(&format!("{name}=\""))?;
         value.split_once('"').map(|(value, _)| value)
     };
-    let kind = attribute(" kind").or_else(|| element.strip_prefix("type=\"").and_then(|rest| rest.split('"').next()));
+    let kind = attribute(" kind")
+        .or_else(|| element.strip_prefix("type=\"").and_then(|rest| rest.split('"').next()));
     (kind == Some("package")).then_some(())?;
     Some(Solvable {
         name: attribute("name")?,
@@ -245,7 +321,10 @@ fn summary(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     while let Some((_, after)) = rest.split_once("<to-") {
         let name = format!("to-{}", after.split('>').next().unwrap_or_default());
         let (_, installs) = PARTS.iter().find(|(part, _)| *part == name).ok_or_else(|| {
-            HostCallError::Other(format!("unexpected element in the output of `zypper`: {}", host_access::text::escape(&name)))
+            HostCallError::Other(format!(
+                "unexpected element in the output of `zypper`: {}",
+                host_access::text::escape(&name)
+            ))
         })?;
         let (part, left) = after
             .split_once(&format!("</{name}>"))
@@ -261,7 +340,10 @@ fn summary(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     Ok(steps)
 }
 
-fn simulated(tools: &dyn Tools, invocation: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
+fn simulated(
+    tools: &dyn Tools,
+    invocation: ToolInvocation,
+) -> Result<Vec<TransactionStep>, HostCallError> {
     let finished = tools.run(&invocation)?;
     match finished.code {
         Some(code) if DONE.contains(&code) => summary(&finished.text()),
@@ -272,7 +354,9 @@ fn simulated(tools: &dyn Tools, invocation: ToolInvocation) -> Result<Vec<Transa
 
 /// Returns the files with the keys of all enabled repositories.
 fn declared_keys(exported: &str) -> BTreeSet<String> {
-    let enabled = exported.split("\n[").filter(|repository| repository.lines().any(|line| line == "enabled=1"));
+    let enabled = exported
+        .split("\n[")
+        .filter(|repository| repository.lines().any(|line| line == "enabled=1"));
     let keys = enabled.flat_map(str::lines).filter_map(|line| line.strip_prefix("gpgkey=file:"));
     keys.map(|path| format!("/{}", path.trim_start_matches('/'))).collect()
 }
@@ -287,26 +371,45 @@ fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCall
 }
 
 fn failure(finished: &ToolOutput) -> HostCallError {
-    let with_messages = ToolOutput { code: finished.code, stdout: Vec::new(), stderr: messages(finished).into_bytes() };
+    let with_messages = ToolOutput {
+        code: finished.code,
+        stdout: Vec::new(),
+        stderr: messages(finished).into_bytes(),
+    };
     with_messages.failure("zypper")
 }
 
 /// Returns zypper's error messages.
 fn messages(finished: &ToolOutput) -> String {
     let text = finished.text();
-    let errors =
-        text.split("<message type=\"error\">").skip(1).filter_map(|rest| rest.split_once('<').map(|(message, _)| message));
-    let problems = text.split("<description>Problem: ").skip(1).filter_map(|rest| rest.lines().next());
+    let errors = text
+        .split("<message type=\"error\">")
+        .skip(1)
+        .filter_map(|rest| rest.split_once('<').map(|(message, _)| message));
+    let problems =
+        text.split("<description>Problem: ").skip(1).filter_map(|rest| rest.lines().next());
     errors.chain(problems).collect::<Vec<_>>().join("; ")
 }
 
-fn lock(tools: &dyn Tools, transaction: &Transaction, verb: PackageVerb, command: &str) -> Result<(), HostCallError> {
-    let named: Vec<String> =
-        transaction.changes.iter().filter(|change| change.verb == verb).map(|change| change.subject.name.clone()).collect();
+fn lock(
+    tools: &dyn Tools,
+    transaction: &Transaction,
+    verb: PackageVerb,
+    command: &str,
+) -> Result<(), HostCallError> {
+    let named: Vec<String> = transaction
+        .changes
+        .iter()
+        .filter(|change| change.verb == verb)
+        .map(|change| change.subject.name.clone())
+        .collect();
     if named.is_empty() {
         return Ok(());
     }
-    changed(tools, zypper(ToolMode::Change, &QUIET).and([command, "-t", "package", "--"]).and(named))
+    changed(
+        tools,
+        zypper(ToolMode::Change, &QUIET).and([command, "-t", "package", "--"]).and(named),
+    )
 }
 
 #[cfg(test)]
@@ -317,7 +420,10 @@ mod tests {
     fn only_enabled_repositories_declare_keys() {
         let exported = "[a]\nenabled=1\ngpgkey=file:/etc/a\n\n[b]\nenabled=0\ngpgkey=file:/etc/b\n\n[c]\nenabled=1\n\
                         gpgkey=file:///etc/c\n\n[d]\nenabled=1\ngpgkey=https://example.org/d\n";
-        assert_eq!(declared_keys(exported), BTreeSet::from(["/etc/a".to_owned(), "/etc/c".to_owned()]));
+        assert_eq!(
+            declared_keys(exported),
+            BTreeSet::from(["/etc/a".to_owned(), "/etc/c".to_owned()])
+        );
     }
 
     #[test]
@@ -326,7 +432,8 @@ mod tests {
             edition-old=\"2.0-1\" arch-old=\"noarch\" summary=\"a &lt;b&gt; name=&quot;x&quot;\">\n<description>demo</description></solvable>\n</to-downgrade>\
             <to-remove><solvable type=\"package\" name=\"old\" edition=\"2.0-1\" arch=\"x86_64\" summary=\"demo\"/></to-remove></install-summary>";
         let steps = summary(text).unwrap();
-        let versions: Vec<_> = steps.iter().map(|step| (step.name.as_str(), step.after.as_deref())).collect();
+        let versions: Vec<_> =
+            steps.iter().map(|step| (step.name.as_str(), step.after.as_deref())).collect();
         assert_eq!(versions, [("demo", Some("1.0-1")), ("old", None)]);
         assert!(summary("<install-summary><to-frobnicate></to-frobnicate>").is_err());
         assert!(summary("nothing").unwrap().is_empty());

@@ -108,13 +108,17 @@ impl Command {
     /// argument.
     pub fn line(&self) -> Vec<Option<String>> {
         let program = String::from_utf8_lossy(self.program.as_bytes()).into_owned();
-        std::iter::once(Some(program)).chain(self.arguments.iter().map(CommandText::plain)).collect()
+        std::iter::once(Some(program))
+            .chain(self.arguments.iter().map(CommandText::plain))
+            .collect()
     }
 
     /// Returns the environment variables that need a grant.
     pub(super) fn variables_to_grant(&self) -> Vec<EnvironmentVariable> {
-        let variables =
-            self.environment.iter().map(|(name, text)| EnvironmentVariable { name: name.clone(), value: text.plain() });
+        let variables = self
+            .environment
+            .iter()
+            .map(|(name, text)| EnvironmentVariable { name: name.clone(), value: text.plain() });
         variables.filter(|variable| !variable.is_harmless()).collect()
     }
 
@@ -125,7 +129,9 @@ impl Command {
             display_line.push(' ');
             match argument {
                 CommandText::Plain(text) if text.is_empty() => display_line.push_str("''"),
-                CommandText::Plain(text) => display_line.push_str(&escape(&truncate(text.clone(), 200))),
+                CommandText::Plain(text) => {
+                    display_line.push_str(&escape(&truncate(text.clone(), 200)))
+                }
                 CommandText::Secret(_) => display_line.push_str("(sensitive)"),
             }
             if display_line.len() > 512 {
@@ -142,8 +148,11 @@ impl Command {
         within("sockets", self.sockets.len(), MAX_SOCKETS)?;
         within("bytes of text", self.text_length(), MAX_TEXT)?;
         within("bytes of output", self.output_limit as usize, MAX_OUTPUT as usize)?;
-        if std::str::from_utf8(self.program.as_bytes()).is_err() || self.program.as_bytes() == b"/" {
-            return Err(HostCallError::invalid("the path of the program must be UTF-8 and name a file"));
+        if std::str::from_utf8(self.program.as_bytes()).is_err() || self.program.as_bytes() == b"/"
+        {
+            return Err(HostCallError::invalid(
+                "the path of the program must be UTF-8 and name a file",
+            ));
         }
         let mut names = BTreeSet::new();
         for (name, _) in &self.environment {
@@ -154,18 +163,29 @@ impl Command {
                 )));
             }
         }
-        let without_input = self.arguments.iter().chain(self.environment.iter().map(|(_, value)| value));
-        if without_input.into_iter().any(|text| matches!(text, CommandText::Plain(text) if text.contains('\0'))) {
-            return Err(HostCallError::invalid("an argument or an environment variable contains a NUL byte"));
+        let without_input =
+            self.arguments.iter().chain(self.environment.iter().map(|(_, value)| value));
+        if without_input
+            .into_iter()
+            .any(|text| matches!(text, CommandText::Plain(text) if text.contains('\0')))
+        {
+            return Err(HostCallError::invalid(
+                "an argument or an environment variable contains a NUL byte",
+            ));
         }
         match self.umask {
-            Some(umask) if umask > 0o777 => Err(HostCallError::invalid("the umask must be at most 0o777")),
+            Some(umask) if umask > 0o777 => {
+                Err(HostCallError::invalid("the umask must be at most 0o777"))
+            }
             _ => Ok(()),
         }
     }
 
     fn texts(&self) -> impl Iterator<Item = &CommandText> {
-        self.arguments.iter().chain(self.environment.iter().map(|(_, value)| value)).chain(&self.stdin)
+        self.arguments
+            .iter()
+            .chain(self.environment.iter().map(|(_, value)| value))
+            .chain(&self.stdin)
     }
 
     fn text_length(&self) -> usize {
@@ -180,7 +200,9 @@ fn within(what: &str, count: usize, most: usize) -> Result<(), HostCallError> {
     if count <= most {
         Ok(())
     } else {
-        Err(HostCallError::TooLarge(format!("{count} {what} exceed the limit of {most} for a program")))
+        Err(HostCallError::TooLarge(format!(
+            "{count} {what} exceed the limit of {most} for a program"
+        )))
     }
 }
 
@@ -189,7 +211,8 @@ mod tests {
     use super::*;
 
     fn command(arguments: &[&str]) -> Command {
-        let arguments = arguments.iter().map(|text| CommandText::Plain((*text).to_owned())).collect();
+        let arguments =
+            arguments.iter().map(|text| CommandText::Plain((*text).to_owned())).collect();
         Command::new(NodePath::parse(b"/bin/x".to_vec()).unwrap(), arguments)
     }
 
@@ -200,7 +223,12 @@ mod tests {
             Command { environment, ..command(&["a"]) }.check()
         };
         assert!(with("A", "").is_ok());
-        assert!(with("", "x").is_err() && with("A=", "x").is_err() && with("A\0", "x").is_err() && with("A", "\0").is_err());
+        assert!(
+            with("", "x").is_err()
+                && with("A=", "x").is_err()
+                && with("A\0", "x").is_err()
+                && with("A", "\0").is_err()
+        );
         assert!(command(&["\0"]).check().is_err());
         let twice = vec![("A".to_owned(), CommandText::Plain(String::new())); 2];
         assert!(Command { environment: twice, ..command(&[]) }.check().is_err());
@@ -217,7 +245,10 @@ mod tests {
         };
         assert!(error(command(&vec!["a"; MAX_ARGUMENTS + 1])).contains("arguments"));
         assert!(error(command(&[&"a".repeat(MAX_TEXT + 1)])).contains("bytes of text"));
-        assert!(error(Command { output_limit: MAX_OUTPUT + 1, ..command(&[]) }).contains("bytes of output"));
+        assert!(
+            error(Command { output_limit: MAX_OUTPUT + 1, ..command(&[]) })
+                .contains("bytes of output")
+        );
     }
 
     #[test]

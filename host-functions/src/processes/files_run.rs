@@ -3,7 +3,9 @@
 
 use host_access::objects::pattern::words;
 use host_access::text::escape_bytes;
-use host_access::{AccessRequest, DenialRule, Domain, MAX_NAME, MAX_PATH, NamePattern, NodePath, ProgramInputs};
+use host_access::{
+    AccessRequest, DenialRule, Domain, MAX_NAME, MAX_PATH, NamePattern, NodePath, ProgramInputs,
+};
 use rustix::fs::{FileType, OFlags};
 
 use super::Command;
@@ -14,13 +16,18 @@ use crate::tree::identity::FileIdentity;
 use crate::tree::resolve::{self, PathTarget};
 
 impl HostContext {
-    /// Checks the program of an authorized command, and for `run` its directory and the absolute paths
-    /// in its arguments. Policy must not deny them, and a module that is not built in must not be able to
-    /// write them.
-    pub(super) fn check_files_run(&mut self, request: &AccessRequest, command: &Command) -> Result<(), HostCallError> {
+    /// Checks the program of an authorized command, and for `run` its directory and the absolute
+    /// paths in its arguments. Policy must not deny them, and a module that is not built in must
+    /// not be able to write them.
+    pub(super) fn check_files_run(
+        &mut self,
+        request: &AccessRequest,
+        command: &Command,
+    ) -> Result<(), HostCallError> {
         let permissions = self.permissions();
         let is_foreign = !permissions.grant.builtin;
-        let denied = permissions.grant.objects.deny.get(&Domain::Process).cloned().unwrap_or_default();
+        let denied =
+            permissions.grant.objects.deny.get(&Domain::Process).cloned().unwrap_or_default();
         if !is_foreign && denied.is_empty() {
             return Ok(());
         }
@@ -29,18 +36,30 @@ impl HostContext {
             CommandText::Plain(text) => Some(text.as_str()),
             CommandText::Secret(_) => None,
         });
-        let paths = arguments.flat_map(words).filter(|word| word.starts_with('/')).map(str::as_bytes);
-        let paths = paths.chain(command.directory.as_ref().map(NodePath::as_bytes)).filter(|_| verb == "run");
+        let paths =
+            arguments.flat_map(words).filter(|word| word.starts_with('/')).map(str::as_bytes);
+        let paths = paths
+            .chain(command.directory.as_ref().map(NodePath::as_bytes))
+            .filter(|_| verb == "run");
         for path in std::iter::once(command.program.as_bytes()).chain(paths) {
             let Some(found) = self.find(path)? else { continue };
             if let Some(pattern) = self.denying(&denied, path, &found) {
-                return Err(self.deny(request, DenialRule::PolicyDenies { pattern: pattern.to_string() }));
+                return Err(
+                    self.deny(request, DenialRule::PolicyDenies { pattern: pattern.to_string() })
+                );
             }
             let files = &self.permissions().grant.files;
             if is_foreign && files.may_write(&found.path, found.is_directory) {
-                let missing = Some(format!("the file `{}`, which the module may write", escape_bytes(&found.path)));
-                let rule =
-                    DenialRule::CommandNotGranted { verb, arguments: command.line(), inputs: ProgramInputs::default(), missing };
+                let missing = Some(format!(
+                    "the file `{}`, which the module may write",
+                    escape_bytes(&found.path)
+                ));
+                let rule = DenialRule::CommandNotGranted {
+                    verb,
+                    arguments: command.line(),
+                    inputs: ProgramInputs::default(),
+                    missing,
+                };
                 return Err(self.deny(request, rule));
             }
         }
@@ -48,9 +67,14 @@ impl HostContext {
     }
 
     /// Returns the pattern of `denied` that covers the program `found` at `path`: by its path after
-    /// links, or because it is the same file. Some programs, such as busybox, do something else under
-    /// each name. If a denied name is a link to such a file, only that name is denied.
-    fn denying(&self, denied: &[NamePattern], path: &[u8], found: &ResolvedFile) -> Option<NamePattern> {
+    /// links, or because it is the same file. Some programs, such as busybox, do something else
+    /// under each name. If a denied name is a link to such a file, only that name is denied.
+    fn denying(
+        &self,
+        denied: &[NamePattern],
+        path: &[u8],
+        found: &ResolvedFile,
+    ) -> Option<NamePattern> {
         let real_path = String::from_utf8_lossy(&found.path);
         let is_same = |pattern: &&NamePattern| {
             let name = pattern.as_str();
@@ -62,7 +86,8 @@ impl HostContext {
             }
             let Ok(Some(other)) = self.find(name.as_bytes()) else { return false };
             let is_program = base_name(&other.path) == base_name(name.as_bytes());
-            other.identity == found.identity && (is_program || base_name(path) == base_name(name.as_bytes()))
+            other.identity == found.identity
+                && (is_program || base_name(path) == base_name(name.as_bytes()))
         };
         denied.iter().find(is_same).cloned()
     }
@@ -70,12 +95,15 @@ impl HostContext {
     /// Returns the object at `path`. `None` if there is none.
     fn find(&self, path: &[u8]) -> Result<Option<ResolvedFile>, HostCallError> {
         // An argument may look like a path, but be too long for one.
-        if path.len() > MAX_PATH || path.split(|byte| *byte == b'/').any(|name| name.len() > MAX_NAME) {
+        if path.len() > MAX_PATH
+            || path.split(|byte| *byte == b'/').any(|name| name.len() > MAX_NAME)
+        {
             return Ok(None);
         }
         match resolve::open(self.node().root(), path, OFlags::PATH)? {
             PathTarget::Opened { fd, path } => {
-                let stat = rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, "accessing a program"))?;
+                let stat = rustix::fs::fstat(&fd)
+                    .map_err(|errno| HostCallError::system(errno, "accessing a program"))?;
                 let is_directory = FileType::from_raw_mode(stat.st_mode).is_dir();
                 Ok(Some(ResolvedFile { identity: FileIdentity::of(&stat), path, is_directory }))
             }

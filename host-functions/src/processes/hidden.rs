@@ -32,7 +32,8 @@ impl HostContext {
         Ok(hidden)
     }
 
-    /// Returns the value for [`PrivateCopy::known_secret_files`](super::native::PrivateCopy): `None` if no run has written a secret.
+    /// Returns the value for [`PrivateCopy::known_secret_files`](super::native::PrivateCopy):
+    /// `None` if no run has written a secret.
     pub(super) fn known_secret_files(&self) -> Option<Vec<PathBuf>> {
         let files = self.node().secret_files();
         (!files.paths().is_empty()).then(|| files.existing(self.node().root()))
@@ -46,8 +47,8 @@ impl HostContext {
     }
 }
 
-/// Returns the existing objects that `pattern` covers, as paths of the node. A `**` covers the whole
-/// directory before it.
+/// Returns the existing objects that `pattern` covers, as paths of the node. A `**` covers the
+/// whole directory before it.
 fn matching(root: &Path, pattern: &PathPattern) -> Vec<PathBuf> {
     let mut found = vec![PathBuf::from("/")];
     for part in pattern.as_str().split('/').filter(|part| !part.is_empty()) {
@@ -56,7 +57,11 @@ fn matching(root: &Path, pattern: &PathPattern) -> Vec<PathBuf> {
         }
         found = match part.contains('*') {
             false => found.into_iter().map(|directory| directory.join(part)).collect(),
-            true => found.iter().flat_map(|directory| entries(root, directory, part)).take(MAX_FOUND + 1).collect(),
+            true => found
+                .iter()
+                .flat_map(|directory| entries(root, directory, part))
+                .take(MAX_FOUND + 1)
+                .collect(),
         };
         if found.len() > MAX_FOUND {
             found = vec![PathBuf::from(std::ffi::OsString::from_vec(pattern.literal_directory()))];
@@ -67,11 +72,17 @@ fn matching(root: &Path, pattern: &PathPattern) -> Vec<PathBuf> {
 }
 
 /// Returns the entries of a directory whose names match `part`.
-#[expect(clippy::disallowed_methods, reason = "reads names for the host itself, which it does not return to a guest")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "reads names for the host itself, which it does not return to a guest"
+)]
 fn entries(root: &Path, directory: &Path, part: &str) -> Vec<PathBuf> {
     let Ok(pattern) = PathPattern::parse(&format!("/{part}")) else { return Vec::new() };
     let place = root.join(directory.strip_prefix("/").unwrap_or(directory));
-    let names = std::fs::read_dir(place).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.file_name()));
+    let names = std::fs::read_dir(place)
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| Some(entry.ok()?.file_name()));
     let is_match = |name: &std::ffi::OsString| pattern.matches(&[b"/", name.as_bytes()].concat());
     names.filter(is_match).map(|name| directory.join(name)).collect()
 }

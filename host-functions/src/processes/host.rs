@@ -54,7 +54,11 @@ impl TryFrom<wit::Command> for Command {
         let command = Self {
             program: NodePath::parse(from.program.into_bytes())?,
             arguments: from.arguments.into_iter().map(Into::into).collect(),
-            environment: from.environment.into_iter().map(|(name, value)| (name, value.into())).collect(),
+            environment: from
+                .environment
+                .into_iter()
+                .map(|(name, value)| (name, value.into()))
+                .collect(),
             directory: from.directory.map(|path| NodePath::parse(path.into_bytes())).transpose()?,
             user: from.user,
             group: from.group,
@@ -63,7 +67,11 @@ impl TryFrom<wit::Command> for Command {
             output_limit: from.output_limit,
             timeout: from.timeout_ms.map(Duration::from_millis),
             withhold: from.withhold,
-            sockets: from.sockets.into_iter().map(|path| NodePath::parse(path.into_bytes())).collect::<Result<_, _>>()?,
+            sockets: from
+                .sockets
+                .into_iter()
+                .map(|path| NodePath::parse(path.into_bytes()))
+                .collect::<Result<_, _>>()?,
         };
         command.check()?;
         Ok(command)
@@ -81,17 +89,25 @@ impl From<wit::Text> for CommandText {
 
 impl HostContext {
     /// Implements `query`. A [trace](crate::trace) can repeat this call.
-    pub(crate) fn query_traced_program(&mut self, command: &Command) -> Result<wit::Finished, HostCallError> {
+    pub(crate) fn query_traced_program(
+        &mut self,
+        command: &Command,
+    ) -> Result<wit::Finished, HostCallError> {
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, command)?;
         let secret_files = self.secret_files_not_granted();
-        let known_secret_files = self.known_secret_files().filter(|_| !self.permissions().reads_secret_files);
+        let known_secret_files =
+            self.known_secret_files().filter(|_| !self.permissions().reads_secret_files);
         // A module that is not built in could learn the content from exit codes.
         let is_builtin = self.permissions().grant.builtin;
         let view = match is_builtin {
-            true => PrivateCopy { watched: secret_files, known_secret_files, ..PrivateCopy::default() },
-            false => PrivateCopy { hidden: secret_files, known_secret_files, ..PrivateCopy::default() },
+            true => {
+                PrivateCopy { watched: secret_files, known_secret_files, ..PrivateCopy::default() }
+            }
+            false => {
+                PrivateCopy { hidden: secret_files, known_secret_files, ..PrivateCopy::default() }
+            }
         };
         let report = self.query_program(command, view)?;
         if !is_builtin && report.opened_moved_secret == Some(true) {
@@ -101,7 +117,8 @@ impl HostContext {
             )));
         }
         let finished = self.finished(report, command);
-        // A guest that has read a secret may have put it into the command. An unconfined program may change the node.
+        // A guest that has read a secret may have put it into the command. An unconfined program
+        // may change the node.
         if self.has_read_secret
             || command.withholds()
             || command.stdin.is_some()
@@ -117,8 +134,12 @@ impl HostContext {
     fn finished(&self, mut report: ProcessReport, command: &Command) -> wit::Finished {
         let known = self.node().known_secrets();
         let has_read_secret = report.touched_watched || report.opened_moved_secret == Some(true);
-        let withheld = command.withholds() || has_read_secret || known.are_in(&report.stdout) || known.are_in(&report.stderr);
-        let take_output = |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
+        let withheld = command.withholds()
+            || has_read_secret
+            || known.are_in(&report.stdout)
+            || known.are_in(&report.stderr);
+        let take_output =
+            |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
         wit::Finished {
             status: match report.ended {
                 ProcessStatus::Exited(code) => wit::Status::Exited(code),

@@ -7,7 +7,9 @@ use std::time::Duration;
 use zeroize::Zeroizing;
 
 use super::command::{MAX_OUTPUT, USUAL_UMASK};
-use super::native::{Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, RunError, Runner};
+use super::native::{
+    Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, RunError, Runner,
+};
 use crate::error::HostCallError;
 use crate::tree::root::Root;
 
@@ -18,12 +20,22 @@ const OWN_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 const PRIVATE: [&str; 2] = ["/etc/runtime/secrets", "/var/lib/runtime"];
 
 /// Runs a system tool that a host function needs, with the rights of the run.
-pub(crate) fn run_tool(root: &Root, runner: &Runner, command: &[String], timeout: Duration) -> Result<ProcessReport, RunError> {
+pub(crate) fn run_tool(
+    root: &Root,
+    runner: &Runner,
+    command: &[String],
+    timeout: Duration,
+) -> Result<ProcessReport, RunError> {
     runner.run(&own_spec(root, command, timeout, ProcessIsolation::Free)?)
 }
 
 /// Runs a program of the node's owner, which cannot change anything. No module is involved.
-pub(crate) fn run_query(root: &Root, runner: &Runner, program: String, timeout: Duration) -> Result<ProcessReport, RunError> {
+pub(crate) fn run_query(
+    root: &Root,
+    runner: &Runner,
+    program: String,
+    timeout: Duration,
+) -> Result<ProcessReport, RunError> {
     let view = PrivateCopy { hidden: PRIVATE.map(PathBuf::from).into(), ..PrivateCopy::default() };
     runner.run(&own_spec(root, &[program], timeout, ProcessIsolation::Confined(view))?)
 }
@@ -36,8 +48,10 @@ pub(crate) fn own_spec(
     isolation: ProcessIsolation,
 ) -> Result<ProcessSpec, RunError> {
     let bytes = |text: &String| Zeroizing::new(text.clone().into_bytes());
-    let root_error =
-        |error: HostCallError| RunError::Helper { doing: "finding the root of the node".to_owned(), why: error.to_string() };
+    let root_error = |error: HostCallError| RunError::Helper {
+        doing: "finding the root of the node".to_owned(),
+        why: error.to_string(),
+    };
     Ok(ProcessSpec {
         program: command.first().cloned().unwrap_or_default(),
         arguments: command.iter().skip(1).map(bytes).collect(),

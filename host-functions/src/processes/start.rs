@@ -12,7 +12,8 @@ use zeroize::Zeroizing;
 
 use super::command::{Command, CommandText, USUAL_UMASK};
 use super::native::{
-    Leftovers, Network, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec, RunError, starting,
+    Leftovers, Network, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport,
+    ProcessSpec, RunError, starting,
 };
 use super::own::run_tool;
 use super::requests;
@@ -26,19 +27,28 @@ use crate::tree::secret_files::is_password_file;
 use crate::undo::{self, Extent, ObjectName, RecordedCommand, UndoAction};
 
 impl HostContext {
-    /// Implements `query`. The caller has authorized the request. `view` has the planned objects, and what the caller
-    /// hides or watches.
-    pub(super) fn query_program(&mut self, command: &Command, mut view: PrivateCopy) -> Result<ProcessReport, HostCallError> {
+    /// Implements `query`. The caller has authorized the request. `view` has the planned objects,
+    /// and what the caller hides or watches.
+    pub(super) fn query_program(
+        &mut self,
+        command: &Command,
+        mut view: PrivateCopy,
+    ) -> Result<ProcessReport, HostCallError> {
         view.sockets = self.resolved_sockets(command)?;
-        // Every node has password files. A policy that allows unconfined queries accepts that they can be read.
-        let has_secrets = view.hidden.iter().chain(&view.watched).any(|path| !is_password_file(path));
+        // Every node has password files. A policy that allows unconfined queries accepts that they
+        // can be read.
+        let has_secrets =
+            view.hidden.iter().chain(&view.watched).any(|path| !is_password_file(path));
         let has_planned = !view.objects.is_empty();
-        view.network = if view.sockets.is_empty() && !has_planned { Network::Node } else { Network::Own };
+        view.network =
+            if view.sockets.is_empty() && !has_planned { Network::Node } else { Network::Own };
         view.hidden.extend(self.hidden_from_queries()?);
         let confined = self.spec(command, ProcessIsolation::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
             Ok(report) => return Ok(report),
-            Err(RunError::Confine { doing, why }) => format!("{}: {}", escape(&doing), escape(&why)),
+            Err(RunError::Confine { doing, why }) => {
+                format!("{}: {}", escape(&doing), escape(&why))
+            }
             Err(error) => return Err(call_error(error, command)),
         };
         if has_planned {
@@ -56,7 +66,10 @@ impl HostContext {
                 MAX_ERROR_TEXT,
             )));
         }
-        tracing::warn!(resource = self.permissions().resource, "a query runs without confinement, as policy allows: {failed}");
+        tracing::warn!(
+            resource = self.permissions().resource,
+            "a query runs without confinement, as policy allows: {failed}"
+        );
         let free = ProcessSpec { isolation: ProcessIsolation::NoNewRights, ..confined };
         let report = self.node().runner().run(&free).map_err(|error| call_error(error, command))?;
         Ok(ProcessReport { touched_watched: has_secrets, ..report })
@@ -67,13 +80,21 @@ impl HostContext {
     fn resolved_sockets(&mut self, command: &Command) -> Result<Vec<PathBuf>, HostCallError> {
         let mut sockets = Vec::new();
         for declared in &command.sockets {
-            let PathTarget::Opened { path, .. } = resolve::open(self.node().root(), declared.as_bytes(), OFlags::PATH)? else {
+            let PathTarget::Opened { path, .. } =
+                resolve::open(self.node().root(), declared.as_bytes(), OFlags::PATH)?
+            else {
                 continue;
             };
-            let path = String::from_utf8(path).map_err(|_| HostCallError::invalid("the path of a socket is not UTF-8"))?;
+            let path = String::from_utf8(path)
+                .map_err(|_| HostCallError::invalid("the path of a socket is not UTF-8"))?;
             if !self.permissions().grant.objects.grants_command(CONNECT, &[Some(&path)]) {
                 let (arguments, inputs) = (vec![Some(path)], ProgramInputs::default());
-                let rule = DenialRule::CommandNotGranted { verb: CONNECT, arguments, inputs, missing: None };
+                let rule = DenialRule::CommandNotGranted {
+                    verb: CONNECT,
+                    arguments,
+                    inputs,
+                    missing: None,
+                };
                 let request = requests::query(command, self.inputs(command)?);
                 return Err(self.deny(&request, rule));
             }
@@ -91,7 +112,10 @@ impl HostContext {
         };
         let user = command.user.filter(|user| (*user, own_user) != (0, 0));
         let group = command.group.filter(|group| *group != own_group || user.is_some());
-        let directory = command.directory.as_ref().map(|path| String::from_utf8_lossy(path.as_bytes()).into_owned());
+        let directory = command
+            .directory
+            .as_ref()
+            .map(|path| String::from_utf8_lossy(path.as_bytes()).into_owned());
         Ok(ProgramInputs {
             environment: command.variables_to_grant(),
             directory: directory.filter(|path| path != "/"),
@@ -104,7 +128,10 @@ impl HostContext {
     }
 
     /// Implements `run`. The caller has authorized the request.
-    pub(super) fn run_program(&mut self, command: &Command) -> Result<ProcessReport, HostCallError> {
+    pub(super) fn run_program(
+        &mut self,
+        command: &Command,
+    ) -> Result<ProcessReport, HostCallError> {
         let mut spec = self.spec(command, ProcessIsolation::Free)?;
         let group = self.control_group().cloned();
         if let Some(group) = &group {
@@ -128,27 +155,42 @@ impl HostContext {
     fn record_program(&mut self, command: &Command) -> Result<(), HostCallError> {
         let line = command.line();
         if self.permissions().grant.builtin && undo::is_reversible(&line) {
-            let mounts =
-                [crate::kernel::MOUNT, crate::kernel::UNMOUNT].iter().any(|tool| tool.as_bytes() == command.program.as_bytes());
+            let mounts = [crate::kernel::MOUNT, crate::kernel::UNMOUNT]
+                .iter()
+                .any(|tool| tool.as_bytes() == command.program.as_bytes());
             let point =
-                line.last().cloned().flatten().filter(|path| mounts && path.starts_with('/') && self.node().root().is_system());
-            if let Some(path) = point
-                .as_ref()
-                .filter(|path| command.program.as_bytes() == crate::kernel::UNMOUNT.as_bytes() && self.is_tmpfs(path))
-                && self.entry_names(path.as_bytes()).is_some_and(|names| !names.is_empty())
+                line.last().cloned().flatten().filter(|path| {
+                    mounts && path.starts_with('/') && self.node().root().is_system()
+                });
+            if let Some(path) = point.as_ref().filter(|path| {
+                command.program.as_bytes() == crate::kernel::UNMOUNT.as_bytes()
+                    && self.is_tmpfs(path)
+            }) && self.entry_names(path.as_bytes()).is_some_and(|names| !names.is_empty())
             {
-                self.record_action(UndoAction::Irreversible(format!("it has dropped the files in `{path}`")))?;
+                self.record_action(UndoAction::Irreversible(format!(
+                    "it has dropped the files in `{path}`"
+                )))?;
             }
-            return point.map_or(Ok(()), |path| self.record_object(ObjectName::Mount(path), Extent::Whole).map(drop));
+            return point.map_or(Ok(()), |path| {
+                self.record_object(ObjectName::Mount(path), Extent::Whole).map(drop)
+            });
         }
         match (self.has_undo_command, self.is_refreshing && !command.withholds()) {
             (true, _) => Ok(()),
-            (false, true) => self.record_action(UndoAction::Repeat(self.recorded_command(command)?)),
-            (false, false) => self.record_action(UndoAction::Irreversible(format!("it has run `{}`", command.program))),
+            (false, true) => {
+                self.record_action(UndoAction::Repeat(self.recorded_command(command)?))
+            }
+            (false, false) => self.record_action(UndoAction::Irreversible(format!(
+                "it has run `{}`",
+                command.program
+            ))),
         }
     }
 
-    pub(super) fn recorded_command(&self, command: &Command) -> Result<RecordedCommand, HostCallError> {
+    pub(super) fn recorded_command(
+        &self,
+        command: &Command,
+    ) -> Result<RecordedCommand, HostCallError> {
         Ok(RecordedCommand::new(
             &self.spec(command, ProcessIsolation::Free)?,
             command.display_line().to_string(),
@@ -156,21 +198,38 @@ impl HostContext {
         ))
     }
 
-    fn spec(&self, command: &Command, isolation: ProcessIsolation) -> Result<ProcessSpec, HostCallError> {
-        let utf8 = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).map_err(|_| HostCallError::invalid("a path is not UTF-8"));
+    fn spec(
+        &self,
+        command: &Command,
+        isolation: ProcessIsolation,
+    ) -> Result<ProcessSpec, HostCallError> {
+        let utf8 = |bytes: &[u8]| {
+            String::from_utf8(bytes.to_vec())
+                .map_err(|_| HostCallError::invalid("a path is not UTF-8"))
+        };
         let root = self.node().root();
         let resolved = |text: &CommandText| self.resolved(text);
         // The host has checked plain texts already.
         let without_nul = |text: &CommandText| match resolved(text)? {
-            bytes if bytes.contains(&0) => Err(HostCallError::invalid("a sensitive argument or variable contains a NUL byte")),
+            bytes if bytes.contains(&0) => {
+                Err(HostCallError::invalid("a sensitive argument or variable contains a NUL byte"))
+            }
             bytes => Ok(bytes),
         };
-        let environment = command.environment.iter().map(|(name, value)| Ok((name.clone(), without_nul(value)?)));
+        let environment =
+            command.environment.iter().map(|(name, value)| Ok((name.clone(), without_nul(value)?)));
         Ok(ProcessSpec {
             program: utf8(command.program.as_bytes())?,
-            arguments: command.arguments.iter().map(without_nul).collect::<Result<_, HostCallError>>()?,
+            arguments: command
+                .arguments
+                .iter()
+                .map(without_nul)
+                .collect::<Result<_, HostCallError>>()?,
             environment: environment.collect::<Result<_, HostCallError>>()?,
-            directory: command.directory.as_ref().map_or(Ok("/".to_owned()), |path| utf8(path.as_bytes()))?,
+            directory: command
+                .directory
+                .as_ref()
+                .map_or(Ok("/".to_owned()), |path| utf8(path.as_bytes()))?,
             root: if root.is_system() { None } else { Some(root.real_path()?) },
             identity: self.identity(command)?,
             umask: command.umask.unwrap_or(USUAL_UMASK),
@@ -189,14 +248,19 @@ impl HostContext {
         match text {
             CommandText::Plain(text) => Ok(Zeroizing::new(text.clone().into_bytes())),
             CommandText::Secret(slot) => self.assets().secret(slot).ok_or_else(|| {
-                HostCallError::Other(format!("the sensitive slot `{}` has no value", escape(&truncate(slot.clone(), 200))))
+                HostCallError::Other(format!(
+                    "the sensitive slot `{}` has no value",
+                    escape(&truncate(slot.clone(), 200))
+                ))
             }),
         }
     }
 
     /// Returns the user and groups of the program. `None` keeps those of the run.
     fn identity(&self, command: &Command) -> Result<Option<ProcessCredentials>, HostCallError> {
-        let (Command { user: Some(_), .. } | Command { group: Some(_), .. }) = command else { return Ok(None) };
+        let (Command { user: Some(_), .. } | Command { group: Some(_), .. }) = command else {
+            return Ok(None);
+        };
         let (own_user, _) = self.node().run_as();
         let user = command.user.unwrap_or(own_user);
         let found = self.node().accounts().memberships(self.node().root(), user)?;
@@ -204,7 +268,9 @@ impl HostContext {
             (Some(group), found) => (group, found.map(|found| found.groups).unwrap_or_default()),
             (None, Some(found)) => (found.group, found.groups),
             (None, None) => {
-                return Err(HostCallError::invalid(format!("user {user} has no account, so a group is required")));
+                return Err(HostCallError::invalid(format!(
+                    "user {user} has no account, so a group is required"
+                )));
             }
         };
         if !groups.contains(&group) {
@@ -216,7 +282,11 @@ impl HostContext {
 
 /// Runs a health check that a manifest declares, with the rights of the run. No module is
 /// involved.
-pub fn check_health(node: &Node, command: &[String], timeout: Duration) -> Result<ProcessReport, RunError> {
+pub fn check_health(
+    node: &Node,
+    command: &[String],
+    timeout: Duration,
+) -> Result<ProcessReport, RunError> {
     run_tool(node.root(), node.runner(), command, timeout)
 }
 
@@ -229,12 +299,14 @@ fn text(error: &dyn std::error::Error) -> String {
 fn call_error(error: RunError, command: &Command) -> HostCallError {
     match error {
         RunError::Start { doing, source } => {
-            let is_program = doing == starting(&String::from_utf8_lossy(command.program.as_bytes()));
+            let is_program =
+                doing == starting(&String::from_utf8_lossy(command.program.as_bytes()));
             let doing = escape(&doing);
             match source.raw_os_error().filter(|code| *code > 0).map(Errno::from_raw_os_error) {
-                Some(Errno::NOENT) if !is_program => {
-                    HostCallError::WrongKind(truncate(format!("{doing}: no such file or directory"), MAX_ERROR_TEXT))
-                }
+                Some(Errno::NOENT) if !is_program => HostCallError::WrongKind(truncate(
+                    format!("{doing}: no such file or directory"),
+                    MAX_ERROR_TEXT,
+                )),
                 Some(errno) => HostCallError::system(errno, &doing),
                 None => HostCallError::Other(text(&source)),
             }

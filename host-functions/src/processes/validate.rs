@@ -26,10 +26,16 @@ pub struct ValidatorResult {
 impl HostContext {
     /// Loads the content of an object that this resource plans. Returns `None` if it has more than
     /// `room` bytes, cannot be read, or is not covered by the resource's effects.
-    pub fn load_planned(&self, object: PlannedObject<FileContent>, room: usize) -> Option<PlannedObject> {
+    pub fn load_planned(
+        &self,
+        object: PlannedObject<FileContent>,
+        room: usize,
+    ) -> Option<PlannedObject> {
         let PlannedObject { path, kind, owner, group, mode } = object;
         let key = path.as_os_str().as_encoded_bytes();
-        let is_own = |effect: &PermittedEffect| effect.permits(Access::Write, key) || effect.permits_making(key);
+        let is_own = |effect: &PermittedEffect| {
+            effect.permits(Access::Write, key) || effect.permits_making(key)
+        };
         if !self.permissions().effects.iter().any(is_own) {
             return None;
         }
@@ -38,7 +44,9 @@ impl HostContext {
             PlannedKind::Directory => PlannedKind::Directory,
             PlannedKind::Symlink(target) => PlannedKind::Symlink(target),
             PlannedKind::File(None) => PlannedKind::File(None),
-            PlannedKind::File(Some(content)) => PlannedKind::File(Some(self.load_content(&content, room)?)),
+            PlannedKind::File(Some(content)) => {
+                PlannedKind::File(Some(self.load_content(&content, room)?))
+            }
         };
         Some(PlannedObject { path, kind, owner, group, mode })
     }
@@ -48,14 +56,17 @@ impl HostContext {
             FileContent::Asset(asset) => asset,
             FileContent::Inline(bytes) => {
                 let bytes = Arc::new(Zeroizing::new(bytes.to_vec()));
-                return (bytes.len() <= room).then_some(PlannedContent { bytes, is_secret: self.has_read_secret });
+                return (bytes.len() <= room)
+                    .then_some(PlannedContent { bytes, is_secret: self.has_read_secret });
             }
         };
         let is_secret = *self.permissions().assets.get(asset)? == Sensitivity::Sensitive;
         let bytes = match asset {
             AssetName::Secret(slot) => self.assets().secret(slot)?,
             AssetName::Plain(digest) => {
-                let size = usize::try_from(self.assets().size(digest)?).ok().filter(|size| *size <= room)?;
+                let size = usize::try_from(self.assets().size(digest)?)
+                    .ok()
+                    .filter(|size| *size <= room)?;
                 let mut bytes = Zeroizing::new(Vec::with_capacity(size));
                 self.assets().open(digest).ok()?.take(size as u64).read_to_end(&mut bytes).ok()?;
                 bytes
@@ -66,23 +77,36 @@ impl HostContext {
 
     /// Runs `command` on a private copy of the node where the `planned` objects already exist.
     /// Needs the rights of `processes.query`.
-    pub fn validate(&mut self, command: &Command, planned: Vec<PlannedObject>) -> Result<ValidatorResult, HostCallError> {
+    pub fn validate(
+        &mut self,
+        command: &Command,
+        planned: Vec<PlannedObject>,
+    ) -> Result<ValidatorResult, HostCallError> {
         command.check()?;
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, command)?;
-        let is_secret = |object: &&PlannedObject| object.content().is_some_and(|content| content.is_secret);
+        let is_secret =
+            |object: &&PlannedObject| object.content().is_some_and(|content| content.is_secret);
         let mut watched = self.node().secret_files().existing(self.node().root());
         watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
         let known_secret_files = self.known_secret_files();
-        let report =
-            self.query_program(command, PrivateCopy { objects: planned, watched, known_secret_files, ..PrivateCopy::default() })?;
+        let report = self.query_program(
+            command,
+            PrivateCopy { objects: planned, watched, known_secret_files, ..PrivateCopy::default() },
+        )?;
         let output = Zeroizing::new([report.stdout.as_slice(), report.stderr.as_slice()].concat());
-        let has_read_secret = report.touched_watched || report.opened_moved_secret.unwrap_or_else(|| self.has_movable_secret());
-        // Validators open private keys that no run wrote, and their messages are needed. So only a printed key counts.
-        let has_key =
-            memchr::memmem::find(&output, b"PRIVATE KEY-----").or(memchr::memmem::find(&output, b"KEY BLOCK-----")).is_some();
-        let is_withheld = command.withholds() || self.permissions().conceals_content() || has_read_secret || has_key;
+        let has_read_secret = report.touched_watched
+            || report.opened_moved_secret.unwrap_or_else(|| self.has_movable_secret());
+        // Validators open private keys that no run wrote, and their messages are needed. So only a
+        // printed key counts.
+        let has_key = memchr::memmem::find(&output, b"PRIVATE KEY-----")
+            .or(memchr::memmem::find(&output, b"KEY BLOCK-----"))
+            .is_some();
+        let is_withheld = command.withholds()
+            || self.permissions().conceals_content()
+            || has_read_secret
+            || has_key;
         let output = (!is_withheld).then(|| String::from_utf8_lossy(&output).into_owned());
         Ok(ValidatorResult { ended: report.ended, output, blocked: report.blocked })
     }

@@ -43,7 +43,9 @@ impl providers::Host for HostContext {
     }
 
     async fn recover(&mut self, desired: String, operation: Interrupted) -> Answer<()> {
-        let answer = self.call_provider(&requests::recover(), ProviderCall::Recover { desired, operation }).await?;
+        let answer = self
+            .call_provider(&requests::recover(), ProviderCall::Recover { desired, operation })
+            .await?;
         Ok(answer.map(drop))
     }
 }
@@ -52,8 +54,9 @@ impl providers::Host for HostContext {
 impl HostContext {
     pub(crate) fn selected_traced(&mut self) -> Result<super::ProviderSelection, HostCallError> {
         self.authorize(&requests::selected())?;
-        let provider =
-            self.provider().ok_or_else(|| HostCallError::Other("another call to the provider is still running".to_owned()))?;
+        let provider = self.provider().ok_or_else(|| {
+            HostCallError::Other("another call to the provider is still running".to_owned())
+        })?;
         let selected = provider.selected();
         self.trace_debug(&selected, || Call::Selected);
         Ok(selected)
@@ -63,7 +66,12 @@ impl HostContext {
     /// differs.
     pub(crate) fn repeat_provider(&mut self, calls: &Trace, full: bool) -> Option<()> {
         let (phase, attempt_state) = (self.phase(), self.attempt_state());
-        self.authorize(&if phase == Phase::Inspect { requests::inspect() } else { requests::read() }).ok()?;
+        self.authorize(&if phase == Phase::Inspect {
+            requests::inspect()
+        } else {
+            requests::read()
+        })
+        .ok()?;
         let mut provider = self.take_provider()?;
         let again = provider.context().and_then(|own| {
             own.set_attempt_state(attempt_state);
@@ -76,7 +84,12 @@ impl HostContext {
     }
 
     fn attempt_state(&self) -> AttemptState {
-        AttemptState { phase: self.phase(), gate: self.gate(), staging: self.staging().cloned(), deadline: self.deadline() }
+        AttemptState {
+            phase: self.phase(),
+            gate: self.gate(),
+            staging: self.staging().cloned(),
+            deadline: self.deadline(),
+        }
     }
 }
 
@@ -84,29 +97,45 @@ impl HostContext {
     async fn state(&mut self, request: AccessRequest, forwarded: ProviderCall) -> Answer<String> {
         match self.call_provider(&request, forwarded).await? {
             Ok(ProviderReply::State(text)) => Ok(Ok(text)),
-            Ok(_) => Err(wasmtime::Error::msg("the provider returned the result of another function")),
+            Ok(_) => {
+                Err(wasmtime::Error::msg("the provider returned the result of another function"))
+            }
             Err(error) => Ok(Err(error)),
         }
     }
 
-    async fn outcome(&mut self, request: AccessRequest, forwarded: ProviderCall) -> Answer<Outcome> {
+    async fn outcome(
+        &mut self,
+        request: AccessRequest,
+        forwarded: ProviderCall,
+    ) -> Answer<Outcome> {
         match self.call_provider(&request, forwarded).await? {
             Ok(ProviderReply::Outcome(outcome)) => Ok(Ok(outcome)),
-            Ok(_) => Err(wasmtime::Error::msg("the provider returned the result of another function")),
+            Ok(_) => {
+                Err(wasmtime::Error::msg("the provider returned the result of another function"))
+            }
             Err(error) => Ok(Err(error)),
         }
     }
 
     /// Authorises a call and forwards it to the provider. Adds the provider's denials, changes and
     /// messages to this attempt, even after a failure.
-    async fn call_provider(&mut self, request: &AccessRequest, forwarded: ProviderCall) -> Answer<ProviderReply> {
+    async fn call_provider(
+        &mut self,
+        request: &AccessRequest,
+        forwarded: ProviderCall,
+    ) -> Answer<ProviderReply> {
         if let Err(error) = self.authorize(request).and_then(|()| check_size(&forwarded)) {
             return to_provider_error(error).map(Err);
         }
         let attempt_state = self.attempt_state();
-        let is_traced = self.tracer.is_some() && matches!(forwarded, ProviderCall::Inspect { .. } | ProviderCall::Read { .. });
+        let is_traced = self.tracer.is_some()
+            && matches!(forwarded, ProviderCall::Inspect { .. } | ProviderCall::Read { .. });
         let Some(mut provider) = self.take_provider() else {
-            return to_provider_error(HostCallError::Other("another call to the provider is still running".to_owned())).map(Err);
+            return to_provider_error(HostCallError::Other(
+                "another call to the provider is still running".to_owned(),
+            ))
+            .map(Err);
         };
         if let Some(own) = provider.context().filter(|_| is_traced) {
             own.start_trace();
@@ -125,15 +154,18 @@ impl HostContext {
 
 fn check_size(call: &ProviderCall) -> Result<(), HostCallError> {
     let texts = match call {
-        ProviderCall::Inspect { desired } | ProviderCall::Read { desired } | ProviderCall::Refresh { desired } => [desired, ""],
+        ProviderCall::Inspect { desired }
+        | ProviderCall::Read { desired }
+        | ProviderCall::Refresh { desired } => [desired, ""],
         ProviderCall::Apply { desired, current } => [desired, current.as_str()],
         ProviderCall::Perform { action, desired } => [action, desired.as_str()],
         ProviderCall::Recover { desired, operation } => [desired, operation.staging_name.as_str()],
     };
     match texts.into_iter().find(|text| text.len() > MAX_STATE_BYTES) {
-        Some(text) => {
-            Err(HostCallError::TooLarge(format!("a state of {} bytes exceeds the limit of {MAX_STATE_BYTES} bytes", text.len())))
-        }
+        Some(text) => Err(HostCallError::TooLarge(format!(
+            "a state of {} bytes exceeds the limit of {MAX_STATE_BYTES} bytes",
+            text.len()
+        ))),
         None => Ok(()),
     }
 }
@@ -145,7 +177,11 @@ fn to_provider_error(error: HostCallError) -> wasmtime::Result<ProviderError> {
         return Err(error);
     }
     let denied = matches!(error, HostCallError::Denied(_));
-    let complaint = Complaint { attribute: None, message: truncate(error.to_string(), MAX_ERROR_TEXT), hint: None };
+    let complaint = Complaint {
+        attribute: None,
+        message: truncate(error.to_string(), MAX_ERROR_TEXT),
+        hint: None,
+    };
     let failure = Failure { effect_class: EffectClass::BeforeChange, complaint };
     Ok(if denied { ProviderError::Denied(failure) } else { ProviderError::Failed(failure) })
 }
@@ -185,8 +221,14 @@ mod tests {
                 ProviderCall::Read { desired } => ProviderReply::State(desired),
                 _ => {
                     let written = crate::testing::put_at(&mut self.own, self.path);
-                    let output = Some(written.map_or_else(|error| error.to_string(), |()| "written".to_owned()));
-                    ProviderReply::Outcome(Outcome { executed: false, handled_refresh: false, output })
+                    let output = Some(
+                        written.map_or_else(|error| error.to_string(), |()| "written".to_owned()),
+                    );
+                    ProviderReply::Outcome(Outcome {
+                        executed: false,
+                        handled_refresh: false,
+                        output,
+                    })
                 }
             };
             Box::pin(std::future::ready(Ok(Ok(reply))))
@@ -202,7 +244,8 @@ mod tests {
     }
 
     fn attempt(path: &'static str) -> TestAttempt {
-        let permissions = Permissions { provider: Some("writer".into()), ..all_permissions("thing.a") };
+        let permissions =
+            Permissions { provider: Some("writer".into()), ..all_permissions("thing.a") };
         let mut attempt = TestAttempt::with(permissions);
         let module = ModuleLabel { name: "thing_writer".into(), digest: "sha256:x".into() };
         let permissions = Permissions {
@@ -211,7 +254,8 @@ mod tests {
             ..all_permissions("thing.a")
         };
         let node = Arc::clone(attempt.context.node());
-        let own = attempt_on(node, permissions, Arc::new(TestAssets::default()), attempt.gate.clone());
+        let own =
+            attempt_on(node, permissions, Arc::new(TestAssets::default()), attempt.gate.clone());
         attempt.context.set_provider(Box::new(WritingProvider { own, path }));
         attempt
     }
@@ -240,7 +284,8 @@ mod tests {
     #[test]
     fn provider_denial_counts_for_attempt() {
         let mut attempt = attempt("/etc");
-        let output = now(attempt.context.apply("{}".into(), "{}".into())).unwrap().unwrap().output.unwrap();
+        let output =
+            now(attempt.context.apply("{}".into(), "{}".into())).unwrap().unwrap().output.unwrap();
         assert!(output.contains("the resource's effects do not allow"), "{output}");
         let denial = attempt.context.denied_change().expect("it counts");
         assert_eq!(denial.call, "files.object.stage");
@@ -251,27 +296,56 @@ mod tests {
     fn provider_inherits_phase_and_intent() {
         let mut attempt = attempt("/srv");
         attempt.context.set_phase(Phase::Check);
-        assert!(matches!(now(attempt.context.apply("{}".into(), "{}".into())).unwrap(), Err(ProviderError::Denied(_))));
+        assert!(matches!(
+            now(attempt.context.apply("{}".into(), "{}".into())).unwrap(),
+            Err(ProviderError::Denied(_))
+        ));
         assert_eq!(now(attempt.context.read("{}".into())).unwrap().unwrap(), "{}");
         attempt.context.set_phase(Phase::Inspect);
-        assert!(matches!(now(attempt.context.read("{}".into())).unwrap(), Err(ProviderError::Denied(_))));
+        assert!(matches!(
+            now(attempt.context.read("{}".into())).unwrap(),
+            Err(ProviderError::Denied(_))
+        ));
         attempt.context.set_phase(Phase::Apply);
         attempt.gate.0.store(false, Ordering::SeqCst);
-        assert!(matches!(now(attempt.context.refresh("{}".into())).unwrap(), Err(ProviderError::Denied(_))), "no intent");
-        let operation = Interrupted { staging_name: STAGING.into(), reason: provider_types::OperationReason::Converge };
-        assert!(matches!(now(attempt.context.recover("{}".into(), operation)).unwrap(), Err(ProviderError::Denied(_))));
+        assert!(
+            matches!(
+                now(attempt.context.refresh("{}".into())).unwrap(),
+                Err(ProviderError::Denied(_))
+            ),
+            "no intent"
+        );
+        let operation = Interrupted {
+            staging_name: STAGING.into(),
+            reason: provider_types::OperationReason::Converge,
+        };
+        assert!(matches!(
+            now(attempt.context.recover("{}".into(), operation)).unwrap(),
+            Err(ProviderError::Denied(_))
+        ));
     }
 
     #[test]
     fn oversized_state_is_rejected() {
         let mut attempt = attempt("/srv");
         let huge = "x".repeat(MAX_STATE_BYTES + 1);
-        let Err(ProviderError::Failed(failure)) = now(attempt.context.read(huge)).unwrap() else { panic!() };
-        assert!(failure.complaint.message.contains("limit of 4194304"), "{}", failure.complaint.message);
-        let (_, provider) = (now(attempt.context.read("{}".into())), now(attempt.context.selected()).unwrap());
+        let Err(ProviderError::Failed(failure)) = now(attempt.context.read(huge)).unwrap() else {
+            panic!()
+        };
+        assert!(
+            failure.complaint.message.contains("limit of 4194304"),
+            "{}",
+            failure.complaint.message
+        );
+        let (_, provider) =
+            (now(attempt.context.read("{}".into())), now(attempt.context.selected()).unwrap());
         assert_eq!((provider.name.as_str(), provider.schema_version), ("writer", 2));
-        assert!(matches!(attempt.context.take_provider().unwrap().context().map(|own| own.phase()), Some(Phase::Apply)));
-        let answer: Result<Arc<str>, _> = now(attempt.context.read("{}".into())).unwrap().map(Into::into);
+        assert!(matches!(
+            attempt.context.take_provider().unwrap().context().map(|own| own.phase()),
+            Some(Phase::Apply)
+        ));
+        let answer: Result<Arc<str>, _> =
+            now(attempt.context.read("{}".into())).unwrap().map(Into::into);
         assert!(matches!(answer, Err(ProviderError::Failed(_))), "it is not entered twice");
     }
 }

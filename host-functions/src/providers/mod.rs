@@ -102,7 +102,11 @@ impl SelectedProvider for TracedProvider {
         self.selected.clone()
     }
 
-    fn call<'a>(&'a mut self, _: ProviderCall, _: AttemptState) -> Pin<Box<dyn Future<Output = ProviderAnswer> + Send + 'a>> {
+    fn call<'a>(
+        &'a mut self,
+        _: ProviderCall,
+        _: AttemptState,
+    ) -> Pin<Box<dyn Future<Output = ProviderAnswer> + Send + 'a>> {
         Box::pin(std::future::ready(Err(wasmtime::Error::msg("the provider is not loaded"))))
     }
 

@@ -33,7 +33,11 @@ impl Bus {
 
     /// Runs `work` with systemd's manager object and waits for the result. `work` must end by
     /// itself soon after `deadline`.
-    pub(super) fn with_manager<W, F, T>(&self, deadline: Instant, work: W) -> Result<T, SystemdError>
+    pub(super) fn with_manager<W, F, T>(
+        &self,
+        deadline: Instant,
+        work: W,
+    ) -> Result<T, SystemdError>
     where
         W: FnOnce(SystemdManager, tokio::time::Instant) -> F + Send + 'static,
         F: Future<Output = Result<T, SystemdError>> + Send,
@@ -41,7 +45,8 @@ impl Bus {
     {
         let thread = self.thread.get_or_init(Thread::new).as_ref().map_err(Clone::clone)?;
         let (sender, answer) = mpsc::sync_channel(1);
-        let (held, socket, deadline) = (Arc::clone(&self.connection), self.socket.clone(), deadline.into());
+        let (held, socket, deadline) =
+            (Arc::clone(&self.connection), self.socket.clone(), deadline.into());
         let task = async move {
             let connected = tokio::time::timeout_at(deadline, connection(&held, &socket)).await;
             let result = match connected {
@@ -53,7 +58,9 @@ impl Bus {
             let _ = sender.send(result);
         };
         thread.runtime().spawn(task);
-        answer.recv().unwrap_or_else(|_| Err(SystemdError::Bus("the client thread has ended".to_owned())))
+        answer
+            .recv()
+            .unwrap_or_else(|_| Err(SystemdError::Bus("the client thread has ended".to_owned())))
     }
 }
 
@@ -66,18 +73,22 @@ pub(super) async fn until<T>(
 }
 
 /// Returns the open connection, or a new one if it is closed.
-async fn connection(held: &tokio::sync::Mutex<Option<Connection>>, socket: &Path) -> Result<Connection, SystemdError> {
+async fn connection(
+    held: &tokio::sync::Mutex<Option<Connection>>,
+    socket: &Path,
+) -> Result<Connection, SystemdError> {
     let mut held = held.lock().await;
     if let Some(connection) = held.as_ref().filter(|connection| !connection.is_closed()) {
         return Ok(connection.clone());
     }
     let address = format!("unix:path={}", escaped(socket));
-    let connection = zbus::connection::Builder::address(address.as_str()).build().await.map_err(|error| {
-        SystemdError::Bus(sanitize(&format!(
-            "cannot connect to `{}`: {error}; check that D-Bus is installed and running",
-            socket.display()
-        )))
-    })?;
+    let connection =
+        zbus::connection::Builder::address(address.as_str()).build().await.map_err(|error| {
+            SystemdError::Bus(sanitize(&format!(
+                "cannot connect to `{}`: {error}; check that D-Bus is installed and running",
+                socket.display()
+            )))
+        })?;
     *held = Some(connection.clone());
     Ok(connection)
 }
@@ -87,7 +98,11 @@ fn escaped(path: &Path) -> String {
     use std::os::unix::ffi::OsStrExt as _;
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_/.\\*".contains(&byte);
     let bytes = path.as_os_str().as_bytes().iter();
-    bytes.map(|&byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02x}") }).collect()
+    bytes
+        .map(
+            |&byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02x}") },
+        )
+        .collect()
 }
 
 /// Runtime with one thread, which ends with the run.

@@ -3,10 +3,13 @@
 use host_access::text::truncate;
 
 use super::{SystemdError, Unit};
-use crate::bindings::runtime::host::systemd::{self as wit, ActiveState, FileState, JobResult, LoadState};
+use crate::bindings::runtime::host::systemd::{
+    self as wit, ActiveState, FileState, JobResult, LoadState,
+};
 use crate::error::{HostCallError, MAX_ERROR_TEXT};
 
-/// Maximum reported time since a unit became active, in milliseconds. Equal states of a unit then look equal.
+/// Maximum reported time since a unit became active, in milliseconds. Equal states of a unit then
+/// look equal.
 const MAX_ACTIVE_MS: u64 = 5_000;
 
 pub(super) fn unit(unit: Unit) -> wit::Unit {
@@ -26,7 +29,9 @@ pub(super) fn unit(unit: Unit) -> wit::Unit {
         can_reload: unit.can_reload,
         main_pid: unit.main_pid,
         outcome: unit.result,
-        active_ms: unit.active_for.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX).min(MAX_ACTIVE_MS)),
+        active_ms: unit
+            .active_for
+            .map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX).min(MAX_ACTIVE_MS)),
         signals_readiness: unit.signals_readiness,
         restarts: unit.restarts,
     }

@@ -14,8 +14,12 @@ use super::name::UnitName;
 use super::unit::Unit;
 
 /// Unit directories that users, packages and programs write to, see systemd.unit(5).
-const DIRECTORIES: [&str; 4] =
-    ["etc/systemd/system", "run/systemd/system", "usr/local/lib/systemd/system", "usr/lib/systemd/system"];
+const DIRECTORIES: [&str; 4] = [
+    "etc/systemd/system",
+    "run/systemd/system",
+    "usr/local/lib/systemd/system",
+    "usr/lib/systemd/system",
+];
 
 /// Directories with links to the init scripts that start at boot.
 const RUNLEVELS: [&str; 5] = ["etc/rcS.d", "etc/rc2.d", "etc/rc3.d", "etc/rc4.d", "etc/rc5.d"];
@@ -28,13 +32,24 @@ const MAX_DEFINITION: u64 = 1024 * 1024;
 
 /// Returns true for the path of a file that systemd reads only at boot and at a reload.
 pub fn is_read_at_reload(path: &[u8]) -> bool {
-    const SETTINGS: [&str; 5] = ["etc/systemd/system.conf", "etc/locale.conf", "etc/default/locale", "etc/fstab", "etc/crypttab"];
-    let Some(path) = str::from_utf8(path).ok().and_then(|path| path.strip_prefix('/')) else { return false };
+    const SETTINGS: [&str; 5] = [
+        "etc/systemd/system.conf",
+        "etc/locale.conf",
+        "etc/default/locale",
+        "etc/fstab",
+        "etc/crypttab",
+    ];
+    let Some(path) = str::from_utf8(path).ok().and_then(|path| path.strip_prefix('/')) else {
+        return false;
+    };
     let mut directories = DIRECTORIES.iter().chain(&["lib/systemd/system"]);
-    let is_in_units = directories.any(|directory| path.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/')));
+    let is_in_units = directories
+        .any(|directory| path.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/')));
     // A link may lead to a unit anywhere.
-    let is_unit =
-        matches!(path.rsplit_once('.'), Some((_, "service" | "socket" | "timer" | "path" | "mount" | "target" | "slice")));
+    let is_unit = matches!(
+        path.rsplit_once('.'),
+        Some((_, "service" | "socket" | "timer" | "path" | "mount" | "target" | "slice"))
+    );
     is_in_units
         || is_unit
         || SETTINGS.contains(&path)
@@ -46,8 +61,11 @@ pub fn is_read_at_reload(path: &[u8]) -> bool {
 /// node's `/`.
 pub(super) fn has_unread_drop_in(base: &Path, unit: &Unit) -> bool {
     let names = unit.names.iter().flat_map(|name| [Some(name.clone()), template(name)]).flatten();
-    let has_read = |file: &str| unit.drop_ins.iter().any(|path| path.rsplit('/').next() == Some(file));
-    let directories = names.flat_map(|name| DIRECTORIES.map(|directory| base.join(directory).join(format!("{name}.d"))));
+    let has_read =
+        |file: &str| unit.drop_ins.iter().any(|path| path.rsplit('/').next() == Some(file));
+    let directories = names.flat_map(|name| {
+        DIRECTORIES.map(|directory| base.join(directory).join(format!("{name}.d")))
+    });
     directories.into_iter().any(|directory| drop_ins(&directory).iter().any(|file| !has_read(file)))
 }
 
@@ -60,20 +78,32 @@ fn template(name: &str) -> Option<String> {
 /// Returns the names of the drop-ins in a directory. A link to `/dev/null` counts too: it masks a
 /// drop-in of the same name.
 fn drop_ins(directory: &Path) -> Vec<String> {
-    names(directory).into_iter().filter(|name| name.ends_with(".conf") && !name.starts_with('.')).collect()
+    names(directory)
+        .into_iter()
+        .filter(|name| name.ends_with(".conf") && !name.starts_with('.'))
+        .collect()
 }
 
 /// Returns the names in a directory, or an empty list if it does not exist.
 fn names(directory: &Path) -> Vec<String> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let Ok(directory) = rustix::fs::open(directory, flags, Mode::empty()) else { return Vec::new() };
+    let Ok(directory) = rustix::fs::open(directory, flags, Mode::empty()) else {
+        return Vec::new();
+    };
     let Ok(entries) = Dir::read_from(&directory) else { return Vec::new() };
-    entries.take(MAX_FILES).flatten().filter_map(|entry| entry.file_name().to_str().ok().map(str::to_owned)).collect()
+    entries
+        .take(MAX_FILES)
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str().ok().map(str::to_owned))
+        .collect()
 }
 
 /// Returns the name of the init script that a generated service runs.
 pub(super) fn init_script(base: &Path, unit: &Unit) -> Option<String> {
-    let script = unit.id.strip_suffix(".service").filter(|_| unit.file_state.as_deref() == Some("generated"))?;
+    let script = unit
+        .id
+        .strip_suffix(".service")
+        .filter(|_| unit.file_state.as_deref() == Some("generated"))?;
     let path = base.join("etc/init.d").join(script);
     rustix::fs::statat(CWD, path, AtFlags::empty()).is_ok().then(|| script.to_owned())
 }
@@ -81,7 +111,8 @@ pub(super) fn init_script(base: &Path, unit: &Unit) -> Option<String> {
 /// Returns true if an init script starts at boot.
 pub(super) fn script_is_enabled(base: &Path, script: &str) -> bool {
     // `S20name`.
-    let starts = |link: &String| link.strip_prefix('S').and_then(|link| link.get(2..)) == Some(script);
+    let starts =
+        |link: &String| link.strip_prefix('S').and_then(|link| link.get(2..)) == Some(script);
     RUNLEVELS.iter().any(|directory| names(&base.join(directory)).iter().any(starts))
 }
 
@@ -105,16 +136,21 @@ pub(super) fn install(base: &Path, unit: &Unit) -> InstallSection {
     install
 }
 
-/// Returns true if a target in the `WantedBy` of `unit` links to it. `None` without targets, or with a template among them.
+/// Returns true if a target in the `WantedBy` of `unit` links to it. `None` without targets, or
+/// with a template among them.
 pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
     let InstallSection { wanted_by, .. } = install(base, unit);
     let has_link = |target: &String, directory: &str| {
         let path = base.join(directory).join(format!("{target}.wants")).join(&unit.id);
         rustix::fs::statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW).is_ok()
     };
-    let is_plain =
-        !wanted_by.is_empty() && wanted_by.iter().all(|target| UnitName::parse(target).is_ok() && !target.contains('@'));
-    is_plain.then(|| wanted_by.iter().any(|target| DIRECTORIES.iter().any(|directory| has_link(target, directory))))
+    let is_plain = !wanted_by.is_empty()
+        && wanted_by.iter().all(|target| UnitName::parse(target).is_ok() && !target.contains('@'));
+    is_plain.then(|| {
+        wanted_by
+            .iter()
+            .any(|target| DIRECTORIES.iter().any(|directory| has_link(target, directory)))
+    })
 }
 
 impl InstallSection {
@@ -131,7 +167,9 @@ impl InstallSection {
                     self.has_links = true;
                     self.wanted_by.extend(value.split_whitespace().map(str::to_owned));
                 }
-                "Also" => self.also.extend(value.split_whitespace().filter_map(|name| UnitName::parse(name).ok())),
+                "Also" => self
+                    .also
+                    .extend(value.split_whitespace().filter_map(|name| UnitName::parse(name).ok())),
                 "RequiredBy" | "UpheldBy" | "Alias" => self.has_links |= !value.trim().is_empty(),
                 _ => {}
             }
@@ -140,7 +178,9 @@ impl InstallSection {
 }
 
 fn read(path: &PathBuf) -> Option<String> {
-    let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK, Mode::empty()).ok()?;
+    let file =
+        rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK, Mode::empty())
+            .ok()?;
     let mut text = String::new();
     File::from(file).take(MAX_DEFINITION).read_to_string(&mut text).ok()?;
     Some(text)
@@ -155,10 +195,19 @@ mod tests {
         let install = |text: &str| {
             let mut install = InstallSection::default();
             install.add(text);
-            (install.has_links, install.also.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
+            (
+                install.has_links,
+                install.also.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
+            )
         };
-        assert_eq!(install("[Unit]\nWantedBy=a.target\n[Install]\n# Alias=b.service\n"), (false, String::new()));
-        assert_eq!(install("[Install]\nAlso = a.socket \\\n b.timer no-unit\n"), (false, "a.socket b.timer".to_owned()));
+        assert_eq!(
+            install("[Unit]\nWantedBy=a.target\n[Install]\n# Alias=b.service\n"),
+            (false, String::new())
+        );
+        assert_eq!(
+            install("[Install]\nAlso = a.socket \\\n b.timer no-unit\n"),
+            (false, "a.socket b.timer".to_owned())
+        );
         assert_eq!(
             install("[Install]\nWantedBy=a.target\nAlso=a.socket\n[Service]\nAlso=c.socket"),
             (true, "a.socket".to_owned())

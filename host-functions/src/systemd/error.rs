@@ -37,7 +37,9 @@ pub enum SystemdError {
 impl From<BusError> for SystemdError {
     fn from(error: BusError) -> Self {
         match error {
-            BusError::MethodError(name, text, _) => from_method_error(name.as_str(), text.as_deref().unwrap_or_default()),
+            BusError::MethodError(name, text, _) => {
+                from_method_error(name.as_str(), text.as_deref().unwrap_or_default())
+            }
             BusError::FDO(error) => from_standard_error(&error),
             other => SystemdError::Bus(sanitize(&other.to_string())),
         }
@@ -51,7 +53,9 @@ fn from_method_error(name: &str, text: &str) -> SystemdError {
     match kind {
         "NoSuchUnit" | "NoSuchUnitFile" => SystemdError::NoSuchUnit,
         "UnitMasked" => SystemdError::Masked,
-        "JobTypeNotApplicable" | "OnlyByDependency" | "TransactionIsDestructive" => SystemdError::NotApplicable(message()),
+        "JobTypeNotApplicable" | "OnlyByDependency" | "TransactionIsDestructive" => {
+            SystemdError::NotApplicable(message())
+        }
         "UnitExists" | "LinkExists" | "UnitFileExists" => SystemdError::InTheWay(message()),
         _ => SystemdError::Refused(message()),
     }
@@ -65,7 +69,9 @@ fn from_standard_error(error: &fdo::Error) -> SystemdError {
         fdo::Error::ServiceUnknown(_) | fdo::Error::NameHasNoOwner(_) => {
             SystemdError::Unsupported("systemd is not available on the system bus of this node")
         }
-        fdo::Error::Timeout(_) | fdo::Error::NoReply(_) => SystemdError::Bus(sanitize(&error.to_string())),
+        fdo::Error::Timeout(_) | fdo::Error::NoReply(_) => {
+            SystemdError::Bus(sanitize(&error.to_string()))
+        }
         other => SystemdError::Refused(sanitize(&other.to_string())),
     }
 }

@@ -20,7 +20,11 @@ impl wit::Host for HostContext {
     fn identity(&mut self, name: String) -> Result<Option<Vec<String>>, HostCallError> {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::identity(&name))?;
-        let found = self.node().systemd().identity(&name, self.deadline()).map_err(|error| failed(&name, error))?;
+        let found = self
+            .node()
+            .systemd()
+            .identity(&name, self.deadline())
+            .map_err(|error| failed(&name, error))?;
         self.trace_answer(&found, || Call::UnitNames { name: name.as_str().to_owned() });
         Ok(found.map(|(canonical, names)| {
             let others = names.into_iter().filter(|other| *other != canonical).collect::<Vec<_>>();
@@ -31,11 +35,20 @@ impl wit::Host for HostContext {
     fn status(&mut self, name: String) -> Result<wit::Unit, HostCallError> {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::status(&name))?;
-        let unit = self.node().systemd().unit(&name, self.deadline()).map_err(|error| failed(&name, error))?;
+        let unit = self
+            .node()
+            .systemd()
+            .unit(&name, self.deadline())
+            .map_err(|error| failed(&name, error))?;
         Ok(convert::unit(unit))
     }
 
-    fn settled(&mut self, name: String, patience_ms: u32, steady_ms: u32) -> Result<wit::Unit, HostCallError> {
+    fn settled(
+        &mut self,
+        name: String,
+        patience_ms: u32,
+        steady_ms: u32,
+    ) -> Result<wit::Unit, HostCallError> {
         self.settled_traced(&name, patience_ms, steady_ms)
     }
 
@@ -44,7 +57,9 @@ impl wit::Host for HostContext {
         self.authorize(&requests::show_log(&name))?;
         self.node().systemd().require().map_err(convert::error)?;
         let lines = if self.assets().has_secrets() {
-            vec![format!("the log may contain sensitive values: run `journalctl -u {name}` to read it")]
+            vec![format!(
+                "the log may contain sensitive values: run `journalctl -u {name}` to read it"
+            )]
         } else {
             self.last_lines(&name)?
         };
@@ -103,14 +118,31 @@ impl wit::Host for HostContext {
 }
 
 impl HostContext {
-    /// Returns the state of a unit, once no job changes it. A [trace](crate::trace) can repeat this call.
-    pub(crate) fn settled_traced(&mut self, name: &str, patience_ms: u32, steady_ms: u32) -> Result<wit::Unit, HostCallError> {
+    /// Returns the state of a unit, once no job changes it. A [trace](crate::trace) can repeat this
+    /// call.
+    pub(crate) fn settled_traced(
+        &mut self,
+        name: &str,
+        patience_ms: u32,
+        steady_ms: u32,
+    ) -> Result<wit::Unit, HostCallError> {
         let unit = self.unit_name(name)?;
         self.authorize(&requests::settled(&unit))?;
-        let wait = Wait { patience: Duration::from_millis(patience_ms.into()), steady: Duration::from_millis(steady_ms.into()) };
-        let found = self.node().systemd().settled(&unit, wait, self.deadline()).map_err(|error| failed(&unit, error))?;
+        let wait = Wait {
+            patience: Duration::from_millis(patience_ms.into()),
+            steady: Duration::from_millis(steady_ms.into()),
+        };
+        let found = self
+            .node()
+            .systemd()
+            .settled(&unit, wait, self.deadline())
+            .map_err(|error| failed(&unit, error))?;
         let found = convert::unit(found);
-        self.trace_debug(&found, || Call::Settled { name: name.to_owned(), patience_ms, steady_ms });
+        self.trace_debug(&found, || Call::Settled {
+            name: name.to_owned(),
+            patience_ms,
+            steady_ms,
+        });
         Ok(found)
     }
 
@@ -119,7 +151,10 @@ impl HostContext {
     pub(super) fn unit_name(&self, name: &str) -> Result<UnitName, HostCallError> {
         UnitName::parse(name).map_err(|error| {
             let display_name: String = truncate(name, MAX_DISPLAY_NAME);
-            HostCallError::invalid(format!("invalid unit name `{}`: {error}", escape(&display_name)))
+            HostCallError::invalid(format!(
+                "invalid unit name `{}`: {error}",
+                escape(&display_name)
+            ))
         })
     }
 
@@ -131,7 +166,12 @@ impl HostContext {
         Ok(self.deadline())
     }
 
-    fn job(&mut self, request: fn(&UnitName) -> AccessRequest, job: SystemdJob, name: &str) -> Result<JobResult, HostCallError> {
+    fn job(
+        &mut self,
+        request: fn(&UnitName) -> AccessRequest,
+        job: SystemdJob,
+        name: &str,
+    ) -> Result<JobResult, HostCallError> {
         let name = self.unit_name(name)?;
         self.begin_unit_change(&request(&name), &name)?;
         if job == SystemdJob::Stop {
@@ -149,25 +189,40 @@ impl HostContext {
         Ok(convert::job_result(result.map_err(|error| failed(&name, error))?))
     }
 
-    fn file(&mut self, request: fn(&UnitName) -> AccessRequest, change: FileChange, name: &str) -> Result<bool, HostCallError> {
+    fn file(
+        &mut self,
+        request: fn(&UnitName) -> AccessRequest,
+        change: FileChange,
+        name: &str,
+    ) -> Result<bool, HostCallError> {
         let name = self.unit_name(name)?;
         self.begin_unit_change(&request(&name), &name)?;
         self.change_links(change, &name)
     }
 
-    fn begin_unit_change(&mut self, request: &AccessRequest, name: &UnitName) -> Result<(), HostCallError> {
+    fn begin_unit_change(
+        &mut self,
+        request: &AccessRequest,
+        name: &UnitName,
+    ) -> Result<(), HostCallError> {
         self.authorize(request)?;
         self.record_object(ObjectName::Unit(name.to_string()), Extent::Whole)?;
         self.mark_change();
         Ok(())
     }
 
-    pub(super) fn change_unit_file(&self, change: FileChange, name: &UnitName) -> Result<bool, HostCallError> {
+    pub(super) fn change_unit_file(
+        &self,
+        change: FileChange,
+        name: &UnitName,
+    ) -> Result<bool, HostCallError> {
         let (systemd, deadline) = (self.node().systemd(), self.deadline());
         let is_boot = matches!(change, FileChange::Enable | FileChange::Disable);
         let script = if is_boot { systemd.init_script(name, deadline) } else { Ok(None) };
         match script.map_err(|error| failed(name, error))? {
-            None => systemd.change_file(change, name, deadline).map_err(|error| failed(name, error)),
+            None => {
+                systemd.change_file(change, name, deadline).map_err(|error| failed(name, error))
+            }
             Some(script) => {
                 self.change_init_script(change, &script)?;
                 systemd.daemon_reload(deadline).map_err(convert::error)?;
@@ -181,8 +236,12 @@ impl HostContext {
 pub(super) fn failed(name: &UnitName, error: SystemdError) -> HostCallError {
     match error {
         SystemdError::Masked => HostCallError::PermissionDenied(format!("`{name}` is masked")),
-        SystemdError::NotApplicable(message) => HostCallError::invalid(format!("`{name}`: {message}")),
-        SystemdError::Refused(message) => HostCallError::Other(format!("systemd refused the operation for `{name}`: {message}")),
+        SystemdError::NotApplicable(message) => {
+            HostCallError::invalid(format!("`{name}`: {message}"))
+        }
+        SystemdError::Refused(message) => {
+            HostCallError::Other(format!("systemd refused the operation for `{name}`: {message}"))
+        }
         other => convert::error(other),
     }
 }

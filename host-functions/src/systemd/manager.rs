@@ -8,7 +8,10 @@ use serde::Serialize;
 use zbus::export::futures_core::Stream as _;
 use zbus::message::Type;
 use zbus::names::OwnedUniqueName;
-use zbus::{Connection, DynamicType, MatchRule, MessageStream, ObjectPath, OwnedObjectPath, OwnedVariant, Variant};
+use zbus::{
+    Connection, DynamicType, MatchRule, MessageStream, ObjectPath, OwnedObjectPath, OwnedVariant,
+    Variant,
+};
 
 use super::error::{SystemdError, sanitize};
 use super::name::UnitName;
@@ -44,7 +47,10 @@ impl SystemdManager {
         B: Serialize + DynamicType,
         R: for<'r> zbus::wire::DynamicDeserialize<'r>,
     {
-        let reply = self.connection.call_method(Some(DESTINATION), PATH, Some(INTERFACE), method, body).await?;
+        let reply = self
+            .connection
+            .call_method(Some(DESTINATION), PATH, Some(INTERFACE), method, body)
+            .await?;
         Ok(reply.body().deserialize()?)
     }
 
@@ -78,7 +84,9 @@ impl SystemdManager {
         ];
         let auxiliary: [(&str, Vec<(&str, Variant<'_>)>); 0] = [];
         let mut job_removals = self.job_removals().await?;
-        let job = self.call("StartTransientUnit", &(name, "fail", &properties[..], &auxiliary[..])).await?;
+        let job = self
+            .call("StartTransientUnit", &(name, "fail", &properties[..], &auxiliary[..]))
+            .await?;
         match job_removals.of(&job).await?.as_str() {
             "done" => Ok(()),
             other => Err(SystemdError::Bus(format!("the scope `{name}` did not start: {other}"))),
@@ -101,9 +109,15 @@ impl SystemdManager {
             .await?
             .body()
             .deserialize()?;
-        let rule = MatchRule::builder().msg_type(Type::Signal).sender(&owner).path(PATH).interface(INTERFACE);
+        let rule = MatchRule::builder()
+            .msg_type(Type::Signal)
+            .sender(&owner)
+            .path(PATH)
+            .interface(INTERFACE);
         let rule = rule.member("JobRemoved").build()?.to_owned();
-        let stream = MessageStream::for_match_rule(rule, &self.connection, NonZeroUsize::new(MAX_ENDS)).await?;
+        let stream =
+            MessageStream::for_match_rule(rule, &self.connection, NonZeroUsize::new(MAX_ENDS))
+                .await?;
         match self.call::<_, ()>("Subscribe", &()).await {
             // systemd refuses a second subscription on the same connection.
             Ok(()) | Err(SystemdError::Refused(_)) => {}
@@ -131,9 +145,11 @@ impl JobRemovals {
     /// `dependency` or `skipped`.
     async fn of(&mut self, job: &OwnedObjectPath) -> Result<String, SystemdError> {
         loop {
-            let message = std::future::poll_fn(|context| Pin::new(&mut self.stream).poll_next(context)).await;
             let message =
-                message.ok_or_else(|| SystemdError::Bus("the connection closed while a job was running".to_owned()))??;
+                std::future::poll_fn(|context| Pin::new(&mut self.stream).poll_next(context)).await;
+            let message = message.ok_or_else(|| {
+                SystemdError::Bus("the connection closed while a job was running".to_owned())
+            })??;
             if message.header().sender().is_none_or(|sender| sender != &self.owner) {
                 continue;
             }
@@ -154,7 +170,13 @@ pub(super) async fn property(
     name: &'static str,
 ) -> Result<OwnedVariant, SystemdError> {
     let reply = connection
-        .call_method(Some(DESTINATION), path.as_ref(), Some("org.freedesktop.DBus.Properties"), "Get", &(interface, name))
+        .call_method(
+            Some(DESTINATION),
+            path.as_ref(),
+            Some("org.freedesktop.DBus.Properties"),
+            "Get",
+            &(interface, name),
+        )
         .await?;
     Ok(reply.body().deserialize()?)
 }

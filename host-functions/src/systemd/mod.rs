@@ -89,7 +89,11 @@ impl Systemd {
     /// without a running system.
     pub fn new(base: Option<&Path>) -> Self {
         let socket = base.unwrap_or(Path::new("/")).join(SOCKET);
-        Self { base: base.map(Path::to_owned), bus: Bus::new(socket), unread_writers: Mutex::default() }
+        Self {
+            base: base.map(Path::to_owned),
+            bus: Bus::new(socket),
+            unread_writers: Mutex::default(),
+        }
     }
 
     /// Returns true if systemd is the init system of the node.
@@ -100,7 +104,9 @@ impl Systemd {
     /// Fails if systemd is not the init system of the running system.
     pub(crate) fn require(&self) -> Result<(), SystemdError> {
         if self.base.is_none() {
-            return Err(SystemdError::Unsupported("units are supported only on the running system, not with `--root`"));
+            return Err(SystemdError::Unsupported(
+                "units are supported only on the running system, not with `--root`",
+            ));
         }
         if !self.is_init() {
             return Err(SystemdError::Unsupported("systemd is not the init system of this node"));
@@ -109,7 +115,12 @@ impl Systemd {
     }
 
     /// Moves a process to a scope of its own, with the children that it starts from now on.
-    pub(crate) fn start_scope(&self, name: &str, process: u32, deadline: Instant) -> Result<(), SystemdError> {
+    pub(crate) fn start_scope(
+        &self,
+        name: &str,
+        process: u32,
+        deadline: Instant,
+    ) -> Result<(), SystemdError> {
         self.require()?;
         let name = name.to_owned();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
@@ -118,13 +129,16 @@ impl Systemd {
     }
 
     /// Returns the canonical name and all names of a unit, or `None` if it does not exist.
-    pub fn identity(&self, name: &UnitName, deadline: Instant) -> Result<Option<(String, Vec<String>)>, SystemdError> {
+    pub fn identity(
+        &self,
+        name: &UnitName,
+        deadline: Instant,
+    ) -> Result<Option<(String, Vec<String>)>, SystemdError> {
         self.require()?;
         let name = name.clone();
-        self.bus.with_manager(
-            deadline,
-            move |manager, deadline| async move { until(deadline, unit::identity(&manager, &name)).await },
-        )
+        self.bus.with_manager(deadline, move |manager, deadline| async move {
+            until(deadline, unit::identity(&manager, &name)).await
+        })
     }
 
     /// Returns the current state of a unit. For a missing unit, its load state is `not-found`.
@@ -135,7 +149,12 @@ impl Systemd {
 
     /// Waits until a unit has stayed in one state for `steady` and is not changing to another.
     /// Returns its state then, or after `patience`.
-    pub fn settled(&self, name: &UnitName, wait: Wait, deadline: Instant) -> Result<Unit, SystemdError> {
+    pub fn settled(
+        &self,
+        name: &UnitName,
+        wait: Wait,
+        deadline: Instant,
+    ) -> Result<Unit, SystemdError> {
         self.require()?;
         let name = name.clone();
         let mut unit = self.bus.with_manager(deadline, move |manager, deadline| async move {
@@ -150,7 +169,12 @@ impl Systemd {
 
     /// Returns true if enabling a unit would change nothing, or `None` if the state of its file
     /// already shows this.
-    fn is_fully_enabled(&self, base: &Path, unit: &Unit, deadline: Instant) -> Result<Option<bool>, SystemdError> {
+    fn is_fully_enabled(
+        &self,
+        base: &Path,
+        unit: &Unit,
+        deadline: Instant,
+    ) -> Result<Option<bool>, SystemdError> {
         if let Some(script) = definitions::init_script(base, unit) {
             return Ok(Some(definitions::script_is_enabled(base, &script)));
         }
@@ -158,7 +182,8 @@ impl Systemd {
             Some("indirect") => {}
             // Any link in `/etc` counts as `enabled`, and none of a package does.
             Some(state @ ("enabled" | "disabled")) => {
-                return Ok(definitions::is_wanted(base, unit).filter(|is_wanted| *is_wanted != (state == "enabled")));
+                return Ok(definitions::is_wanted(base, unit)
+                    .filter(|is_wanted| *is_wanted != (state == "enabled")));
             }
             _ => return Ok(None),
         }
@@ -172,7 +197,11 @@ impl Systemd {
     }
 
     /// Returns the init script of a generated service, or `None` for a unit with its own file.
-    pub(crate) fn init_script(&self, name: &UnitName, deadline: Instant) -> Result<Option<String>, SystemdError> {
+    pub(crate) fn init_script(
+        &self,
+        name: &UnitName,
+        deadline: Instant,
+    ) -> Result<Option<String>, SystemdError> {
         let unit = self.unit(name, deadline)?;
         Ok(self.base.as_deref().and_then(|base| definitions::init_script(base, &unit)))
     }
@@ -183,12 +212,18 @@ impl Systemd {
     /// # Errors
     /// Fails if systemd refuses the job. Cancels the job at the deadline and fails, but what it
     /// has begun continues.
-    pub fn run_job(&self, job: SystemdJob, name: &UnitName, deadline: Instant) -> Result<String, SystemdError> {
+    pub fn run_job(
+        &self,
+        job: SystemdJob,
+        name: &UnitName,
+        deadline: Instant,
+    ) -> Result<String, SystemdError> {
         self.require()?;
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
             // systemd would delay the start until the automatic restart.
-            let waits = job == SystemdJob::Start && until(deadline, unit::read(&manager, &name)).await?.waits_for_restart();
+            let waits = job == SystemdJob::Start
+                && until(deadline, unit::read(&manager, &name)).await?.waits_for_restart();
             let job = if waits { SystemdJob::Restart } else { job };
             manager.run_job(job.method(), &name, deadline).await
         })
@@ -204,14 +239,23 @@ impl Systemd {
     }
 
     /// Changes the links of a unit's file permanently. Returns true if a link changed. systemd then
-    /// reloads its files, as after `systemctl enable`. It also does so before a changed unit is enabled.
-    pub fn change_file(&self, change: FileChange, name: &UnitName, deadline: Instant) -> Result<bool, SystemdError> {
+    /// reloads its files, as after `systemctl enable`. It also does so before a changed unit is
+    /// enabled.
+    pub fn change_file(
+        &self,
+        change: FileChange,
+        name: &UnitName,
+        deadline: Instant,
+    ) -> Result<bool, SystemdError> {
         self.require()?;
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
             until(deadline, async {
                 let changed = change_file(&manager, change, &name).await?;
-                if changed || (change == FileChange::Enable && unit::read(&manager, &name).await?.need_daemon_reload) {
+                if changed
+                    || (change == FileChange::Enable
+                        && unit::read(&manager, &name).await?.need_daemon_reload)
+                {
                     manager.call::<_, ()>("Reload", &()).await?;
                 }
                 Ok(changed)
@@ -224,9 +268,13 @@ impl Systemd {
     pub fn enabled_services(&self, deadline: Instant) -> Result<Vec<String>, SystemdError> {
         self.require()?;
         self.bus.with_manager(deadline, move |manager, deadline| async move {
-            let files: Vec<(String, String)> =
-                until(deadline, manager.call("ListUnitFilesByPatterns", &(vec!["enabled"], vec!["*.service"]))).await?;
-            let names = files.into_iter().filter_map(|(path, _)| Some(path.rsplit_once('/')?.1.to_owned()));
+            let files: Vec<(String, String)> = until(
+                deadline,
+                manager.call("ListUnitFilesByPatterns", &(vec!["enabled"], vec!["*.service"])),
+            )
+            .await?;
+            let names =
+                files.into_iter().filter_map(|(path, _)| Some(path.rsplit_once('/')?.1.to_owned()));
             let mut names: Vec<String> = names.filter(|name| !name.contains("@.")).collect();
             names.sort_unstable();
             Ok(names)
@@ -240,15 +288,19 @@ impl Systemd {
     pub fn daemon_reload(&self, deadline: Instant) -> Result<(), SystemdError> {
         self.require()?;
         let writers = self.take_unread_writers();
-        let reloaded = self
-            .bus
-            .with_manager(deadline, move |manager, deadline| async move { until(deadline, manager.call("Reload", &())).await });
+        let reloaded = self.bus.with_manager(deadline, move |manager, deadline| async move {
+            until(deadline, manager.call("Reload", &())).await
+        });
         reloaded.inspect_err(|_| writers.iter().for_each(|resource| self.note_unread(resource)))
     }
 
-    /// Notes that `resource` has changed a file that systemd [reads at a reload](is_read_at_reload).
+    /// Notes that `resource` has changed a file that systemd [reads at a
+    /// reload](is_read_at_reload).
     pub fn note_unread(&self, resource: &str) {
-        self.unread_writers.lock().unwrap_or_else(PoisonError::into_inner).insert(resource.to_owned());
+        self.unread_writers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(resource.to_owned());
     }
 
     /// Returns the resources whose files systemd has not read yet, and forgets them.
@@ -260,7 +312,11 @@ impl Systemd {
 /// Changed links of unit files: kind of change, path and target.
 type LinkChanges = Vec<(String, String, String)>;
 
-async fn change_file(manager: &manager::SystemdManager, change: FileChange, name: &UnitName) -> Result<bool, SystemdError> {
+async fn change_file(
+    manager: &manager::SystemdManager,
+    change: FileChange,
+    name: &UnitName,
+) -> Result<bool, SystemdError> {
     // A mask applies to the given name. The other changes work only with the canonical name.
     let own = match change {
         FileChange::Mask => None,
@@ -271,7 +327,8 @@ async fn change_file(manager: &manager::SystemdManager, change: FileChange, name
     let (runtime, force) = (false, false);
     let changes: LinkChanges = match change {
         FileChange::Enable => {
-            let (_, changes): (bool, LinkChanges) = manager.call("EnableUnitFiles", &(names, runtime, force)).await?;
+            let (_, changes): (bool, LinkChanges) =
+                manager.call("EnableUnitFiles", &(names, runtime, force)).await?;
             changes
         }
         FileChange::Disable => manager.call("DisableUnitFiles", &(names, runtime)).await?,

@@ -6,8 +6,19 @@ use std::fmt;
 pub const MAX_UNIT_NAME: usize = 255;
 
 /// Suffixes of all unit types.
-const SUFFIXES: [&str; 11] =
-    [".service", ".socket", ".device", ".mount", ".automount", ".swap", ".target", ".path", ".timer", ".slice", ".scope"];
+const SUFFIXES: [&str; 11] = [
+    ".service",
+    ".socket",
+    ".device",
+    ".mount",
+    ".automount",
+    ".swap",
+    ".target",
+    ".path",
+    ".timer",
+    ".slice",
+    ".scope",
+];
 
 /// Name of one unit with its suffix, such as `nginx.service` or `getty@tty1.service`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,7 +53,10 @@ impl UnitName {
         if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":-_.\\@".contains(&byte)) {
             return Err(UnitNameError::Character);
         }
-        let stem = SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix)).ok_or(UnitNameError::Suffix)?;
+        let stem = SUFFIXES
+            .iter()
+            .find_map(|suffix| name.strip_suffix(suffix))
+            .ok_or(UnitNameError::Suffix)?;
         match stem.split_once('@') {
             None if stem.is_empty() => Err(UnitNameError::Stem),
             None => Ok(Self(name.to_owned())),
@@ -76,7 +90,14 @@ mod tests {
 
     #[test]
     fn parse_accepts_valid_unit_names() {
-        for name in ["nginx.service", "getty@tty1.service", "dev-disk-by\\x2dlabel.swap", "a.b:c_d.timer", "-.slice", "-.mount"] {
+        for name in [
+            "nginx.service",
+            "getty@tty1.service",
+            "dev-disk-by\\x2dlabel.swap",
+            "a.b:c_d.timer",
+            "-.slice",
+            "-.mount",
+        ] {
             assert_eq!(UnitName::parse(name).unwrap().as_str(), name);
         }
     }

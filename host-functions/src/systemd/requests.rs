@@ -62,11 +62,17 @@ pub(crate) fn unmask(unit: &UnitName) -> AccessRequest {
 }
 
 pub(crate) fn daemon_reload() -> AccessRequest {
-    AccessRequest::new("systemd.daemon-reload", Operation::Maintenance, "the manager")
-        .needs(Permission::SharedAction { interface: HostInterface::Systemd, verb: "daemon-reload" })
+    AccessRequest::new("systemd.daemon-reload", Operation::Maintenance, "the manager").needs(
+        Permission::SharedAction { interface: HostInterface::Systemd, verb: "daemon-reload" },
+    )
 }
 
-fn about(function: &'static str, operation: Operation, verb: &'static str, unit: &UnitName) -> AccessRequest {
+fn about(
+    function: &'static str,
+    operation: Operation,
+    verb: &'static str,
+    unit: &UnitName,
+) -> AccessRequest {
     AccessRequest::new(function, operation, unit).needs_object(Domain::Unit, verb, unit.as_str())
 }
 
@@ -75,7 +81,8 @@ mod tests {
     use std::sync::Arc;
 
     use host_access::{
-        AuthorizationContext, CapabilityRequest, DenialRule, Grant, Permissions, PermittedEffect, Phase, authorize,
+        AuthorizationContext, CapabilityRequest, DenialRule, Grant, Permissions, PermittedEffect,
+        Phase, authorize,
     };
 
     use super::*;
@@ -83,14 +90,31 @@ mod tests {
 
     fn permissions(actions: &[&str], requested: &[&str]) -> Permissions {
         let actions = actions.iter().map(|action| (*action).to_owned()).collect();
-        let effect = PermittedEffect { domain: "unit".into(), key: b"demo.service".to_vec(), actions, qualifier: None };
-        let requested: Vec<CapabilityRequest> =
-            requested.iter().map(|verb| CapabilityRequest::parse("systemd", verb, "*").unwrap()).collect();
-        Permissions { effects: vec![effect], requested: requested.into(), ..all_permissions("service.demo") }
+        let effect = PermittedEffect {
+            domain: "unit".into(),
+            key: b"demo.service".to_vec(),
+            actions,
+            qualifier: None,
+        };
+        let requested: Vec<CapabilityRequest> = requested
+            .iter()
+            .map(|verb| CapabilityRequest::parse("systemd", verb, "*").unwrap())
+            .collect();
+        Permissions {
+            effects: vec![effect],
+            requested: requested.into(),
+            ..all_permissions("service.demo")
+        }
     }
 
     fn rule(permissions: &Permissions, phase: Phase, request: AccessRequest) -> Option<DenialRule> {
-        let context = AuthorizationContext { permissions, phase, intent_open: true, staging_name: None, run_as: (0, 0) };
+        let context = AuthorizationContext {
+            permissions,
+            phase,
+            intent_open: true,
+            staging_name: None,
+            run_as: (0, 0),
+        };
         authorize(&context, &request, None).err().map(|denial| denial.rule)
     }
 
@@ -103,7 +127,11 @@ mod tests {
         let starting = || on(start, "demo.service");
         let all = permissions(&["start"], &["read", "start"]);
         assert_eq!(rule(&all, Phase::Apply, starting()), None);
-        assert_eq!(rule(&all, Phase::Check, on(status, "demo.service")), None, "whatever is declared may be read");
+        assert_eq!(
+            rule(&all, Phase::Check, on(status, "demo.service")),
+            None,
+            "whatever is declared may be read"
+        );
         let not_declared = DenialRule::ObjectEffects { domain: Domain::Unit, verb: "start" };
         assert_eq!(rule(&all, Phase::Apply, on(start, "other.service")), Some(not_declared));
         assert!(matches!(
@@ -111,9 +139,15 @@ mod tests {
             Some(DenialRule::ObjectEffects { verb: "stop", .. })
         ));
         let not_asked = permissions(&["start"], &["read"]);
-        assert_eq!(rule(&not_asked, Phase::Apply, starting()), Some(DenialRule::NotAsked { right: "systemd.start".into() }));
+        assert_eq!(
+            rule(&not_asked, Phase::Apply, starting()),
+            Some(DenialRule::NotAsked { right: "systemd.start".into() })
+        );
         let not_granted = Permissions { grant: Arc::new(Grant::none()), ..all };
-        assert!(matches!(rule(&not_granted, Phase::Apply, starting()), Some(DenialRule::ObjectNotGranted { verb: "start", .. })));
+        assert!(matches!(
+            rule(&not_granted, Phase::Apply, starting()),
+            Some(DenialRule::ObjectNotGranted { verb: "start", .. })
+        ));
     }
 
     #[test]
@@ -121,21 +155,33 @@ mod tests {
         let reloading = permissions(&["reload"], &["reload", "restart"]);
         assert_eq!(rule(&reloading, Phase::Apply, on(reload, "demo.service")), None);
         let denied_by = rule(&reloading, Phase::Apply, on(reload_or_restart, "demo.service"));
-        assert_eq!(denied_by, Some(DenialRule::ObjectEffects { domain: Domain::Unit, verb: "restart" }));
+        assert_eq!(
+            denied_by,
+            Some(DenialRule::ObjectEffects { domain: Domain::Unit, verb: "restart" })
+        );
     }
 
     #[test]
     fn calls_are_limited_to_phases() {
         let all = permissions(&["start"], &["read", "start", "daemon-reload"]);
         let phases = |request: AccessRequest| {
-            Phase::ALL.into_iter().filter(|phase| rule(&all, *phase, request.clone()).is_none()).collect::<Vec<_>>()
+            Phase::ALL
+                .into_iter()
+                .filter(|phase| rule(&all, *phase, request.clone()).is_none())
+                .collect::<Vec<_>>()
         };
         let changing = [Phase::Apply, Phase::Recover];
         assert_eq!(phases(on(start, "demo.service")), changing);
         assert_eq!(phases(daemon_reload()), [Phase::Perform]);
         assert!(!phases(on(status, "demo.service")).contains(&Phase::Inspect));
-        assert!(phases(on(identity, "demo.service")).contains(&Phase::Inspect), "claims depend on it");
+        assert!(
+            phases(on(identity, "demo.service")).contains(&Phase::Inspect),
+            "claims depend on it"
+        );
         let denied_by = rule(&all, Phase::Check, on(start, "demo.service"));
-        assert_eq!(denied_by, Some(DenialRule::Phase { phase: Phase::Check, operation: Operation::Change }));
+        assert_eq!(
+            denied_by,
+            Some(DenialRule::Phase { phase: Phase::Check, operation: Operation::Change })
+        );
     }
 }

@@ -6,7 +6,8 @@ use test_machine::{Machine, System};
 
 use super::{FileChange, Systemd, SystemdError, SystemdJob, Unit, UnitName, Wait};
 
-/// A time to wait that exceeds the deadline of the call, so that a call fails if it waits that long.
+/// A time to wait that exceeds the deadline of the call, so that a call fails if it waits that
+/// long.
 const FOREVER_MS: u64 = 3_600_000;
 
 struct Node {
@@ -50,7 +51,10 @@ impl Node {
 
     #[track_caller]
     fn settled(&self, name: &str, patience_ms: u64, steady_ms: u64) -> Unit {
-        let wait = Wait { patience: Duration::from_millis(patience_ms), steady: Duration::from_millis(steady_ms) };
+        let wait = Wait {
+            patience: Duration::from_millis(patience_ms),
+            steady: Duration::from_millis(steady_ms),
+        };
         self.systemd.settled(&named(name), wait, soon()).unwrap()
     }
 
@@ -69,12 +73,17 @@ fn soon() -> Instant {
 
 #[test]
 fn run_job_returns_result() {
-    let slow = service("Type=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sleep 0.3\nExecReload=/bin/touch /run/reloaded");
+    let slow = service(
+        "Type=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sleep 0.3\nExecReload=/bin/touch /run/reloaded",
+    );
     let node = Node::with(&[
         ("demo.service", &service("ExecStart=/bin/sleep infinity")),
         ("slow.service", &slow),
         ("broken.service", &service("Type=oneshot\nExecStart=/bin/false")),
-        ("needs.service", "[Unit]\nRequires=broken.service\nAfter=broken.service\n[Service]\nExecStart=/bin/sleep infinity\n"),
+        (
+            "needs.service",
+            "[Unit]\nRequires=broken.service\nAfter=broken.service\n[Service]\nExecStart=/bin/sleep infinity\n",
+        ),
     ]);
     assert_eq!(node.states("demo.service"), "loaded inactive dead disabled");
     assert_eq!(node.run(SystemdJob::Start, "demo.service"), "done");
@@ -94,11 +103,18 @@ fn run_job_returns_result() {
     assert_eq!(node.states("slow.service"), "loaded active exited disabled");
     assert_eq!(node.run(SystemdJob::Reload, "slow.service"), "done");
     assert!(node.machine.has("/run/reloaded") && node.unit("slow.service").can_reload);
-    assert_eq!(node.run(SystemdJob::ReloadOrRestart, "demo.service"), "done", "it has no reload, and is started");
+    assert_eq!(
+        node.run(SystemdJob::ReloadOrRestart, "demo.service"),
+        "done",
+        "it has no reload, and is started"
+    );
 
     assert_eq!(node.run(SystemdJob::Start, "broken.service"), "failed");
     let broken = node.unit("broken.service");
-    assert_eq!((broken.active_state.as_str(), broken.result.as_deref()), ("failed", Some("exit-code")));
+    assert_eq!(
+        (broken.active_state.as_str(), broken.result.as_deref()),
+        ("failed", Some("exit-code"))
+    );
     assert_eq!(node.run(SystemdJob::Start, "needs.service"), "dependency");
     node.systemd.reset_failed(&named("broken.service"), soon()).unwrap();
     assert_eq!(node.states("broken.service"), "loaded inactive dead disabled");
@@ -108,9 +124,18 @@ fn run_job_returns_result() {
 fn settled_waits_for_transitions_not_restarts() {
     let wait = |name: &str| format!("/bin/sh -c 'until test -e /run/{name}; do sleep 0.1; done'");
     let node = Node::with(&[
-        ("starting.service", &service(&format!("Type=oneshot\nRemainAfterExit=yes\nExecStart={}", wait("starting")))),
-        ("stopping.service", &service(&format!("ExecStart=/bin/sleep infinity\nExecStop={}", wait("stopping")))),
-        ("reloading.service", &service(&format!("ExecStart=/bin/sleep infinity\nExecReload={}", wait("reloading")))),
+        (
+            "starting.service",
+            &service(&format!("Type=oneshot\nRemainAfterExit=yes\nExecStart={}", wait("starting"))),
+        ),
+        (
+            "stopping.service",
+            &service(&format!("ExecStart=/bin/sleep infinity\nExecStop={}", wait("stopping"))),
+        ),
+        (
+            "reloading.service",
+            &service(&format!("ExecStart=/bin/sleep infinity\nExecReload={}", wait("reloading"))),
+        ),
         ("restarting.service", &service("ExecStart=/bin/false\nRestart=always\nRestartSec=1h")),
     ]);
     node.machine.shell("systemctl start --no-block starting; systemctl start stopping reloading restarting; systemctl stop --no-block stopping; systemctl reload --no-block reloading");
@@ -120,12 +145,16 @@ fn settled_waits_for_transitions_not_restarts() {
     assert_eq!(settled("starting.service", 10).active_state, "activating", "patience ends first");
     assert_eq!(moving("stopping.service"), "deactivating");
     assert_eq!(moving("reloading.service"), "reloading");
-    for (name, state) in [("starting", "active"), ("stopping", "inactive"), ("reloading", "active")] {
+    for (name, state) in [("starting", "active"), ("stopping", "inactive"), ("reloading", "active")]
+    {
         node.machine.write(&format!("/run/{name}"), "");
         assert_eq!(settled(&format!("{name}.service"), FOREVER_MS).active_state, state);
     }
     let restarting = settled("restarting.service", FOREVER_MS);
-    assert_eq!((restarting.active_state.as_str(), restarting.sub_state.as_str()), ("activating", "auto-restart"));
+    assert_eq!(
+        (restarting.active_state.as_str(), restarting.sub_state.as_str()),
+        ("activating", "auto-restart")
+    );
 }
 
 #[test]
@@ -154,13 +183,20 @@ fn unit_reports_file_states() {
     let node = Node::with(&[
         ("plain.service", &service("ExecStart=/bin/true")),
         ("static.service", "[Service]\nExecStart=/bin/true\n"),
-        ("aliased.service", "[Service]\nExecStart=/bin/true\n[Install]\nAlias=other.service\nWantedBy=multi-user.target\n"),
+        (
+            "aliased.service",
+            "[Service]\nExecStart=/bin/true\n[Install]\nAlias=other.service\nWantedBy=multi-user.target\n",
+        ),
         ("indirect.service", "[Service]\nExecStart=/bin/true\n[Install]\nAlso=plain.service\n"),
     ]);
     assert_eq!(node.states("static.service"), "loaded inactive dead static");
     assert_eq!(node.states("nothing.service"), "not-found inactive dead none");
     assert_eq!(node.change(FileChange::Enable, "plain.service"), Ok(true));
-    assert_eq!(node.change(FileChange::Enable, "plain.service"), Ok(false), "it is enabled already");
+    assert_eq!(
+        node.change(FileChange::Enable, "plain.service"),
+        Ok(false),
+        "it is enabled already"
+    );
     assert_eq!(node.states("plain.service"), "loaded inactive dead enabled");
     assert!(node.machine.has("/etc/systemd/system/multi-user.target.wants/plain.service"));
     assert_eq!(node.change(FileChange::Disable, "plain.service"), Ok(true));
@@ -169,7 +205,10 @@ fn unit_reports_file_states() {
 
     assert_eq!(node.change(FileChange::Mask, "plain.service"), Ok(true));
     assert_eq!(node.states("plain.service"), "masked inactive dead masked");
-    assert_eq!(node.systemd.run_job(SystemdJob::Start, &named("plain.service"), soon()), Err(SystemdError::Masked));
+    assert_eq!(
+        node.systemd.run_job(SystemdJob::Start, &named("plain.service"), soon()),
+        Err(SystemdError::Masked)
+    );
     assert_eq!(node.change(FileChange::Unmask, "plain.service"), Ok(true));
     assert_eq!(node.states("plain.service"), "loaded inactive dead disabled");
 
@@ -179,12 +218,19 @@ fn unit_reports_file_states() {
     assert_eq!(identity("other.service"), Some(("aliased.service".to_owned(), names.clone())));
     assert_eq!(identity("aliased.service"), Some(("aliased.service".to_owned(), names)));
     assert_eq!(identity("nothing.service"), None);
-    assert_eq!(node.states("other.service"), "loaded inactive dead enabled", "an alias is the unit that it names");
+    assert_eq!(
+        node.states("other.service"),
+        "loaded inactive dead enabled",
+        "an alias is the unit that it names"
+    );
 
     node.machine.shell("systemd-run --unit made --remain-after-exit /bin/true");
     assert_eq!(node.unit("made.service").file_state.as_deref(), Some("transient"));
     node.machine.write("/etc/systemd/system/local.service", "[Service]\nExecStart=/bin/true\n");
-    assert!(matches!(node.change(FileChange::Mask, "local.service"), Err(SystemdError::InTheWay(_))));
+    assert!(matches!(
+        node.change(FileChange::Mask, "local.service"),
+        Err(SystemdError::InTheWay(_))
+    ));
     assert_eq!(node.change(FileChange::Enable, "nothing.service"), Err(SystemdError::NoSuchUnit));
 }
 
@@ -198,7 +244,9 @@ fn changed_unit_file_needs_daemon_reload() {
     node.machine.write(drop_in, "[Unit]\nDescription=first\n");
     let stdout = node.machine.shell("systemctl show -P NeedDaemonReload demo.service");
     assert_eq!((stdout.as_str(), node.unit("demo.service").need_daemon_reload), ("no\n", true));
-    node.machine.shell("ln -s /dev/null /etc/systemd/system/demo.service.d/none.conf; systemctl daemon-reload");
+    node.machine.shell(
+        "ln -s /dev/null /etc/systemd/system/demo.service.d/none.conf; systemctl daemon-reload",
+    );
     assert!(!node.unit("demo.service").need_daemon_reload);
     node.machine.write(drop_in, "[Unit]\nDescription=changed\n");
     assert!(node.unit("demo.service").need_daemon_reload);
@@ -214,7 +262,11 @@ fn changed_unit_file_needs_daemon_reload() {
 #[test]
 fn late_job_is_cancelled() {
     let node = Node::with(&[("slow.service", &service("Type=oneshot\nExecStart=/bin/sleep 600"))]);
-    let late = node.systemd.run_job(SystemdJob::Start, &named("slow.service"), Instant::now() + Duration::from_millis(300));
+    let late = node.systemd.run_job(
+        SystemdJob::Start,
+        &named("slow.service"),
+        Instant::now() + Duration::from_millis(300),
+    );
     assert_eq!(late, Err(SystemdError::Deadline));
     assert_eq!(node.machine.shell("systemctl list-jobs --no-legend | wc -l"), "0\n");
     let over = Instant::now() - Duration::from_millis(1);
@@ -225,7 +277,9 @@ fn late_job_is_cancelled() {
 fn client_reconnects_after_bus_restart() {
     let node = Node::with(&[("demo.service", &service("ExecStart=/bin/sleep infinity"))]);
     assert_eq!(node.run(SystemdJob::Start, "demo.service"), "done");
-    node.machine.shell("systemctl restart dbus.service dbus.socket; systemctl is-active --wait dbus.service");
+    node.machine.shell(
+        "systemctl restart dbus.service dbus.socket; systemctl is-active --wait dbus.service",
+    );
     let end = soon();
     while node.systemd.unit(&named("demo.service"), soon()).is_err() {
         assert!(Instant::now() < end, "it answers again");
@@ -241,5 +295,8 @@ fn unit_fails_without_systemd() {
     let error = systemd.unit(&named("dbus.service"), soon()).unwrap_err();
     assert_eq!(error.to_string(), "systemd is not the init system of this node");
     let error = Systemd::new(None).unit(&named("dbus.service"), soon()).unwrap_err();
-    assert_eq!(error.to_string(), "units are supported only on the running system, not with `--root`");
+    assert_eq!(
+        error.to_string(),
+        "units are supported only on the running system, not with `--root`"
+    );
 }

@@ -23,23 +23,43 @@ impl HostContext {
             let _ = self.tool(&[JOURNAL, "--sync"])?;
         }
         let of_unit = format!("_SYSTEMD_UNIT={unit}");
-        let report = self.tool(&[JOURNAL, "--quiet", "--output=cat", "--lines=10", "--since=-5min", &of_unit])?;
+        let report = self.tool(&[
+            JOURNAL,
+            "--quiet",
+            "--output=cat",
+            "--lines=10",
+            "--since=-5min",
+            &of_unit,
+        ])?;
         Ok(String::from_utf8_lossy(&report.stdout).lines().map(str::to_owned).collect())
     }
 
     /// Enables or disables an init script at boot.
-    pub(super) fn change_init_script(&self, change: FileChange, script: &str) -> Result<(), HostCallError> {
+    pub(super) fn change_init_script(
+        &self,
+        change: FileChange,
+        script: &str,
+    ) -> Result<(), HostCallError> {
         let verb = if change == FileChange::Enable { "enable" } else { "disable" };
         let report = self.tool(&[SYSV_INSTALL, verb, script])?;
         if report.ended == ProcessStatus::Exited(0) {
             return Ok(());
         }
-        Err(HostCallError::Other(with_output(&format!("cannot {verb} the init script `{script}`"), &report.stderr)))
+        Err(HostCallError::Other(with_output(
+            &format!("cannot {verb} the init script `{script}`"),
+            &report.stderr,
+        )))
     }
 
     fn tool(&self, command: &[&str]) -> Result<ProcessReport, HostCallError> {
         let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
-        run_tool(self.node().root(), self.node().runner(), &command, self.remaining())
-            .map_err(|error| HostCallError::Other(truncate(format!("cannot run `{}`: {error}", command[0]), MAX_ERROR_TEXT)))
+        run_tool(self.node().root(), self.node().runner(), &command, self.remaining()).map_err(
+            |error| {
+                HostCallError::Other(truncate(
+                    format!("cannot run `{}`: {error}", command[0]),
+                    MAX_ERROR_TEXT,
+                ))
+            },
+        )
     }
 }

@@ -12,13 +12,17 @@ use crate::undo::{Extent, ObjectName, ServiceState};
 const ENABLED: &str = "enabled";
 const MASKED: &str = "masked";
 
-/// Directories of units, without those that exist only until the next boot. `systemctl enable` writes to the first.
-const UNIT_DIRECTORIES: [&str; 3] = ["/etc/systemd/system", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system"];
+/// Directories of units, without those that exist only until the next boot. `systemctl enable`
+/// writes to the first.
+const UNIT_DIRECTORIES: [&str; 3] =
+    ["/etc/systemd/system", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system"];
 
 /// Returns the name of the unit whose file is at `path`, if it is one that runs something.
 pub fn unit_at(path: &[u8]) -> Option<&str> {
     let (directory, name) = str::from_utf8(path).ok()?.rsplit_once('/')?;
-    (runs_something(name) && (UNIT_DIRECTORIES.contains(&directory) || directory == "/lib/systemd/system")).then_some(name)
+    (runs_something(name)
+        && (UNIT_DIRECTORIES.contains(&directory) || directory == "/lib/systemd/system"))
+        .then_some(name)
 }
 
 fn runs_something(unit: &str) -> bool {
@@ -29,39 +33,63 @@ fn state(unit: &Unit) -> ServiceState {
     let is_active = !matches!(unit.active_state.as_str(), "inactive" | "failed" | "deactivating");
     ServiceState {
         is_active,
-        boot: unit.file_state.iter().filter(|state| [ENABLED, MASKED].contains(&state.as_str())).cloned().collect(),
+        boot: unit
+            .file_state
+            .iter()
+            .filter(|state| [ENABLED, MASKED].contains(&state.as_str()))
+            .cloned()
+            .collect(),
     }
 }
 
 impl HostContext {
     fn read_unit(&self, name: &str) -> Result<(UnitName, Unit), HostCallError> {
         let name = self.unit_name(name)?;
-        let unit = self.node().systemd().unit(&name, self.deadline()).map_err(|error| failed(&name, error))?;
+        let unit = self
+            .node()
+            .systemd()
+            .unit(&name, self.deadline())
+            .map_err(|error| failed(&name, error))?;
         Ok((name, unit))
     }
 
     /// Returns the output of `systemctl`, or nothing if it cannot run.
     fn systemctl(&self, arguments: &[&str]) -> String {
-        let command: Vec<String> = ["/usr/bin/systemctl"].iter().chain(arguments).map(|word| (*word).to_owned()).collect();
+        let command: Vec<String> =
+            ["/usr/bin/systemctl"].iter().chain(arguments).map(|word| (*word).to_owned()).collect();
         let report = run_tool(self.node().root(), self.node().runner(), &command, self.remaining());
-        report.map(|report| String::from_utf8_lossy(&report.stdout).into_owned()).unwrap_or_default()
+        report
+            .map(|report| String::from_utf8_lossy(&report.stdout).into_owned())
+            .unwrap_or_default()
     }
 
-    /// Returns the units that systemd loses with the file at `path`: none if it has another file for them.
+    /// Returns the units that systemd loses with the file at `path`: none if it has another file
+    /// for them.
     pub(crate) fn units_of(&self, path: &[u8]) -> Vec<String> {
         let node = self.node();
-        let Some(name) = unit_at(path).filter(|_| node.systemd().is_init()) else { return Vec::new() };
+        let Some(name) = unit_at(path).filter(|_| node.systemd().is_init()) else {
+            return Vec::new();
+        };
         let own = split(path).and_then(|(directory, _)| node.real_directory(directory));
         let has_other_file = |directory: &&str| {
             node.real_directory(directory.as_bytes()) != own
                 && node.path_exists(format!("{directory}/{name}").as_bytes()).unwrap_or(true)
         };
         let script = format!("/etc/init.d/{}", name.trim_end_matches(".service"));
-        if UNIT_DIRECTORIES.iter().any(has_other_file) || node.path_exists(script.as_bytes()).unwrap_or(true) {
+        if UNIT_DIRECTORIES.iter().any(has_other_file)
+            || node.path_exists(script.as_bytes()).unwrap_or(true)
+        {
             return Vec::new();
         }
         let Some((template, kind)) = name.split_once("@.") else { return vec![name.to_owned()] };
-        let listed = self.systemctl(&["list-units", "--all", "--plain", "--no-legend", "--", &format!("{template}@*.{kind}")]);
+        let listed = self.systemctl(&[
+            "list-units",
+            "--all",
+            "--plain",
+            "--no-legend",
+            "--",
+            &format!("{template}@*.{kind}"),
+        ]);
         listed.lines().filter_map(|line| Some(line.split_whitespace().next()?.to_owned())).collect()
     }
 
@@ -72,32 +100,63 @@ impl HostContext {
         let (mut units, mut next) = (vec![name.to_owned()], 0);
         while let Some(unit) = units.get(next).filter(|_| next < MAX_DEPENDENTS).cloned() {
             self.record_object(ObjectName::Unit(unit.clone()), Extent::Whole)?;
-            let found = self.systemctl(&["show", "--value", "--property=RequiredBy,BoundBy,ConsistsOf", "--", &unit]);
+            let found = self.systemctl(&[
+                "show",
+                "--value",
+                "--property=RequiredBy,BoundBy,ConsistsOf",
+                "--",
+                &unit,
+            ]);
             let is_new = |other: &&str| {
-                runs_something(other) && UnitName::parse(other).is_ok() && !units.iter().any(|known| known == other)
+                runs_something(other)
+                    && UnitName::parse(other).is_ok()
+                    && !units.iter().any(|known| known == other)
             };
-            units.extend(found.split_whitespace().filter(is_new).map(str::to_owned).collect::<Vec<_>>());
+            units.extend(
+                found.split_whitespace().filter(is_new).map(str::to_owned).collect::<Vec<_>>(),
+            );
             next += 1;
         }
         Ok(())
     }
 
-    /// Makes a change of the links that enable a unit, and records each of them. The unit's own list of targets may differ.
-    pub(super) fn change_links(&mut self, change: FileChange, name: &UnitName) -> Result<bool, HostCallError> {
+    /// Makes a change of the links that enable a unit, and records each of them. The unit's own
+    /// list of targets may differ.
+    pub(super) fn change_links(
+        &mut self,
+        change: FileChange,
+        name: &UnitName,
+    ) -> Result<bool, HostCallError> {
         let links = |context: &Self| -> Vec<Vec<u8>> {
             let top = UNIT_DIRECTORIES[0].as_bytes();
-            let directories = context.entry_names(top).into_iter().flatten().map(|directory| join(top, &directory));
+            let directories = context
+                .entry_names(top)
+                .into_iter()
+                .flatten()
+                .map(|directory| join(top, &directory));
             let has_link = |directory: &Vec<u8>| {
-                context.entry_names(directory).into_iter().flatten().any(|entry| entry == name.as_str().as_bytes())
+                context
+                    .entry_names(directory)
+                    .into_iter()
+                    .flatten()
+                    .any(|entry| entry == name.as_str().as_bytes())
             };
-            directories.filter(has_link).map(|directory| join(&directory, name.as_str().as_bytes())).collect()
+            directories
+                .filter(has_link)
+                .map(|directory| join(&directory, name.as_str().as_bytes()))
+                .collect()
         };
         let before = links(self);
         // systemd removes a directory with its last link.
         let directories = before.iter().filter_map(|link| Some(split(link)?.0));
-        before.iter().map(Vec::as_slice).chain(directories).try_for_each(|path| self.record_path(path, Extent::Whole))?;
+        before
+            .iter()
+            .map(Vec::as_slice)
+            .chain(directories)
+            .try_for_each(|path| self.record_path(path, Extent::Whole))?;
         let has_changed = self.change_unit_file(change, name)?;
-        self.record_created(links(self).into_iter().filter(|link| !before.contains(link))).map(|()| has_changed)
+        self.record_created(links(self).into_iter().filter(|link| !before.contains(link)))
+            .map(|()| has_changed)
     }
 
     pub(crate) fn stop_and_disable(&mut self, name: &str) -> Result<(), HostCallError> {
@@ -110,17 +169,26 @@ impl HostContext {
     }
 
     /// Takes away what the `earlier` state lacks. With `adds`, gives back what it has.
-    pub(crate) fn restore_unit(&mut self, name: &str, earlier: &ServiceState, adds: bool) -> Result<(), HostCallError> {
+    pub(crate) fn restore_unit(
+        &mut self,
+        name: &str,
+        earlier: &ServiceState,
+        adds: bool,
+    ) -> Result<(), HostCallError> {
         let (name, unit) = self.read_unit(name)?;
         let present = state(&unit);
-        let differs = |word: &str| earlier.boot.contains(word) == adds && present.boot.contains(word) != adds;
+        let differs =
+            |word: &str| earlier.boot.contains(word) == adds && present.boot.contains(word) != adds;
         if !adds {
             if present.is_active && !earlier.is_active {
                 self.finish_job(SystemdJob::Stop, &name)?;
             }
-            let changes =
-                [(MASKED, FileChange::Unmask), (ENABLED, FileChange::Disable)].into_iter().filter(|(word, _)| differs(word));
-            return changes.into_iter().try_for_each(|(_, change)| self.change_links(change, &name).map(drop));
+            let changes = [(MASKED, FileChange::Unmask), (ENABLED, FileChange::Disable)]
+                .into_iter()
+                .filter(|(word, _)| differs(word));
+            return changes
+                .into_iter()
+                .try_for_each(|(_, change)| self.change_links(change, &name).map(drop));
         }
         // The undo has removed the package that had started it.
         if unit.load_state != "loaded" && !differs(MASKED) {
@@ -132,7 +200,11 @@ impl HostContext {
         if earlier.is_active && !present.is_active {
             self.finish_job(SystemdJob::Start, &name)?;
         }
-        if differs(MASKED) { self.change_unit_file(FileChange::Mask, &name).map(drop) } else { Ok(()) }
+        if differs(MASKED) {
+            self.change_unit_file(FileChange::Mask, &name).map(drop)
+        } else {
+            Ok(())
+        }
     }
 
     pub(crate) fn refresh_unit(&self, name: &str, is_reload: bool) -> Result<(), HostCallError> {
@@ -140,16 +212,25 @@ impl HostContext {
         if unit.load_state != "loaded" {
             return Ok(());
         }
-        self.finish_job(if is_reload { SystemdJob::ReloadOrRestart } else { SystemdJob::Restart }, &name)
+        self.finish_job(
+            if is_reload { SystemdJob::ReloadOrRestart } else { SystemdJob::Restart },
+            &name,
+        )
     }
 
     fn finish_job(&self, job: SystemdJob, name: &UnitName) -> Result<(), HostCallError> {
         let systemd = self.node().systemd();
         // The run may have used up the limit of starts.
         let _ = systemd.reset_failed(name, self.deadline());
-        match systemd.run_job(job, name, self.deadline()).map_err(|error| failed(name, error))?.as_str() {
+        match systemd
+            .run_job(job, name, self.deadline())
+            .map_err(|error| failed(name, error))?
+            .as_str()
+        {
             "done" => Ok(()),
-            result => Err(HostCallError::Other(format!("the job of systemd ended as `{result}`: see `journalctl -u {name}`"))),
+            result => Err(HostCallError::Other(format!(
+                "the job of systemd ended as `{result}`: see `journalctl -u {name}`"
+            ))),
         }
     }
 }

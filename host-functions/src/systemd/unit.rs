@@ -67,8 +67,10 @@ impl Unit {
     /// Returns true if the unit is changing to another state. Waiting for an automatic restart
     /// does not count, because it may never end.
     pub fn is_changing(&self) -> bool {
-        matches!(self.active_state.as_str(), "activating" | "deactivating" | "reloading" | "refreshing")
-            && !self.waits_for_restart()
+        matches!(
+            self.active_state.as_str(),
+            "activating" | "deactivating" | "reloading" | "refreshing"
+        ) && !self.waits_for_restart()
     }
 
     /// Returns true for a service that has ended and that systemd will start again.
@@ -103,7 +105,9 @@ pub(super) async fn read(manager: &SystemdManager, name: &UnitName) -> Result<Un
         sub_state: properties.text("SubState")?,
         file_state,
         is_fully_enabled: None,
-        is_started_by_others: STARTERS.iter().any(|name| properties.list(name).is_ok_and(|units| !units.is_empty())),
+        is_started_by_others: STARTERS
+            .iter()
+            .any(|name| properties.list(name).is_ok_and(|units| !units.is_empty())),
         fragment_path: Some(properties.text("FragmentPath")?).filter(|path| !path.is_empty()),
         drop_ins: properties.list("DropInPaths")?,
         need_daemon_reload: properties.flag("NeedDaemonReload")?,
@@ -121,12 +125,16 @@ fn active_for(properties: &mut Properties) -> Result<Duration, SystemdError> {
     const SINCE: &str = "ActiveEnterTimestampMonotonic";
     let since: u64 = properties.take(SINCE)?.try_into().map_err(|_| malformed(SINCE))?;
     let now = clock_gettime(ClockId::Monotonic);
-    let now = Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or_default());
+    let now =
+        Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or_default());
     Ok(now.saturating_sub(Duration::from_micros(since)))
 }
 
 /// Returns the canonical name and all names of a unit, or `None` if it does not exist.
-pub(super) async fn identity(manager: &SystemdManager, name: &UnitName) -> Result<Option<(String, Vec<String>)>, SystemdError> {
+pub(super) async fn identity(
+    manager: &SystemdManager,
+    name: &UnitName,
+) -> Result<Option<(String, Vec<String>)>, SystemdError> {
     let path: OwnedObjectPath = manager.call("LoadUnit", &name.as_str()).await?;
     let get = |property_name| property(manager.connection(), &path, UNIT_INTERFACE, property_name);
     let state = text(get("LoadState").await?, "LoadState")?;
@@ -141,7 +149,10 @@ pub(super) async fn identity(manager: &SystemdManager, name: &UnitName) -> Resul
 }
 
 /// Reads the current state of the unit file. The property of the unit may be outdated.
-async fn file_state(manager: &SystemdManager, name: &UnitName) -> Result<Option<String>, SystemdError> {
+async fn file_state(
+    manager: &SystemdManager,
+    name: &UnitName,
+) -> Result<Option<String>, SystemdError> {
     match manager.call::<_, String>("GetUnitFileState", &name.as_str()).await {
         Ok(state) => Ok(Some(sanitize(&state)).filter(|state| !state.is_empty())),
         Err(SystemdError::NoSuchUnit) => Ok(None),
@@ -150,7 +161,10 @@ async fn file_state(manager: &SystemdManager, name: &UnitName) -> Result<Option<
 }
 
 /// Returns the state of each unit's file, or `None` for a unit without a file.
-pub(super) async fn file_states(manager: &SystemdManager, units: &[UnitName]) -> Result<Vec<Option<String>>, SystemdError> {
+pub(super) async fn file_states(
+    manager: &SystemdManager,
+    units: &[UnitName],
+) -> Result<Vec<Option<String>>, SystemdError> {
     let mut states = Vec::with_capacity(units.len().min(MAX_LIST));
     for unit in units.iter().take(MAX_LIST) {
         states.push(file_state(manager, unit).await?);
@@ -158,7 +172,10 @@ pub(super) async fn file_states(manager: &SystemdManager, units: &[UnitName]) ->
     Ok(states)
 }
 
-async fn all(connection: &Connection, path: &OwnedObjectPath) -> Result<HashMap<String, OwnedVariant>, SystemdError> {
+async fn all(
+    connection: &Connection,
+    path: &OwnedObjectPath,
+) -> Result<HashMap<String, OwnedVariant>, SystemdError> {
     let reply = connection
         .call_method(
             Some(super::manager::DESTINATION),
@@ -188,7 +205,8 @@ impl Default for Service {
 
 async fn service(connection: &Connection, path: &OwnedObjectPath) -> Result<Service, SystemdError> {
     let get = |name| property(connection, path, "org.freedesktop.systemd1.Service", name);
-    let (pid, result, kind, restarts) = tokio::try_join!(get("MainPID"), get("Result"), get("Type"), get("NRestarts"))?;
+    let (pid, result, kind, restarts) =
+        tokio::try_join!(get("MainPID"), get("Result"), get("Type"), get("NRestarts"))?;
     let number = |value: OwnedVariant, name| u32::try_from(value).map_err(|_| malformed(name));
     Ok(Service {
         main_pid: Some(number(pid, "MainPID")?).filter(|pid| *pid != 0),
@@ -225,5 +243,7 @@ fn text(value: OwnedVariant, name: &'static str) -> Result<String, SystemdError>
 }
 
 fn malformed(property: &str) -> SystemdError {
-    SystemdError::Bus(format!("the property `{property}` of a unit is missing or has an unexpected type"))
+    SystemdError::Bus(format!(
+        "the property `{property}` of a unit is missing or has an unexpected type"
+    ))
 }

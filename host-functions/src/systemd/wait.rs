@@ -22,7 +22,11 @@ pub struct Wait {
     pub steady: Duration,
 }
 
-pub(super) async fn settled(manager: &SystemdManager, name: &UnitName, wait: Wait) -> Result<Unit, SystemdError> {
+pub(super) async fn settled(
+    manager: &SystemdManager,
+    name: &UnitName,
+    wait: Wait,
+) -> Result<Unit, SystemdError> {
     let begin = Instant::now();
     let mut unit = unit::read(manager, name).await?;
     let mut since = begin;

@@ -72,6 +72,9 @@ impl DirectoryIdentity {
         let identity = FileIdentity::of_fd(&fd)?;
         let statx = rustix::fs::statx(&fd, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME)?;
         let known = StatxFlags::from_bits_retain(statx.stx_mask).contains(StatxFlags::BTIME);
-        Ok(Self { identity, born: known.then_some((statx.stx_btime.tv_sec, statx.stx_btime.tv_nsec)) })
+        Ok(Self {
+            identity,
+            born: known.then_some((statx.stx_btime.tv_sec, statx.stx_btime.tv_nsec)),
+        })
     }
 }

@@ -70,7 +70,11 @@ pub(crate) enum ObjectImpact {
 impl ProtectedObjects {
     pub(crate) fn new(root: &Root) -> Self {
         let inner = Inner { paths: NEVER.map(<[u8]>::to_vec).into(), ..Inner::default() };
-        let protected = Self { root: root.identity(), root_path: root.path().to_owned(), inner: RwLock::new(inner) };
+        let protected = Self {
+            root: root.identity(),
+            root_path: root.path().to_owned(),
+            inner: RwLock::new(inner),
+        };
         let mut inner = protected.inner.write().unwrap_or_else(PoisonError::into_inner);
         for never in NEVER {
             // Directories that do not exist yet are protected by path only.
@@ -87,13 +91,20 @@ impl ProtectedObjects {
 
     /// Protects the object at `path`, a path of this process. If it is a symbolic link, its target
     /// is protected too.
-    #[expect(clippy::disallowed_methods, reason = "these are the host's own files, whose paths the caller chose")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "these are the host's own files, whose paths the caller chose"
+    )]
     pub(crate) fn add(&self, path: &Path) -> io::Result<()> {
         let absolute = std::path::absolute(path)?;
         let name = escape_bytes(absolute.as_os_str().as_bytes());
         let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
         for follow in [OFlags::NOFOLLOW, OFlags::empty()] {
-            match rustix::fs::open(&absolute, OFlags::PATH | OFlags::CLOEXEC | follow, Mode::empty()) {
+            match rustix::fs::open(
+                &absolute,
+                OFlags::PATH | OFlags::CLOEXEC | follow,
+                Mode::empty(),
+            ) {
                 Ok(fd) => {
                     inner.objects.insert(FileIdentity::of_fd(&fd)?, name.clone());
                 }
@@ -103,7 +114,9 @@ impl ProtectedObjects {
         }
         let (existing, missing) = real_path(&absolute);
         for directory in existing.ancestors().skip(usize::from(missing.as_os_str().is_empty())) {
-            if let Ok(fd) = rustix::fs::open(directory, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()) {
+            if let Ok(fd) =
+                rustix::fs::open(directory, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())
+            {
                 inner.ancestors.insert(FileIdentity::of_fd(&fd)?, name.clone());
             }
         }
@@ -120,10 +133,15 @@ impl ProtectedObjects {
     /// symbolic links.
     pub(crate) fn find_path(&self, path: &[u8], touch: ObjectImpact) -> Option<String> {
         let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(found) = inner.paths.iter().find(|protected| *protected == path || is_beneath(path, protected)) {
+        if let Some(found) =
+            inner.paths.iter().find(|protected| *protected == path || is_beneath(path, protected))
+        {
             return Some(format!("`{}`", escape_bytes(found)));
         }
-        let found = inner.paths.iter().find(|protected| touch == ObjectImpact::Displace && is_beneath(protected, path))?;
+        let found = inner
+            .paths
+            .iter()
+            .find(|protected| touch == ObjectImpact::Displace && is_beneath(protected, path))?;
         Some(format!("the directory that contains `{}`", escape_bytes(found)))
     }
 
@@ -133,10 +151,13 @@ impl ProtectedObjects {
         if is_of_kernel(parent)? {
             return Ok(Some("a kernel file system".to_owned()));
         }
-        self.find_above(parent, |directory| inner.objects.get(&directory).map(|name| format!("`{name}`")))
+        self.find_above(parent, |directory| {
+            inner.objects.get(&directory).map(|name| format!("`{name}`"))
+        })
     }
 
-    /// Returns the first result of `find` for `parent` and the directories above it, up to the root.
+    /// Returns the first result of `find` for `parent` and the directories above it, up to the
+    /// root.
     pub(crate) fn find_above(
         &self,
         parent: BorrowedFd<'_>,
@@ -152,7 +173,12 @@ impl ProtectedObjects {
                 return Ok(None);
             }
             let here = directory.as_ref().map_or(parent, AsFd::as_fd);
-            let up = rustix::fs::openat(here, "..", OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+            let up = rustix::fs::openat(
+                here,
+                "..",
+                OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC,
+                Mode::empty(),
+            )?;
             let above = FileIdentity::of_fd(&up)?;
             if above == identity {
                 return Ok(None);
@@ -175,9 +201,11 @@ impl Inner {
         let itself = self.objects.get(&object).map(|name| format!("`{name}`"));
         match touch {
             ObjectImpact::InPlace => itself,
-            ObjectImpact::Displace => {
-                itself.or_else(|| self.ancestors.get(&object).map(|name| format!("the directory that contains `{name}`")))
-            }
+            ObjectImpact::Displace => itself.or_else(|| {
+                self.ancestors
+                    .get(&object)
+                    .map(|name| format!("the directory that contains `{name}`"))
+            }),
         }
     }
 }
@@ -189,7 +217,10 @@ pub(crate) fn is_of_kernel(object: BorrowedFd<'_>) -> Result<bool, Errno> {
 }
 
 /// Splits `path` into the part that exists, with symbolic links resolved, and the rest.
-#[expect(clippy::disallowed_methods, reason = "these are the host's own files, whose paths the caller chose")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "these are the host's own files, whose paths the caller chose"
+)]
 fn real_path(path: &Path) -> (PathBuf, PathBuf) {
     let mut missing = Vec::<&OsStr>::new();
     for ancestor in path.ancestors() {

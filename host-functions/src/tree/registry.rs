@@ -20,12 +20,18 @@ pub(crate) struct HolderRegistry {
 /// Finds the resource of the run that claims a path. Used for paths behind symbolic links, which
 /// the text comparison of claims does not cover.
 pub trait PathClaims: std::fmt::Debug + Send + Sync {
-    /// Returns a resource other than `resource` that claims `path`, or else the nearest tree around it.
+    /// Returns a resource other than `resource` that claims `path`, or else the nearest tree around
+    /// it.
     fn other_holder(&self, path: &[u8], resource: &str) -> Option<ObjectHolder>;
 
-    /// Returns for owner, group and mode of `path` whether another resource decides on it, instead of `resource`, which
-    /// manages all of `directory`. `None` if no other one has a say.
-    fn declared_by_others(&self, _directory: &[u8], _path: &[u8], _resource: &str) -> Option<[bool; 3]> {
+    /// Returns for owner, group and mode of `path` whether another resource decides on it, instead
+    /// of `resource`, which manages all of `directory`. `None` if no other one has a say.
+    fn declared_by_others(
+        &self,
+        _directory: &[u8],
+        _path: &[u8],
+        _resource: &str,
+    ) -> Option<[bool; 3]> {
         None
     }
 }
@@ -41,11 +47,15 @@ pub struct ObjectHolder {
 
 impl HolderRegistry {
     pub(crate) fn note_in_home(&self, path: &[u8], resource: &str) {
-        self.in_homes.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_vec(), resource.to_owned());
+        self.in_homes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(path.to_vec(), resource.to_owned());
     }
 
     pub(crate) fn holder_in_home(&self, path: &[u8]) -> Option<ObjectHolder> {
-        let resource = self.in_homes.lock().unwrap_or_else(PoisonError::into_inner).get(path)?.clone();
+        let resource =
+            self.in_homes.lock().unwrap_or_else(PoisonError::into_inner).get(path)?.clone();
         Some(ObjectHolder { resource, path: path.to_vec() })
     }
 
@@ -56,9 +66,18 @@ impl HolderRegistry {
     ///
     /// # Errors
     /// Returns the first holder.
-    pub(crate) fn hold(&self, directory: DirectoryIdentity, name: &[u8], holder: ObjectHolder) -> Result<(), ObjectHolder> {
+    pub(crate) fn hold(
+        &self,
+        directory: DirectoryIdentity,
+        name: &[u8],
+        holder: ObjectHolder,
+    ) -> Result<(), ObjectHolder> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let first = held.entry((directory, name.to_vec())).or_insert_with(|| holder.clone());
-        if first.resource == holder.resource || first.path == holder.path { Ok(()) } else { Err(first.clone()) }
+        if first.resource == holder.resource || first.path == holder.path {
+            Ok(())
+        } else {
+            Err(first.clone())
+        }
     }
 }

@@ -59,7 +59,9 @@ pub(crate) fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<PathTarget
             Err(Errno::LOOP | Errno::NOTDIR) => match Walk::new(root, path, &mut links).run()? {
                 WalkOutcome::Path(path) => expanded = path,
                 WalkOutcome::Missing(path) => return Ok(PathTarget::Missing { path }),
-                WalkOutcome::NotDirectory { at, path } => return Ok(PathTarget::NotDirectory { at, path }),
+                WalkOutcome::NotDirectory { at, path } => {
+                    return Ok(PathTarget::NotDirectory { at, path });
+                }
             },
             Err(errno) => return Err(HostCallError::system(errno, &doing())),
         }
@@ -73,18 +75,32 @@ pub(crate) fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<PathTarget
 
 /// Opens the directory `path` in two steps: `directory` beneath the root, then the rest beneath
 /// `directory`, which the kernel does not let it leave. `path` must have no links.
-pub(crate) fn open_confined(root: &Root, directory: &[u8], path: &[u8]) -> Result<OwnedFd, HostCallError> {
-    let doing = || format!("resolving `{}` beneath `{}`", escape_bytes(path), escape_bytes(directory));
+pub(crate) fn open_confined(
+    root: &Root,
+    directory: &[u8],
+    path: &[u8],
+) -> Result<OwnedFd, HostCallError> {
+    let doing =
+        || format!("resolving `{}` beneath `{}`", escape_bytes(path), escape_bytes(directory));
     let flags = OFlags::PATH | OFlags::DIRECTORY;
     let failed = |errno| match errno {
-        Errno::LOOP | Errno::XDEV => HostCallError::Busy(format!("{}: the path keeps changing", doing())),
+        Errno::LOOP | Errno::XDEV => {
+            HostCallError::Busy(format!("{}: the path keeps changing", doing()))
+        }
         _ => HostCallError::system(errno, &doing()),
     };
     let outer = open_plain(root.fd(), directory, flags, ResolveFlags::IN_ROOT).map_err(failed)?;
     let rest = match path {
         _ if path == directory => b"/".to_vec(),
-        _ if is_beneath(path, directory) => path[if directory == b"/" { 0 } else { directory.len() }..].to_vec(),
-        _ => return Err(HostCallError::UnsafePath(format!("{}: the path is outside the directory", doing()))),
+        _ if is_beneath(path, directory) => {
+            path[if directory == b"/" { 0 } else { directory.len() }..].to_vec()
+        }
+        _ => {
+            return Err(HostCallError::UnsafePath(format!(
+                "{}: the path is outside the directory",
+                doing()
+            )));
+        }
     };
     open_plain(outer.as_fd(), &rest, flags, ResolveFlags::BENEATH).map_err(failed)
 }
@@ -94,12 +110,23 @@ fn is_not_directory(root: &Root, path: &[u8], flags: OFlags) -> bool {
 }
 
 /// Opens a path without following any symbolic link. `path` is absolute and starts at `directory`.
-fn open_plain(directory: BorrowedFd<'_>, path: &[u8], flags: OFlags, within: ResolveFlags) -> Result<OwnedFd, Errno> {
+fn open_plain(
+    directory: BorrowedFd<'_>,
+    path: &[u8],
+    flags: OFlags,
+    within: ResolveFlags,
+) -> Result<OwnedFd, Errno> {
     let relative = path.strip_prefix(b"/").unwrap_or(path);
     let relative = if relative.is_empty() { b"." } else { relative };
     let mut tries = 0;
     loop {
-        match rustix::fs::openat2(directory, relative, flags | OFlags::CLOEXEC, Mode::empty(), within | NO_LINKS) {
+        match rustix::fs::openat2(
+            directory,
+            relative,
+            flags | OFlags::CLOEXEC,
+            Mode::empty(),
+            within | NO_LINKS,
+        ) {
             // The kernel could not rule out that a rename moved the path out of the root.
             Err(Errno::AGAIN | Errno::INTR) if tries < MAX_TRIES => tries += 1,
             result => return result,
@@ -137,7 +164,12 @@ impl<'r> Walk<'r> {
     }
 
     fn push(&mut self, path: &[u8]) {
-        self.rest.extend(path.split(|byte| *byte == b'/').rev().filter(|part| !part.is_empty()).map(<[u8]>::to_vec));
+        self.rest.extend(
+            path.split(|byte| *byte == b'/')
+                .rev()
+                .filter(|part| !part.is_empty())
+                .map(<[u8]>::to_vec),
+        );
     }
 
     fn run(mut self) -> Result<WalkOutcome, HostCallError> {
@@ -146,7 +178,8 @@ impl<'r> Walk<'r> {
             match part.as_slice() {
                 b"." => {}
                 b".." => {
-                    self.at = split(&self.at).map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec());
+                    self.at = split(&self.at)
+                        .map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec());
                     directory = self.open_here()?;
                 }
                 name => match self.step(directory.as_fd(), name)? {
@@ -163,16 +196,25 @@ impl<'r> Walk<'r> {
     fn step(&mut self, directory: BorrowedFd<'_>, name: &[u8]) -> Result<WalkStep, HostCallError> {
         let next = join(&self.at, name);
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let fd = match rustix::fs::openat2(directory, name, flags, Mode::empty(), ResolveFlags::BENEATH | NO_LINKS) {
+        let fd = match rustix::fs::openat2(
+            directory,
+            name,
+            flags,
+            Mode::empty(),
+            ResolveFlags::BENEATH | NO_LINKS,
+        ) {
             Ok(fd) => fd,
-            Err(Errno::NOENT) => return Ok(WalkStep::End(WalkOutcome::Missing(self.append_remaining(next)))),
+            Err(Errno::NOENT) => {
+                return Ok(WalkStep::End(WalkOutcome::Missing(self.append_remaining(next))));
+            }
             Err(errno) => return Err(self.failed(errno)),
         };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| self.failed(errno))?;
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::Symlink => {
                 self.check_link_owner(directory, fd.as_fd(), stat.st_uid, &next)?;
-                let target = rustix::fs::readlinkat(&fd, "", Vec::new()).map_err(|errno| self.failed(errno))?;
+                let target = rustix::fs::readlinkat(&fd, "", Vec::new())
+                    .map_err(|errno| self.failed(errno))?;
                 self.follow(target.as_bytes())?;
                 Ok(WalkStep::Jump)
             }
@@ -184,7 +226,10 @@ impl<'r> Walk<'r> {
                 self.at = next;
                 Ok(WalkStep::Into(fd))
             }
-            _ => Ok(WalkStep::End(WalkOutcome::NotDirectory { path: self.append_remaining(next.clone()), at: next })),
+            _ => Ok(WalkStep::End(WalkOutcome::NotDirectory {
+                path: self.append_remaining(next.clone()),
+                at: next,
+            })),
         }
     }
 
@@ -198,7 +243,11 @@ impl<'r> Walk<'r> {
         next: &[u8],
     ) -> Result<(), HostCallError> {
         let refuse = |why: &str| {
-            let text = format!("symbolic link `{}` in the path `{}` {why}", escape_bytes(next), escape_bytes(self.declared));
+            let text = format!(
+                "symbolic link `{}` in the path `{}` {why}",
+                escape_bytes(next),
+                escape_bytes(self.declared)
+            );
             Err(HostCallError::UnsafePath(truncate(text, crate::error::MAX_ERROR_TEXT)))
         };
         let statfs = rustix::fs::fstatfs(link).map_err(|errno| self.failed(errno))?;
@@ -209,15 +258,23 @@ impl<'r> Walk<'r> {
             return refuse("belongs to neither root nor the user of this process");
         }
         let stat = rustix::fs::fstat(directory).map_err(|errno| self.failed(errno))?;
-        if !is_trusted_directory(self.root, &stat) { refuse("is in a directory that other users can write to") } else { Ok(()) }
+        if !is_trusted_directory(self.root, &stat) {
+            refuse("is in a directory that other users can write to")
+        } else {
+            Ok(())
+        }
     }
 
     fn follow(&mut self, target: &[u8]) -> Result<(), HostCallError> {
         *self.links += 1;
-        let length = target.len() + self.at.len() + self.rest.iter().map(|part| part.len() + 1).sum::<usize>();
+        let length = target.len()
+            + self.at.len()
+            + self.rest.iter().map(|part| part.len() + 1).sum::<usize>();
         if *self.links > MAX_LINKS || length > MAX_EXPANDED {
             let declared = escape_bytes(self.declared);
-            return Err(HostCallError::UnsafePath(format!("resolving `{declared}`: more than {MAX_LINKS} symbolic links")));
+            return Err(HostCallError::UnsafePath(format!(
+                "resolving `{declared}`: more than {MAX_LINKS} symbolic links"
+            )));
         }
         if target.starts_with(b"/") {
             self.at = b"/".to_vec();
@@ -227,11 +284,17 @@ impl<'r> Walk<'r> {
     }
 
     fn open_here(&self) -> Result<OwnedFd, HostCallError> {
-        open_plain(self.root.fd(), &self.at, OFlags::PATH | OFlags::DIRECTORY, ResolveFlags::IN_ROOT).map_err(|errno| match errno
-        {
-            Errno::LOOP | Errno::NOTDIR | Errno::NOENT => {
-                HostCallError::Busy(format!("resolving `{}`: the path keeps changing", escape_bytes(self.declared)))
-            }
+        open_plain(
+            self.root.fd(),
+            &self.at,
+            OFlags::PATH | OFlags::DIRECTORY,
+            ResolveFlags::IN_ROOT,
+        )
+        .map_err(|errno| match errno {
+            Errno::LOOP | Errno::NOTDIR | Errno::NOENT => HostCallError::Busy(format!(
+                "resolving `{}`: the path keeps changing",
+                escape_bytes(self.declared)
+            )),
             _ => self.failed(errno),
         })
     }
@@ -241,7 +304,9 @@ impl<'r> Walk<'r> {
         while let Some(part) = self.rest.pop() {
             match part.as_slice() {
                 b"." => {}
-                b".." => path = split(&path).map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec()),
+                b".." => {
+                    path = split(&path).map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec())
+                }
                 name => path = join(&path, name),
             }
         }

@@ -56,8 +56,14 @@ impl Root {
         let fd = rustix::fs::open(path, flags, Mode::empty()).map_err(failed)?;
         let identity = FileIdentity::of_fd(&fd).map_err(failed)?;
         let system = rustix::fs::stat("/").map_err(failed)?;
-        rustix::fs::openat2(&fd, ".", flags, Mode::empty(), ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS)
-            .map_err(|errno| RootError::Openat2(errno.into()))?;
+        rustix::fs::openat2(
+            &fd,
+            ".",
+            flags,
+            Mode::empty(),
+            ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS,
+        )
+        .map_err(|errno| RootError::Openat2(errno.into()))?;
         let run_as = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
         let capabilities = rustix::thread::capabilities(None).map_err(failed)?;
         let may_set_capabilities = capabilities.effective.contains(CapabilitySet::SETFCAP);
@@ -96,8 +102,13 @@ impl Root {
         let link = format!("/proc/self/fd/{}", self.fd.as_raw_fd());
         let target = rustix::fs::readlink(link.as_str(), Vec::new()).map_err(failed)?;
         let path = PathBuf::from(std::ffi::OsString::from_vec(target.into_bytes()));
-        let same = rustix::fs::stat(&path).is_ok_and(|stat| FileIdentity::of(&stat) == self.identity);
-        if same { Ok(path) } else { Err(HostCallError::Changed("the root of the node was moved or removed".to_owned())) }
+        let same =
+            rustix::fs::stat(&path).is_ok_and(|stat| FileIdentity::of(&stat) == self.identity);
+        if same {
+            Ok(path)
+        } else {
+            Err(HostCallError::Changed("the root of the node was moved or removed".to_owned()))
+        }
     }
 
     pub(crate) fn identity(&self) -> FileIdentity {
@@ -127,7 +138,9 @@ impl Root {
             .read_to_end(&mut content)
             .map_err(|error| HostCallError::Other(format!("{doing}: {}", error.kind())))?;
         if content.len() as u64 > cap {
-            return Err(HostCallError::TooLarge(format!("{doing}: it exceeds the limit of {cap} bytes")));
+            return Err(HostCallError::TooLarge(format!(
+                "{doing}: it exceeds the limit of {cap} bytes"
+            )));
         }
         Ok(Some(content))
     }

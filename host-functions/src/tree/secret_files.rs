@@ -1,7 +1,7 @@
 //! Marks of the files that hold a secret.
 //!
-//! A mark names an entry of a directory, so it holds under every path of that directory. The file itself also has a
-//! [label](Label), which stays with it when somebody renames it.
+//! A mark names an entry of a directory, so it holds under every path of that directory. The file
+//! itself also has a [label](Label), which stays with it when somebody renames it.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -67,18 +67,25 @@ impl SecretFiles {
                 let Some((_, name)) = split(&file.path) else { continue };
                 let named = marks.entry(name.to_vec()).or_default();
                 // The old content may stay, so only another row of the policy replaces its limit.
-                let old = named.iter().find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);
+                let old = named
+                    .iter()
+                    .find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);
                 let widest_mode = file.widest_mode.or(old.and_then(|mark| mark.file.widest_mode));
                 named.retain(|mark| mark.file.path != file.path);
-                named.push(Mark { file: SecretFile { widest_mode, ..file }, state: MarkState::Secret });
+                named.push(Mark {
+                    file: SecretFile { widest_mode, ..file },
+                    state: MarkState::Secret,
+                });
             }
         })
     }
 
     /// Saves the marks through `save` from now on. `saved` are those that it has stored last.
     pub fn save_with(&self, saved: &[SecretFile], save: SaveSecretFiles) -> io::Result<()> {
-        let (save, current) =
-            (self.save.get_or_init(|| save), current(&self.marks.read().unwrap_or_else(PoisonError::into_inner)));
+        let (save, current) = (
+            self.save.get_or_init(|| save),
+            current(&self.marks.read().unwrap_or_else(PoisonError::into_inner)),
+        );
         if current == saved { Ok(()) } else { save(&current) }
     }
 
@@ -92,34 +99,49 @@ impl SecretFiles {
 
     /// Returns the marked paths, also those without a file.
     pub(crate) fn paths(&self) -> Vec<Vec<u8>> {
-        current(&self.marks.read().unwrap_or_else(PoisonError::into_inner)).into_iter().map(|file| file.path).collect()
+        current(&self.marks.read().unwrap_or_else(PoisonError::into_inner))
+            .into_iter()
+            .map(|file| file.path)
+            .collect()
     }
 
     /// Returns the marked paths and password files at which a regular file exists.
     pub(crate) fn existing(&self, root: &Root) -> Vec<PathBuf> {
         let is_file = |stat: Stat| FileType::from_raw_mode(stat.st_mode).is_file();
         let paths = self.paths().into_iter().chain(password_paths());
-        let existing = paths.filter(|path| entry(root, path).and_then(|(_, stat)| stat).is_some_and(is_file));
+        let existing =
+            paths.filter(|path| entry(root, path).and_then(|(_, stat)| stat).is_some_and(is_file));
         existing.map(|path| OsStr::from_bytes(&path).into()).collect()
     }
 
     /// Returns the mark of the regular file that `stat` describes, and that is at `resolved`.
-    pub(crate) fn find(&self, root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
-        self.find_marked(root, resolved, stat).or_else(|| password_file(root, resolved, stat)).or_else(|| {
-            // On a node without marks, a file that everybody can read is not worth the system calls.
-            let may_have_label =
-                stat.st_mode & 0o004 == 0 || !self.marks.read().unwrap_or_else(PoisonError::into_inner).is_empty();
-            let (widest_mode, _) = may_have_label.then(|| read_label(resolved))??;
-            Some(SecretFile { path: resolved.display_path.clone().into_bytes(), widest_mode })
-        })
+    pub(crate) fn find(
+        &self,
+        root: &Root,
+        resolved: &ResolvedPath,
+        stat: &Stat,
+    ) -> Option<SecretFile> {
+        self.find_marked(root, resolved, stat)
+            .or_else(|| password_file(root, resolved, stat))
+            .or_else(|| {
+                // On a node without marks, a file that everybody can read is not worth the system
+                // calls.
+                let may_have_label = stat.st_mode & 0o004 == 0
+                    || !self.marks.read().unwrap_or_else(PoisonError::into_inner).is_empty();
+                let (widest_mode, _) = may_have_label.then(|| read_label(resolved))??;
+                Some(SecretFile { path: resolved.display_path.clone().into_bytes(), widest_mode })
+            })
     }
 
-    /// Returns the widest mode of a file whose secret was written under another path. `None` for any other file.
+    /// Returns the widest mode of a file whose secret was written under another path. `None` for
+    /// any other file.
     pub(crate) fn moved(&self, root: &Root, resolved: &ResolvedPath) -> Option<u32> {
         let (widest_mode, digest) = read_label(resolved)?;
         let marks = self.marks.read().unwrap_or_else(PoisonError::into_inner);
-        let is_own = |mark: &Mark| path_digest(&mark.file.path) == digest && mark.is_at(root, resolved);
-        (!marks.get(&resolved.name).into_iter().flatten().any(is_own)).then_some(widest_mode.unwrap_or(0o777))
+        let is_own =
+            |mark: &Mark| path_digest(&mark.file.path) == digest && mark.is_at(root, resolved);
+        (!marks.get(&resolved.name).into_iter().flatten().any(is_own))
+            .then_some(widest_mode.unwrap_or(0o777))
     }
 
     fn find_marked(&self, root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
@@ -133,10 +155,16 @@ impl SecretFiles {
         }
         let identity = FileIdentity::of(stat);
         let is_current = |mark: &&Mark| mark.state != MarkState::Replaced(identity);
-        let named = marks.get(&resolved.name).into_iter().flatten().filter(|mark| mark.is_at(root, resolved));
+        let named = marks
+            .get(&resolved.name)
+            .into_iter()
+            .flatten()
+            .filter(|mark| mark.is_at(root, resolved));
         let has_other_names = stat.st_nlink > 1 || resolved.is_mount_point();
         let is_same = |mark: &&Mark| {
-            entry(root, &mark.file.path).and_then(|(_, stat)| stat).is_some_and(|stat| FileIdentity::of(&stat) == identity)
+            entry(root, &mark.file.path)
+                .and_then(|(_, stat)| stat)
+                .is_some_and(|stat| FileIdentity::of(&stat) == identity)
         };
         let linked = has_other_names.then(|| marks.values().flatten().filter(is_same));
         named.chain(linked.into_iter().flatten()).find(is_current).map(|mark| mark.file.clone())
@@ -151,9 +179,11 @@ impl SecretFiles {
 
     /// Removes the mark at `resolved`, after the file was removed or `plain` has taken its place.
     pub(crate) fn unmark(&self, root: &Root, resolved: &ResolvedPath, plain: Option<&Stat>) {
-        let state = plain.map_or(MarkState::Removed, |stat| MarkState::Replaced(FileIdentity::of(stat)));
+        let state =
+            plain.map_or(MarkState::Removed, |stat| MarkState::Replaced(FileIdentity::of(stat)));
         self.set_state(state, |mark| {
-            split(&mark.file.path).is_some_and(|(_, name)| name == resolved.name) && mark.is_at(root, resolved)
+            split(&mark.file.path).is_some_and(|(_, name)| name == resolved.name)
+                && mark.is_at(root, resolved)
         });
     }
 
@@ -163,11 +193,23 @@ impl SecretFiles {
     }
 
     fn set_state(&self, state: MarkState, is_selected: impl Fn(&Mark) -> bool) {
-        if !self.marks.read().unwrap_or_else(PoisonError::into_inner).values().flatten().any(&is_selected) {
+        if !self
+            .marks
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .values()
+            .flatten()
+            .any(&is_selected)
+        {
             return;
         }
-        let saved = self
-            .update(|marks| marks.values_mut().flatten().filter(|mark| is_selected(mark)).for_each(|mark| mark.state = state));
+        let saved = self.update(|marks| {
+            marks
+                .values_mut()
+                .flatten()
+                .filter(|mark| is_selected(mark))
+                .for_each(|mark| mark.state = state)
+        });
         if let Err(error) = saved {
             tracing::warn!(%error, "a file no longer holds a secret, but later runs still hide its content");
         }
@@ -176,7 +218,8 @@ impl SecretFiles {
 
 impl Mark {
     fn is_at(&self, root: &Root, resolved: &ResolvedPath) -> bool {
-        entry(root, &self.file.path).is_some_and(|(directory, _)| FileIdentity::of_fd(&resolved.parent) == Ok(directory))
+        entry(root, &self.file.path)
+            .is_some_and(|(directory, _)| FileIdentity::of_fd(&resolved.parent) == Ok(directory))
     }
 }
 
@@ -189,7 +232,11 @@ impl fmt::Debug for SecretFiles {
 impl SecretFile {
     /// Returns the value of the file's label.
     pub(crate) fn label(&self) -> String {
-        format!("{}:{}", self.widest_mode.map(|mode| format!("{mode:o}")).unwrap_or_default(), path_digest(&self.path))
+        format!(
+            "{}:{}",
+            self.widest_mode.map(|mode| format!("{mode:o}")).unwrap_or_default(),
+            path_digest(&self.path)
+        )
     }
 }
 
@@ -199,7 +246,8 @@ fn path_digest(path: &[u8]) -> String {
 
 /// Returns the widest mode and the digest of the path in the label of a file.
 fn read_label(resolved: &ResolvedPath) -> Option<(Option<u32>, String)> {
-    let value = String::from_utf8(Label::Secret.read(resolved, &resolved.name)?).unwrap_or_default();
+    let value =
+        String::from_utf8(Label::Secret.read(resolved, &resolved.name)?).unwrap_or_default();
     let (mode, digest) = value.split_once(':').unwrap_or((&value, ""));
     Some((u32::from_str_radix(mode, 8).ok(), digest.to_owned()))
 }
@@ -221,12 +269,15 @@ pub(crate) fn is_password_file(path: &Path) -> bool {
 }
 
 fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
-    let has_other_names = || stat.st_nlink > 1 || (stat.st_mode & 0o004 == 0 && resolved.is_mount_point());
+    let has_other_names =
+        || stat.st_nlink > 1 || (stat.st_mode & 0o004 == 0 && resolved.is_mount_point());
     if !PASSWORD_FILES.contains(&resolved.name.as_slice()) && !has_other_names() {
         return None;
     }
     let is_same = |path: &Vec<u8>| {
-        entry(root, path).and_then(|(_, stat)| stat).is_some_and(|found| FileIdentity::of(&found) == FileIdentity::of(stat))
+        entry(root, path)
+            .and_then(|(_, stat)| stat)
+            .is_some_and(|found| FileIdentity::of(&found) == FileIdentity::of(stat))
     };
     password_paths().find(is_same).map(|path| SecretFile { path, widest_mode: None })
 }
@@ -235,5 +286,8 @@ fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<Se
 fn entry(root: &Root, path: &[u8]) -> Option<(FileIdentity, Option<Stat>)> {
     let (directory, name) = split(path)?;
     let PathTarget::Opened { fd, .. } = open_directory(root, directory).ok()? else { return None };
-    Some((FileIdentity::of_fd(&fd).ok()?, rustix::fs::statat(&fd, name, AtFlags::SYMLINK_NOFOLLOW).ok()))
+    Some((
+        FileIdentity::of_fd(&fd).ok()?,
+        rustix::fs::statat(&fd, name, AtFlags::SYMLINK_NOFOLLOW).ok(),
+    ))
 }

@@ -16,7 +16,9 @@ pub struct StagingName(String);
 
 /// Error for text that is not a staging name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a staging name must be `{STAGING_PREFIX}` and lower-case letters, digits or `-`, at most {MAX_STAGING_NAME} bytes")]
+#[error(
+    "a staging name must be `{STAGING_PREFIX}` and lower-case letters, digits or `-`, at most {MAX_STAGING_NAME} bytes"
+)]
 pub struct StagingNameError;
 
 impl StagingName {
@@ -31,7 +33,9 @@ impl FromStr for StagingName {
 
     fn from_str(text: &str) -> Result<Self, StagingNameError> {
         let rest = text.strip_prefix(STAGING_PREFIX).ok_or(StagingNameError)?;
-        let plain = rest.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
+        let plain = rest
+            .bytes()
+            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
         if rest.is_empty() || text.len() > MAX_STAGING_NAME || !plain {
             return Err(StagingNameError);
         }
@@ -52,7 +56,15 @@ mod tests {
     #[test]
     fn staging_name_parsing_is_strict() {
         assert!(".runtime-0a1b-2".parse::<StagingName>().is_ok());
-        for bad in ["", ".runtime-", "x", ".runtime-A", ".runtime-a/b", ".runtime-a\0", &format!(".runtime-{}", "a".repeat(64))] {
+        for bad in [
+            "",
+            ".runtime-",
+            "x",
+            ".runtime-A",
+            ".runtime-a/b",
+            ".runtime-a\0",
+            &format!(".runtime-{}", "a".repeat(64)),
+        ] {
             assert_eq!(bad.parse::<StagingName>(), Err(StagingNameError), "{bad:?}");
         }
     }

@@ -36,7 +36,8 @@ pub(super) enum UndoEntry {
         resource: String,
         action: UndoAction,
     },
-    /// A package manager is at work for the resource, or has succeeded. Only then are its changes known.
+    /// A package manager is at work for the resource, or has succeeded. Only then are its changes
+    /// known.
     Transaction {
         resource: String,
         is_open: bool,
@@ -81,8 +82,16 @@ impl RecordedCommand {
             shown: display_line,
             has_secret,
             program: spec.program.clone(),
-            arguments: spec.arguments.iter().map(|argument| TextOrBytes(argument.to_vec())).collect(),
-            environment: spec.environment.iter().map(|(name, value)| (name.clone(), TextOrBytes(value.to_vec()))).collect(),
+            arguments: spec
+                .arguments
+                .iter()
+                .map(|argument| TextOrBytes(argument.to_vec()))
+                .collect(),
+            environment: spec
+                .environment
+                .iter()
+                .map(|(name, value)| (name.clone(), TextOrBytes(value.to_vec())))
+                .collect(),
             directory: spec.directory.clone(),
             identity: spec.identity.clone(),
             umask: spec.umask,
@@ -97,7 +106,11 @@ impl RecordedCommand {
         ProcessSpec {
             program: self.program.clone(),
             arguments: self.arguments.iter().map(bytes).collect(),
-            environment: self.environment.iter().map(|(name, value)| (name.clone(), bytes(value))).collect(),
+            environment: self
+                .environment
+                .iter()
+                .map(|(name, value)| (name.clone(), bytes(value)))
+                .collect(),
             directory: self.directory.clone(),
             identity: self.identity.clone(),
             umask: self.umask,
@@ -131,12 +144,20 @@ pub struct Log {
 
 #[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
 impl Log {
-    /// Returns the header of the log in `directory`, or `None` if the run was killed before it was complete.
+    /// Returns the header of the log in `directory`, or `None` if the run was killed before it was
+    /// complete.
     pub fn header<T: DeserializeOwned>(directory: &Path) -> Option<T> {
-        serde_json::from_slice(&BufReader::new(File::open(directory.join(FILE_NAME)).ok()?).split(b'\n').next()?.ok()?).ok()
+        serde_json::from_slice(
+            &BufReader::new(File::open(directory.join(FILE_NAME)).ok()?)
+                .split(b'\n')
+                .next()?
+                .ok()?,
+        )
+        .ok()
     }
 
-    /// Reads the log in `directory`. Skips an entry that a crash has cut, since its change never began.
+    /// Reads the log in `directory`. Skips an entry that a crash has cut, since its change never
+    /// began.
     pub fn read(directory: &Path) -> io::Result<Self> {
         let (mut objects, mut positions) = (Vec::<ChangedObject>::new(), BTreeMap::new());
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
@@ -146,7 +167,12 @@ impl Log {
                     Some(&position) => ChangedObject::change_again(&mut objects[position], state),
                     None => {
                         positions.insert(object.clone(), objects.len());
-                        objects.push(ChangedObject { resource, name: object, before: state, after: None });
+                        objects.push(ChangedObject {
+                            resource,
+                            name: object,
+                            before: state,
+                            after: None,
+                        });
                     }
                 },
                 Ok(UndoEntry::After { object, state }) => {
@@ -154,24 +180,39 @@ impl Log {
                         objects[position].after = Some(state);
                     }
                 }
-                Ok(UndoEntry::Action { resource, action }) => actions.push((actions.len(), resource, action)),
-                Ok(UndoEntry::Transaction { resource, is_open: true }) => drop(open.insert(resource)),
-                Ok(UndoEntry::Transaction { resource, is_open: false }) => drop(open.remove(&resource)),
+                Ok(UndoEntry::Action { resource, action }) => {
+                    actions.push((actions.len(), resource, action))
+                }
+                Ok(UndoEntry::Transaction { resource, is_open: true }) => {
+                    open.insert(resource);
+                }
+                Ok(UndoEntry::Transaction { resource, is_open: false }) => {
+                    open.remove(&resource);
+                }
                 Ok(UndoEntry::Done(index)) => drop(done.insert(index)),
                 Err(_) => {}
             }
         }
         actions.retain(|(index, ..)| !done.contains(index));
-        let unfinished =
-            || UndoAction::Irreversible("its package manager did not finish, and may have changed packages".to_owned());
+        let unfinished = || {
+            UndoAction::Irreversible(
+                "its package manager did not finish, and may have changed packages".to_owned(),
+            )
+        };
         actions.extend(open.into_iter().map(|resource| (usize::MAX, resource, unfinished())));
         Ok(Self { directory: directory.to_owned(), objects, actions })
     }
 
-    /// Returns true if the run has changed an object, or has done anything else that an undo can answer.
+    /// Returns true if the run has changed an object, or has done anything else that an undo can
+    /// answer.
     pub fn has_changes(&self) -> bool {
-        self.objects.iter().any(|object| !object.after.as_ref().is_some_and(|after| after.matches(&object.before)))
-            || self.actions.iter().any(|(.., action)| !matches!(action, UndoAction::Irreversible(_)))
+        self.objects
+            .iter()
+            .any(|object| !object.after.as_ref().is_some_and(|after| after.matches(&object.before)))
+            || self
+                .actions
+                .iter()
+                .any(|(.., action)| !matches!(action, UndoAction::Irreversible(_)))
     }
 
     /// Notes durably that the action with this index is made.
@@ -197,7 +238,8 @@ impl ChangedObject {
 /// Opens the log in `directory`. A new one gets the `header`.
 #[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
 pub(super) fn open_to_append(directory: &Path, header: &serde_json::Value) -> io::Result<File> {
-    let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(directory.join(FILE_NAME))?;
+    let mut file =
+        OpenOptions::new().append(true).create(true).mode(0o600).open(directory.join(FILE_NAME))?;
     // The line end closes an entry that a crash has cut.
     let start = if file.metadata()?.len() == 0 { header.to_string() } else { String::new() };
     file.write_all((start + "\n").as_bytes())?;

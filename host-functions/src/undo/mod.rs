@@ -1,7 +1,8 @@
 //! Records how each object was before a run changed it, and puts it back.
 //!
-//! Every host function that changes the node calls the [`Recorder`] first, so a module writes nothing for an undo, and
-//! cannot avoid the record. An [`Undo`] compares one [`Log`] with the node. It records its own changes in the same way.
+//! Every host function that changes the node calls the [`Recorder`] first, so a module writes
+//! nothing for an undo, and cannot avoid the record. An [`Undo`] compares one [`Log`] with the
+//! node. It records its own changes in the same way.
 
 mod log;
 mod plan;
@@ -14,9 +15,12 @@ pub use log::Log;
 pub(crate) use log::{RecordedCommand, UndoAction};
 pub use plan::{StepEffect, Undo, UndoStep};
 pub use recorder::{NewLog, Recorder};
-pub(crate) use state::{Extent, ObjectName, ObjectState, PathKind, PathState, ServiceState, TextOrBytes};
+pub(crate) use state::{
+    Extent, ObjectName, ObjectState, PathKind, PathState, ServiceState, TextOrBytes,
+};
 
-/// Programs that change nothing which an undo would miss. The host records the mount point of the first two.
+/// Programs that change nothing which an undo would miss. The host records the mount point of the
+/// first two.
 const REVERSIBLE_PROGRAMS: [&[&str]; 5] = [
     &[crate::kernel::MOUNT],
     &[crate::kernel::UNMOUNT],
@@ -25,9 +29,11 @@ const REVERSIBLE_PROGRAMS: [&[&str]; 5] = [
     &["/usr/bin/systemd-run", "--quiet", "--collect"],
 ];
 
-/// Returns true if a built-in type can run this command line without a loss for an undo. `None` is a sensitive word.
+/// Returns true if a built-in type can run this command line without a loss for an undo. `None` is
+/// a sensitive word.
 pub fn is_reversible(line: &[Option<String>]) -> bool {
-    let starts_line =
-        |words: &&[&str]| words.iter().map(|word| Some(*word)).eq(line.iter().take(words.len()).map(Option::as_deref));
+    let starts_line = |words: &&[&str]| {
+        words.iter().map(|word| Some(*word)).eq(line.iter().take(words.len()).map(Option::as_deref))
+    };
     REVERSIBLE_PROGRAMS.iter().any(starts_line)
 }

@@ -72,31 +72,54 @@ pub struct Undo {
 impl Undo {
     /// Plans the undo of `log`, and changes nothing.
     ///
-    /// Paths in `denied` stay. Upgraded and removed packages return only with `packages`. `interrupted` is the log of an
-    /// earlier attempt at this undo that was killed.
-    pub fn plan(node: &Arc<Node>, log: Log, denied: &[PathPattern], packages: bool, interrupted: Option<&Log>) -> Self {
+    /// Paths in `denied` stay. Upgraded and removed packages return only with `packages`.
+    /// `interrupted` is the log of an earlier attempt at this undo that was killed.
+    pub fn plan(
+        node: &Arc<Node>,
+        log: Log,
+        denied: &[PathPattern],
+        packages: bool,
+        interrupted: Option<&Log>,
+    ) -> Self {
         let permissions = crate::files::host_permissions(denied, b"/");
-        let mut context = HostContext::new(Arc::clone(node), permissions, Arc::new(NoAssets), Instant::now());
-        let half_restored = interrupted.iter().flat_map(|log| &log.objects).filter(|object| object.after.is_none());
-        let half_restored: BTreeSet<&ObjectName> = half_restored.map(|object| &object.name).collect();
+        let mut context =
+            HostContext::new(Arc::clone(node), permissions, Arc::new(NoAssets), Instant::now());
+        let half_restored =
+            interrupted.iter().flat_map(|log| &log.objects).filter(|object| object.after.is_none());
+        let half_restored: BTreeSet<&ObjectName> =
+            half_restored.map(|object| &object.name).collect();
         let mut steps = Vec::new();
         for (index, object) in log.objects.iter().enumerate().rev() {
             context.set_deadline(Instant::now() + TIMEOUT);
-            let planner = Planner { context: &context, log: &log, denied, packages, is_resumed: interrupted.is_some() };
+            let planner = Planner {
+                context: &context,
+                log: &log,
+                denied,
+                packages,
+                is_resumed: interrupted.is_some(),
+            };
             steps.extend(planner.step(index, object, half_restored.contains(&object.name)));
         }
         keep_occupied_directories(&context, &log, &mut steps);
         for (index, (_, resource, action)) in log.actions.iter().enumerate() {
             let (subject, effect) = match action {
                 UndoAction::Refresh { service, .. } if !was_active(&log, service) => continue,
-                UndoAction::Refresh { service, is_reload: true } => (format!("reload of {service}"), StepEffect::Run),
-                UndoAction::Refresh { service, is_reload: false } => (format!("restart of {service}"), StepEffect::Run),
-                UndoAction::Repeat(command) | UndoAction::Undo(command) => (command.shown.clone(), StepEffect::Run),
+                UndoAction::Refresh { service, is_reload: true } => {
+                    (format!("reload of {service}"), StepEffect::Run)
+                }
+                UndoAction::Refresh { service, is_reload: false } => {
+                    (format!("restart of {service}"), StepEffect::Run)
+                }
+                UndoAction::Repeat(command) | UndoAction::Undo(command) => {
+                    (command.shown.clone(), StepEffect::Run)
+                }
                 UndoAction::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
             };
             let step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
-            let is_same =
-                |other: &UndoStep| (&other.resource, &other.subject, &other.effect) == (resource, &step.subject, &step.effect);
+            let is_same = |other: &UndoStep| {
+                (&other.resource, &other.subject, &other.effect)
+                    == (resource, &step.subject, &step.effect)
+            };
             if !steps.iter().any(is_same) {
                 steps.push(step);
             }
@@ -127,7 +150,8 @@ impl UndoStep {
 }
 
 fn was_active(log: &Log, service: &ObjectName) -> bool {
-    let before = log.objects.iter().find(|object| object.name == *service).map(|object| &object.before);
+    let before =
+        log.objects.iter().find(|object| object.name == *service).map(|object| &object.before);
     matches!(before, Some(ObjectState::Service(state)) if state.is_active)
 }
 
@@ -142,31 +166,46 @@ struct Planner<'p> {
 
 impl Planner<'_> {
     /// Returns the step for one object, or `None` if it has its earlier state.
-    fn step(&self, index: usize, object: &ChangedObject, is_half_restored: bool) -> Option<UndoStep> {
+    fn step(
+        &self,
+        index: usize,
+        object: &ChangedObject,
+        is_half_restored: bool,
+    ) -> Option<UndoStep> {
         let ChangedObject { resource, name, before, after } = object;
         let is_service = matches!(before, ObjectState::Service(_));
         // A service that the run has refreshed may have failed since.
         if !is_service && after.as_ref().is_some_and(|after| after.matches(before)) {
             return None;
         }
-        let step = |effect| UndoStep::new(resource, name.to_string(), effect, LogPosition::Object(index));
+        let step =
+            |effect| UndoStep::new(resource, name.to_string(), effect, LogPosition::Object(index));
         let present = match self.context.state_of(name, before.extent(), ContentCopy::Nothing) {
             Ok(present) => present,
-            Err(error) => return Some(step(StepEffect::Keep(format!("its state cannot be read: {error}")))),
+            Err(error) => {
+                return Some(step(StepEffect::Keep(format!("its state cannot be read: {error}"))));
+            }
         };
         let earlier = object.state_to_restore(&present);
         if present.matches(&earlier) {
-            let (ObjectName::Path(TextOrBytes(path)), ObjectState::Absent, Some(ObjectState::Path(left))) =
-                (name, &present, after)
+            let (
+                ObjectName::Path(TextOrBytes(path)),
+                ObjectState::Absent,
+                Some(ObjectState::Path(left)),
+            ) = (name, &present, after)
             else {
                 return None;
             };
-            let is_hidden = !self.is_resumed && self.context.device_above(path) != Some(left.identity.0);
-            return is_hidden.then(|| step(StepEffect::Keep("another file system is at its place now".to_owned())));
+            let is_hidden =
+                !self.is_resumed && self.context.device_above(path) != Some(left.identity.0);
+            return is_hidden.then(|| {
+                step(StepEffect::Keep("another file system is at its place now".to_owned()))
+            });
         }
         let is_untouched = match (&present, after) {
             (ObjectState::Service(present), Some(ObjectState::Service(after))) => {
-                present.boot == after.boot || matches!(before, ObjectState::Service(before) if before.boot == present.boot)
+                present.boot == after.boot
+                    || matches!(before, ObjectState::Service(before) if before.boot == present.boot)
             }
             (ObjectState::Groups(_), _) | (_, None) => true,
             (present, Some(after)) => present.matches(after),
@@ -181,7 +220,8 @@ impl Planner<'_> {
             (None, _, ObjectState::Absent) => StepEffect::Create,
             _ => StepEffect::Update,
         };
-        let (diff, warning) = (self.diff(name, &earlier, &present), warning(name, &earlier, &present));
+        let (diff, warning) =
+            (self.diff(name, &earlier, &present), warning(name, &earlier, &present));
         Some(UndoStep {
             claim: name.claim(),
             present: present.summary(),
@@ -193,33 +233,57 @@ impl Planner<'_> {
     }
 
     /// Returns the reason why an object that nobody has changed cannot get its earlier state.
-    fn obstacle(&self, name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> Option<String> {
+    fn obstacle(
+        &self,
+        name: &ObjectName,
+        earlier: &ObjectState,
+        present: &ObjectState,
+    ) -> Option<String> {
         match (name, earlier.path_kind()) {
-            (ObjectName::Path(TextOrBytes(path)), _) if self.denied.iter().any(|pattern| pattern.matches(path)) => {
+            (ObjectName::Path(TextOrBytes(path)), _)
+                if self.denied.iter().any(|pattern| pattern.matches(path)) =>
+            {
                 Some("the policy denies this path".to_owned())
             }
             (_, Some(PathKind::Special)) => Some("it was a device, a pipe or a socket".to_owned()),
-            (_, Some(PathKind::File(Some(digest)))) if rustix::fs::stat(self.log.directory.join(digest)).is_err() => {
+            (_, Some(PathKind::File(Some(digest))))
+                if rustix::fs::stat(self.log.directory.join(digest)).is_err() =>
+            {
                 Some("there was no room for a copy of its old content".to_owned())
             }
-            (_, Some(PathKind::File(None))) if !matches!(present.path_kind(), Some(PathKind::File(_))) => {
+            (_, Some(PathKind::File(None)))
+                if !matches!(present.path_kind(), Some(PathKind::File(_))) =>
+            {
                 Some("its old content is not on record".to_owned())
             }
             (ObjectName::Package(..), _) if *earlier != ObjectState::Absent && !self.packages => {
                 let version = earlier.summary().unwrap_or_default();
-                Some(format!("its data may not fit version {version} any more; `--packages` installs that version again"))
+                Some(format!(
+                    "its data may not fit version {version} any more; `--packages` installs that version again"
+                ))
             }
             _ => None,
         }
     }
 
-    fn diff(&self, name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> Option<String> {
-        let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state)) = (name, earlier) else { return None };
+    fn diff(
+        &self,
+        name: &ObjectName,
+        earlier: &ObjectState,
+        present: &ObjectState,
+    ) -> Option<String> {
+        let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state)) = (name, earlier)
+        else {
+            return None;
+        };
         let PathKind::File(Some(digest)) = &state.kind else { return None };
         // No plan has shown the content of a file that the run has deleted.
-        let is_public =
-            |state: &ObjectState| matches!(state, ObjectState::Path(path) if path.mode & 0o004 != 0) && !has_secret(state);
-        let lists_keys = warning(name, earlier, present).is_some() && !has_secret(earlier) && !has_secret(present);
+        let is_public = |state: &ObjectState| {
+            matches!(state, ObjectState::Path(path) if path.mode & 0o004 != 0) && !has_secret(state)
+        };
+        let lists_keys = warning(name, earlier, present).is_some()
+            && !has_secret(earlier)
+            && !has_secret(present);
         if !(lists_keys || (is_public(earlier) && is_public(present))) {
             return None;
         }
@@ -228,12 +292,15 @@ impl Planner<'_> {
 }
 
 impl ChangedObject {
-    /// Returns the state that an undo gives the object. A user keeps the memberships that others have changed since.
+    /// Returns the state that an undo gives the object. A user keeps the memberships that others
+    /// have changed since.
     pub(super) fn state_to_restore(&self, present: &ObjectState) -> ObjectState {
         match (&self.before, &self.after, present) {
-            (ObjectState::Groups(before), Some(ObjectState::Groups(after)), ObjectState::Groups(present)) => {
-                ObjectState::Groups(&(present - &(after - before)) | &(before - after))
-            }
+            (
+                ObjectState::Groups(before),
+                Some(ObjectState::Groups(after)),
+                ObjectState::Groups(present),
+            ) => ObjectState::Groups(&(present - &(after - before)) | &(before - after)),
             _ => self.before.clone(),
         }
     }
@@ -243,12 +310,19 @@ fn has_secret(state: &ObjectState) -> bool {
     matches!(state, ObjectState::Path(path) if path.secret.is_some())
 }
 
-fn warning(name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> Option<&'static str> {
+fn warning(
+    name: &ObjectName,
+    earlier: &ObjectState,
+    present: &ObjectState,
+) -> Option<&'static str> {
     match (name, earlier, present) {
-        (ObjectName::User(_), ObjectState::Account(_), ObjectState::Absent) => Some("the account becomes valid again"),
-        (ObjectName::User(_), ObjectState::Account(earlier), ObjectState::Account(present)) => (earlier.get("/etc/shadow")
-            != present.get("/etc/shadow"))
-        .then_some("its earlier password, lock and expiry date return"),
+        (ObjectName::User(_), ObjectState::Account(_), ObjectState::Absent) => {
+            Some("the account becomes valid again")
+        }
+        (ObjectName::User(_), ObjectState::Account(earlier), ObjectState::Account(present)) => {
+            (earlier.get("/etc/shadow") != present.get("/etc/shadow"))
+                .then_some("its earlier password, lock and expiry date return")
+        }
         _ if has_secret(earlier) => Some("an earlier secret returns"),
         (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(_), _)
             if path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys") =>
@@ -266,10 +340,14 @@ fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [Undo
         let LogPosition::Object(index) = step.source else { continue };
         let object = &log.objects[index];
         match &object.name {
-            ObjectName::Path(TextOrBytes(path)) if object.before.path_kind() != Some(&PathKind::Directory) => {
+            ObjectName::Path(TextOrBytes(path))
+                if object.before.path_kind() != Some(&PathKind::Directory) =>
+            {
                 leaving.push((path, true, step));
             }
-            ObjectName::Mount(path) if context.is_tmpfs(path) && step.effect == StepEffect::Delete => {
+            ObjectName::Mount(path)
+                if context.is_tmpfs(path) && step.effect == StepEffect::Delete =>
+            {
                 leaving.push((path.as_bytes(), false, step));
             }
             _ => {}
@@ -279,9 +357,15 @@ fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [Undo
     leaving.sort_by(|left, right| right.0.cmp(left.0).then(left.1.cmp(&right.1)));
     let mut removed = BTreeSet::new();
     for (path, is_path, step) in leaving {
-        let mut entries = context.entry_names(path).unwrap_or_default().into_iter().map(|name| join(path, &name));
+        let mut entries =
+            context.entry_names(path).unwrap_or_default().into_iter().map(|name| join(path, &name));
         match entries.find(|entry| !removed.contains(entry.as_slice())) {
-            Some(entry) => step.effect = StepEffect::Keep(format!("it holds `{}`", host_access::text::escape_bytes(&entry))),
+            Some(entry) => {
+                step.effect = StepEffect::Keep(format!(
+                    "it holds `{}`",
+                    host_access::text::escape_bytes(&entry)
+                ))
+            }
             None if is_path && step.effect == StepEffect::Delete => drop(removed.insert(path)),
             None => {}
         }

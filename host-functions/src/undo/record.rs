@@ -14,15 +14,24 @@ use crate::systemd::is_read_at_reload;
 
 /// Returns true for a directory such as `multi-user.target.wants`, and for its entries.
 fn is_enabling_link(path: &[u8]) -> bool {
-    path.split(|byte| *byte == b'/').any(|name| name.ends_with(b".wants") || name.ends_with(b".requires"))
+    path.split(|byte| *byte == b'/')
+        .any(|name| name.ends_with(b".wants") || name.ends_with(b".requires"))
 }
 
 impl HostContext {
-    /// Returns the present state of an object. With a `store`, the content of a file is copied there.
-    pub(super) fn state_of(&self, object: &ObjectName, extent: Extent, store: ContentCopy) -> Result<ObjectState, HostCallError> {
+    /// Returns the present state of an object. With a `store`, the content of a file is copied
+    /// there.
+    pub(super) fn state_of(
+        &self,
+        object: &ObjectName,
+        extent: Extent,
+        store: ContentCopy,
+    ) -> Result<ObjectState, HostCallError> {
         let value = |value: Option<String>| value.map_or(ObjectState::Absent, ObjectState::Value);
         match object {
-            ObjectName::Path(TextOrBytes(path)) => self.path_state(path, extent, store == ContentCopy::Content),
+            ObjectName::Path(TextOrBytes(path)) => {
+                self.path_state(path, extent, store == ContentCopy::Content)
+            }
             ObjectName::Unit(name) => self.unit_state(name).map(ObjectState::Service),
             ObjectName::OpenrcService(name) => self.openrc_state(name).map(ObjectState::Service),
             ObjectName::User(name) => self.account_state(AccountKind::User, name),
@@ -31,56 +40,92 @@ impl HostContext {
             ObjectName::Parameter(name) => crate::kernel::undo::parameter_value(name).map(value),
             ObjectName::Firewall(name) => self.firewall_table(name).map(value),
             ObjectName::Mount(path) => Ok(self.mount_state(path)),
-            ObjectName::Package(manager, subject) => self.package_state(*manager, subject).map(|(version, _)| value(version)),
-            ObjectName::Hold(manager, subject) => {
-                self.package_state(*manager, subject).map(|(_, is_held)| value(is_held.then(String::new)))
+            ObjectName::Package(manager, subject) => {
+                self.package_state(*manager, subject).map(|(version, _)| value(version))
             }
+            ObjectName::Hold(manager, subject) => self
+                .package_state(*manager, subject)
+                .map(|(_, is_held)| value(is_held.then(String::new))),
         }
     }
 
-    /// Records the state of an object that this resource is about to change. Returns false if it could not be restored.
-    pub(crate) fn record_object(&mut self, object: ObjectName, extent: Extent) -> Result<bool, HostCallError> {
+    /// Records the state of an object that this resource is about to change. Returns false if it
+    /// could not be restored.
+    pub(crate) fn record_object(
+        &mut self,
+        object: ObjectName,
+        extent: Extent,
+    ) -> Result<bool, HostCallError> {
         let node = Arc::clone(self.node());
         let has_log = node.recorder().log().map_err(not_recorded)?.is_some();
         if !has_log && !matches!(object, ObjectName::Path(_)) {
             return Ok(true);
         }
-        let is_recorded = node.recorder().lock().recorded.get(&object).is_some_and(|recorded| *recorded >= extent);
+        let is_recorded = node
+            .recorder()
+            .lock()
+            .recorded
+            .get(&object)
+            .is_some_and(|recorded| *recorded >= extent);
         let state = match has_log && !is_recorded {
             true => self.state_of(&object, extent, ContentCopy::Content)?,
             false => self.state_of(&object, Extent::Attributes, ContentCopy::Nothing)?,
         };
         let can_restore = node.recorder().can_restore(&state);
         if !can_restore {
-            let _ =
-                self.log.add(Level::Warning, &format!("an undo cannot restore `{object}`: it is too large, or no regular file"));
+            let _ = self.log.add(
+                Level::Warning,
+                &format!("an undo cannot restore `{object}`: it is too large, or no regular file"),
+            );
         }
         self.record_state(object, state).map(|()| can_restore)
     }
 
     /// Records the state that an object had before this resource changed it.
-    pub(crate) fn record_state(&self, object: ObjectName, state: ObjectState) -> Result<(), HostCallError> {
+    pub(crate) fn record_state(
+        &self,
+        object: ObjectName,
+        state: ObjectState,
+    ) -> Result<(), HostCallError> {
         let (recorder, resource) = (self.node().recorder(), self.permissions().resource.clone());
         {
             let mut recording = recorder.lock();
             let changing = recording.changing.entry(resource.clone()).or_default();
             let is_changing = changing.contains_key(&object);
             changing.entry(object.clone()).or_insert(state == ObjectState::Absent);
-            if is_changing && recording.recorded.get(&object).is_some_and(|recorded| *recorded >= state.extent()) {
+            if is_changing
+                && recording
+                    .recorded
+                    .get(&object)
+                    .is_some_and(|recorded| *recorded >= state.extent())
+            {
                 return Ok(());
             }
         }
         let extent = state.extent();
         recorder.append(&UndoEntry::Before { resource, object: object.clone(), state })?;
-        recorder.lock().recorded.entry(object).and_modify(|recorded| *recorded = extent.max(*recorded)).or_insert(extent);
+        recorder
+            .lock()
+            .recorded
+            .entry(object)
+            .and_modify(|recorded| *recorded = extent.max(*recorded))
+            .or_insert(extent);
         Ok(())
     }
 
     /// Records the object at `path`, which may lie behind symbolic links.
     pub(crate) fn record_path(&mut self, path: &[u8], extent: Extent) -> Result<(), HostCallError> {
-        let Some((directory, name)) = host_access::split(path.strip_suffix(b"/").unwrap_or(path)) else { return Ok(()) };
+        let Some((directory, name)) = host_access::split(path.strip_suffix(b"/").unwrap_or(path))
+        else {
+            return Ok(());
+        };
         match self.node().real_directory(directory) {
-            Some(real) => self.record_object(ObjectName::Path(TextOrBytes(host_access::join(&real, name))), extent).map(drop),
+            Some(real) => self
+                .record_object(
+                    ObjectName::Path(TextOrBytes(host_access::join(&real, name))),
+                    extent,
+                )
+                .map(drop),
             None => self.record_unreachable(path),
         }
     }
@@ -88,29 +133,49 @@ impl HostContext {
     /// Records that an undo cannot find the object at `path` again.
     pub(crate) fn record_unreachable(&self, path: &[u8]) -> Result<(), HostCallError> {
         let path = host_access::text::escape_bytes(path);
-        self.record_action(UndoAction::Irreversible(format!("`{path}` lies behind a link of another user")))
+        self.record_action(UndoAction::Irreversible(format!(
+            "`{path}` lies behind a link of another user"
+        )))
     }
 
-    /// Records that the objects at these paths, which have no symbolic links, did not exist before this change.
-    pub(crate) fn record_created(&self, paths: impl IntoIterator<Item = Vec<u8>>) -> Result<(), HostCallError> {
-        paths.into_iter().try_for_each(|path| self.record_state(ObjectName::Path(TextOrBytes(path)), ObjectState::Absent))
+    /// Records that the objects at these paths, which have no symbolic links, did not exist before
+    /// this change.
+    pub(crate) fn record_created(
+        &self,
+        paths: impl IntoIterator<Item = Vec<u8>>,
+    ) -> Result<(), HostCallError> {
+        paths.into_iter().try_for_each(|path| {
+            self.record_state(ObjectName::Path(TextOrBytes(path)), ObjectState::Absent)
+        })
     }
 
     pub(crate) fn record_action(&self, action: UndoAction) -> Result<(), HostCallError> {
-        self.node().recorder().append(&UndoEntry::Action { resource: self.permissions().resource.clone(), action })
+        self.node()
+            .recorder()
+            .append(&UndoEntry::Action { resource: self.permissions().resource.clone(), action })
     }
 
     /// Records that a package manager begins its work for this resource, or has succeeded.
     pub(crate) fn record_transaction(&self, is_open: bool) -> Result<(), HostCallError> {
-        self.node().recorder().append(&UndoEntry::Transaction { resource: self.permissions().resource.clone(), is_open })
+        self.node().recorder().append(&UndoEntry::Transaction {
+            resource: self.permissions().resource.clone(),
+            is_open,
+        })
     }
 
-    /// Records how the change of this resource has left its objects. Returns the paths that it has created.
+    /// Records how the change of this resource has left its objects. Returns the paths that it has
+    /// created.
     pub fn end_change(&mut self) -> BTreeSet<Vec<u8>> {
-        /// Time for the states that a program or systemd must tell, also after the deadline of the resource.
+        /// Time for the states that a program or systemd must tell, also after the deadline of the
+        /// resource.
         const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
         let (node, deadline) = (Arc::clone(self.node()), self.deadline());
-        let changing = node.recorder().lock().changing.remove(&self.permissions().resource).unwrap_or_default();
+        let changing = node
+            .recorder()
+            .lock()
+            .changing
+            .remove(&self.permissions().resource)
+            .unwrap_or_default();
         let has_log = node.recorder().lock().log.is_some();
         let mut created = BTreeSet::new();
         // systemd reads the links by itself when it enables a unit.
@@ -121,10 +186,20 @@ impl HostContext {
         }
         for (object, was_absent) in changing {
             self.set_deadline(deadline.max(std::time::Instant::now() + PATIENCE));
-            let extent = node.recorder().lock().recorded.get(&object).copied().filter(|_| has_log).unwrap_or(Extent::Attributes);
-            // Without this state, an undo takes the object for unchanged, and records it before it restores it.
+            let extent = node
+                .recorder()
+                .lock()
+                .recorded
+                .get(&object)
+                .copied()
+                .filter(|_| has_log)
+                .unwrap_or(Extent::Attributes);
+            // Without this state, an undo takes the object for unchanged, and records it before it
+            // restores it.
             let Ok(state) = self.state_of(&object, extent, ContentCopy::Nothing) else { continue };
-            if let (ObjectName::Path(TextOrBytes(path)), true) = (&object, was_absent && state != ObjectState::Absent) {
+            if let (ObjectName::Path(TextOrBytes(path)), true) =
+                (&object, was_absent && state != ObjectState::Absent)
+            {
                 created.insert(path.clone());
             }
             let _ = node.recorder().append(&UndoEntry::After { object, state });

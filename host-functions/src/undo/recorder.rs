@@ -59,7 +59,8 @@ impl std::fmt::Debug for Recorder {
 }
 
 impl Recorder {
-    /// Starts a new record. `create_log` is called at the first change, so a run without changes writes nothing.
+    /// Starts a new record. `create_log` is called at the first change, so a run without changes
+    /// writes nothing.
     pub fn start(&self, create_log: impl Fn() -> io::Result<NewLog> + Send + 'static) {
         *self.lock() = Recording { create_log: Some(Box::new(create_log)), ..Recording::default() };
     }
@@ -88,22 +89,29 @@ impl Recorder {
         if let (None, Some(create_log)) = (&recording.log, &recording.create_log) {
             let NewLog { directory, header, key, room } = create_log()?;
             let file = log::open_to_append(&directory, &header)?;
-            recording.log = Some(Arc::new(OpenLog { file, directory, room: room.into(), copies: 0.into() }));
+            recording.log =
+                Some(Arc::new(OpenLog { file, directory, room: room.into(), copies: 0.into() }));
             recording.key = key;
         }
         Ok(recording.log.clone())
     }
 
-    /// Returns the keyed digest of the rest of `file`. With `stores`, also copies it to the log's directory, if there is room.
+    /// Returns the keyed digest of the rest of `file`. With `stores`, also copies it to the log's
+    /// directory, if there is room.
     pub(crate) fn digest(&self, file: &File, stores: bool) -> io::Result<String> {
         let log = if stores { self.log()? } else { None };
         let size = file.metadata()?.len();
-        let take_room =
-            |log: &Arc<OpenLog>| log.room.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size));
-        let mut copy = log.filter(|log| take_room(log).is_ok()).and_then(|log| ContentCopy::new(&log).ok());
+        let take_room = |log: &Arc<OpenLog>| {
+            log.room.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size))
+        };
+        let mut copy =
+            log.filter(|log| take_room(log).is_ok()).and_then(|log| ContentCopy::new(&log).ok());
         let mut hash = Sha256::new_with_prefix(&self.lock().key);
         // A file that keeps growing has an end too.
-        let (mut rest, mut buffer) = (file.take(size), vec![0; usize::try_from(size).unwrap_or(usize::MAX).clamp(1, 1 << 18)]);
+        let (mut rest, mut buffer) = (
+            file.take(size),
+            vec![0; usize::try_from(size).unwrap_or(usize::MAX).clamp(1, 1 << 18)],
+        );
         loop {
             let count = rest.read(&mut buffer)?;
             if count == 0 {
@@ -124,7 +132,9 @@ impl Recorder {
     pub(super) fn can_restore(&self, state: &ObjectState) -> bool {
         let Some(log) = self.lock().log.clone() else { return true };
         match state.path_kind() {
-            Some(PathKind::File(Some(digest))) => rustix::fs::stat(log.directory.join(digest)).is_ok(),
+            Some(PathKind::File(Some(digest))) => {
+                rustix::fs::stat(log.directory.join(digest)).is_ok()
+            }
             kind => kind != Some(&PathKind::Special),
         }
     }
@@ -133,9 +143,11 @@ impl Recorder {
         let Some(log) = self.log().map_err(not_recorded)? else { return Ok(()) };
         log::append(&log.file, entry).map_err(not_recorded)?;
         // If the power fails, an undo may miss a new object or an old mode, but no old content.
-        let has_content =
-            matches!(entry, UndoEntry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))));
-        let is_of_path = matches!(entry, UndoEntry::Before { object: ObjectName::Path(_), .. } | UndoEntry::After { .. });
+        let has_content = matches!(entry, UndoEntry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))));
+        let is_of_path = matches!(
+            entry,
+            UndoEntry::Before { object: ObjectName::Path(_), .. } | UndoEntry::After { .. }
+        );
         if has_content || !is_of_path { log.file.sync_data().map_err(not_recorded) } else { Ok(()) }
     }
 }
@@ -149,8 +161,17 @@ struct ContentCopy {
 #[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
 impl ContentCopy {
     fn new(log: &OpenLog) -> io::Result<Self> {
-        let path = log.directory.join(format!("copy-{}", log.copies.fetch_add(1, Ordering::SeqCst)));
-        Ok(Self { file: OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?, path })
+        let path =
+            log.directory.join(format!("copy-{}", log.copies.fetch_add(1, Ordering::SeqCst)));
+        Ok(Self {
+            file: OpenOptions::new()
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .mode(0o600)
+                .open(&path)?,
+            path,
+        })
     }
 
     fn keep_as(self, digest: &str) -> io::Result<()> {

@@ -59,8 +59,12 @@ impl Undo {
                 ChangedObject { before: ObjectState::Service(_), .. } => {
                     matches!(stage, UndoStage::StopServices | UndoStage::StartServices)
                 }
-                ChangedObject { name: ObjectName::Package(..) | ObjectName::Hold(..), .. } => stage == UndoStage::Packages,
-                ChangedObject { before, .. } if before.path_kind() == Some(&PathKind::Directory) => {
+                ChangedObject { name: ObjectName::Package(..) | ObjectName::Hold(..), .. } => {
+                    stage == UndoStage::Packages
+                }
+                ChangedObject { before, .. }
+                    if before.path_kind() == Some(&PathKind::Directory) =>
+                {
                     stage == UndoStage::Directories
                 }
                 ChangedObject { name: ObjectName::Memberships(_), .. } => {
@@ -69,10 +73,14 @@ impl Undo {
                 _ => stage == UndoStage::Objects,
             },
         };
-        let mut positions: Vec<usize> =
-            (0..self.steps.len()).filter(|it| self.steps[*it].is_change()).filter(is_in_stage).collect();
+        let mut positions: Vec<usize> = (0..self.steps.len())
+            .filter(|it| self.steps[*it].is_change())
+            .filter(is_in_stage)
+            .collect();
         match stage {
-            UndoStage::Directories => positions.sort_by_key(|position| &self.steps[*position].subject),
+            UndoStage::Directories => {
+                positions.sort_by_key(|position| &self.steps[*position].subject)
+            }
             UndoStage::UndoCommands | UndoStage::StartServices => positions.reverse(),
             _ => {}
         }
@@ -96,7 +104,9 @@ impl Undo {
     /// Such a unit may have been started by its socket, or by hand.
     fn stop_units_that_lose_their_file(&mut self) {
         let mut units = Vec::new();
-        for (position, step) in self.steps.iter().enumerate().filter(|(_, step)| step.effect == StepEffect::Delete) {
+        for (position, step) in
+            self.steps.iter().enumerate().filter(|(_, step)| step.effect == StepEffect::Delete)
+        {
             if let LogPosition::Object(index) = step.source
                 && let ObjectName::Path(TextOrBytes(path)) = &self.log.objects[index].name
             {
@@ -122,31 +132,47 @@ impl Undo {
     fn restore(&mut self, index: usize, stage: UndoStage) -> Result<(), HostCallError> {
         let (object, context) = (&self.log.objects[index], &mut self.context);
         if !context.record_object(object.name.clone(), object.before.extent())? {
-            return Err(HostCallError::TooLarge("there is no room for a copy of its present content".to_owned()));
+            return Err(HostCallError::TooLarge(
+                "there is no room for a copy of its present content".to_owned(),
+            ));
         }
         let earlier = match object.before {
-            ObjectState::Groups(_) => {
-                object.state_to_restore(&context.state_of(&object.name, object.before.extent(), ContentCopy::Nothing)?)
-            }
+            ObjectState::Groups(_) => object.state_to_restore(&context.state_of(
+                &object.name,
+                object.before.extent(),
+                ContentCopy::Nothing,
+            )?),
             _ => object.before.clone(),
         };
-        let value = if let ObjectState::Value(value) = &earlier { Some(value.as_str()) } else { None };
+        let value =
+            if let ObjectState::Value(value) = &earlier { Some(value.as_str()) } else { None };
         match (&object.name, &earlier) {
-            (ObjectName::Path(TextOrBytes(path)), _) => context.restore_path(path, &earlier, &self.log.directory),
+            (ObjectName::Path(TextOrBytes(path)), _) => {
+                context.restore_path(path, &earlier, &self.log.directory)
+            }
             (ObjectName::Unit(name), ObjectState::Service(state)) => {
                 context.restore_unit(name, state, stage == UndoStage::StartServices)
             }
             (ObjectName::OpenrcService(name), ObjectState::Service(state)) => {
                 context.restore_openrc_service(name, state, stage == UndoStage::StartServices)
             }
-            (ObjectName::User(name), _) => context.restore_account(AccountKind::User, name, &earlier),
-            (ObjectName::Group(name), _) => context.restore_account(AccountKind::Group, name, &earlier),
-            (ObjectName::Memberships(user), ObjectState::Groups(groups)) => context.restore_groups_of(user, groups),
+            (ObjectName::User(name), _) => {
+                context.restore_account(AccountKind::User, name, &earlier)
+            }
+            (ObjectName::Group(name), _) => {
+                context.restore_account(AccountKind::Group, name, &earlier)
+            }
+            (ObjectName::Memberships(user), ObjectState::Groups(groups)) => {
+                context.restore_groups_of(user, groups)
+            }
             (ObjectName::Parameter(name), _) => {
-                value.map_or(Ok(()), |value| crate::kernel::undo::restore_parameter(name, value))?;
+                value
+                    .map_or(Ok(()), |value| crate::kernel::undo::restore_parameter(name, value))?;
                 let coupled = crate::kernel::undo::coupled_parameters(name);
                 self.log.objects.iter().try_for_each(|other| match (&other.name, &other.before) {
-                    (ObjectName::Parameter(name), ObjectState::Value(value)) if coupled.contains(name) => {
+                    (ObjectName::Parameter(name), ObjectState::Value(value))
+                        if coupled.contains(name) =>
+                    {
                         crate::kernel::undo::restore_parameter(name, value)
                     }
                     _ => Ok(()),
@@ -164,13 +190,18 @@ impl Undo {
         for position in self.positions(UndoStage::Packages) {
             let LogPosition::Object(index) = self.steps[position].source else { continue };
             let ChangedObject { name, before, .. } = &self.log.objects[index];
-            let (ObjectName::Package(manager, subject) | ObjectName::Hold(manager, subject)) = name else { continue };
+            let (ObjectName::Package(manager, subject) | ObjectName::Hold(manager, subject)) = name
+            else {
+                continue;
+            };
             let (turn, verb, version) = match (matches!(name, ObjectName::Hold(..)), before) {
                 (true, ObjectState::Absent) => (0, PackageVerb::Unhold, None),
                 (true, _) => (2, PackageVerb::Hold, None),
                 (false, ObjectState::Value(version)) => {
                     let verb = match &self.steps[position].present {
-                        Some(present) if manager.compare(version, present).is_lt() => PackageVerb::Downgrade,
+                        Some(present) if manager.compare(version, present).is_lt() => {
+                            PackageVerb::Downgrade
+                        }
                         Some(_) => PackageVerb::Upgrade,
                         None => PackageVerb::Install,
                     };
@@ -184,20 +215,26 @@ impl Undo {
                 .push((position, PackageChange { subject: subject.clone(), verb, version }));
         }
         for ((_, manager), changes) in transactions {
-            let (positions, changes): (Vec<usize>, Vec<PackageChange>) = changes.into_iter().unzip();
+            let (positions, changes): (Vec<usize>, Vec<PackageChange>) =
+                changes.into_iter().unzip();
             self.begin(positions[0]);
             let restored = self.context.restore_packages(manager, changes);
             self.context.end_change();
             if let Err(error) = restored {
-                positions.into_iter().for_each(|position| self.steps[position].effect = StepEffect::Failed(error.to_string()));
+                positions.into_iter().for_each(|position| {
+                    self.steps[position].effect = StepEffect::Failed(error.to_string())
+                });
             }
         }
     }
 
-    /// Makes systemd read the restored units. Goes by the log, since a killed undo may have restored them.
+    /// Makes systemd read the restored units. Goes by the log, since a killed undo may have
+    /// restored them.
     fn reload_units(&mut self) {
         let is_of_systemd = |object: &ChangedObject| match &object.name {
-            ObjectName::Path(TextOrBytes(path)) => path == b"/etc/fstab" || memchr::memmem::find(path, b"/systemd/").is_some(),
+            ObjectName::Path(TextOrBytes(path)) => {
+                path == b"/etc/fstab" || memchr::memmem::find(path, b"/systemd/").is_some()
+            }
             name => matches!(name, ObjectName::Unit(_)),
         };
         let systemd = self.context.node().systemd();
@@ -215,17 +252,24 @@ impl Undo {
                 self.context.record_action(action.clone())?;
                 match service {
                     ObjectName::Unit(name) => self.context.refresh_unit(name, *is_reload),
-                    ObjectName::OpenrcService(name) => self.context.refresh_openrc_service(name, *is_reload),
+                    ObjectName::OpenrcService(name) => {
+                        self.context.refresh_openrc_service(name, *is_reload)
+                    }
                     _ => Ok(()),
                 }
             }
-            UndoAction::Repeat(command) => self.context.record_action(action.clone()).and_then(|()| self.run(command)),
+            UndoAction::Repeat(command) => {
+                self.context.record_action(action.clone()).and_then(|()| self.run(command))
+            }
             UndoAction::Undo(command) => {
-                self.context.record_action(UndoAction::Irreversible(format!("it has run `{}`", command.shown)))?;
+                self.context.record_action(UndoAction::Irreversible(format!(
+                    "it has run `{}`",
+                    command.shown
+                )))?;
                 self.run(command)?;
-                self.log
-                    .mark_done(number)
-                    .map_err(|error| HostCallError::Other(format!("recording that the command has run: {error}")))
+                self.log.mark_done(number).map_err(|error| {
+                    HostCallError::Other(format!("recording that the command has run: {error}"))
+                })
             }
             UndoAction::Irreversible(_) => Ok(()),
         }
@@ -233,9 +277,10 @@ impl Undo {
 
     fn run(&self, command: &RecordedCommand) -> Result<(), HostCallError> {
         let node = self.context.node();
-        let ran =
-            own_spec(node.root(), &[], TIMEOUT, ProcessIsolation::Free).and_then(|base| node.runner().run(&command.spec(base)));
-        let report = ran.map_err(|error| HostCallError::Other(format!("cannot run the command: {error}")))?;
+        let ran = own_spec(node.root(), &[], TIMEOUT, ProcessIsolation::Free)
+            .and_then(|base| node.runner().run(&command.spec(base)));
+        let report =
+            ran.map_err(|error| HostCallError::Other(format!("cannot run the command: {error}")))?;
         node.packages().invalidate();
         match report.ended {
             ProcessStatus::Exited(0) => Ok(()),

@@ -67,7 +67,9 @@ impl ObjectName {
             Self::Group(name) => Some((Domain::Group.as_str(), name.clone())),
             Self::Parameter(name) => Some((Domain::Parameter.as_str(), name.clone())),
             Self::Firewall(name) => Some((Domain::Firewall.as_str(), name.clone())),
-            Self::Package(_, subject) | Self::Hold(_, subject) => Some((Domain::Package.as_str(), subject.name.clone())),
+            Self::Package(_, subject) | Self::Hold(_, subject) => {
+                Some((Domain::Package.as_str(), subject.name.clone()))
+            }
             Self::OpenrcService(_) | Self::Memberships(_) | Self::Mount(_) => None,
         }
     }
@@ -165,39 +167,57 @@ impl ObjectState {
     pub(super) fn matches(&self, other: &Self) -> bool {
         let (Self::Path(own), Self::Path(other)) = (self, other) else { return self == other };
         let is_same_kind = match (&own.kind, &other.kind) {
-            (PathKind::File(None), PathKind::File(_)) | (PathKind::File(_), PathKind::File(None)) => true,
+            (PathKind::File(None), PathKind::File(_))
+            | (PathKind::File(_), PathKind::File(None)) => true,
             (own, other) => own == other,
         };
-        is_same_kind && (own.owner, own.group, own.mode, &own.extended) == (other.owner, other.group, other.mode, &other.extended)
+        is_same_kind
+            && (own.owner, own.group, own.mode, &own.extended)
+                == (other.owner, other.group, other.mode, &other.extended)
     }
 
     pub(crate) fn path_kind(&self) -> Option<&PathKind> {
         if let Self::Path(path) = self { Some(&path.kind) } else { None }
     }
 
-    /// Returns a few words for a plan, or `None` for an absent object. They have no content and no hash.
+    /// Returns a few words for a plan, or `None` for an absent object. They have no content and no
+    /// hash.
     pub(super) fn summary(&self) -> Option<String> {
-        let listed = |words: &BTreeSet<String>| words.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let listed = |words: &BTreeSet<String>| {
+            words.iter().map(String::as_str).collect::<Vec<_>>().join(", ")
+        };
         Some(match self {
             Self::Absent => return None,
             Self::Path(path) => match &path.kind {
-                PathKind::Symlink(TextOrBytes(target)) => format!("link to {}", escape_bytes(target)),
-                PathKind::Directory => format!("directory {:04o} {}:{}", path.mode, path.owner, path.group),
-                PathKind::File(_) | PathKind::Special => format!("file {:04o} {}:{}", path.mode, path.owner, path.group),
+                PathKind::Symlink(TextOrBytes(target)) => {
+                    format!("link to {}", escape_bytes(target))
+                }
+                PathKind::Directory => {
+                    format!("directory {:04o} {}:{}", path.mode, path.owner, path.group)
+                }
+                PathKind::File(_) | PathKind::Special => {
+                    format!("file {:04o} {}:{}", path.mode, path.owner, path.group)
+                }
             },
             Self::Service(ServiceState { is_active, boot }) => {
                 let boot = if boot.is_empty() { "disabled".to_owned() } else { listed(boot) };
                 format!("{}, {boot}", if *is_active { "running" } else { "stopped" })
             }
             Self::Account(lines) => {
-                let public = ["/etc/passwd", "/etc/group"].iter().find_map(|path| lines.get(*path)?.first())?;
+                let public = ["/etc/passwd", "/etc/group"]
+                    .iter()
+                    .find_map(|path| lines.get(*path)?.first())?;
                 // An old system has the hash in the second field.
                 escape_bytes(public.0.splitn(3, |byte| *byte == b':').nth(2)?)
             }
             Self::Groups(groups) => listed(groups),
-            Self::Value(value) if value.trim().contains('\n') => format!("{} lines", value.lines().count()),
+            Self::Value(value) if value.trim().contains('\n') => {
+                format!("{} lines", value.lines().count())
+            }
             Self::Value(value) => value.trim().to_owned(),
-            Self::Mount { source, kind, options } => format!("{source} {kind} {}", options.join(",")),
+            Self::Mount { source, kind, options } => {
+                format!("{source} {kind} {}", options.join(","))
+            }
         })
     }
 }

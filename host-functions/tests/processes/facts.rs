@@ -52,17 +52,25 @@ fn refusal(script: &str) -> String {
 
 #[test]
 fn program_output_becomes_fact() {
-    let root = root(&[("rack", r#"echo '{"row": 4}'"#), ("site.sh", "busybox=/bin/busybox; $busybox cat /etc/site")]);
+    let root = root(&[
+        ("rack", r#"echo '{"row": 4}'"#),
+        ("site.sh", "busybox=/bin/busybox; $busybox cat /etc/site"),
+    ]);
     std::fs::write(root.path().join("etc/site"), "\"north\"\n").unwrap();
     let data = root.path().join(DIRECTORY).join("zone.json");
     std::fs::write(&data, "[1]").unwrap();
     set_mode(&data, 0o755);
-    assert_eq!(custom(root.path()), Ok(json!({"rack": {"row": 4}, "site": "north", "zone": [1]})), "data is never run");
+    assert_eq!(
+        custom(root.path()),
+        Ok(json!({"rack": {"row": 4}, "site": "north", "zone": [1]})),
+        "data is never run"
+    );
 }
 
 #[test]
 fn fact_program_changes_nothing() {
-    let script = "for file in /etc/x /x /etc/runtime/facts.d/x /tmp/x; do echo x > $file; done; echo true";
+    let script =
+        "for file in /etc/x /x /etc/runtime/facts.d/x /tmp/x; do echo x > $file; done; echo true";
     let root = root(&[("a", script)]);
     assert_eq!(custom(root.path()), Ok(json!({"a": true})));
     for path in ["etc/x", "x", "tmp/x", "etc/runtime/facts.d/x"] {
@@ -75,9 +83,15 @@ fn invalid_fact_output_is_not_quoted() {
     let path = "custom fact `/etc/runtime/facts.d/a`:";
     assert_eq!(refusal("exit 3"), format!("{path} the program exited with code 3; "));
     assert_eq!(refusal("kill -TERM $$"), format!("{path} the program was killed by signal 15; "));
-    assert_eq!(refusal("echo hunter2"), format!("{path} the program printed invalid JSON at line 1, column 1; "));
+    assert_eq!(
+        refusal("echo hunter2"),
+        format!("{path} the program printed invalid JSON at line 1, column 1; ")
+    );
     let long_output = "i=0; while [ $i -lt 66 ]; do printf '%01024d' 1; i=$((i+1)); done";
-    assert_eq!(refusal(long_output), format!("{path} the output exceeds the limit of 65536 bytes; "));
+    assert_eq!(
+        refusal(long_output),
+        format!("{path} the output exceeds the limit of 65536 bytes; ")
+    );
     assert!(refusal(r#"echo '"\u001b[0m"'"#).contains("control characters"));
     assert!(refusal("echo 1; echo 2").contains("invalid JSON at line 2"));
 }
@@ -94,11 +108,20 @@ fn fact_program_writable_by_others_fails() {
         set_mode(&root.path().join(path), mode);
         custom(root.path()).expect_err(path)
     };
-    assert!(error_with_mode("etc/runtime/facts.d/a", 0o775).contains("other users can write to the file"));
+    assert!(
+        error_with_mode("etc/runtime/facts.d/a", 0o775)
+            .contains("other users can write to the file")
+    );
     for directory in [DIRECTORY, "etc/runtime", "etc", ""] {
-        assert!(error_with_mode(directory, 0o777).contains("other users can write to a directory in its path"), "{directory}");
+        assert!(
+            error_with_mode(directory, 0o777)
+                .contains("other users can write to a directory in its path"),
+            "{directory}"
+        );
     }
-    assert!(error_with_mode("etc/runtime/facts.d/a", 0o644).contains("expected an executable file"));
+    assert!(
+        error_with_mode("etc/runtime/facts.d/a", 0o644).contains("expected an executable file")
+    );
 }
 
 #[test]

@@ -7,9 +7,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use host_access::digest::Digest;
-use host_access::{ArgumentsPattern, CapabilityRequest, Grant, IntentGate, ModuleLabel, Permissions, PermittedEffect, Phase};
+use host_access::{
+    ArgumentsPattern, CapabilityRequest, Grant, IntentGate, ModuleLabel, Permissions,
+    PermittedEffect, Phase,
+};
 use host_functions::assets::AssetSource;
-use host_functions::bindings::runtime::host::processes::{Command, Finished, Host as _, Status, Text};
+use host_functions::bindings::runtime::host::processes::{
+    Command, Finished, Host as _, Status, Text,
+};
 use host_functions::error::HostCallError;
 use host_functions::processes::native::ControlGroup;
 use host_functions::{HostContext, Node};
@@ -51,7 +56,8 @@ impl AssetSource for Secrets {
 fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
     let mut grant = Grant::requested(true);
     limit(&mut grant);
-    let requested = ["query", "run"].map(|verb| CapabilityRequest::parse("processes", verb, "*").unwrap());
+    let requested =
+        ["query", "run"].map(|verb| CapabilityRequest::parse("processes", verb, "*").unwrap());
     let actions = ["query", "run"].map(str::to_owned).to_vec();
     let permissions = Permissions {
         resource: "exec.a".into(),
@@ -60,14 +66,24 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
         module: ModuleLabel { name: "exec".into(), digest: format!("sha256:{}", "0".repeat(64)) },
         requested: requested.to_vec().into(),
         grant: Arc::new(grant),
-        effects: vec![PermittedEffect { domain: "process".into(), key: b"*".to_vec(), actions, qualifier: None }],
+        effects: vec![PermittedEffect {
+            domain: "process".into(),
+            key: b"*".to_vec(),
+            actions,
+            qualifier: None,
+        }],
         assets: [].into(),
         reads_secret_files: false,
         secret_limit: None,
     };
     let node = Node::open_with(Path::new("/"), &[], runner()).unwrap();
     node.audit().keep();
-    let mut context = HostContext::new(Arc::new(node), permissions, Arc::new(Secrets), Instant::now() + Duration::from_secs(30));
+    let mut context = HostContext::new(
+        Arc::new(node),
+        permissions,
+        Arc::new(Secrets),
+        Instant::now() + Duration::from_secs(30),
+    );
     context.set_intent(Arc::new(OpenGate), ".runtime-0a".parse().unwrap());
     context.set_phase(phase);
     context
@@ -111,7 +127,10 @@ fn phase_decides_which_programs_run() {
     let mut apply = attempt(Phase::Apply, |_| ());
     assert_eq!(text(&apply.run(shell("echo done")).unwrap()), "done\n");
     assert!(apply.may_have_changed());
-    assert!(matches!(attempt(Phase::Inspect, |_| ()).query(shell("true")), Err(HostCallError::Denied(_))));
+    assert!(matches!(
+        attempt(Phase::Inspect, |_| ()).query(shell("true")),
+        Err(HostCallError::Denied(_))
+    ));
 }
 
 #[test]
@@ -121,7 +140,14 @@ fn sensitive_value_reaches_only_the_program() {
     let secret = |place: &str| Text::Secret(format!("exec.a/{place}"));
     let mut invocation = command(
         "/bin/sh",
-        &["-c", &format!("printf '%s %s ' \"$1\" \"$S\" > {0}; cat >> {0}; echo leaked", file.display()), "sh"],
+        &[
+            "-c",
+            &format!(
+                "printf '%s %s ' \"$1\" \"$S\" > {0}; cat >> {0}; echo leaked",
+                file.display()
+            ),
+            "sh",
+        ],
     );
     invocation.arguments.push(secret("command/1"));
     invocation.environment.push(("S".into(), secret("environment/S")));
@@ -129,7 +155,11 @@ fn sensitive_value_reaches_only_the_program() {
     let mut context = attempt(Phase::Apply, |_| ());
     let finished = context.run(invocation).unwrap();
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "hunter2 hunter2 hunter2");
-    assert!(matches!(finished.status, Status::Exited(0)) && finished.withheld && finished.stdout.is_empty());
+    assert!(
+        matches!(finished.status, Status::Exited(0))
+            && finished.withheld
+            && finished.stdout.is_empty()
+    );
     let records = context.node().audit().records();
     let audited = format!("{records:?}");
     assert!(!audited.contains("hunter2") && audited.contains("(sensitive)"), "{audited}");
@@ -140,7 +170,10 @@ fn slot_of_other_resource_is_denied() {
     let mut invocation = shell("cat");
     invocation.stdin = Some(Text::Secret("exec.b/stdin".into()));
     let denied = attempt(Phase::Apply, |_| ()).run(invocation).unwrap_err();
-    assert!(denied.to_string().ends_with("is denied: the sensitive value belongs to another resource"), "{denied}");
+    assert!(
+        denied.to_string().ends_with("is denied: the sensitive value belongs to another resource"),
+        "{denied}"
+    );
 }
 
 #[test]
@@ -151,9 +184,15 @@ fn policy_can_limit_arguments() {
         grant.objects.commands.insert("run", vec![pattern]);
     });
     assert_eq!(text(&context.run(command("/bin/echo", &["hi"])).unwrap()), "hi\n");
-    let Err(HostCallError::Denied(denial)) = context.run(command("/bin/echo", &["hi", "there"])) else { panic!("it ran") };
+    let Err(HostCallError::Denied(denial)) = context.run(command("/bin/echo", &["hi", "there"]))
+    else {
+        panic!("it ran")
+    };
     assert!(denial.row.unwrap().contains(r#"processes { run = [["/bin/echo", "hi", "there"]] }"#));
-    assert!(matches!(context.query(command("/bin/echo", &["hi"])), Err(HostCallError::Denied(_))), "to run is not to query");
+    assert!(
+        matches!(context.query(command("/bin/echo", &["hi"])), Err(HostCallError::Denied(_))),
+        "to run is not to query"
+    );
 }
 
 #[test]
@@ -163,7 +202,9 @@ fn denial_suggests_no_unsafe_row() {
         grant.objects.everything.clear();
         grant.files.write = vec!["/bin/*".parse().unwrap()];
     });
-    let Err(HostCallError::Denied(denial)) = context.run(command("/bin/echo", &["hi"])) else { panic!("it ran") };
+    let Err(HostCallError::Denied(denial)) = context.run(command("/bin/echo", &["hi"])) else {
+        panic!("it ran")
+    };
     assert_eq!(denial.row, None, "the policy file would not be taken");
 }
 
@@ -182,17 +223,37 @@ fn program_gets_groups_of_user() {
 fn failed_start_changes_nothing() {
     let mut context = attempt(Phase::Apply, |_| ());
     assert!(matches!(context.run(command("/no/such/program", &[])), Err(HostCallError::NotFound)));
-    assert!(matches!(context.run(command("/etc/passwd", &[])), Err(HostCallError::PermissionDenied(_))));
-    assert!(matches!(context.query(command("/no/such/program", &[])), Err(HostCallError::NotFound)));
-    let within = |directory: &str| Command { directory: Some(directory.into()), ..command("/bin/true", &[]) };
-    for (directory, why) in [("/no/such/directory", "no such file or directory"), ("/etc/passwd", "Not a directory")] {
-        for error in [context.run(within(directory)).unwrap_err(), context.query(within(directory)).unwrap_err()] {
+    assert!(matches!(
+        context.run(command("/etc/passwd", &[])),
+        Err(HostCallError::PermissionDenied(_))
+    ));
+    assert!(matches!(
+        context.query(command("/no/such/program", &[])),
+        Err(HostCallError::NotFound)
+    ));
+    let within = |directory: &str| Command {
+        directory: Some(directory.into()),
+        ..command("/bin/true", &[])
+    };
+    for (directory, why) in
+        [("/no/such/directory", "no such file or directory"), ("/etc/passwd", "Not a directory")]
+    {
+        for error in [
+            context.run(within(directory)).unwrap_err(),
+            context.query(within(directory)).unwrap_err(),
+        ] {
             let expected = format!("entering the directory `{directory}`: {why}");
-            assert!(matches!(&error, HostCallError::WrongKind(text) if *text == expected), "{error}");
+            assert!(
+                matches!(&error, HostCallError::WrongKind(text) if *text == expected),
+                "{error}"
+            );
         }
     }
     assert!(!context.may_have_changed());
-    assert!(matches!(context.run(command("relative", &[])), Err(HostCallError::InvalidArgument(_))));
+    assert!(matches!(
+        context.run(command("relative", &[])),
+        Err(HostCallError::InvalidArgument(_))
+    ));
 }
 
 #[test]
@@ -200,7 +261,10 @@ fn program_ends_at_resource_deadline() {
     let mark = mark(30);
     let mut context = attempt(Phase::Apply, |_| ());
     context.set_deadline(Instant::now() + Duration::from_millis(600));
-    let invocation = Command { timeout_ms: Some(600_000), ..shell(&format!("setsid sh -c 'setsid sleep {mark} &'; sleep 600")) };
+    let invocation = Command {
+        timeout_ms: Some(600_000),
+        ..shell(&format!("setsid sh -c 'setsid sleep {mark} &'; sleep 600"))
+    };
     assert!(matches!(context.run(invocation).unwrap().status, Status::TimedOut));
     assert!(!lives(&mark));
     assert!(matches!(context.pause(1), Err(HostCallError::Deadline)));
@@ -208,7 +272,8 @@ fn program_ends_at_resource_deadline() {
 
 #[test]
 fn program_runs_in_recorded_control_group() {
-    let group = ControlGroup::below_current(&mark(31)).expect("this test needs control groups of version 2");
+    let group = ControlGroup::below_current(&mark(31))
+        .expect("this test needs control groups of version 2");
     let mut context = attempt(Phase::Apply, |_| ());
     context.set_control_group(group.clone());
     let stdout = text(&context.run(shell("grep '^0::' /proc/self/cgroup")).unwrap());
@@ -221,9 +286,16 @@ fn unconfined_query_needs_policy_flag() {
     give_up_namespaces();
     let error = attempt(Phase::Check, |_| ()).query(shell("echo seen")).unwrap_err();
     let HostCallError::Unsupported(why) = error else { panic!("{error:?}") };
-    assert!(why.contains("creating a process namespace") && why.contains("processes { unconfined_queries = true }"), "{why}");
+    assert!(
+        why.contains("creating a process namespace")
+            && why.contains("processes { unconfined_queries = true }"),
+        "{why}"
+    );
     let mut accepted = attempt(Phase::Check, |grant| grant.objects.unconfined_queries = true);
-    assert_eq!(text(&accepted.query(shell("echo seen; grep NoNewPrivs /proc/self/status")).unwrap()), "seen\nNoNewPrivs:\t1\n");
+    assert_eq!(
+        text(&accepted.query(shell("echo seen; grep NoNewPrivs /proc/self/status")).unwrap()),
+        "seen\nNoNewPrivs:\t1\n"
+    );
 }
 
 #[test]
@@ -233,7 +305,10 @@ fn program_needs_execute_permission() {
     std::fs::copy("/bin/true", &program).unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700)).unwrap();
     let invocation = Command { user: Some(65_534), ..command(program.to_str().unwrap(), &[]) };
-    assert!(matches!(attempt(Phase::Apply, |_| ()).run(invocation), Err(HostCallError::PermissionDenied(_))));
+    assert!(matches!(
+        attempt(Phase::Apply, |_| ()).run(invocation),
+        Err(HostCallError::PermissionDenied(_))
+    ));
 }
 
 #[test]
@@ -254,7 +329,10 @@ fn module_cannot_run_writable_link() {
     };
     for (program, arguments) in [(link, &[][..]), ("/bin/sh", &[link])] {
         let result = run(script, program, arguments);
-        assert!(matches!(&result, Err(HostCallError::Denied(denial)) if denial.to_string().contains("may write")), "{result:?}");
+        assert!(
+            matches!(&result, Err(HostCallError::Denied(denial)) if denial.to_string().contains("may write")),
+            "{result:?}"
+        );
         run("/srv/other", program, arguments).unwrap();
     }
 }

@@ -5,14 +5,19 @@ use std::time::{Duration, Instant};
 use host_functions::processes::native::{
     Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus, Runner,
 };
-use rustix::thread::{CapabilitySet, CapabilitySets, remove_capability_from_bounding_set, set_capabilities};
+use rustix::thread::{
+    CapabilitySet, CapabilitySets, remove_capability_from_bounding_set, set_capabilities,
+};
 use zeroize::Zeroizing;
 
 pub(crate) const HELPER: &str = env!("CARGO_BIN_EXE_process-helper");
 
 /// Returns a spec for `program`, with a time limit of half a minute.
 pub(crate) fn spec(program: &str, arguments: &[&str]) -> ProcessSpec {
-    assert!(rustix::process::geteuid().is_root(), "these tests become other users and make namespaces: run them as root");
+    assert!(
+        rustix::process::geteuid().is_root(),
+        "these tests become other users and make namespaces: run them as root"
+    );
     ProcessSpec {
         program: program.to_owned(),
         arguments: arguments.iter().map(|argument| bytes(argument)).collect(),
@@ -60,7 +65,12 @@ pub(crate) fn run(spec: &ProcessSpec) -> ProcessReport {
 /// Returns the output of a program, which must succeed.
 pub(crate) fn output(spec: &ProcessSpec) -> String {
     let report = run(spec);
-    assert_eq!(report.ended, ProcessStatus::Exited(0), "{}", String::from_utf8_lossy(&report.stderr));
+    assert_eq!(
+        report.ended,
+        ProcessStatus::Exited(0),
+        "{}",
+        String::from_utf8_lossy(&report.stderr)
+    );
     String::from_utf8_lossy(&report.stdout).into_owned()
 }
 
@@ -98,11 +108,16 @@ pub(crate) fn give_up_namespaces() {
     let most = CapabilitySet::all() & !CapabilitySet::SYS_ADMIN;
     let now = rustix::thread::capabilities(None).unwrap();
     let (effective, permitted) = (now.effective & most, now.permitted & most);
-    set_capabilities(None, CapabilitySets { effective, permitted, inheritable: CapabilitySet::empty() }).unwrap();
+    set_capabilities(
+        None,
+        CapabilitySets { effective, permitted, inheritable: CapabilitySet::empty() },
+    )
+    .unwrap();
 }
 
 /// Copies a shell with the usual small programs into a root.
 pub(crate) fn put_busybox(root: &std::path::Path) {
-    std::fs::copy("/bin/busybox", root.join("bin/busybox"))
-        .expect("this test needs a static busybox at /bin/busybox: Debian's package `busybox-static`");
+    std::fs::copy("/bin/busybox", root.join("bin/busybox")).expect(
+        "this test needs a static busybox at /bin/busybox: Debian's package `busybox-static`",
+    );
 }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    Asset, DefinitionResult, Diagnostic, Effect, Ensure as _, Footprint, Presence, Principal, Semantics, TestedState, path,
+    Asset, DefinitionResult, Diagnostic, Effect, Ensure as _, Footprint, Presence, Principal,
+    Semantics, TestedState, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -43,7 +44,10 @@ pub struct Source {
 
 /// Returns the claims on the directory and everything in it.
 pub fn footprint(path: &str) -> Footprint {
-    Footprint::empty().effect(Effect::need_directory(path)).effect(Effect::fill_directory(path)).affects(path)
+    Footprint::empty()
+        .effect(Effect::need_directory(path))
+        .effect(Effect::fill_directory(path))
+        .affects(path)
 }
 
 impl Desired {
@@ -55,17 +59,29 @@ impl Desired {
         }
         let Some(Source { strip, include, owner, group, .. }) = &self.source else { return Ok(()) };
         if *strip > MAX_STRIP {
-            return Err(Diagnostic::at("strip", format!("`strip` must be from 0 to {MAX_STRIP}")).into());
+            return Err(
+                Diagnostic::at("strip", format!("`strip` must be from 0 to {MAX_STRIP}")).into()
+            );
         }
         let is_name = |name: &String| path::check(&format!("/{name}")).is_ok() && !name.is_empty();
-        let is_valid = |names: &Vec<String>| (1..=MAX_INCLUDE).contains(&names.len()) && names.iter().all(is_name);
+        let is_valid = |names: &Vec<String>| {
+            (1..=MAX_INCLUDE).contains(&names.len()) && names.iter().all(is_name)
+        };
         if !include.as_ref().is_none_or(is_valid) {
-            return Err(Diagnostic::at("include", "`include` has no or too many names, or one that is no relative path")
-                .hint("write names as in the archive, without `./` and the final `/`, such as `bin/app`")
-                .into());
+            return Err(Diagnostic::at(
+                "include",
+                "`include` has no or too many names, or one that is no relative path",
+            )
+            .hint(
+                "write names as in the archive, without `./` and the final `/`, such as `bin/app`",
+            )
+            .into());
         }
         let principals = [("owner", owner), ("group", group)].into_iter();
-        match principals.flat_map(|(name, value)| Some((name, value.as_ref()?))).find(|(_, principal)| !principal.is_valid()) {
+        match principals
+            .flat_map(|(name, value)| Some((name, value.as_ref()?)))
+            .find(|(_, principal)| !principal.is_valid())
+        {
             Some((name, _)) => Err(Principal::refusal(name).into()),
             None => Ok(()),
         }
@@ -73,14 +89,22 @@ impl Desired {
 
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
         self.check()?;
-        let semantics = Semantics::new(footprint(&self.path), TIMEOUT).capability("files.read").capability("files.write");
+        let semantics = Semantics::new(footprint(&self.path), TIMEOUT)
+            .capability("files.read")
+            .capability("files.write");
         let Some(source) = &self.source else { return Ok(semantics) };
         let Some(asset) = source.asset.name() else {
             return Err(Diagnostic::at(crate::SOURCE, "the archive has no asset").into());
         };
-        let has_names = [&source.owner, &source.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_))));
+        let has_names = [&source.owner, &source.group]
+            .into_iter()
+            .any(|account| matches!(account, Some(Principal::Name(_))));
         let semantics = if has_names { semantics.capability("accounts.read") } else { semantics };
-        Ok(semantics.asset(asset).file_attributes(source.owner.as_ref(), source.group.as_ref(), None))
+        Ok(semantics.asset(asset).file_attributes(
+            source.owner.as_ref(),
+            source.group.as_ref(),
+            None,
+        ))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {
@@ -113,7 +137,11 @@ mod tests {
     fn definition_functions_agree() {
         testing::check_description::<Archive>();
         let absent = Declaration::new().set("path", "/opt/tool").set("ensure", "absent");
-        let all = tool().set("strip", 1).set("include", json!(["bin"])).set("owner", "tool").set("group", 7);
+        let all = tool()
+            .set("strip", 1)
+            .set("include", json!(["bin"]))
+            .set("owner", "tool")
+            .set("group", 7);
         for declaration in [tool(), all, absent] {
             testing::agree::<Archive>(&declaration);
         }
@@ -121,13 +149,24 @@ mod tests {
 
     #[test]
     fn archive_precedes_files_in_its_directory() {
-        let file = |name: &str, path: &[u8]| testing::foreign(name, Vec::new(), Vec::new(), vec![path.to_vec()]);
+        let file = |name: &str, path: &[u8]| {
+            testing::foreign(name, Vec::new(), Vec::new(), vec![path.to_vec()])
+        };
         let peers = testing::Peers::new().add::<Archive>("tool", &tool());
-        let peers = peers.add_peer(file("file.opt", b"/opt")).add_peer(file("file.settings", b"/opt/tool/settings"));
-        let peers = peers.add_peer(file("user.home", b"/opt/tool")).add_peer(file("file.other", b"/opt/tools"));
+        let peers = peers
+            .add_peer(file("file.opt", b"/opt"))
+            .add_peer(file("file.settings", b"/opt/tool/settings"));
+        let peers = peers
+            .add_peer(file("user.home", b"/opt/tool"))
+            .add_peer(file("file.other", b"/opt/tools"));
         let edges = peers.relationships::<Archive>("tool").unwrap();
-        let order = |edge: &runtime_sdk::Edge| format!("{} < {}", edge.prerequisite.name, edge.dependent.name);
-        assert_eq!(edges.iter().map(order).collect::<Vec<_>>(), ["opt < tool", "home < tool", "tool < settings"]);
+        let order = |edge: &runtime_sdk::Edge| {
+            format!("{} < {}", edge.prerequisite.name, edge.dependent.name)
+        };
+        assert_eq!(
+            edges.iter().map(order).collect::<Vec<_>>(),
+            ["opt < tool", "home < tool", "tool < settings"]
+        );
     }
 
     #[test]

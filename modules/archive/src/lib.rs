@@ -1,7 +1,7 @@
 //! Resource type `archive`: the files of an archive in a directory.
 //!
-//! The host reads the archive, and compares and unpacks its files. This module decides what to do, and
-//! keeps on record which files were created.
+//! The host reads the archive, and compares and unpacks its files. This module decides what to do,
+//! and keeps on record which files were created.
 
 mod attributes;
 mod desired;
@@ -11,9 +11,9 @@ mod work;
 use attributes::Attributes;
 pub use desired::{Desired, Source};
 use runtime_sdk::{
-    AssetRef, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionError, DefinitionResult, Diagnostic,
-    Edge, Footprint, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, ResourceId, ResourceType, Semantics,
-    TestedState, Verification,
+    AssetRef, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionError,
+    DefinitionResult, Diagnostic, Edge, Footprint, InterruptedOperation, NodeResult, Outcome,
+    Parameters, Presence, ResourceId, ResourceType, Semantics, TestedState, Verification,
 };
 use work::{Applied, Work};
 
@@ -27,7 +27,8 @@ runtime_sdk::export_resource_type!(Archive);
 impl Definition for Archive {
     const TYPE: &'static str = "archive";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "The files of a tar or zip archive in a directory, or their absence.";
+    const SUMMARY: &'static str =
+        "The files of a tar or zip archive in a directory, or their absence.";
 
     type Attributes = Attributes;
     type Desired = Desired;
@@ -35,8 +36,18 @@ impl Definition for Archive {
     fn capabilities() -> Vec<Capability> {
         vec![
             Capability::new("files", "read", "/**", "to compare unpacked files with their archive"),
-            Capability::new("files", "write", "/**", "to unpack archives and to remove their files"),
-            Capability::new("accounts", "read", "*", "to look up the numeric ids of owners and groups"),
+            Capability::new(
+                "files",
+                "write",
+                "/**",
+                "to unpack archives and to remove their files",
+            ),
+            Capability::new(
+                "accounts",
+                "read",
+                "*",
+                "to look up the numeric ids of owners and groups",
+            ),
         ]
     }
 
@@ -50,7 +61,8 @@ impl Definition for Archive {
             refuse_meaningless(parameters)?;
             return Ok(Compiled::new(Desired { path, source: None }));
         }
-        let missing = || Diagnostic::at(SOURCE, "the archive needs `source`, or `ensure = \"absent\"`");
+        let missing =
+            || Diagnostic::at(SOURCE, "the archive needs `source`, or `ensure = \"absent\"`");
         let file = Attributes::source(parameters)?.ok_or_else(missing)?;
         let source = Source {
             asset: runtime_sdk::Asset::pending(),
@@ -70,7 +82,9 @@ impl Definition for Archive {
                 source.asset.assign(asset);
                 Ok(())
             }
-            _ => Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"))),
+            _ => {
+                Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`")))
+            }
         }
     }
 
@@ -82,7 +96,11 @@ impl Definition for Archive {
         desired.test_view()
     }
 
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         Ok(catalog.edges_of_directory(id))
     }
 }
@@ -113,11 +131,20 @@ impl ResourceType for Archive {
         work::apply(desired, work)
     }
 
-    fn verify(desired: &Desired, work: &Work, applied: &Applied, _context: &Context) -> NodeResult<Verification> {
+    fn verify(
+        desired: &Desired,
+        work: &Work,
+        applied: &Applied,
+        _context: &Context,
+    ) -> NodeResult<Verification> {
         work::verify(desired, work, applied)
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         work::recover(desired, operation)
     }
 }

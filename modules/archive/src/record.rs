@@ -10,7 +10,8 @@ use crate::Desired;
 /// Observed state. The host records it after each run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Record {
-    /// Files of the archive, and the directories that runs have created. Only these are ever removed.
+    /// Files of the archive, and the directories that runs have created. Only these are ever
+    /// removed.
     pub own: Vec<String>,
     /// Files in `own` that existed before. They stay if the resource is absent.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -25,8 +26,8 @@ pub struct Record {
 }
 
 impl Record {
-    /// Returns the record of the last run, if it was about the same directory. The flag is true if the
-    /// declaration is still the same.
+    /// Returns the record of the last run, if it was about the same directory. The flag is true if
+    /// the declaration is still the same.
     pub fn of_last_run(desired: &Desired, context: &Context) -> Option<(Self, bool)> {
         let prior = context.prior.as_ref()?;
         let inputs: Desired = json::parse(&prior.inputs).ok()?;

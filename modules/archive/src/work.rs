@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use runtime_sdk::archives::{self, Comparison};
 use runtime_sdk::{
-    Action, Change, CheckResult, Context, Diagnostic, HostCall as _, HostError, InterruptedOperation, Needed, NodeResult,
-    Outcome, Principal, Progress, Reading, Verification, json,
+    Action, Change, CheckResult, Context, Diagnostic, HostCall as _, HostError,
+    InterruptedOperation, Needed, NodeResult, Outcome, Principal, Progress, Reading, Verification,
+    json,
 };
 
 use crate::record::Record;
@@ -29,28 +30,42 @@ pub type Applied = (Option<u32>, Option<u32>);
 
 pub fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Work>> {
     let last = Record::of_last_run(desired, context);
-    let Some(source) = &desired.source else { return check_absent(desired, last.map(|(record, _)| record).unwrap_or_default()) };
+    let Some(source) = &desired.source else {
+        return check_absent(desired, last.map(|(record, _)| record).unwrap_or_default());
+    };
     let ids = (look_up_user(source)?, look_up_group(source)?);
     let (record, is_same) = last.unwrap_or_default();
     let is_same = is_same && (record.owner, record.group) == ids;
     if is_same {
-        let found = archives::observe(desired.path.as_bytes(), &record.members()).before_change("look at the unpacked files")?;
+        let found = archives::observe(desired.path.as_bytes(), &record.members())
+            .before_change("look at the unpacked files")?;
         if found.fingerprint == record.fingerprint {
             return in_sync(&record);
         }
     }
-    let compared = match archives::compare(desired.path.as_bytes(), &archive(source, ids), &record.own) {
-        // A resource that is no longer declared has no archive to compare with.
-        Err(HostError::Denied(_)) if is_same => {
-            let change = Change::new(SOURCE, None, None, "the unpacked files were changed")?;
-            return Ok(CheckResult::NeedsApply(Needed::new(Action::Update, vec![change], Work::default())));
-        }
-        compared => compared.before_change("compare the archive")?,
-    };
+    let compared =
+        match archives::compare(desired.path.as_bytes(), &archive(source, ids), &record.own) {
+            // A resource that is no longer declared has no archive to compare with.
+            Err(HostError::Denied(_)) if is_same => {
+                let change = Change::new(SOURCE, None, None, "the unpacked files were changed")?;
+                return Ok(CheckResult::NeedsApply(Needed::new(
+                    Action::Update,
+                    vec![change],
+                    Work::default(),
+                )));
+            }
+            compared => compared.before_change("compare the archive")?,
+        };
     let mut changes = changes(&compared)?;
-    for (name, principal, id) in [("owner", &source.owner, ids.0), ("group", &source.group, ids.1)] {
+    for (name, principal, id) in [("owner", &source.owner, ids.0), ("group", &source.group, ids.1)]
+    {
         if principal.is_some() && id.is_none() {
-            changes.push(Change::new(name, None, json::value(principal).ok(), "it does not exist yet")?);
+            changes.push(Change::new(
+                name,
+                None,
+                json::value(principal).ok(),
+                "it does not exist yet",
+            )?);
         }
     }
     let is_first = record == Record::default();
@@ -62,19 +77,29 @@ pub fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Wor
     // A later run can remove the files, whatever else was in the directory before.
     let action = if is_first { Action::Create } else { Action::Update };
     let Comparison { missing, changed, obsolete, .. } = compared;
-    Ok(CheckResult::NeedsApply(Needed::new(action, changes, Work { missing, changed, obsolete, own })))
+    Ok(CheckResult::NeedsApply(Needed::new(
+        action,
+        changes,
+        Work { missing, changed, obsolete, own },
+    )))
 }
 
 fn check_absent(desired: &Desired, record: Record) -> NodeResult<CheckResult<Work>> {
-    let found = archives::observe(desired.path.as_bytes(), &record.own).before_change("look at the unpacked files")?;
+    let found = archives::observe(desired.path.as_bytes(), &record.own)
+        .before_change("look at the unpacked files")?;
     let missing: BTreeSet<String> = found.missing.into_iter().collect();
-    let obsolete: Vec<String> =
-        record.own.into_iter().filter(|name| !missing.contains(name) && !record.adopted.contains(name)).collect();
+    let obsolete: Vec<String> = record
+        .own
+        .into_iter()
+        .filter(|name| !missing.contains(name) && !record.adopted.contains(name))
+        .collect();
     match summary("ensure", "removes", &obsolete)? {
         None => in_sync(&Record::default()),
-        Some(change) => {
-            Ok(CheckResult::NeedsApply(Needed::new(Action::Delete, vec![change], Work { obsolete, ..Work::default() })))
-        }
+        Some(change) => Ok(CheckResult::NeedsApply(Needed::new(
+            Action::Delete,
+            vec![change],
+            Work { obsolete, ..Work::default() },
+        ))),
     }
 }
 
@@ -87,7 +112,8 @@ pub fn apply(desired: &Desired, work: &Work) -> NodeResult<(Outcome, Applied)> {
     let owner = source.owner.as_ref().map(|owner| owner.find_user("owner")).transpose()?;
     let group = source.group.as_ref().map(|group| group.find_group("group")).transpose()?;
     let members = [work.missing.as_slice(), &work.changed].concat();
-    let unpacked = archives::unpack(path, &archive(source, (owner, group)), &members, &work.obsolete);
+    let unpacked =
+        archives::unpack(path, &archive(source, (owner, group)), &members, &work.obsolete);
     if unpacked == Err(HostError::NotFound) {
         let error = Diagnostic::at("path", "the directory above it does not exist");
         return Err(progress.failed(error.hint("declare that directory with the type `file`")));
@@ -99,21 +125,26 @@ pub fn apply(desired: &Desired, work: &Work) -> NodeResult<(Outcome, Applied)> {
 pub fn verify(desired: &Desired, work: &Work, ids: &Applied) -> NodeResult<Verification> {
     let path = desired.path.as_bytes();
     let Some(source) = &desired.source else {
-        let found = archives::observe(path, &work.obsolete).before_change("look at the removed files")?;
+        let found =
+            archives::observe(path, &work.obsolete).before_change("look at the removed files")?;
         let missing: BTreeSet<String> = found.missing.into_iter().collect();
-        let left: Vec<String> = files(&work.obsolete).filter(|name| !missing.contains(*name)).cloned().collect();
+        let left: Vec<String> =
+            files(&work.obsolete).filter(|name| !missing.contains(*name)).cloned().collect();
         return match summary("ensure", "removes", &left)? {
             None => Ok(Verification::Converged(Some(json::value(&Record::default())?))),
             Some(change) => Ok(Verification::NotConverged(vec![change])),
         };
     };
     let recorded: Vec<String> = work.own.iter().cloned().collect();
-    let mut compared = archives::compare(path, &archive(source, *ids), &recorded).before_change("compare the archive")?;
+    let mut compared = archives::compare(path, &archive(source, *ids), &recorded)
+        .before_change("compare the archive")?;
     // A directory stays if somebody else has a file in it.
     compared.obsolete.retain(|name| !name.ends_with('/'));
     let changes = changes(&compared)?;
     if changes.is_empty() {
-        return Ok(Verification::Converged(Some(json::value(&new_record(compared, &work.own, *ids))?)));
+        return Ok(Verification::Converged(Some(json::value(&new_record(
+            compared, &work.own, *ids,
+        ))?)));
     }
     Ok(Verification::NotConverged(changes))
 }
@@ -154,7 +185,11 @@ fn new_record(compared: Comparison, own: &BTreeSet<String>, (owner, group): Appl
 }
 
 fn changes(compared: &Comparison) -> NodeResult<Vec<Change>> {
-    let lists = [("creates", &compared.missing), ("changes", &compared.changed), ("removes", &compared.obsolete)];
+    let lists = [
+        ("creates", &compared.missing),
+        ("changes", &compared.changed),
+        ("removes", &compared.obsolete),
+    ];
     lists.into_iter().filter_map(|(verb, names)| summary(SOURCE, verb, names).transpose()).collect()
 }
 
@@ -162,13 +197,14 @@ fn files(names: &[String]) -> impl Iterator<Item = &String> {
     names.iter().filter(|name| !name.ends_with('/'))
 }
 
-/// Returns a change that counts the files and names the first ones. Directories count only without files.
-/// `None` if there are no names.
+/// Returns a change that counts the files and names the first ones. Directories count only without
+/// files. `None` if there are no names.
 fn summary(attribute: &str, verb: &str, names: &[String]) -> NodeResult<Option<Change>> {
     if names.is_empty() {
         return Ok(None);
     }
-    let (mut named, mut what): (Vec<&str>, _) = (files(names).map(String::as_str).collect(), "file");
+    let (mut named, mut what): (Vec<&str>, _) =
+        (files(names).map(String::as_str).collect(), "file");
     if named.is_empty() {
         (named, what) = (names.iter().map(String::as_str).collect(), "directory");
     }
@@ -178,7 +214,8 @@ fn summary(attribute: &str, verb: &str, names: &[String]) -> NodeResult<Option<C
         (_, "file") => "files".to_owned(),
         _ => "directories".to_owned(),
     };
-    let more = if count > MAX_NAMED { format!(" and {} more", count - MAX_NAMED) } else { String::new() };
+    let more =
+        if count > MAX_NAMED { format!(" and {} more", count - MAX_NAMED) } else { String::new() };
     let first = named[..count.min(MAX_NAMED)].join("`, `");
     Change::new(attribute, None, None, format!("{verb} {count} {what}: `{first}`{more}")).map(Some)
 }
@@ -196,7 +233,10 @@ mod tests {
     fn summary_counts_files_and_names_first() {
         assert_eq!(reason(&[]), None);
         assert_eq!(reason(&["./", "a/", "a/b"]).as_deref(), Some("creates 1 file: `a/b`"));
-        assert_eq!(reason(&["a", "b", "c", "d", "e"]).as_deref(), Some("creates 5 files: `a`, `b`, `c` and 2 more"));
+        assert_eq!(
+            reason(&["a", "b", "c", "d", "e"]).as_deref(),
+            Some("creates 5 files: `a`, `b`, `c` and 2 more")
+        );
         assert_eq!(reason(&["./", "a/"]).as_deref(), Some("creates 2 directories: `./`, `a/`"));
     }
 }

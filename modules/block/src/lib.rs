@@ -1,14 +1,14 @@
-//! Resource type `block`: lines between two markers in a text file that somebody else owns, or their
-//! absence.
+//! Resource type `block`: lines between two markers in a text file that somebody else owns, or
+//! their absence.
 
 use runtime_sdk::assignments::{Assignment, Dialect};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::Reader;
 use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
-    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic, Edge, FileText, Footprint,
-    Mode, Ownership, Parameters, Presence, Principal, ResourceId, Semantics, TestedState, TextFile, TextFileType, Type,
-    ValidationProgram, Value,
+    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
+    Edge, FileText, Footprint, Mode, Ownership, Parameters, Presence, Principal, ResourceId,
+    Semantics, TestedState, TextFile, TextFileType, Type, ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
 
@@ -22,13 +22,15 @@ pub struct Attributes {
     /// Absolute path of the file.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
-    /// Name in the two lines that mark the block: `# BEGIN NAME` and `# END NAME`. Each block of a file
-    /// has another name.
+    /// Name in the two lines that mark the block: `# BEGIN NAME` and `# END NAME`. Each block of a
+    /// file has another name.
     #[attribute(identity)]
     pub name: MarkerText,
-    /// Lines of the block. A new block is added at the end of the file, or before the first `Match` of sshd. May be sensitive.
+    /// Lines of the block. A new block is added at the end of the file, or before the first `Match`
+    /// of sshd. May be sensitive.
     pub content: Option<FileText>,
-    /// Line before which a new block is inserted. If the file does not have it, the block is added at the end.
+    /// Line before which a new block is inserted. If the file does not have it, the block is added
+    /// at the end.
     pub before: Option<String>,
     /// `absent` removes the block and its markers.
     #[attribute(ensure, identity, exported)]
@@ -36,18 +38,19 @@ pub struct Attributes {
     /// Text that starts a comment in this file. With another one, it is another block.
     #[attribute(identity, default = "#")]
     pub comment: MarkerText,
-    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the others,
-    /// which may create it, and then fails.
+    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
+    /// others, which may create it, and then fails.
     #[attribute(default = false)]
     pub create: bool,
     /// Owner of the file: a user name or a numeric id. If omitted, it stays.
     pub owner: Option<Principal>,
     /// Group of the file: a name or a numeric id. If omitted, it stays.
     pub group: Option<Principal>,
-    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive value gets 0600.
+    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
+    /// value gets 0600.
     pub mode: Option<Mode>,
-    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for the
-    /// path of the file. Files of sshd, sudo and apt have a default.
+    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
+    /// the path of the file. Files of sshd, sudo and apt have a default.
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
 }
@@ -59,8 +62,15 @@ pub struct MarkerText(String);
 
 impl MarkerText {
     fn check(&self, attribute: &str) -> Result<(), Diagnostic> {
-        let is_valid = self.0.trim() == self.0 && (1..=200).contains(&self.0.len()) && !self.0.contains(char::is_control);
-        let refusal = || Diagnostic::at(attribute, format!("`{attribute}` needs 1 to 200 characters without line breaks"));
+        let is_valid = self.0.trim() == self.0
+            && (1..=200).contains(&self.0.len())
+            && !self.0.contains(char::is_control);
+        let refusal = || {
+            Diagnostic::at(
+                attribute,
+                format!("`{attribute}` needs 1 to 200 characters without line breaks"),
+            )
+        };
         if is_valid { Ok(()) } else { Err(refusal()) }
     }
 }
@@ -148,7 +158,11 @@ impl Definition for Block {
         desired.name.check("name")?;
         desired.comment.check("comment")?;
         if desired.ensure == Presence::Present && desired.content.is_none() {
-            return Err(Diagnostic::at("content", "the block needs `content`, or `ensure = \"absent\"`").into());
+            return Err(Diagnostic::at(
+                "content",
+                "the block needs `content`, or `ensure = \"absent\"`",
+            )
+            .into());
         }
         let markers = markers(desired);
         if desired
@@ -157,13 +171,28 @@ impl Definition for Block {
             .flat_map(|content| content.as_str().lines())
             .any(|line| markers.iter().any(|marker| marker == line))
         {
-            return Err(Diagnostic::at("content", "`content` contains a marker of the block").into());
+            return Err(
+                Diagnostic::at("content", "`content` contains a marker of the block").into()
+            );
         }
-        Self::ownership(desired).semantics(Self::file(desired).semantics(part(&desired.name, &desired.comment))?)
+        Self::ownership(desired)
+            .semantics(Self::file(desired).semantics(part(&desired.name, &desired.comment))?)
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { owner, group, mode, path, create, validate, name, comment, ensure, content, before } = desired;
+        let Desired {
+            owner,
+            group,
+            mode,
+            path,
+            create,
+            validate,
+            name,
+            comment,
+            ensure,
+            content,
+            before,
+        } = desired;
         TestedState::new(&serde_json::json!({
             "owner": owner, "group": group, "mode": mode,
             "path": path, "name": name, "content": content, "ensure": ensure, "comment": comment, "create": create,
@@ -171,7 +200,11 @@ impl Definition for Block {
         }))
     }
 
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         Ok(TextFile::edges(id, catalog))
     }
 }
@@ -184,24 +217,44 @@ impl TextFileType for Block {
     const ATTRIBUTE: &'static str = "content";
 
     fn file(desired: &Desired) -> TextFile<'_> {
-        TextFile { path: &desired.path, create: desired.create, validate: desired.validate.as_ref() }
+        TextFile {
+            path: &desired.path,
+            create: desired.create,
+            validate: desired.validate.as_ref(),
+        }
     }
 
     fn ownership(desired: &Desired) -> Ownership<'_> {
-        Ownership { owner: desired.owner.as_ref(), group: desired.group.as_ref(), mode: desired.mode }
+        Ownership {
+            owner: desired.owner.as_ref(),
+            group: desired.group.as_ref(),
+            mode: desired.mode,
+        }
     }
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         let (mut lines, [begin, end]) = (Lines::of(text), markers(desired));
-        let content = desired.content.as_ref().map(FileText::as_str).filter(|_| desired.ensure == Presence::Present);
+        let content = desired
+            .content
+            .as_ref()
+            .map(FileText::as_str)
+            .filter(|_| desired.ensure == Presence::Present);
         let place = lines.list.iter().position(|line| Some(line) == desired.before.as_ref());
         // After a `Match`, its values would hold for some connections only.
         let own = Dialect::Ssh.parse(&Lines::of(content.unwrap_or_default()).list).assignments;
-        let is_global = Reader::of(&desired.path).is_some_and(|reader| reader.dialect == Dialect::Ssh)
+        let is_global = Reader::of(&desired.path)
+            .is_some_and(|reader| reader.dialect == Dialect::Ssh)
             && own.first().is_some_and(|first| first.section.is_empty());
-        let first_match = Dialect::Ssh.parse(&lines.list).sections.first().map(|(at, _)| *at).filter(|_| is_global);
+        let first_match = Dialect::Ssh
+            .parse(&lines.list)
+            .sections
+            .first()
+            .map(|(at, _)| *at)
+            .filter(|_| is_global);
         let is_new = !lines.list.iter().any(|line| line.trim() == begin || line.trim() == end);
-        if let Some(at) = place.or(first_match).filter(|_| is_new).map(|at| lines.outside_blocks(at)) {
+        if let Some(at) =
+            place.or(first_match).filter(|_| is_new).map(|at| lines.outside_blocks(at))
+        {
             lines.list.splice(at..at, [begin.clone(), end.clone()]);
         }
         lines.replace_block([&begin, &end], content)?;
@@ -243,8 +296,10 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Block>();
-        let absent = Declaration::new().set("path", "/etc/hosts").set("name", "vpn").set("ensure", "absent");
-        for declaration in [block("a\n"), block("").set("comment", ";").set("create", true), absent] {
+        let absent =
+            Declaration::new().set("path", "/etc/hosts").set("name", "vpn").set("ensure", "absent");
+        for declaration in [block("a\n"), block("").set("comment", ";").set("create", true), absent]
+        {
             testing::agree::<Block>(&declaration);
         }
         assert!(testing::compile::<Block>(&block("# END vpn"), testing::any_digest).is_err());
@@ -255,18 +310,33 @@ mod tests {
         let one = edit(&block("a\nb"), "first\n").unwrap();
         assert_eq!(one, "first\n# BEGIN vpn\na\nb\n# END vpn\n");
         assert_eq!(edit(&block("a\nb\n"), &one).unwrap(), one);
-        assert_eq!(edit(&block("a").set("before", "x"), "x\n").unwrap(), "# BEGIN vpn\na\n# END vpn\nx\n");
+        assert_eq!(
+            edit(&block("a").set("before", "x"), "x\n").unwrap(),
+            "# BEGIN vpn\na\n# END vpn\nx\n"
+        );
         let two = edit(&block("c"), &format!("{one}last\n")).unwrap();
         assert_eq!(two, "first\n# BEGIN vpn\nc\n# END vpn\nlast\n");
-        let absent = Declaration::new().set("path", "/etc/hosts").set("name", "vpn").set("ensure", "absent");
+        let absent =
+            Declaration::new().set("path", "/etc/hosts").set("name", "vpn").set("ensure", "absent");
         assert_eq!(edit(&absent, &two).unwrap(), "first\nlast\n");
     }
 
     #[test]
     fn incomplete_markers_are_refused() {
         assert!(edit(&block("a"), "# BEGIN vpn\nx\n").unwrap_err().contains("once each"));
-        assert!(edit(&block("a"), "# BEGIN vpn\nx\n# BEGIN vpn\n# END vpn\n").unwrap_err().contains("once each"));
-        assert!(edit(&block("a"), "# BEGIN vpn\n# BEGIN b\n# END b\n# END vpn\n").unwrap_err().contains("another block"));
-        assert_eq!(edit(&block("a"), " # BEGIN vpn\nx\n # END vpn\n").unwrap(), "# BEGIN vpn\na\n# END vpn\n");
+        assert!(
+            edit(&block("a"), "# BEGIN vpn\nx\n# BEGIN vpn\n# END vpn\n")
+                .unwrap_err()
+                .contains("once each")
+        );
+        assert!(
+            edit(&block("a"), "# BEGIN vpn\n# BEGIN b\n# END b\n# END vpn\n")
+                .unwrap_err()
+                .contains("another block")
+        );
+        assert_eq!(
+            edit(&block("a"), " # BEGIN vpn\nx\n # END vpn\n").unwrap(),
+            "# BEGIN vpn\na\n# END vpn\n"
+        );
     }
 }

@@ -53,8 +53,10 @@ pub fn read_prebuilt(directory: &Path, names: &Names) -> Result<Vec<Component>, 
     }
     let take = |name: &str| {
         let path = directory.join(format!("{name}.wasm"));
-        let bytes = std::fs::read(&path).map_err(|source| EmbedError::Read { path: path.clone(), source })?;
-        let bytes = to_component(&bytes).map_err(|source| EmbedError::NotAComponent { path: path.clone(), source })?;
+        let bytes = std::fs::read(&path)
+            .map_err(|source| EmbedError::Read { path: path.clone(), source })?;
+        let bytes = to_component(&bytes)
+            .map_err(|source| EmbedError::NotAComponent { path: path.clone(), source })?;
         let digest = Sha256::digest(&bytes).into();
         Ok(Component { name: name.to_owned(), bytes, digest, compiled: false, sources: vec![path] })
     };
@@ -83,7 +85,8 @@ fn write_if_changed(path: &Path, bytes: &[u8]) -> Result<(), EmbedError> {
     if std::fs::read(path).is_ok_and(|present| present == bytes) {
         return Ok(());
     }
-    std::fs::write(path, bytes).map_err(|source| EmbedError::Write { path: path.to_owned(), source })
+    std::fs::write(path, bytes)
+        .map_err(|source| EmbedError::Write { path: path.to_owned(), source })
 }
 
 #[cfg(test)]
@@ -94,10 +97,16 @@ mod tests {
     fn prebuilt_files_must_be_components() {
         let directory = tempfile::tempdir().unwrap();
         let names = Names::parse("file").unwrap();
-        assert!(matches!(read_prebuilt(Path::new("out"), &names), Err(EmbedError::Relative { .. })));
+        assert!(matches!(
+            read_prebuilt(Path::new("out"), &names),
+            Err(EmbedError::Relative { .. })
+        ));
         assert!(matches!(read_prebuilt(directory.path(), &names), Err(EmbedError::Read { .. })));
         std::fs::write(directory.path().join("file.wasm"), "text").unwrap();
-        assert!(matches!(read_prebuilt(directory.path(), &names), Err(EmbedError::NotAComponent { .. })));
+        assert!(matches!(
+            read_prebuilt(directory.path(), &names),
+            Err(EmbedError::NotAComponent { .. })
+        ));
         // The smallest component: only a header.
         std::fs::write(directory.path().join("file.wasm"), b"\0asm\x0d\0\x01\0").unwrap();
         assert_eq!(read_prebuilt(directory.path(), &names).unwrap()[0].bytes, b"\0asm\x0d\0\x01\0");
@@ -106,12 +115,20 @@ mod tests {
     #[test]
     fn generated_code_lists_component_digests() {
         let directory = tempfile::tempdir().unwrap();
-        let component =
-            Component { name: "file".to_owned(), bytes: vec![1, 2], digest: [7; 32], compiled: true, sources: Vec::new() };
+        let component = Component {
+            name: "file".to_owned(),
+            bytes: vec![1, 2],
+            digest: [7; 32],
+            compiled: true,
+            sources: Vec::new(),
+        };
         embed(directory.path(), &[component]).unwrap();
         let code = std::fs::read_to_string(directory.path().join("components.rs")).unwrap();
         let path = directory.path().join("file.wasm");
-        assert_eq!(code, format!("&[\n    (\"file\", include_bytes!({path:?}), {:?}),\n]\n", [7; 32]));
+        assert_eq!(
+            code,
+            format!("&[\n    (\"file\", include_bytes!({path:?}), {:?}),\n]\n", [7; 32])
+        );
         assert_eq!(std::fs::read(path).unwrap(), [1, 2]);
     }
 }

@@ -84,16 +84,24 @@ fn encode(module: &[u8]) -> Result<Vec<u8>, EncodeError> {
 
 /// Returns the imports and exports of a component.
 pub fn interfaces(component: &[u8]) -> Result<Interfaces, EncodeError> {
-    let decoded = wit_component::decode(component).map_err(|source| EncodeError::Unreadable(source.into()))?;
+    let decoded = wit_component::decode(component)
+        .map_err(|source| EncodeError::Unreadable(source.into()))?;
     let DecodedWasm::Component(resolve, world) = decoded else {
         return Err(EncodeError::Unreadable("the file is a WIT package, not a component".into()));
     };
     let world = &resolve.worlds[world];
-    Ok(Interfaces { imports: names(&resolve, &world.imports), exports: names(&resolve, &world.exports) })
+    Ok(Interfaces {
+        imports: names(&resolve, &world.imports),
+        exports: names(&resolve, &world.exports),
+    })
 }
 
-fn names<'a>(resolve: &Resolve, items: impl IntoIterator<Item = (&'a WorldKey, &'a WorldItem)>) -> Vec<String> {
-    let mut names: Vec<String> = items.into_iter().map(|(key, _)| resolve.name_world_key(key)).collect();
+fn names<'a>(
+    resolve: &Resolve,
+    items: impl IntoIterator<Item = (&'a WorldKey, &'a WorldItem)>,
+) -> Vec<String> {
+    let mut names: Vec<String> =
+        items.into_iter().map(|(key, _)| resolve.name_world_key(key)).collect();
     names.sort();
     names
 }
@@ -112,7 +120,9 @@ mod tests {
     #[test]
     fn to_component_rejects_wasi_preview_1() {
         // (module (import "wasi_snapshot_preview1" "x" (func)))
-        let mut module = b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x02\x1c\x01\x16wasi_snapshot_preview1\x01x\0\0".to_vec();
+        let mut module =
+            b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x02\x1c\x01\x16wasi_snapshot_preview1\x01x\0\0"
+                .to_vec();
         assert!(matches!(to_component(&module), Err(EncodeError::OldWasi)));
         module.truncate(module.len() - 1);
         assert!(to_component(&module).is_err(), "a module that is cut short");
@@ -120,6 +130,9 @@ mod tests {
 
     #[test]
     fn to_component_rejects_truncated_component() {
-        assert!(matches!(to_component(b"\0asm\x0d\0\x01\0\x07\xff"), Err(EncodeError::Unreadable(_))));
+        assert!(matches!(
+            to_component(b"\0asm\x0d\0\x01\0\x07\xff"),
+            Err(EncodeError::Unreadable(_))
+        ));
     }
 }

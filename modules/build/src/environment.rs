@@ -10,8 +10,14 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// Prefixes of cargo's variables that configure paths and network access, but not compilation.
-const INHERITED_CARGO_PREFIXES: &[&str] =
-    &["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTRIES_", "CARGO_REGISTRY_", "CARGO_SOURCE_"];
+const INHERITED_CARGO_PREFIXES: &[&str] = &[
+    "CARGO_HOME",
+    "CARGO_HTTP_",
+    "CARGO_NET_",
+    "CARGO_REGISTRIES_",
+    "CARGO_REGISTRY_",
+    "CARGO_SOURCE_",
+];
 
 /// Other variables that influence a compiler, or that cargo sets for build scripts.
 const CLEARED: &[&str] = &[
@@ -57,7 +63,10 @@ impl Environment {
 
     /// Returns the value of a variable, if it is set and not empty.
     pub fn get(&self, name: &str) -> Option<&OsStr> {
-        self.variables.get(OsStr::new(name)).map(OsString::as_os_str).filter(|value| !value.is_empty())
+        self.variables
+            .get(OsStr::new(name))
+            .map(OsString::as_os_str)
+            .filter(|value| !value.is_empty())
     }
 
     /// Returns the value of a variable as a path, if it is set and not empty.
@@ -67,14 +76,18 @@ impl Environment {
 
     /// Returns cargo's home directory, which contains its registry.
     pub(crate) fn cargo_home(&self) -> Option<PathBuf> {
-        let home = || self.path("HOME").or_else(|| self.path("USERPROFILE")).map(|home| home.join(".cargo"));
+        let home = || {
+            self.path("HOME").or_else(|| self.path("USERPROFILE")).map(|home| home.join(".cargo"))
+        };
         self.path("CARGO_HOME").or_else(home)
     }
 
     /// Returns the first file with this name in the directories of `PATH`.
     pub(crate) fn find_program(&self, name: &str) -> Option<PathBuf> {
         let path = self.get("PATH")?;
-        std::env::split_paths(path).map(|directory| directory.join(name)).find(|candidate| candidate.is_file())
+        std::env::split_paths(path)
+            .map(|directory| directory.join(name))
+            .find(|candidate| candidate.is_file())
     }
 
     /// Returns a command that inherits only the variables that do not affect compilation.
@@ -118,8 +131,12 @@ mod tests {
             "RUSTUP_TOOLCHAIN",
             "TARGET",
         ];
-        let inherited: Vec<&str> = names.into_iter().filter(|name| !is_cleared(OsStr::new(name))).collect();
-        assert_eq!(inherited, ["CARGO_HOME", "CARGO_NET_OFFLINE", "HOME", "PATH", "RUSTUP_TOOLCHAIN"]);
+        let inherited: Vec<&str> =
+            names.into_iter().filter(|name| !is_cleared(OsStr::new(name))).collect();
+        assert_eq!(
+            inherited,
+            ["CARGO_HOME", "CARGO_NET_OFFLINE", "HOME", "PATH", "RUSTUP_TOOLCHAIN"]
+        );
     }
 
     #[test]

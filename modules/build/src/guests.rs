@@ -87,7 +87,9 @@ impl BuildError {
     /// Returns a suggestion for fixing the error, if there is one.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::NoModule { .. } => Some("set `crate-type = [\"cdylib\"]` under `[lib]` in its `Cargo.toml`".to_owned()),
+            Self::NoModule { .. } => {
+                Some("set `crate-type = [\"cdylib\"]` under `[lib]` in its `Cargo.toml`".to_owned())
+            }
             Self::Encode { source, .. } => source.hint(),
             Self::Failed { .. } => Some("see the output of cargo above".to_owned()),
             Self::NoCargo { .. } | Self::Message { .. } | Self::Read { .. } => None,
@@ -108,7 +110,8 @@ pub fn build(toolchain: &Toolchain, guests: &Guests<'_>) -> Result<Vec<Component
         arguments.extend(["-p", package]);
     }
     let packages: Vec<String> = guests.packages.iter().map(|&name| name.to_owned()).collect();
-    let modules = cargo(toolchain, guests.workspace, guests.target_directory, &arguments, &packages)?;
+    let modules =
+        cargo(toolchain, guests.workspace, guests.target_directory, &arguments, &packages)?;
     guests.packages.iter().map(|package| modules.component(package)).collect()
 }
 
@@ -117,9 +120,19 @@ pub fn build(toolchain: &Toolchain, guests: &Guests<'_>) -> Result<Vec<Component
 ///
 /// # Errors
 /// If cargo fails, the crate has no `cdylib`, or the output is not a component.
-pub fn build_crate(toolchain: &Toolchain, directory: &Path, target_directory: &Path) -> Result<Component, BuildError> {
+pub fn build_crate(
+    toolchain: &Toolchain,
+    directory: &Path,
+    target_directory: &Path,
+) -> Result<Component, BuildError> {
     let display_path = directory.display().to_string();
-    let modules = cargo(toolchain, directory, target_directory, &["--release", "--lib"], std::slice::from_ref(&display_path))?;
+    let modules = cargo(
+        toolchain,
+        directory,
+        target_directory,
+        &["--release", "--lib"],
+        std::slice::from_ref(&display_path),
+    )?;
     let manifest = canonical(&directory.join("Cargo.toml"));
     let own = modules.modules.iter().find(|module| canonical(&module.manifest) == manifest);
     modules.encode(own.ok_or(BuildError::NoModule { package: display_path })?)
@@ -143,26 +156,35 @@ impl Modules {
     fn component(&self, package: &str) -> Result<Component, BuildError> {
         let library = package.replace('-', "_");
         let module = self.modules.iter().find(|module| module.package.replace('-', "_") == library);
-        let component = self.encode(module.ok_or_else(|| BuildError::NoModule { package: package.to_owned() })?)?;
+        let component = self
+            .encode(module.ok_or_else(|| BuildError::NoModule { package: package.to_owned() })?)?;
         Ok(Component { name: package.to_owned(), ..component })
     }
 
     fn encode(&self, module: &Module) -> Result<Component, BuildError> {
-        let read = |path: &Path| std::fs::read(path).map_err(|source| BuildError::Read { path: path.to_owned(), source });
+        let read = |path: &Path| {
+            std::fs::read(path).map_err(|source| BuildError::Read { path: path.to_owned(), source })
+        };
         let name = module.package.clone();
-        let bytes = to_component(&read(&module.path)?).map_err(|source| BuildError::Encode { package: name.clone(), source })?;
+        let bytes = to_component(&read(&module.path)?)
+            .map_err(|source| BuildError::Encode { package: name.clone(), source })?;
         let digest = Sha256::digest(&bytes).into();
-        let mut sources = parse_dep_info(&String::from_utf8_lossy(&read(&module.path.with_extension("d"))?));
+        let mut sources =
+            parse_dep_info(&String::from_utf8_lossy(&read(&module.path.with_extension("d"))?));
         sources.extend_from_slice(&self.local_manifests);
         Ok(Component { name, bytes, digest, compiled: module.compiled, sources })
     }
 }
 
-/// Returns the sources in the rule `OUTPUT: SOURCE SOURCE …`, which cargo writes beside each output.
+/// Returns the sources in the rule `OUTPUT: SOURCE SOURCE …`, which cargo writes beside each
+/// output.
 fn parse_dep_info(rule: &str) -> Vec<PathBuf> {
     // A backslash marks a space that is part of a path. No path contains a null byte.
     let rule = rule.replace("\\ ", "\0");
-    rule.split_ascii_whitespace().skip(1).map(|path| PathBuf::from(path.replace('\0', " "))).collect()
+    rule.split_ascii_whitespace()
+        .skip(1)
+        .map(|path| PathBuf::from(path.replace('\0', " ")))
+        .collect()
 }
 
 fn cargo(
@@ -174,9 +196,15 @@ fn cargo(
 ) -> Result<Modules, BuildError> {
     let mut command = toolchain.cargo_build(&rustflags(toolchain, directory));
     command.args(arguments).args(["--message-format", "json-render-diagnostics"]);
-    command.arg("--manifest-path").arg(directory.join("Cargo.toml")).arg("--target-dir").arg(target_directory);
+    command
+        .arg("--manifest-path")
+        .arg(directory.join("Cargo.toml"))
+        .arg("--target-dir")
+        .arg(target_directory);
     command.current_dir(directory).stdin(Stdio::null()).stderr(Stdio::inherit());
-    let output = command.output().map_err(|source| BuildError::NoCargo { directory: directory.to_owned(), source })?;
+    let output = command
+        .output()
+        .map_err(|source| BuildError::NoCargo { directory: directory.to_owned(), source })?;
     let Output { status, stdout, .. } = output;
     if !status.success() {
         return Err(BuildError::Failed { packages: packages.to_vec(), status });
@@ -229,7 +257,8 @@ struct MessageTarget {
 fn read_messages(stdout: &[u8]) -> Result<Modules, BuildError> {
     let (mut modules, mut local_manifests) = (Vec::new(), Vec::new());
     for line in stdout.split(|&byte| byte == b'\n').filter(|line| line.starts_with(b"{")) {
-        let message: Message = serde_json::from_slice(line).map_err(|source| BuildError::Message { source })?;
+        let message: Message =
+            serde_json::from_slice(line).map_err(|source| BuildError::Message { source })?;
         if message.reason != "compiler-artifact" {
             continue;
         }
@@ -239,7 +268,8 @@ fn read_messages(stdout: &[u8]) -> Result<Modules, BuildError> {
         if !message.target.kind.iter().any(|kind| kind == "cdylib") {
             continue;
         }
-        let is_module = |path: &&PathBuf| path.extension().is_some_and(|extension| extension == "wasm");
+        let is_module =
+            |path: &&PathBuf| path.extension().is_some_and(|extension| extension == "wasm");
         modules.extend(message.filenames.iter().find(is_module).map(|path| Module {
             package: message.target.name.clone(),
             manifest: message.manifest_path.clone(),
@@ -265,11 +295,17 @@ mod tests {
             "\n",
         );
         let modules = read_messages(messages.as_bytes()).unwrap();
-        let found: Vec<_> = modules.modules.iter().map(|module| (module.package.as_str(), module.path.as_path())).collect();
+        let found: Vec<_> = modules
+            .modules
+            .iter()
+            .map(|module| (module.package.as_str(), module.path.as_path()))
+            .collect();
         assert_eq!(found, [("file", Path::new("/t/file.wasm"))]);
         assert!(modules.modules[0].compiled);
         assert_eq!(modules.local_manifests, [Path::new("/w/file/Cargo.toml")]);
-        assert!(matches!(modules.component("other"), Err(BuildError::NoModule { package }) if package == "other"));
+        assert!(
+            matches!(modules.component("other"), Err(BuildError::NoModule { package }) if package == "other")
+        );
     }
 
     #[test]

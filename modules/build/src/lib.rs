@@ -10,8 +10,14 @@
 //! implements a resource type. Only [`prepare()`] installs software. The crate prints nothing
 //! itself and does not read the variables of the process. Cargo's own messages go to the caller's
 //! standard error.
-#![allow(clippy::disallowed_methods, reason = "runs compilers and reads their output on a developer's machine, never on a node")]
-#![cfg_attr(not(feature = "encoder"), allow(dead_code, reason = "only the encoder calls some methods of the toolchain"))]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "runs compilers and reads their output on a developer's machine, never on a node"
+)]
+#![cfg_attr(
+    not(feature = "encoder"),
+    allow(dead_code, reason = "only the encoder calls some methods of the toolchain")
+)]
 
 pub use environment::Environment;
 pub use explain::explain;

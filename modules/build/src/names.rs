@@ -63,7 +63,8 @@ impl Names {
     /// # Errors
     /// If the file cannot be read, a line is not a valid name, or a name occurs twice.
     pub fn read(path: &Path) -> Result<Self, NamesError> {
-        let text = std::fs::read_to_string(path).map_err(|source| NamesError::Read { path: path.to_owned(), source })?;
+        let text = std::fs::read_to_string(path)
+            .map_err(|source| NamesError::Read { path: path.to_owned(), source })?;
         Self::parse(&text)
     }
 
@@ -107,7 +108,10 @@ mod tests {
     #[test]
     fn list_rejects_paths_and_duplicates() {
         let path = Names::parse("file\n../etc").unwrap_err();
-        assert_eq!(path.to_string(), "invalid name `../etc` in line 2 of the list: use lower-case letters, digits, `-` and `_`");
+        assert_eq!(
+            path.to_string(),
+            "invalid name `../etc` in line 2 of the list: use lower-case letters, digits, `-` and `_`"
+        );
         assert!(matches!(Names::parse("file\nfile"), Err(NamesError::Twice { line: 2, .. })));
     }
 }

@@ -40,16 +40,29 @@ impl PrepareError {
 
 /// Finds a toolchain for `target`. If there is none, adds the target with rustup, or else installs
 /// Debian's packages. Passes each command to `report` before running it.
-pub fn prepare(environment: &Environment, target: Target, report: &mut dyn FnMut(&str)) -> Result<Toolchain, PrepareError> {
+pub fn prepare(
+    environment: &Environment,
+    target: Target,
+    report: &mut dyn FnMut(&str),
+) -> Result<Toolchain, PrepareError> {
     let mut attempts = Vec::new();
     let mut found = Toolchain::find(environment, target);
-    for step in [InstallStep::Rustup, InstallStep::Debian, InstallStep::DebianAfterUpdate, InstallStep::DebianLinker] {
+    for step in [
+        InstallStep::Rustup,
+        InstallStep::Debian,
+        InstallStep::DebianAfterUpdate,
+        InstallStep::DebianLinker,
+    ] {
         if found.is_ok() || !step.applies(environment, target) {
             continue;
         }
         for command in step.commands(target) {
             report(&command.join(" "));
-            attempts.push(format!("`{}`: {}", command.join(" "), ended(&run(environment, &command))));
+            attempts.push(format!(
+                "`{}`: {}",
+                command.join(" "),
+                ended(&run(environment, &command))
+            ));
         }
         found = Toolchain::find(environment, target);
     }
@@ -70,16 +83,22 @@ impl InstallStep {
     fn applies(self, environment: &Environment, target: Target) -> bool {
         let forced = ToolchainOrigin::forced(environment).ok().flatten();
         match self {
-            Self::Rustup => forced != Some(ToolchainOrigin::Debian) && environment.find_program("rustup").is_some(),
+            Self::Rustup => {
+                forced != Some(ToolchainOrigin::Debian)
+                    && environment.find_program("rustup").is_some()
+            }
             Self::Debian | Self::DebianAfterUpdate | Self::DebianLinker => {
-                forced != Some(ToolchainOrigin::Rustup) && target == Target::Bare && Path::new("/usr/bin/apt-get").is_file()
+                forced != Some(ToolchainOrigin::Rustup)
+                    && target == Target::Bare
+                    && Path::new("/usr/bin/apt-get").is_file()
             }
         }
     }
 
     fn commands(self, target: Target) -> Vec<Vec<&'static str>> {
         let install = |packages: &[&'static str]| {
-            let mut command = vec!["apt-get", "install", "-y", "--no-install-recommends", "--no-remove"];
+            let mut command =
+                vec!["apt-get", "install", "-y", "--no-install-recommends", "--no-remove"];
             command.extend(packages);
             command
         };
@@ -93,7 +112,11 @@ impl InstallStep {
 }
 
 fn run(environment: &Environment, command: &[&str]) -> io::Result<ExitStatus> {
-    environment.command(command[0]).args(&command[1..]).env("DEBIAN_FRONTEND", "noninteractive").status()
+    environment
+        .command(command[0])
+        .args(&command[1..])
+        .env("DEBIAN_FRONTEND", "noninteractive")
+        .status()
 }
 
 fn ended(result: &io::Result<ExitStatus>) -> String {
@@ -125,14 +148,18 @@ mod tests {
         // A `rustup` that fails, as it does behind a proxy, and a compiler without the target.
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        for (name, script) in [("rustup", "#!/bin/sh\nexit 7\n"), ("rustc", "#!/bin/sh\necho /nowhere\n")] {
+        for (name, script) in
+            [("rustup", "#!/bin/sh\nexit 7\n"), ("rustc", "#!/bin/sh\necho /nowhere\n")]
+        {
             std::fs::write(path.join(name), script).unwrap();
             std::process::Command::new("chmod").arg("+x").arg(path.join(name)).status().unwrap();
         }
         let search = format!("{}:/usr/bin:/bin", path.display());
-        let environment = environment("rustup").with("PATH", search).with("RUSTC", path.join("rustc"));
+        let environment =
+            environment("rustup").with("PATH", search).with("RUSTC", path.join("rustc"));
         let mut lines = Vec::new();
-        let error = prepare(&environment, Target::Bare, &mut |line| lines.push(line.to_owned())).unwrap_err();
+        let error = prepare(&environment, Target::Bare, &mut |line| lines.push(line.to_owned()))
+            .unwrap_err();
         assert_eq!(lines, ["rustup target add wasm32-unknown-unknown"]);
         assert_eq!(
             error.to_string(),

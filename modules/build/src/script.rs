@@ -9,7 +9,8 @@ use crate::guests::{BuildError, Guests, build};
 use crate::names::{Names, NamesError};
 use crate::toolchain::{FORCE_VARIABLE, Target, Toolchain, ToolchainError};
 
-/// Files and directories of the workspace that affect every guest, but that cargo does not report as sources.
+/// Files and directories of the workspace that affect every guest, but that cargo does not report
+/// as sources.
 const SHARED_INPUTS: &[&str] = &["Cargo.lock", "Cargo.toml", "wit"];
 
 /// Build settings that cargo passes to a build script.
@@ -50,9 +51,9 @@ impl ScriptError {
     /// Returns a suggestion for fixing the error, if there is one.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Toolchain(error) => {
-                error.hint().map(|hint| format!("run `cargo xtask setup`, or {}", hint.trim_start_matches("run ")))
-            }
+            Self::Toolchain(error) => error.hint().map(|hint| {
+                format!("run `cargo xtask setup`, or {}", hint.trim_start_matches("run "))
+            }),
             Self::Build(error) => error.hint(),
             Self::NotCargo { .. } | Self::Names(_) | Self::Text { .. } | Self::Embed(_) => None,
         }
@@ -66,12 +67,19 @@ impl BuildScript {
     /// # Errors
     /// If cargo did not start the script.
     pub fn new(environment: Environment, depth: usize) -> Result<Self, ScriptError> {
-        let path = |name: &'static str| environment.path(name).ok_or(ScriptError::NotCargo { name });
+        let path =
+            |name: &'static str| environment.path(name).ok_or(ScriptError::NotCargo { name });
         let out_directory = path("OUT_DIR")?;
         let package = path("CARGO_MANIFEST_DIR")?;
         let workspace = package.ancestors().nth(depth).unwrap_or(&package).to_owned();
         let watched_paths = SHARED_INPUTS.iter().map(|name| workspace.join(name)).collect();
-        Ok(Self { environment, out_directory, workspace, watched_paths, watched_variables: vec![FORCE_VARIABLE] })
+        Ok(Self {
+            environment,
+            out_directory,
+            workspace,
+            watched_paths,
+            watched_variables: vec![FORCE_VARIABLE],
+        })
     }
 
     /// Returns the directory of the workspace.
@@ -89,29 +97,49 @@ impl BuildScript {
 
     /// Returns the lines that make cargo run the script again when one of its inputs changes.
     pub fn rerun_directives(&self) -> String {
-        let paths = self.watched_paths.iter().map(|path| format!("cargo::rerun-if-changed={}\n", path.display()));
-        paths.chain(self.watched_variables.iter().map(|name| format!("cargo::rerun-if-env-changed={name}\n"))).collect()
+        let paths = self
+            .watched_paths
+            .iter()
+            .map(|path| format!("cargo::rerun-if-changed={}\n", path.display()));
+        paths
+            .chain(
+                self.watched_variables
+                    .iter()
+                    .map(|name| format!("cargo::rerun-if-env-changed={name}\n")),
+            )
+            .collect()
     }
 
     /// Builds the components and embeds them (see [`embed`]). If the variable `prebuilt_variable`
     /// names a directory, uses the prebuilt `DIRECTORY/NAME.wasm` instead.
-    pub fn embed(&mut self, names: &Names, prebuilt_variable: Option<&'static str>) -> Result<(), ScriptError> {
+    pub fn embed(
+        &mut self,
+        names: &Names,
+        prebuilt_variable: Option<&'static str>,
+    ) -> Result<(), ScriptError> {
         self.watched_variables.extend(prebuilt_variable);
         let components = match prebuilt_variable.and_then(|name| self.environment.path(name)) {
             Some(directory) => read_prebuilt(&directory, names)?,
             None => self.build(names)?,
         };
-        self.watched_paths.extend(components.iter().flat_map(|component| component.sources.iter().cloned()));
+        self.watched_paths
+            .extend(components.iter().flat_map(|component| component.sources.iter().cloned()));
         Ok(embed(&self.out_directory, &components)?)
     }
 
     /// Writes generated code to the file `generated` in the output directory: a list with the text
     /// of `modules/NAME/FILE` for each name.
-    pub fn embed_texts(&mut self, names: &Names, file: &str, generated: &str) -> Result<(), ScriptError> {
+    pub fn embed_texts(
+        &mut self,
+        names: &Names,
+        file: &str,
+        generated: &str,
+    ) -> Result<(), ScriptError> {
         let mut code = "&[\n".to_owned();
         for name in names.iter() {
             let path = self.workspace.join("modules").join(name).join(file);
-            let text = std::fs::read_to_string(&path).map_err(|source| ScriptError::Text { path: path.clone(), source })?;
+            let text = std::fs::read_to_string(&path)
+                .map_err(|source| ScriptError::Text { path: path.clone(), source })?;
             code += &format!("    {text:?},\n");
             self.watched_paths.insert(path);
         }
@@ -121,8 +149,13 @@ impl BuildScript {
 
     fn build(&self, names: &Names) -> Result<Vec<crate::Component>, ScriptError> {
         let toolchain = Toolchain::find(&self.environment, Target::Bare)?;
-        let target_directory = nested_target_directory(&self.out_directory).join(toolchain.origin().name());
-        let guests = Guests { workspace: &self.workspace, packages: &names.to_vec(), target_directory: &target_directory };
+        let target_directory =
+            nested_target_directory(&self.out_directory).join(toolchain.origin().name());
+        let guests = Guests {
+            workspace: &self.workspace,
+            packages: &names.to_vec(),
+            target_directory: &target_directory,
+        };
         Ok(build(&toolchain, &guests)?)
     }
 }
@@ -131,11 +164,18 @@ impl BuildScript {
 /// build scripts of a target directory share it, so that common dependencies are compiled once. It
 /// is separate from the directories that the outer cargo has locked.
 pub fn nested_target_directory(out_directory: &Path) -> PathBuf {
-    // Cargo tags the target directory, and the directory of each `--target` in it. Other programs tag caches around it.
+    // Cargo tags the target directory, and the directory of each `--target` in it. Other programs
+    // tag caches around it.
     let has_cargo_tag = |directory: &&Path| {
-        std::fs::read_to_string(directory.join("CACHEDIR.TAG")).is_ok_and(|tag| tag.contains("created by cargo"))
+        std::fs::read_to_string(directory.join("CACHEDIR.TAG"))
+            .is_ok_and(|tag| tag.contains("created by cargo"))
     };
-    out_directory.ancestors().filter(has_cargo_tag).last().unwrap_or(out_directory).join("components")
+    out_directory
+        .ancestors()
+        .filter(has_cargo_tag)
+        .last()
+        .unwrap_or(out_directory)
+        .join("components")
 }
 
 #[cfg(test)]
@@ -151,16 +191,22 @@ mod tests {
         std::fs::create_dir_all(&out).unwrap();
         assert_eq!(nested_target_directory(&out), out.join("components"));
         for tagged in [&target, &target.join("x86_64-unknown-linux-musl")] {
-            std::fs::write(tagged.join("CACHEDIR.TAG"), "# This file is a cache directory tag created by cargo.").unwrap();
+            std::fs::write(
+                tagged.join("CACHEDIR.TAG"),
+                "# This file is a cache directory tag created by cargo.",
+            )
+            .unwrap();
         }
-        std::fs::write(directory.path().join("CACHEDIR.TAG"), "# The tag of another program.").unwrap();
+        std::fs::write(directory.path().join("CACHEDIR.TAG"), "# The tag of another program.")
+            .unwrap();
         assert_eq!(nested_target_directory(&out), target.join("components"));
     }
 
     #[test]
     fn missing_toolchain_error_suggests_commands() {
         let missing = vec!["`rustc` has no standard library for this target".to_owned()];
-        let error = ScriptError::from(ToolchainError::NotInstalled { target: Target::Bare, missing });
+        let error =
+            ScriptError::from(ToolchainError::NotInstalled { target: Target::Bare, missing });
         assert_eq!(
             explain(&error, error.hint().as_deref()),
             "error: no toolchain found for `wasm32-unknown-unknown`: `rustc` has no standard library for this target\n  \

@@ -112,10 +112,14 @@ impl ToolchainError {
     /// Returns a suggestion for fixing the error, if there is one.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::UnknownWay { .. } => Some(format!("unset `{FORCE_VARIABLE}` to select a toolchain automatically")),
+            Self::UnknownWay { .. } => {
+                Some(format!("unset `{FORCE_VARIABLE}` to select a toolchain automatically"))
+            }
             Self::NoCompiler { .. } => Some("install Rust: https://rustup.rs".to_owned()),
             Self::Compiler { .. } => None,
-            Self::NotInstalled { target: Target::Wasip2, .. } => Some("run `rustup target add wasm32-wasip2`".to_owned()),
+            Self::NotInstalled { target: Target::Wasip2, .. } => {
+                Some("run `rustup target add wasm32-wasip2`".to_owned())
+            }
             Self::NotInstalled { target: Target::Bare, .. } => Some(
                 "run `rustup target add wasm32-unknown-unknown`, or on Debian \
                  `apt-get install --no-install-recommends rustc-web rust-web-src cargo-web`"
@@ -194,21 +198,42 @@ impl Toolchain {
     }
 
     /// Returns the current toolchain, or a description of its missing part.
-    fn in_use(environment: &Environment, target: Target) -> Result<Result<Self, String>, ToolchainError> {
+    fn in_use(
+        environment: &Environment,
+        target: Target,
+    ) -> Result<Result<Self, String>, ToolchainError> {
         let rustc = environment.path("RUSTC").unwrap_or_else(|| PathBuf::from("rustc"));
-        let directory =
-            ask(environment, &rustc, "library directory", &["--print", "target-libdir", "--target", target.triple()])?;
+        let directory = ask(
+            environment,
+            &rustc,
+            "library directory",
+            &["--print", "target-libdir", "--target", target.triple()],
+        )?;
         if !holds_standard_library(Path::new(&directory)) {
-            return Ok(Err(format!("`{}` has no standard library for this target", rustc.display())));
+            return Ok(Err(format!(
+                "`{}` has no standard library for this target",
+                rustc.display()
+            )));
         }
         let identity = Identity::of(environment, &rustc)?;
         let cargo = environment.path("CARGO").unwrap_or_else(|| PathBuf::from("cargo"));
         let environment = environment.clone();
-        Ok(Ok(Self { environment, target, origin: ToolchainOrigin::Rustup, cargo, rustc, identity, linker: None }))
+        Ok(Ok(Self {
+            environment,
+            target,
+            origin: ToolchainOrigin::Rustup,
+            cargo,
+            rustc,
+            identity,
+            linker: None,
+        }))
     }
 
     /// Returns Debian's toolchain, or a description of its missing part.
-    fn debian(environment: &Environment, target: Target) -> Result<Result<Self, String>, ToolchainError> {
+    fn debian(
+        environment: &Environment,
+        target: Target,
+    ) -> Result<Result<Self, String>, ToolchainError> {
         if target != Target::Bare {
             return Ok(Err("Debian's toolchain has no WASI library".to_owned()));
         }
@@ -220,17 +245,31 @@ impl Toolchain {
         let rustc = PathBuf::from(DEBIAN_RUSTC);
         let identity = Identity::of(environment, &rustc)?;
         if !is_new_enough(&identity.release, env!("CARGO_PKG_RUST_VERSION")) {
-            return Ok(Err(format!("`{DEBIAN_RUSTC}` {} is too old (Debian package `rustc-web`)", identity.release)));
+            return Ok(Err(format!(
+                "`{DEBIAN_RUSTC}` {} is too old (Debian package `rustc-web`)",
+                identity.release
+            )));
         }
         let source = identity.library_source();
         if !source.join("library/std/Cargo.toml").is_file() {
-            return Ok(Err(format!("Rust source not found in `{}` (Debian package `rust-web-src`)", source.display())));
+            return Ok(Err(format!(
+                "Rust source not found in `{}` (Debian package `rust-web-src`)",
+                source.display()
+            )));
         }
         let Some(linker) = find_linker(environment, &identity) else {
             return Ok(Err("WebAssembly linker not found (Debian package `lld`)".to_owned()));
         };
         let (environment, cargo) = (environment.clone(), PathBuf::from(DEBIAN_CARGO));
-        Ok(Ok(Self { environment, target, origin: ToolchainOrigin::Debian, cargo, rustc, identity, linker: Some(linker) }))
+        Ok(Ok(Self {
+            environment,
+            target,
+            origin: ToolchainOrigin::Debian,
+            cargo,
+            rustc,
+            identity,
+            linker: Some(linker),
+        }))
     }
 
     /// Returns a command that runs `program` with this toolchain and without the variables of the
@@ -273,14 +312,17 @@ impl Toolchain {
     /// Returns a `cargo build` command for the target.
     pub(crate) fn cargo_build(&self, rustflags: &[String]) -> Command {
         let mut command = self.command(&self.cargo);
-        command.args(self.build_arguments()).env("CARGO_ENCODED_RUSTFLAGS", rustflags.join("\u{1f}"));
+        command
+            .args(self.build_arguments())
+            .env("CARGO_ENCODED_RUSTFLAGS", rustflags.join("\u{1f}"));
         command
     }
 
     /// Returns directories whose names must not appear in a component, each with its replacement. A
     /// later entry wins.
     pub(crate) fn remapped_directories(&self) -> Vec<(PathBuf, String)> {
-        let cargo_home = self.environment.cargo_home().map(|directory| (directory, "/cargo".to_owned()));
+        let cargo_home =
+            self.environment.cargo_home().map(|directory| (directory, "/cargo".to_owned()));
         let library = (self.identity.library_source(), format!("/rustc/{}", self.identity.commit));
         cargo_home.into_iter().chain([library]).collect()
     }
@@ -290,7 +332,8 @@ impl Identity {
     fn of(environment: &Environment, rustc: &Path) -> Result<Self, ToolchainError> {
         let version = ask(environment, rustc, "version", &["-vV"])?;
         let field = |name: &'static str| {
-            let value = version.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+            let value =
+                version.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
             value.map(str::to_owned).ok_or_else(|| ToolchainError::Compiler {
                 program: rustc.to_owned(),
                 question: name,
@@ -298,7 +341,12 @@ impl Identity {
             })
         };
         let sysroot = PathBuf::from(ask(environment, rustc, "sysroot", &["--print", "sysroot"])?);
-        Ok(Self { sysroot, commit: field("commit-hash")?, host: field("host")?, release: field("release")? })
+        Ok(Self {
+            sysroot,
+            commit: field("commit-hash")?,
+            host: field("host")?,
+            release: field("release")?,
+        })
     }
 
     /// Returns the directory of the standard library's source, which may not be installed.
@@ -328,7 +376,8 @@ fn holds_standard_library(directory: &Path) -> bool {
 /// the current toolchain to Debian's.
 fn find_linker(environment: &Environment, debian: &Identity) -> Option<Linker> {
     // Debian's toolchain is usable without a working compiler in `PATH`.
-    let in_use = environment.find_program("rustc").and_then(|rustc| Identity::of(environment, &rustc).ok());
+    let in_use =
+        environment.find_program("rustc").and_then(|rustc| Identity::of(environment, &rustc).ok());
     for identity in in_use.iter().chain([debian]) {
         let directory = identity.sysroot.join("lib/rustlib").join(&identity.host).join("bin");
         if directory.join("rust-lld").is_file() {
@@ -340,7 +389,12 @@ fn find_linker(environment: &Environment, debian: &Identity) -> Option<Linker> {
 }
 
 /// Returns the output of the compiler without the final line break.
-fn ask(environment: &Environment, rustc: &Path, question: &'static str, arguments: &[&str]) -> Result<String, ToolchainError> {
+fn ask(
+    environment: &Environment,
+    rustc: &Path,
+    question: &'static str,
+    arguments: &[&str],
+) -> Result<String, ToolchainError> {
     let output = environment
         .command(rustc)
         .args(arguments)
@@ -350,7 +404,11 @@ fn ask(environment: &Environment, rustc: &Path, question: &'static str, argument
     if output.status.success() {
         return Ok(text(&output.stdout));
     }
-    Err(ToolchainError::Compiler { program: rustc.to_owned(), question, answer: text(&output.stderr) })
+    Err(ToolchainError::Compiler {
+        program: rustc.to_owned(),
+        question,
+        answer: text(&output.stderr),
+    })
 }
 
 #[cfg(test)]
@@ -363,14 +421,19 @@ mod tests {
 
     #[test]
     fn unknown_forced_way_is_rejected() {
-        let error = Toolchain::find(&process().with(FORCE_VARIABLE, "nix\u{1b}"), Target::Bare).unwrap_err();
-        assert_eq!(error.to_string(), "`RUNTIME_WASM_TOOLCHAIN` is `nix\\u{1b}`: it must be `rustup` or `debian`");
+        let error = Toolchain::find(&process().with(FORCE_VARIABLE, "nix\u{1b}"), Target::Bare)
+            .unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "`RUNTIME_WASM_TOOLCHAIN` is `nix\\u{1b}`: it must be `rustup` or `debian`"
+        );
         assert!(error.hint().is_some());
     }
 
     #[test]
     fn missing_compiler_is_named() {
-        let error = Toolchain::find(&process().with("RUSTC", "/nowhere/rustc"), Target::Bare).unwrap_err();
+        let error =
+            Toolchain::find(&process().with("RUSTC", "/nowhere/rustc"), Target::Bare).unwrap_err();
         assert_eq!(error.to_string(), "cannot run the Rust compiler `/nowhere/rustc`");
     }
 
@@ -378,7 +441,10 @@ mod tests {
     fn incomplete_forced_way_names_missing_part() {
         let environment = process().with(FORCE_VARIABLE, "debian");
         let error = Toolchain::find(&environment, Target::Wasip2).unwrap_err();
-        assert_eq!(error.to_string(), "no toolchain found for `wasm32-wasip2`: Debian's toolchain has no WASI library");
+        assert_eq!(
+            error.to_string(),
+            "no toolchain found for `wasm32-wasip2`: Debian's toolchain has no WASI library"
+        );
         assert_eq!(error.hint().as_deref(), Some("run `rustup target add wasm32-wasip2`"));
     }
 

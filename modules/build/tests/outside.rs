@@ -1,9 +1,15 @@
 //! Builds crates from outside the workspace, like `runtime module build`.
-#![allow(clippy::disallowed_methods, reason = "a test: it writes crates into temporary directories")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a test: it writes crates into temporary directories"
+)]
 
 use std::path::Path;
 
-use component_build::{BuildError, Component, Environment, Target, Toolchain, build_crate, interfaces, nested_target_directory};
+use component_build::{
+    BuildError, Component, Environment, Target, Toolchain, build_crate, interfaces,
+    nested_target_directory,
+};
 
 const MANIFEST: &str = r#"
 [package]
@@ -55,8 +61,11 @@ impl Crate {
 
     fn build(&self, target: Target) -> Result<Component, BuildError> {
         let toolchain = Toolchain::find(&Environment::new(std::env::vars_os()), target)
-            .unwrap_or_else(|error| panic!("{error}; this test needs it: {}", error.hint().unwrap_or_default()));
-        let target_directory = nested_target_directory(Path::new(env!("CARGO_TARGET_TMPDIR"))).join("outside");
+            .unwrap_or_else(|error| {
+                panic!("{error}; this test needs it: {}", error.hint().unwrap_or_default())
+            });
+        let target_directory =
+            nested_target_directory(Path::new(env!("CARGO_TARGET_TMPDIR"))).join("outside");
         build_crate(&toolchain, self.0.path(), &target_directory)
     }
 }
@@ -74,14 +83,21 @@ fn wasip2_target_builds_component() {
     let component = Crate::new(MANIFEST, SOURCE).build(Target::Wasip2).unwrap();
     let interfaces = interfaces(&component.bytes).unwrap();
     assert!(interfaces.imports.contains(&"note".to_owned()), "{:?}", interfaces.imports);
-    assert!(interfaces.imports.iter().any(|name| name.starts_with("wasi:")), "{:?}", interfaces.imports);
+    assert!(
+        interfaces.imports.iter().any(|name| name.starts_with("wasi:")),
+        "{:?}",
+        interfaces.imports
+    );
     assert_eq!(interfaces.exports, ["greet"]);
 }
 
 #[test]
 fn compile_error_reports_cargo_failure() {
     let error = Crate::new(MANIFEST, "fn broken( {").build(Target::Bare).unwrap_err();
-    assert!(matches!(&error, BuildError::Failed { status, .. } if status.code() == Some(101)), "{error}");
+    assert!(
+        matches!(&error, BuildError::Failed { status, .. } if status.code() == Some(101)),
+        "{error}"
+    );
 }
 
 #[test]

@@ -1,11 +1,14 @@
 //! Builds the workspace's own guests in different directories and with both toolchains.
-#![allow(clippy::disallowed_methods, reason = "a test: it copies the source tree into a temporary directory")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a test: it copies the source tree into a temporary directory"
+)]
 
 use std::path::{Path, PathBuf};
 
 use component_build::{
-    Component, Environment, FORCE_VARIABLE, Guests, Names, Target, Toolchain, ToolchainOrigin, build, interfaces,
-    nested_target_directory,
+    Component, Environment, FORCE_VARIABLE, Guests, Names, Target, Toolchain, ToolchainOrigin,
+    build, interfaces, nested_target_directory,
 };
 
 fn workspace() -> PathBuf {
@@ -19,8 +22,10 @@ fn process() -> Environment {
 /// Builds the built-in components of a clone.
 fn build_builtins(clone: &Path, toolchain: &Toolchain, target_directory: &str) -> Vec<Component> {
     let names = Names::read(&clone.join("modules/builtin.list")).unwrap();
-    let target_directory = nested_target_directory(Path::new(env!("CARGO_TARGET_TMPDIR"))).join(target_directory);
-    let guests = Guests { workspace: clone, packages: &names.to_vec(), target_directory: &target_directory };
+    let target_directory =
+        nested_target_directory(Path::new(env!("CARGO_TARGET_TMPDIR"))).join(target_directory);
+    let guests =
+        Guests { workspace: clone, packages: &names.to_vec(), target_directory: &target_directory };
     build(toolchain, &guests).unwrap()
 }
 
@@ -29,7 +34,8 @@ fn copy_sources(from: &Path, to: &Path) {
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let (name, kind) = (entry.file_name(), entry.file_type().unwrap());
-        let is_generated = name == "target" || name == ".git" || entry.path().join("CACHEDIR.TAG").is_file();
+        let is_generated =
+            name == "target" || name == ".git" || entry.path().join("CACHEDIR.TAG").is_file();
         if kind.is_dir() && !is_generated {
             copy_sources(&entry.path(), &to.join(name));
         } else if kind.is_file() {
@@ -55,11 +61,19 @@ fn builds_are_identical_across_directories() {
     assert!(!here.is_empty());
     assert_eq!(here.len(), there.len());
     for (here, there) in here.iter().zip(&there) {
-        assert!(there.compiled, "`{}` was not compiled in the clone, so nothing was compared", there.name);
+        assert!(
+            there.compiled,
+            "`{}` was not compiled in the clone, so nothing was compared",
+            there.name
+        );
         assert_eq!(hex::encode(here.digest), hex::encode(there.digest), "`{}` differs", here.name);
         assert!(here.bytes == there.bytes, "`{}` differs", here.name);
         let text = String::from_utf8_lossy(&there.bytes);
-        assert!(!text.contains("another directory"), "`{}` names the directory that it was built in", there.name);
+        assert!(
+            !text.contains("another directory"),
+            "`{}` names the directory that it was built in",
+            there.name
+        );
     }
 }
 
@@ -80,7 +94,12 @@ fn debian_toolchain_builds_same_interfaces() {
     let first = build_builtins(&workspace(), &in_use, in_use.origin().name());
     assert!(!second.is_empty());
     for (first, second) in first.iter().zip(&second) {
-        assert_eq!(interfaces(&first.bytes).unwrap(), interfaces(&second.bytes).unwrap(), "`{}`", first.name);
+        assert_eq!(
+            interfaces(&first.bytes).unwrap(),
+            interfaces(&second.bytes).unwrap(),
+            "`{}`",
+            first.name
+        );
     }
 }
 

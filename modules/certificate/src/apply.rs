@@ -35,14 +35,20 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     if checked.certificate.is_none() || state::needs_new(desired, checked) {
         let certificate = match openssl::try_run(&openssl::issue(desired))? {
             Ok(certificate) => certificate,
-            Err(finished) => return Err(failure(&progress, openssl::failed(&finished, "create the certificate"))),
+            Err(finished) => {
+                return Err(failure(
+                    &progress,
+                    openssl::failed(&finished, "create the certificate"),
+                ));
+            }
         };
         write(&desired.path, certificate, of_certificate, &mut progress)?;
     } else if !checked.attributes.is_empty() {
         set(&desired.path, of_certificate, &mut progress)?;
     }
     let found = state::certificate(&desired.path, 0).map_err(|error| failure(&progress, error))?;
-    let missing = || progress.failed(Diagnostic::at("path", "another process removed the certificate"));
+    let missing =
+        || progress.failed(Diagnostic::at("path", "another process removed the certificate"));
     Outcome::changed().outputs(&found.ok_or_else(missing)?.outputs(created_key), &progress)
 }
 
@@ -60,18 +66,27 @@ fn open(path: &str, progress: &Progress) -> NodeResult<Object> {
     Ok(handle)
 }
 
-fn write(path: &str, text: String, attributes: Attributes, progress: &mut Progress) -> NodeResult<()> {
+fn write(
+    path: &str,
+    text: String,
+    attributes: Attributes,
+    progress: &mut Progress,
+) -> NodeResult<()> {
     if !text.starts_with("-----BEGIN ") {
         return Err(unchanged(Diagnostic::new("`openssl` printed no PEM text")));
     }
     let handle = open(path, progress)?;
-    let staged = progress.harmless(&format!("write `{path}`"), handle.stage(&Content::Inline(text.into_bytes()), attributes))?;
+    let staged = progress.harmless(
+        &format!("write `{path}`"),
+        handle.stage(&Content::Inline(text.into_bytes()), attributes),
+    )?;
     progress.whole(&format!("write `{path}`"), staged.commit())
 }
 
 fn set(path: &str, attributes: Attributes, progress: &mut Progress) -> NodeResult<()> {
     let handle = open(path, progress)?;
-    progress.stepwise(&format!("set the owner and mode of `{path}`"), handle.set_attributes(attributes))
+    progress
+        .stepwise(&format!("set the owner and mode of `{path}`"), handle.set_attributes(attributes))
 }
 
 fn remove(path: &str, progress: &mut Progress) -> NodeResult<()> {

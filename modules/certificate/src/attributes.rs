@@ -12,8 +12,8 @@ pub struct Attributes {
     /// Absolute path of the certificate, in PEM format.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
-    /// Absolute path of the private key, in PEM format. An existing key is used and never replaced. If
-    /// there is none, a new key is created.
+    /// Absolute path of the private key, in PEM format. An existing key is used and never replaced.
+    /// If there is none, a new key is created.
     #[attribute(identity, exported)]
     pub key: AbsolutePath,
     /// Presence of the certificate. A private key is removed only if this resource has created it.
@@ -21,14 +21,14 @@ pub struct Attributes {
     pub ensure: Presence,
     /// DNS names and IP addresses that the certificate is valid for.
     pub names: Option<Vec<Name>>,
-    /// Name of the subject: at most 64 letters, digits, spaces and `.-_*()@:/`. If omitted, it is the
-    /// first of `names`.
+    /// Name of the subject: at most 64 letters, digits, spaces and `.-_*()@:/`. If omitted, it is
+    /// the first of `names`.
     pub common_name: Option<CommonName>,
     /// Validity of a new certificate in days. A change takes effect with the next renewal.
     #[attribute(default = 365)]
     pub days: u16,
-    /// Number of days before the end of its validity at which the certificate is renewed. Must be less
-    /// than `days`.
+    /// Number of days before the end of its validity at which the certificate is renewed. Must be
+    /// less than `days`.
     #[attribute(default = 30)]
     pub renew_before: u16,
     /// Type of a new private key. An existing key stays.
@@ -69,7 +69,12 @@ pub fn outputs() -> Vec<Output> {
 
 pub fn capabilities() -> Vec<Capability> {
     vec![
-        Capability::new("files", "read", "/**", "to compare certificates and keys with their declaration"),
+        Capability::new(
+            "files",
+            "read",
+            "/**",
+            "to compare certificates and keys with their declaration",
+        ),
         Capability::new("files", "write", "/**", "to write declared certificates and keys"),
         Capability::new("processes", "query", OPENSSL, "to read and create certificates"),
         Capability::new("accounts", "read", "*", "to look up owners and groups"),

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use runtime_sdk::path::{self, AbsolutePath};
 use runtime_sdk::{
-    Compiled, DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Presence, Principal, Program, Semantics, TestedState,
+    Compiled, DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Presence, Principal,
+    Program, Semantics, TestedState,
 };
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +57,11 @@ pub struct Issuer {
 
 pub fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
     let issuer = Attributes::issuer(parameters)?;
-    Ok(footprint_of(&Attributes::path(parameters)?.0, &Attributes::key(parameters)?.0, issuer.as_ref().map(|path| &*path.0)))
+    Ok(footprint_of(
+        &Attributes::path(parameters)?.0,
+        &Attributes::key(parameters)?.0,
+        issuer.as_ref().map(|path| &*path.0),
+    ))
 }
 
 fn footprint_of(path: &str, key: &str, issuer: Option<&str>) -> Footprint {
@@ -67,12 +72,17 @@ fn footprint_of(path: &str, key: &str, issuer: Option<&str>) -> Footprint {
 
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     let path = |path: Option<AbsolutePath>| path.map(|path| path.0);
-    let issuer = match (path(Attributes::issuer(parameters)?), path(Attributes::issuer_key(parameters)?)) {
-        (Some(path), Some(key)) => Some(Issuer { path, key }),
-        (None, None) => None,
-        (Some(_), None) => return Err(Diagnostic::at("issuer", "`issuer` needs `issuer_key`").into()),
-        (None, Some(_)) => return Err(Diagnostic::at("issuer_key", "`issuer_key` needs `issuer`").into()),
-    };
+    let issuer =
+        match (path(Attributes::issuer(parameters)?), path(Attributes::issuer_key(parameters)?)) {
+            (Some(path), Some(key)) => Some(Issuer { path, key }),
+            (None, None) => None,
+            (Some(_), None) => {
+                return Err(Diagnostic::at("issuer", "`issuer` needs `issuer_key`").into());
+            }
+            (None, Some(_)) => {
+                return Err(Diagnostic::at("issuer_key", "`issuer_key` needs `issuer`").into());
+            }
+        };
     let desired = Desired {
         path: Attributes::path(parameters)?.0,
         key: Attributes::key(parameters)?.0,
@@ -93,8 +103,21 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
 
 /// Checks a complete desired state and returns its semantics.
 pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-    let Desired { path, key, ensure, names, common_name, days, renew_before, issuer, owner, group, .. } = desired;
-    let issuer_paths = issuer.iter().flat_map(|issuer| [("issuer", &issuer.path), ("issuer_key", &issuer.key)]);
+    let Desired {
+        path,
+        key,
+        ensure,
+        names,
+        common_name,
+        days,
+        renew_before,
+        issuer,
+        owner,
+        group,
+        ..
+    } = desired;
+    let issuer_paths =
+        issuer.iter().flat_map(|issuer| [("issuer", &issuer.path), ("issuer_key", &issuer.key)]);
     for (attribute, path) in [("path", path), ("key", key)].into_iter().chain(issuer_paths) {
         path::check(path).map_err(|error| error.at(attribute))?;
     }
@@ -113,7 +136,9 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     }
     match desired.subject() {
         None if *ensure == Presence::Present => {
-            return Err(Diagnostic::at("names", "the certificate needs `names` or `common_name`").into());
+            return Err(
+                Diagnostic::at("names", "the certificate needs `names` or `common_name`").into()
+            );
         }
         Some(name) if !name.is_valid() => {
             let message = "the first name has more than 64 characters, so the certificate also needs a `common_name`";
@@ -122,7 +147,8 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         _ => {}
     }
     if renew_before >= days {
-        let message = "`renew_before` must be less than `days`, or every run renews the certificate";
+        let message =
+            "`renew_before` must be less than `days`, or every run renews the certificate";
         return Err(Diagnostic::at("renew_before", message).into());
     }
     if owner.iter().any(|owner| !owner.is_valid()) {
@@ -131,18 +157,36 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if group.iter().any(|group| !group.is_valid()) {
         return Err(Principal::refusal("group").into());
     }
-    let semantics = Semantics::new(footprint_of(path, key, issuer.as_ref().map(|issuer| &*issuer.path)), TIMEOUT);
-    let semantics = ["accounts.read", "files.read", "files.write", "files.secrets", "processes.query"]
+    let semantics = Semantics::new(
+        footprint_of(path, key, issuer.as_ref().map(|issuer| &*issuer.path)),
+        TIMEOUT,
+    );
+    let semantics =
+        ["accounts.read", "files.read", "files.write", "files.secrets", "processes.query"]
+            .iter()
+            .fold(semantics, |semantics, name| semantics.capability(name))
+            .file_attributes(owner.as_ref(), group.as_ref(), None);
+    Ok(openssl::all(desired)
         .iter()
-        .fold(semantics, |semantics, name| semantics.capability(name))
-        .file_attributes(owner.as_ref(), group.as_ref(), None);
-    Ok(openssl::all(desired).iter().fold(semantics, |semantics, command| semantics.program(Program::new(false, command))))
+        .fold(semantics, |semantics, command| semantics.program(Program::new(false, command))))
 }
 
 /// Returns the desired state as manifest tests see it.
 pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-    let Desired { path, key, ensure, names, common_name, days, renew_before, key_type, authority, issuer, owner, group } =
-        desired;
+    let Desired {
+        path,
+        key,
+        ensure,
+        names,
+        common_name,
+        days,
+        renew_before,
+        key_type,
+        authority,
+        issuer,
+        owner,
+        group,
+    } = desired;
     TestedState::new(&serde_json::json!({
         "path": path,
         "key": key,
@@ -170,17 +214,24 @@ mod tests {
     use crate::Certificate;
 
     fn certificate() -> Declaration {
-        Declaration::new().set("path", "/etc/ssl/web.pem").set("key", "/etc/ssl/web.key").set("names", json!(["Example.org"]))
+        Declaration::new()
+            .set("path", "/etc/ssl/web.pem")
+            .set("key", "/etc/ssl/web.key")
+            .set("names", json!(["Example.org"]))
     }
 
     #[test]
     fn definition_functions_agree() {
         let absent = Declaration::new().set("path", "/a").set("key", "/b").set("ensure", "absent");
-        let signed = certificate().set("issuer", "/ca.pem").set("issuer_key", "/ca.key").set("owner", "postgres");
+        let signed = certificate()
+            .set("issuer", "/ca.pem")
+            .set("issuer_key", "/ca.key")
+            .set("owner", "postgres");
         for declaration in [certificate(), absent, signed] {
             testing::agree::<Certificate>(&declaration);
         }
-        let compiled = testing::compile::<Certificate>(&certificate(), testing::any_digest).unwrap();
+        let compiled =
+            testing::compile::<Certificate>(&certificate(), testing::any_digest).unwrap();
         assert_eq!(compiled.subject(), Some(CommonName("example.org".into())));
     }
 
@@ -199,7 +250,9 @@ mod tests {
         ];
         for (declaration, attribute) in invalid {
             match testing::compile::<Certificate>(&declaration, testing::any_digest) {
-                Err(DefinitionError::Invalid(diagnostic)) => assert_eq!(diagnostic.attribute.as_deref(), Some(attribute)),
+                Err(DefinitionError::Invalid(diagnostic)) => {
+                    assert_eq!(diagnostic.attribute.as_deref(), Some(attribute))
+                }
                 other => panic!("{attribute}: {other:?}"),
             }
         }

@@ -1,8 +1,9 @@
-//! Resource type `certificate`: a TLS certificate with its private key, made by the node's `openssl`.
+//! Resource type `certificate`: a TLS certificate with its private key, made by the node's
+//! `openssl`.
 //!
-//! `openssl` only reads files and prints the result. The host writes it in one step, so a server never
-//! finds half a certificate. The key stays the same when a certificate is renewed. Unsupported on
-//! purpose: keys with a passphrase, and certificates from a public authority (ACME).
+//! `openssl` only reads files and prints the result. The host writes it in one step, so a server
+//! never finds half a certificate. The key stays the same when a certificate is renewed.
+//! Unsupported on purpose: keys with a passphrase, and certificates from a public authority (ACME).
 
 mod apply;
 
@@ -18,8 +19,9 @@ mod state;
 
 pub use desired::Desired;
 use runtime_sdk::{
-    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Footprint, InterruptedOperation, NodeResult,
-    Outcome, Output, Parameters, Presence, Prior, Rules, Semantics, StateType, TestedState, Value, json,
+    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Footprint,
+    InterruptedOperation, NodeResult, Outcome, Output, Parameters, Presence, Prior, Rules,
+    Semantics, StateType, TestedState, Value, json,
 };
 pub use state::State;
 
@@ -30,7 +32,8 @@ runtime_sdk::export_resource_type!(Certificate);
 impl Definition for Certificate {
     const TYPE: &'static str = "certificate";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "A TLS certificate with its private key, renewed before it expires.";
+    const SUMMARY: &'static str =
+        "A TLS certificate with its private key, renewed before it expires.";
 
     type Attributes = attributes::Attributes;
     type Desired = Desired;
@@ -99,9 +102,13 @@ impl StateType for Certificate {
         apply::apply(desired, state)
     }
 
-    /// Both files are written in one step each. The next check finds a certificate that does not belong
-    /// to its key.
-    fn recover(_desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    /// Both files are written in one step each. The next check finds a certificate that does not
+    /// belong to its key.
+    fn recover(
+        _desired: &Desired,
+        _operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         Ok(())
     }
 }

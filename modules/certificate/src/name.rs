@@ -27,15 +27,22 @@ impl Name {
         }
         let is_part = |part: &str| {
             let is_inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-            (1..=63).contains(&part.len()) && part.chars().all(is_inner) && !part.starts_with('-') && !part.ends_with('-')
+            (1..=63).contains(&part.len())
+                && part.chars().all(is_inner)
+                && !part.starts_with('-')
+                && !part.ends_with('-')
         };
         let plain = text.strip_prefix("*.").unwrap_or(text);
-        (text.len() <= 253 && plain.split('.').all(is_part)).then(|| Self(text.to_ascii_lowercase()))
+        (text.len() <= 253 && plain.split('.').all(is_part))
+            .then(|| Self(text.to_ascii_lowercase()))
     }
 
     pub fn refusal(attribute: &str) -> Diagnostic {
-        Diagnostic::at(attribute, format!("`{attribute}` contains a text that is neither a DNS name nor an IP address"))
-            .hint("write `example.org`, `*.example.org` or `10.0.0.1`")
+        Diagnostic::at(
+            attribute,
+            format!("`{attribute}` contains a text that is neither a DNS name nor an IP address"),
+        )
+        .hint("write `example.org`, `*.example.org` or `10.0.0.1`")
     }
 }
 
@@ -57,12 +64,17 @@ pub struct CommonName(pub String);
 impl CommonName {
     pub fn is_valid(&self) -> bool {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || " .-_*()@:/".contains(c);
-        (1..=MAX_COMMON_NAME).contains(&self.0.len()) && self.0.trim() == self.0 && self.0.chars().all(is_allowed)
+        (1..=MAX_COMMON_NAME).contains(&self.0.len())
+            && self.0.trim() == self.0
+            && self.0.chars().all(is_allowed)
     }
 
     pub fn refusal(attribute: &str) -> Diagnostic {
-        Diagnostic::at(attribute, "the common name is empty, too long, or has an unsupported character")
-            .hint("use at most 64 letters, digits, spaces and `.-_*()@:/`")
+        Diagnostic::at(
+            attribute,
+            "the common name is empty, too long, or has an unsupported character",
+        )
+        .hint("use at most 64 letters, digits, spaces and `.-_*()@:/`")
     }
 }
 
@@ -87,7 +99,9 @@ mod tests {
         assert_eq!(parsed("Example.ORG").as_deref(), Some("DNS:example.org"));
         assert_eq!(parsed("*.example.org").as_deref(), Some("DNS:*.example.org"));
         assert_eq!(parsed("2001:DB8:0:0::1").as_deref(), Some("IP:2001:db8::1"));
-        for bad in ["", "a..b", "-a", "a b", "a,DNS:b", "a\nb", "$ENV::HOME", "a.*.b", &"a".repeat(64)] {
+        for bad in
+            ["", "a..b", "-a", "a b", "a,DNS:b", "a\nb", "$ENV::HOME", "a.*.b", &"a".repeat(64)]
+        {
             assert_eq!(parsed(bad), None, "{bad:?}");
         }
     }
@@ -95,7 +109,9 @@ mod tests {
     #[test]
     fn common_name_cannot_change_configuration() {
         assert!(CommonName("Example CA (2026)".into()).is_valid());
-        for bad in ["", " a", "a\n[ext]", "$x", "a#b", "a\\b", "\"a\"", "a;b", "a=b", "a,b", "O'Brien"] {
+        for bad in
+            ["", " a", "a\n[ext]", "$x", "a#b", "a\\b", "\"a\"", "a;b", "a=b", "a,b", "O'Brien"]
+        {
             assert!(!CommonName(bad.into()).is_valid(), "{bad:?}");
         }
     }

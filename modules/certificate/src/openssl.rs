@@ -19,7 +19,11 @@ const SECONDS_A_DAY: u64 = 86_400;
 
 /// Returns every command that a resource may run.
 pub fn all(desired: &Desired) -> Vec<Command> {
-    let mut all = vec![show(&desired.path, desired.renew_before), show(&desired.path, 0), public_key(&desired.key)];
+    let mut all = vec![
+        show(&desired.path, desired.renew_before),
+        show(&desired.path, 0),
+        public_key(&desired.key),
+    ];
     if desired.ensure == Presence::Present {
         all.extend([new_key(desired.key_type), issue(desired)]);
     }
@@ -34,8 +38,23 @@ fn command(words: &[&str]) -> Command {
 /// Prints the properties of a certificate. Exits with 1 if it expires within this number of days.
 pub fn show(path: &str, days: u16) -> Command {
     let seconds = (u64::from(days) * SECONDS_A_DAY).to_string();
-    let arguments = ["x509", "-in", path, "-noout", "-subject", "-nameopt", "RFC2253", "-enddate", "-fingerprint", "-sha256"];
-    command(&arguments).argument("-pubkey").argument("-text").argument("-checkend").argument(seconds.as_str())
+    let arguments = [
+        "x509",
+        "-in",
+        path,
+        "-noout",
+        "-subject",
+        "-nameopt",
+        "RFC2253",
+        "-enddate",
+        "-fingerprint",
+        "-sha256",
+    ];
+    command(&arguments)
+        .argument("-pubkey")
+        .argument("-text")
+        .argument("-checkend")
+        .argument(seconds.as_str())
 }
 
 /// Prints the public key that belongs to a private key.
@@ -59,10 +78,25 @@ pub fn new_key(key_type: KeyType) -> Command {
 /// Prints a new certificate for the private key.
 pub fn issue(desired: &Desired) -> Command {
     let days = desired.days.to_string();
-    let own = ["req", "-x509", "-new", "-sha256", "-key", &desired.key, "-days", &days, "-config", "/dev/stdin"];
+    let own = [
+        "req",
+        "-x509",
+        "-new",
+        "-sha256",
+        "-key",
+        &desired.key,
+        "-days",
+        &days,
+        "-config",
+        "/dev/stdin",
+    ];
     let command = match &desired.issuer {
         None => command(&own),
-        Some(issuer) => command(&own).argument("-CA").argument(&*issuer.path).argument("-CAkey").argument(&*issuer.key),
+        Some(issuer) => command(&own)
+            .argument("-CA")
+            .argument(&*issuer.path)
+            .argument("-CAkey")
+            .argument(&*issuer.key),
     };
     Command { stdin: Some(Text::Plain(configuration(desired))), ..command }
 }
@@ -75,7 +109,11 @@ fn configuration(desired: &Desired) -> String {
         false => "basicConstraints = critical,CA:FALSE\nextendedKeyUsage = serverAuth,clientAuth\n",
     };
     let names: Vec<String> = desired.names.iter().flatten().map(Name::entry).collect();
-    let names = if names.is_empty() { String::new() } else { format!("subjectAltName = {}\n", names.join(",")) };
+    let names = if names.is_empty() {
+        String::new()
+    } else {
+        format!("subjectAltName = {}\n", names.join(","))
+    };
     format!(
         "[req]\nprompt = no\ndistinguished_name = subject\nx509_extensions = extensions\n[subject]\nCN = {name}\n[extensions]\n\
          subjectKeyIdentifier = hash\n{usage}{names}"
@@ -84,7 +122,8 @@ fn configuration(desired: &Desired) -> String {
 
 /// Runs a command. Returns `None` if it fails.
 pub fn try_run(command: &Command) -> NodeResult<Result<String, Finished>> {
-    let finished = processes::query(command).before_change("run `openssl`, which the package `openssl` installs")?;
+    let finished = processes::query(command)
+        .before_change("run `openssl`, which the package `openssl` installs")?;
     match finished.status {
         Status::Exited(0) => Ok(Ok(String::from_utf8_lossy(&finished.stdout).into_owned())),
         _ => Ok(Err(finished)),
@@ -97,7 +136,8 @@ pub fn run(command: &Command, doing: &str) -> NodeResult<String> {
 }
 
 pub fn failed(finished: &Finished, doing: &str) -> runtime_sdk::LifecycleError {
-    let diagnostic = Diagnostic::new(format!("cannot {doing}: `openssl` {}", finished.status.words()));
+    let diagnostic =
+        Diagnostic::new(format!("cannot {doing}: `openssl` {}", finished.status.words()));
     unchanged(match finished.last_words(LAST_WORDS) {
         Some(words) => diagnostic.hint(format!("`openssl` printed: {words}")),
         None => diagnostic,
@@ -121,12 +161,20 @@ impl CertificateDetails {
     pub fn parse(text: &str) -> Option<Self> {
         let after = |prefix: &str| text.lines().find_map(|line| line.trim().strip_prefix(prefix));
         let fingerprint = after("sha256 Fingerprint=").or_else(|| after("SHA256 Fingerprint="))?;
-        let names = text.lines().skip_while(|line| !line.contains("X509v3 Subject Alternative Name:")).nth(1).unwrap_or("");
-        let mut names: Vec<Name> = names.split(", ").filter_map(|name| name_of(name.trim())).collect();
+        let names = text
+            .lines()
+            .skip_while(|line| !line.contains("X509v3 Subject Alternative Name:"))
+            .nth(1)
+            .unwrap_or("");
+        let mut names: Vec<Name> =
+            names.split(", ").filter_map(|name| name_of(name.trim())).collect();
         names.sort();
-        let (start, end) = (text.find("-----BEGIN PUBLIC KEY-----")?, text.find("-----END PUBLIC KEY-----")?);
+        let (start, end) =
+            (text.find("-----BEGIN PUBLIC KEY-----")?, text.find("-----END PUBLIC KEY-----")?);
         Some(Self {
-            common_name: after("subject=").and_then(|subject| subject.strip_prefix("CN=")).map(|name| CommonName(name.into())),
+            common_name: after("subject=")
+                .and_then(|subject| subject.strip_prefix("CN="))
+                .map(|name| CommonName(name.into())),
             names,
             authority: text.contains("CA:TRUE"),
             fingerprint: fingerprint.replace(':', "").to_ascii_lowercase(),
@@ -146,7 +194,8 @@ fn name_of(text: &str) -> Option<Name> {
 
 /// Converts `Jun 30 12:00:00 2030 GMT` to `2030-06-30T12:00:00Z`.
 fn time(text: &str) -> Option<String> {
-    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+    const MONTHS: [&str; 12] =
+        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let parts: Vec<&str> = text.split_whitespace().collect();
     let [month, day, time, year, _] = parts[..] else { return None };
     let month = MONTHS.iter().position(|name| *name == month)? + 1;
@@ -167,7 +216,10 @@ mod tests {
         let details = CertificateDetails::parse(OUTPUT).unwrap();
         assert_eq!(details.common_name, Some(CommonName("example.org".into())));
         assert_eq!(details.names, [Name("2001:db8::1".into()), Name("example.org".into())]);
-        assert_eq!((details.fingerprint.as_str(), details.not_after.as_str()), ("a9d5", "2027-01-02T23:22:43Z"));
+        assert_eq!(
+            (details.fingerprint.as_str(), details.not_after.as_str()),
+            ("a9d5", "2027-01-02T23:22:43Z")
+        );
         assert!(!details.authority && details.public_key.ends_with("MFkw"));
         assert_eq!(CertificateDetails::parse("unable to load certificate"), None);
     }

@@ -2,7 +2,10 @@
 
 use runtime_sdk::files::{Detail, Kind, Object, Observation};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{Change, Diagnostic, Ensure as _, HostCall as _, NodeResult, Presence, Principal, Prior, Value, json};
+use runtime_sdk::{
+    Change, Diagnostic, Ensure as _, HostCall as _, NodeResult, Presence, Principal, Prior, Value,
+    json,
+};
 use serde::Serialize;
 use serde_json::json;
 
@@ -109,43 +112,59 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
         // Somebody may have replaced both files since.
         let recorded = prior.map(recorded_outputs).transpose()?.unwrap_or_default();
         is_known = state.is_of_key && recorded["fingerprint"] == found.fingerprint.as_str();
-        let inputs = prior.filter(|_| is_known).and_then(|prior| json::parse::<Desired>(&prior.inputs).ok());
+        let inputs =
+            prior.filter(|_| is_known).and_then(|prior| json::parse::<Desired>(&prior.inputs).ok());
         state.recorded_days = inputs.map(|inputs| inputs.days);
         state.created_key = is_known && recorded["created_key"] == Value::Bool(true);
     }
     if desired.ensure == Presence::Absent {
         return Ok(state);
     }
-    let declared_owner = desired.owner.as_ref().map(|owner| owner.look_up_user("owner")).transpose()?.flatten();
-    if let Some(key) = key.as_ref().filter(|key| !is_known && key.owner != 0 && Some(key.owner) != declared_owner) {
-        let message = format!("`{}` belongs to the user {}, who knows this key", desired.key, key.owner);
+    let declared_owner =
+        desired.owner.as_ref().map(|owner| owner.look_up_user("owner")).transpose()?.flatten();
+    if let Some(key) =
+        key.as_ref().filter(|key| !is_known && key.owner != 0 && Some(key.owner) != declared_owner)
+    {
+        let message =
+            format!("`{}` belongs to the user {}, who knows this key", desired.key, key.owner);
         return Err(unchanged(
-            Diagnostic::at("key", message).hint("remove the file to get a new key, or name its user in `owner`"),
+            Diagnostic::at("key", message)
+                .hint("remove the file to get a new key, or name its user in `owner`"),
         ));
     }
     let files = [(observe(&desired.path)?, "path"), (key, "key")];
     for (index, (found, attribute)) in files.into_iter().enumerate() {
         let (Some(found), mode) = (found, state.modes[index]) else { continue };
         if found.kind != Kind::File {
-            return Err(unchanged(Diagnostic::at(attribute, format!("`{attribute}` is not a regular file"))));
+            return Err(unchanged(Diagnostic::at(
+                attribute,
+                format!("`{attribute}` is not a regular file"),
+            )));
         }
         state.attributes.extend(attributes(desired, &found, attribute, mode)?);
         state.modes[index] = found.mode & mode;
     }
     if let Some(issuer) = desired.issuer.as_ref().filter(|_| state.certificate.is_some()) {
-        state.is_signed = observe(&issuer.path)?.is_none() || openssl::try_run(&openssl::verify(issuer, &desired.path))?.is_ok();
+        state.is_signed = observe(&issuer.path)?.is_none()
+            || openssl::try_run(&openssl::verify(issuer, &desired.path))?.is_ok();
     }
     Ok(state)
 }
 
 /// Returns the differences in owner, group and mode of one of the files.
-fn attributes(desired: &Desired, found: &Observation, file: &str, mode: u32) -> NodeResult<Vec<Change>> {
+fn attributes(
+    desired: &Desired,
+    found: &Observation,
+    file: &str,
+    mode: u32,
+) -> NodeResult<Vec<Change>> {
     let mut changes = Vec::new();
     let owner = desired.owner.as_ref().map(|owner| owner.look_up_user("owner")).transpose()?;
     let group = desired.group.as_ref().map(|group| group.look_up_group("group")).transpose()?;
-    for (name, declared, id, before) in
-        [("owner", &desired.owner, owner, found.owner), ("group", &desired.group, group, found.group)]
-    {
+    for (name, declared, id, before) in [
+        ("owner", &desired.owner, owner, found.owner),
+        ("group", &desired.group, group, found.group),
+    ] {
         if let (Some(declared), Some(id)) = (declared, id)
             && id != Some(before)
         {
@@ -160,7 +179,12 @@ fn attributes(desired: &Desired, found: &Observation, file: &str, mode: u32) -> 
     // More rights than these would expose the key. Fewer are fine.
     if found.mode & !mode != 0 {
         let octal = |mode: u32| Some(Value::from(format!("{mode:04o}")));
-        changes.push(Change::new("mode", octal(found.mode), octal(mode), format!("others can access `{file}`"))?);
+        changes.push(Change::new(
+            "mode",
+            octal(found.mode),
+            octal(mode),
+            format!("others can access `{file}`"),
+        )?);
     }
     Ok(changes)
 }
@@ -184,29 +208,54 @@ fn reissue(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     let mut changes = Vec::new();
     if details.common_name != desired.subject() {
         let (before, after) = (json!(details.common_name), json!(desired.subject()));
-        changes.push(Change::new("common_name", Some(before), Some(after), "the certificate has another subject")?);
+        changes.push(Change::new(
+            "common_name",
+            Some(before),
+            Some(after),
+            "the certificate has another subject",
+        )?);
     }
     if let Some(names) = &desired.names {
         let mut sorted: Vec<Name> = names.clone();
         sorted.sort();
         if sorted != details.names {
             let reason = "the certificate is valid for other names";
-            changes.push(Change::new("names", Some(json!(details.names)), Some(json!(sorted)), reason)?);
+            changes.push(Change::new(
+                "names",
+                Some(json!(details.names)),
+                Some(json!(sorted)),
+                reason,
+            )?);
         }
     }
     if details.authority != desired.authority {
         let (before, after) = (details.authority.into(), desired.authority.into());
-        changes.push(Change::new("authority", Some(before), Some(after), "the certificate has another purpose")?);
+        changes.push(Change::new(
+            "authority",
+            Some(before),
+            Some(after),
+            "the certificate has another purpose",
+        )?);
     }
     if let Some(days) = state.recorded_days.filter(|days| *days != desired.days) {
-        changes.push(Change::new("days", Some(days.into()), Some(desired.days.into()), "the certificate has another validity")?);
+        changes.push(Change::new(
+            "days",
+            Some(days.into()),
+            Some(desired.days.into()),
+            "the certificate has another validity",
+        )?);
     }
     if found.is_due {
         let reason = format!("the certificate expires at {}", details.not_after);
         changes.push(Change::new("renew_before", None, Some(desired.renew_before.into()), reason)?);
     }
     if !state.is_of_key {
-        changes.push(Change::new("key", None, Some(desired.key.as_str().into()), "the certificate does not belong to the key")?);
+        changes.push(Change::new(
+            "key",
+            None,
+            Some(desired.key.as_str().into()),
+            "the certificate does not belong to the key",
+        )?);
     }
     if let Some(issuer) = desired.issuer.as_ref().filter(|_| !state.is_signed) {
         changes.push(Change::new(
@@ -221,7 +270,8 @@ fn reissue(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
 
 /// Returns the differences, or an empty list if the node is as desired.
 pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-    let ensure = |reason: &str| Change::new("ensure", None, Some(desired.ensure.as_str().into()), reason);
+    let ensure =
+        |reason: &str| Change::new("ensure", None, Some(desired.ensure.as_str().into()), reason);
     match (desired.ensure, &state.certificate) {
         (Presence::Absent, None) => Ok(Vec::new()),
         (Presence::Absent, Some(_)) => Ok(vec![ensure("the certificate exists")?]),
@@ -229,8 +279,13 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
             let names = desired.names.as_ref().map(|names| json!(names));
             let name = if names.is_some() { "names" } else { "common_name" };
             let value = names.unwrap_or_else(|| json!(desired.common_name));
-            Ok(vec![ensure("does not exist")?, Change::new(name, None, Some(value), "set on creation")?])
+            Ok(vec![
+                ensure("does not exist")?,
+                Change::new(name, None, Some(value), "set on creation")?,
+            ])
         }
-        (Presence::Present, Some(_)) => Ok(reissue(desired, state)?.into_iter().chain(state.attributes.clone()).collect()),
+        (Presence::Present, Some(_)) => {
+            Ok(reissue(desired, state)?.into_iter().chain(state.attributes.clone()).collect())
+        }
     }
 }

@@ -10,9 +10,10 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
 use runtime_sdk::text_file::{observe, read_text, reveal};
 use runtime_sdk::{
-    AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Effect, FileName,
-    FileText, Footprint, FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence,
-    Progress, Semantics, StateType, TestedState, Value, kernel, owned_files,
+    AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, Effect, FileName, FileText, Footprint, FoundFile, HostCall as _,
+    InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
+    Semantics, StateType, TestedState, Value, kernel, owned_files,
 };
 use schedule::Schedule;
 use serde::{Deserialize, Serialize};
@@ -35,16 +36,17 @@ pub struct Attributes {
     /// Name of the file in `/etc/cron.d`.
     #[attribute(identity, exported)]
     pub name: FileName,
-    /// When the command runs: minute, hour, day of month, month and day of week, such as `30 2 * * *`. Or a
-    /// word such as `@daily`.
+    /// When the command runs: minute, hour, day of month, month and day of week, such as
+    /// `30 2 * * *`. Or a word such as `@daily`.
     pub schedule: Option<Schedule>,
     /// Command line for `/bin/sh`. A `%` needs no backslash.
     pub command: Option<String>,
     /// User who runs the command.
     #[attribute(default = "root")]
     pub user: AccountName,
-    /// Environment variables, such as `MAILTO`. cron itself sets only a short `PATH`. Each value may be sensitive: only root can
-    /// then read the file. cron cannot pass on a line break, a `"` or a space at the end.
+    /// Environment variables, such as `MAILTO`. cron itself sets only a short `PATH`. Each value
+    /// may be sensitive: only root can then read the file. cron cannot pass on a line break, a `"`
+    /// or a space at the end.
     pub environment: Option<BTreeMap<String, FileText>>,
     /// `absent` removes the file.
     #[attribute(ensure, identity, exported)]
@@ -78,19 +80,35 @@ impl Job {
         if !self.user.is_valid() {
             return Err(AccountName::refusal("user"));
         }
-        if self.command.trim().is_empty() || self.command.contains(char::is_control) || self.line().len() > MAX_LINE {
-            return Err(Diagnostic::at("command", "`command` is empty, has several lines, or is too long for cron")
-                .hint("put a long command into a script"));
+        if self.command.trim().is_empty()
+            || self.command.contains(char::is_control)
+            || self.line().len() > MAX_LINE
+        {
+            return Err(Diagnostic::at(
+                "command",
+                "`command` is empty, has several lines, or is too long for cron",
+            )
+            .hint("put a long command into a script"));
         }
         if self.command.contains("\\%") {
-            return Err(
-                Diagnostic::at("command", "`command` has `\\%`, which cron cannot pass on").hint("write `%` without a backslash")
-            );
+            return Err(Diagnostic::at(
+                "command",
+                "`command` has `\\%`, which cron cannot pass on",
+            )
+            .hint("write `%` without a backslash"));
         }
         let is_value = |value: &str| {
-            !value.contains(char::is_control) && !value.contains('"') && !value.ends_with(' ') && value.len() < MAX_LINE
+            !value.contains(char::is_control)
+                && !value.contains('"')
+                && !value.ends_with(' ')
+                && value.len() < MAX_LINE
         };
-        if self.environment.iter().flatten().all(|(name, value)| is_variable_name(name) && is_value(value.as_str())) {
+        if self
+            .environment
+            .iter()
+            .flatten()
+            .all(|(name, value)| is_variable_name(name) && is_value(value.as_str()))
+        {
             return Ok(());
         }
         Err(Diagnostic::at(
@@ -101,7 +119,12 @@ impl Job {
 
     /// Returns the line of the command. cron ends the command at a `%` without a backslash.
     fn line(&self) -> String {
-        format!("{} {} {}\n", self.schedule.as_str(), self.user.0, self.command.trim().replace('%', "\\%"))
+        format!(
+            "{} {} {}\n",
+            self.schedule.as_str(),
+            self.user.0,
+            self.command.trim().replace('%', "\\%")
+        )
     }
 
     /// Returns the attributes that differ in a file with one job.
@@ -115,7 +138,8 @@ impl Job {
             words.push(word);
             rest = after;
         }
-        let is_plain = variables == own.trim_end().rsplit_once('\n').map_or("", |(variables, _)| variables)
+        let is_plain = variables
+            == own.trim_end().rsplit_once('\n').map_or("", |(variables, _)| variables)
             && !line.starts_with('#')
             && !rest.replace("\\%", "").contains('%');
         let found = [
@@ -123,12 +147,20 @@ impl Job {
             ("user", words[fields].to_owned(), &self.user.0),
             ("command", rest.trim().replace("\\%", "%"), self.command.trim()),
         ];
-        let differing = found.into_iter().filter(|(_, found, declared)| found != declared).map(|(name, found, _)| (name, found));
-        Some(Value::from_iter(differing)).filter(|found| is_plain && *found != serde_json::json!({}))
+        let differing = found
+            .into_iter()
+            .filter(|(_, found, declared)| found != declared)
+            .map(|(name, found, _)| (name, found));
+        Some(Value::from_iter(differing))
+            .filter(|found| is_plain && *found != serde_json::json!({}))
     }
 
     fn text(&self) -> String {
-        let variables = self.environment.iter().flatten().map(|(name, value)| format!("{name}=\"{}\"\n", value.as_str()));
+        let variables = self
+            .environment
+            .iter()
+            .flatten()
+            .map(|(name, value)| format!("{name}=\"{}\"\n", value.as_str()));
         variables.chain([self.line()]).collect()
     }
 }
@@ -168,7 +200,12 @@ impl Definition for Cron {
             Capability::new("files", "read", DIRECTORY, "to find files that cron ignores"),
             Capability::new("files", "read", "/etc/cron.d/*", "to compare declared jobs"),
             Capability::new("files", "write", "/etc/cron.d/*", "to write declared jobs"),
-            Capability::new("accounts", "read", "*", "to find missing users, whose jobs cron ignores"),
+            Capability::new(
+                "accounts",
+                "read",
+                "*",
+                "to find missing users, whose jobs cron ignores",
+            ),
         ]
     }
 
@@ -181,7 +218,12 @@ impl Definition for Cron {
         if Attributes::ensure(parameters)? == Presence::Absent {
             return Ok(Compiled::new(Desired { name, job: None }));
         }
-        let missing = |attribute| Diagnostic::at(attribute, format!("the job needs `{attribute}`, or `ensure = \"absent\"`"));
+        let missing = |attribute| {
+            Diagnostic::at(
+                attribute,
+                format!("the job needs `{attribute}`, or `ensure = \"absent\"`"),
+            )
+        };
         let job = Job {
             schedule: Attributes::schedule(parameters)?.ok_or_else(|| missing("schedule"))?,
             command: Attributes::command(parameters)?.ok_or_else(|| missing("command"))?,
@@ -196,7 +238,11 @@ impl Definition for Cron {
         desired.name.check("name")?;
         desired.job.iter().try_for_each(Job::check)?;
         let semantics = Semantics::new(footprint(&desired.name), TIMEOUT);
-        Ok(semantics.capability("files.read").capability("files.write").capability("files.secrets").capability("accounts.read"))
+        Ok(semantics
+            .capability("files.read")
+            .capability("files.write")
+            .capability("files.secrets")
+            .capability("accounts.read"))
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
@@ -228,11 +274,16 @@ pub struct State {
     obstacle: Option<String>,
 }
 
-/// Returns a message if the file has another owner than its directory, which belongs to root on a running system.
+/// Returns a message if the file has another owner than its directory, which belongs to root on a
+/// running system.
 fn wrong_owner(path: &str) -> NodeResult<Option<String>> {
-    let owners = observe(path)?.zip(observe(DIRECTORY)?).map(|(file, directory)| (file.owner, directory.owner));
+    let owners = observe(path)?
+        .zip(observe(DIRECTORY)?)
+        .map(|(file, directory)| (file.owner, directory.owner));
     let owner = owners.filter(|(own, usual)| own != usual && *own != 0);
-    Ok(owner.map(|(owner, _)| format!("cron ignores `{path}`, because it belongs to the user {owner}; remove it")))
+    Ok(owner.map(|(owner, _)| {
+        format!("cron ignores `{path}`, because it belongs to the user {owner}; remove it")
+    }))
 }
 
 impl StateType for Cron {
@@ -241,14 +292,19 @@ impl StateType for Cron {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let obstacle = desired.job.as_ref().map(|job| job.user.obstacle()).transpose()?.flatten();
         let files = owned_files::read(&desired.file()?)?;
-        let has_secret =
-            desired.job.iter().flat_map(|job| job.environment.iter().flatten()).any(|(_, value)| value.is_sensitive());
-        let text = if files[0].is_desired || has_secret { None } else { read_text(&path(&desired.name))? };
+        let has_secret = desired
+            .job
+            .iter()
+            .flat_map(|job| job.environment.iter().flatten())
+            .any(|(_, value)| value.is_sensitive());
+        let text =
+            if files[0].is_desired || has_secret { None } else { read_text(&path(&desired.name))? };
         let found = desired.job.as_ref().zip(text).and_then(|(job, text)| job.differing(&text));
         let ignored = if desired.job.is_some() { wrong_owner(&path(&desired.name))? } else { None };
         // Only a change shows the next run. A check that reads the time cannot be traced.
         let has_changes = !owned_files::changes(&desired.file()?, &files)?.is_empty();
-        let now = has_changes.then(kernel::local_time).transpose().before_change("read the time")?;
+        let now =
+            has_changes.then(kernel::local_time).transpose().before_change("read the time")?;
         Ok(State {
             files,
             found,
@@ -262,11 +318,24 @@ impl StateType for Cron {
         let mut changes = owned_files::changes(&desired.file()?, &state.files)?;
         owned_files::note_found(&mut changes, state.found.clone())?;
         if let (false, Some(job), Some(now)) = (changes.is_empty(), &desired.job, state.now) {
-            let next =
-                job.schedule.next(now).map_or_else(|| "at the next boot".to_owned(), |next| next.strftime("%F %R").to_string());
-            changes.push(Change::new("next_run", None, Some(next.into()), "when cron runs the command")?);
+            let next = job.schedule.next(now).map_or_else(
+                || "at the next boot".to_owned(),
+                |next| next.strftime("%F %R").to_string(),
+            );
+            changes.push(Change::new(
+                "next_run",
+                None,
+                Some(next.into()),
+                "when cron runs the command",
+            )?);
         }
-        changes.extend(state.ignored.as_deref().map(|reason| Change::new("name", None, None, reason)).transpose()?);
+        changes.extend(
+            state
+                .ignored
+                .as_deref()
+                .map(|reason| Change::new("name", None, None, reason))
+                .transpose()?,
+        );
         Ok(changes)
     }
 
@@ -283,7 +352,11 @@ impl StateType for Cron {
         Ok(Outcome::changed())
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         owned_files::recover([&path(&desired.name)], operation)
     }
 }
@@ -296,14 +369,21 @@ mod tests {
     use super::*;
 
     fn backup() -> Declaration {
-        Declaration::new().set("name", "backup").set("schedule", "30  2 * * *").set("command", "/usr/bin/backup +%F")
+        Declaration::new()
+            .set("name", "backup")
+            .set("schedule", "30  2 * * *")
+            .set("command", "/usr/bin/backup +%F")
     }
 
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Cron>();
         let absent = Declaration::new().set("name", "backup").set("ensure", "absent");
-        for declaration in [backup(), backup().set("user", "web").set("environment", json!({ "MAILTO": "" })), absent] {
+        for declaration in [
+            backup(),
+            backup().set("user", "web").set("environment", json!({ "MAILTO": "" })),
+            absent,
+        ] {
             testing::agree::<Cron>(&declaration);
         }
         let invalid = [
@@ -326,6 +406,9 @@ mod tests {
     fn file_has_variables_and_escaped_command() {
         let declaration = backup().set("environment", json!({ "MAILTO": "ops@example.org" }));
         let job = testing::compile::<Cron>(&declaration, testing::any_digest).unwrap().job.unwrap();
-        assert_eq!(job.text(), "MAILTO=\"ops@example.org\"\n30 2 * * * root /usr/bin/backup +\\%F\n");
+        assert_eq!(
+            job.text(),
+            "MAILTO=\"ops@example.org\"\n30 2 * * * root /usr/bin/backup +\\%F\n"
+        );
     }
 }

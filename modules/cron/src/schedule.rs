@@ -16,7 +16,8 @@ const WORDS: [(&str, &str); 8] = [
     ("@hourly", "0 * * * *"),
 ];
 
-const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+const MONTHS: [&str; 12] =
+    ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
 /// Number of days to search for the next run. February 29 can be eight years away.
@@ -43,8 +44,13 @@ impl Schedule {
     }
 
     fn fields(&self) -> Option<Fields> {
-        let text = WORDS.iter().find(|(word, _)| *word == self.0).map_or(self.0.as_str(), |(_, fields)| fields);
-        let [minute, hour, day, month, weekday] = text.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let text = WORDS
+            .iter()
+            .find(|(word, _)| *word == self.0)
+            .map_or(self.0.as_str(), |(_, fields)| fields);
+        let [minute, hour, day, month, weekday] = text.split(' ').collect::<Vec<_>>()[..] else {
+            return None;
+        };
         let weekdays = values(weekday, 0, 7, &WEEKDAYS)?;
         Some(Fields {
             minutes: values(minute, 0, 59, &[])?,
@@ -56,17 +62,23 @@ impl Schedule {
         })
     }
 
-    /// Returns the first time after `now` at which the job runs. `None` for `@reboot`, and for a day that
-    /// does not exist.
+    /// Returns the first time after `now` at which the job runs. `None` for `@reboot`, and for a
+    /// day that does not exist.
     pub fn next(&self, now: DateTime) -> Option<DateTime> {
         let fields = self.fields()?;
         let days = std::iter::successors(Some(now.date()), |date| date.tomorrow().ok());
         let times = || {
             let hours = (0..24).filter(|hour| has(fields.hours, *hour));
-            hours.flat_map(|hour| (0..60).filter(|minute| has(fields.minutes, *minute)).map(move |minute| (hour, minute)))
+            hours.flat_map(|hour| {
+                (0..60)
+                    .filter(|minute| has(fields.minutes, *minute))
+                    .map(move |minute| (hour, minute))
+            })
         };
         days.take(MAX_DAYS).filter(|date| fields.matches(*date)).find_map(|date| {
-            let mut runs = times().filter_map(|(hour, minute)| Some(date.to_datetime(Time::new(hour, minute, 0, 0).ok()?)));
+            let mut runs = times().filter_map(|(hour, minute)| {
+                Some(date.to_datetime(Time::new(hour, minute, 0, 0).ok()?))
+            });
             runs.find(|run| *run > now)
         })
     }
@@ -96,7 +108,8 @@ struct Fields {
     months: u64,
     /// Bit 0 is Sunday.
     weekdays: u64,
-    /// True if at most one of the two fields for days restricts them. Otherwise either one is enough.
+    /// True if at most one of the two fields for days restricts them. Otherwise either one is
+    /// enough.
     is_any_day: bool,
 }
 
@@ -104,7 +117,8 @@ impl Fields {
     fn matches(&self, date: Date) -> bool {
         let day = has(self.days, date.day());
         let weekday = has(self.weekdays, date.weekday().to_sunday_zero_offset());
-        has(self.months, date.month()) && if self.is_any_day { day && weekday } else { day || weekday }
+        has(self.months, date.month())
+            && if self.is_any_day { day && weekday } else { day || weekday }
     }
 }
 
@@ -115,13 +129,18 @@ fn has(values: u64, value: i8) -> bool {
 /// Parses a list of values, ranges and steps, such as `0-30/10,45`.
 fn values(field: &str, least: u32, most: u32, names: &[&str]) -> Option<u64> {
     let value = |text: &str| {
-        let named = names.iter().position(|name| text.eq_ignore_ascii_case(name)).and_then(|at| u32::try_from(at).ok());
-        let number = || text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten();
+        let named = names
+            .iter()
+            .position(|name| text.eq_ignore_ascii_case(name))
+            .and_then(|at| u32::try_from(at).ok());
+        let number =
+            || text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten();
         // Months start at 1, and weekdays at 0.
         named.map(|at| at + least).or_else(number).filter(|value| (least..=most).contains(value))
     };
     field.split(',').try_fold(0, |all, item| {
-        let (range, step) = item.split_once('/').map_or((item, None), |(range, step)| (range, Some(step)));
+        let (range, step) =
+            item.split_once('/').map_or((item, None), |(range, step)| (range, Some(step)));
         let (first, last) = match range.split_once('-') {
             _ if range == "*" => (least, most),
             Some((first, last)) => (value(first)?, value(last)?),
@@ -163,14 +182,29 @@ mod tests {
 
     #[test]
     fn invalid_schedules_are_rejected() {
-        for schedule in
-            ["", "* * * *", "* * * * * *", "60 * * * *", "* 24 * * *", "* * 0 * *", "* * * 13 *", "* * * * 8", "5/2 * * * *"]
-        {
+        for schedule in [
+            "",
+            "* * * *",
+            "* * * * * *",
+            "60 * * * *",
+            "* 24 * * *",
+            "* * 0 * *",
+            "* * * 13 *",
+            "* * * * 8",
+            "5/2 * * * *",
+        ] {
             assert!(Schedule::from_value("schedule", schedule.into()).is_err(), "{schedule:?}");
         }
-        for schedule in
-            ["*/0 * * * *", "5-1 * * * *", "* * L * *", "+1 * * * *", ", * * * *", "@never", "* * * foo *", "1- * * * *"]
-        {
+        for schedule in [
+            "*/0 * * * *",
+            "5-1 * * * *",
+            "* * L * *",
+            "+1 * * * *",
+            ", * * * *",
+            "@never",
+            "* * * foo *",
+            "1- * * * *",
+        ] {
             assert!(Schedule::from_value("schedule", schedule.into()).is_err(), "{schedule:?}");
         }
     }

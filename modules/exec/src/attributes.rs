@@ -19,8 +19,9 @@ pub struct Attributes {
     /// be combined with `command`.
     pub shell: Option<Word>,
     /// Absolute path that the command creates. The command runs only if nothing exists there. If
-    /// the path is still missing afterwards, the resource fails. If the command fails or is interrupted after
-    /// it has made the path, the resource is unresolved until you remove the path, or run `runtime recover --accept`.
+    /// the path is still missing afterwards, the resource fails. If the command fails or is
+    /// interrupted after it has made the path, the resource is unresolved until you remove the
+    /// path, or run `runtime recover --accept`.
     #[attribute(identity, exported)]
     pub creates: Option<AbsolutePath>,
     /// Guard: a program and its arguments. The command runs only if this program exits with code 0.
@@ -30,12 +31,13 @@ pub struct Attributes {
     /// code 0. After the command it must exit with code 0, or the resource fails. The guard runs on
     /// a private copy of the node and changes nothing.
     pub unless: Option<Vec<Word>>,
-    /// Program and arguments that take the command back, in the same environment. `runtime undo` runs it, and so does
-    /// `removed = "delete"` once the resource is no longer declared. Without it, the command cannot be undone. The log of
-    /// the run keeps it with its sensitive values, like an old content.
+    /// Program and arguments that take the command back, in the same environment. `runtime undo`
+    /// runs it, and so does `removed = "delete"` once the resource is no longer declared. Without
+    /// it, the command cannot be undone. The log of the run keeps it with its sensitive values,
+    /// like an old content.
     pub undo: Option<Vec<Word>>,
-    /// `absent` runs `undo` instead, if `creates` or `unless` finds the effect of the command. Without these guards, it
-    /// runs once.
+    /// `absent` runs `undo` instead, if `creates` or `unless` finds the effect of the command.
+    /// Without these guards, it runs once.
     #[attribute(ensure)]
     pub ensure: Presence,
     /// Absolute paths of local sockets, or of directories with sockets, that `only_if` and `unless`
@@ -51,7 +53,8 @@ pub struct Attributes {
     /// `refresh_only`.
     #[attribute(default = false)]
     pub always: bool,
-    /// If true, other commands may run at the same time. Otherwise an apply runs one at a time, each with its guards.
+    /// If true, other commands may run at the same time. Otherwise an apply runs one at a time,
+    /// each with its guards.
     #[attribute(identity, default = false)]
     pub parallel: bool,
     /// Exit codes that count as success. Default: `[0]`.
@@ -104,9 +107,19 @@ pub fn capabilities() -> Vec<Capability> {
     vec![
         Capability::new("processes", "run", "*", "to run the declared command"),
         Capability::new("processes", "query", "*", "to run guards, which cannot change the node"),
-        Capability::new("processes", "connect", "*", "to let guards connect to the declared `sockets`"),
+        Capability::new(
+            "processes",
+            "connect",
+            "*",
+            "to let guards connect to the declared `sockets`",
+        ),
         Capability::new("files", "read", "/**", "to check if the path in `creates` exists"),
-        Capability::new("accounts", "read", "*", "to look up the numeric ids of `user` and `group`"),
+        Capability::new(
+            "accounts",
+            "read",
+            "*",
+            "to look up the numeric ids of `user` and `group`",
+        ),
     ]
 }
 

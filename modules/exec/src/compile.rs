@@ -19,7 +19,8 @@ pub fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
 
 /// Returns the declared sockets, sorted and without duplicates.
 fn sockets(parameters: &Parameters) -> DefinitionResult<Vec<String>> {
-    let sockets = Attributes::sockets(parameters)?.unwrap_or_default().into_iter().map(|path| path.0);
+    let sockets =
+        Attributes::sockets(parameters)?.unwrap_or_default().into_iter().map(|path| path.0);
     Ok(sockets.collect::<BTreeSet<_>>().into_iter().collect())
 }
 
@@ -74,7 +75,11 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
 }
 
 fn one_of(both: bool) -> Diagnostic {
-    let message = if both { "`shell` cannot be combined with `command`" } else { "`command` or `shell` is required" };
+    let message = if both {
+        "`shell` cannot be combined with `command`"
+    } else {
+        "`command` or `shell` is required"
+    };
     Diagnostic::at(if both { "shell" } else { "command" }, message)
         .hint("set `command` to a list of the program and its arguments, or `shell` to a command line for `/bin/sh -c`")
 }
@@ -106,7 +111,9 @@ mod tests {
     use crate::{Desired, Exec};
 
     fn exec() -> Declaration {
-        Declaration::new().set("command", json!(["/usr/bin/make", "all"])).set("creates", "/srv/made")
+        Declaration::new()
+            .set("command", json!(["/usr/bin/make", "all"]))
+            .set("creates", "/srv/made")
     }
 
     fn refusal(declaration: &Declaration) -> Diagnostic {
@@ -141,9 +148,13 @@ mod tests {
             .set("show_output", "never");
         testing::agree::<Exec>(&full);
         assert_eq!(compiled(&full).codes(), [0, 3]);
-        testing::agree::<Exec>(&Declaration::new().set("shell", "a | b > c").set("refresh_only", true));
+        testing::agree::<Exec>(
+            &Declaration::new().set("shell", "a | b > c").set("refresh_only", true),
+        );
         testing::agree::<Exec>(&Declaration::new().set("shell", "date").set("always", true));
-        testing::agree::<Exec>(&Declaration::new().set("shell", "date").set("always", true).set("changed_if", false));
+        testing::agree::<Exec>(
+            &Declaration::new().set("shell", "date").set("always", true).set("changed_if", false),
+        );
     }
 
     #[test]
@@ -157,7 +168,8 @@ mod tests {
 
     #[test]
     fn single_argument_can_be_sensitive() {
-        let declaration = exec().set("command", json!(["/bin/login", {"$secret": "exec.a/command/1"}]));
+        let declaration =
+            exec().set("command", json!(["/bin/login", {"$secret": "exec.a/command/1"}]));
         assert_eq!(crate::word::line(&compiled(&declaration).command), "/bin/login (sensitive)");
         let invalid = exec().set("command", json!([{"$secret": "exec.a/command/0"}]));
         assert_eq!(refusal(&invalid).attribute.as_deref(), Some("command"));
@@ -170,8 +182,14 @@ mod tests {
         assert_eq!(diagnostic.message, "no attribute defines when the command runs");
         assert!(diagnostic.hint.unwrap().contains("always = true"));
         assert_eq!(refusal(&exec().set("always", true)).attribute.as_deref(), Some("always"));
-        assert_eq!(refusal(&bare().set("always", true).set("refresh_only", true)).attribute.as_deref(), Some("always"));
-        assert!(Exec::compile(&exec().set("refresh_only", true).parameters()).is_ok(), "a guard counts for a refresh too");
+        assert_eq!(
+            refusal(&bare().set("always", true).set("refresh_only", true)).attribute.as_deref(),
+            Some("always")
+        );
+        assert!(
+            Exec::compile(&exec().set("refresh_only", true).parameters()).is_ok(),
+            "a guard counts for a refresh too"
+        );
     }
 
     #[test]
@@ -190,7 +208,10 @@ mod tests {
             (exec().set("returns", json!([256])), "returns"),
             (exec().set("failed_if", ""), "failed_if"),
             (exec().set("failed_if", "ERROR").set("sensitive", true), "failed_if"),
-            (exec().set("failed_if", "ERROR").set("stdin", json!({"$secret": "exec.a/stdin"})), "failed_if"),
+            (
+                exec().set("failed_if", "ERROR").set("stdin", json!({"$secret": "exec.a/stdin"})),
+                "failed_if",
+            ),
             (exec().set("changed_if", ""), "changed_if"),
             (exec().set("changed_if", true), "changed_if"),
             (exec().set("changed_if", "updated").set("sensitive", true), "changed_if"),

@@ -133,8 +133,11 @@ impl Desired {
 /// restricts it further by program and arguments.
 pub fn footprint(creates: Option<&str>, sockets: &[String], parallel: bool) -> Footprint {
     let qualifier = parallel.then(|| "parallel".to_owned());
-    let footprint = Footprint::empty().effect(Effect { qualifier, ..Effect::program("*", &["query", "run"]) });
-    let footprint = sockets.iter().fold(footprint, |footprint, socket| footprint.effect(Effect::program(socket, &["connect"])));
+    let footprint =
+        Footprint::empty().effect(Effect { qualifier, ..Effect::program("*", &["query", "run"]) });
+    let footprint = sockets.iter().fold(footprint, |footprint, socket| {
+        footprint.effect(Effect::program(socket, &["connect"]))
+    });
     match creates {
         Some(path) => footprint.effect(Effect::read_path(path)).affects(path),
         None => footprint,

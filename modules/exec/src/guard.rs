@@ -45,11 +45,13 @@ pub fn need(desired: &Desired, ids: Ids) -> NodeResult<RunDecision> {
     {
         return Ok(RunDecision::Not);
     }
-    let unless = desired.unless.as_ref().map(|words| ask("unless", words, desired, ids)).transpose()?;
+    let unless =
+        desired.unless.as_ref().map(|words| ask("unless", words, desired, ids)).transpose()?;
     if let Some(decided) = by_unless(unless.as_ref()) {
         return Ok(decided);
     }
-    let only_if = desired.only_if.as_ref().map(|words| ask("only_if", words, desired, ids)).transpose()?;
+    let only_if =
+        desired.only_if.as_ref().map(|words| ask("only_if", words, desired, ids)).transpose()?;
     Ok(decide(desired, unless, only_if))
 }
 
@@ -62,7 +64,11 @@ fn by_unless(unless: Option<&GuardResult>) -> Option<RunDecision> {
     }
 }
 
-fn decide(desired: &Desired, unless: Option<GuardResult>, only_if: Option<GuardResult>) -> RunDecision {
+fn decide(
+    desired: &Desired,
+    unless: Option<GuardResult>,
+    only_if: Option<GuardResult>,
+) -> RunDecision {
     let mut reasons = Vec::new();
     if let Some(path) = &desired.creates {
         reasons.push(format!("`{path}` does not exist"));
@@ -110,8 +116,11 @@ fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResu
                 || (desired.show_output == ShowOutput::OnFailure
                     && finished.status != Status::Exited(0)
                     && !finished.stderr.is_empty());
-            for line in
-                finished.last_words(1_000).iter().filter(|_| logs_output && !desired.sensitive).flat_map(|text| text.lines())
+            for line in finished
+                .last_words(1_000)
+                .iter()
+                .filter(|_| logs_output && !desired.sensitive)
+                .flat_map(|text| text.lines())
             {
                 log::info(&format!("`{attribute}`: {line}"));
             }
@@ -128,9 +137,11 @@ fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResu
 
 fn answer(attribute: &str, finished: &Finished) -> NodeResult<GuardResult> {
     match finished.status {
-        Status::Exited(_) if finished.has_listed_processes() => Ok(GuardResult::Unanswered(format!(
-            "the guard `{attribute}` cannot see the processes of the node: ask `systemctl`, or test a file"
-        ))),
+        Status::Exited(_) if finished.has_listed_processes() => {
+            Ok(GuardResult::Unanswered(format!(
+                "the guard `{attribute}` cannot see the processes of the node: ask `systemctl`, or test a file"
+            )))
+        }
         Status::Exited(0) => Ok(GuardResult::Holds),
         Status::Exited(_) if !finished.blocked.is_empty() => {
             Ok(GuardResult::Unanswered(unreachable(attribute, &finished.blocked)))
@@ -145,8 +156,11 @@ fn answer(attribute: &str, finished: &Finished) -> NodeResult<GuardResult> {
 
 /// Names the sockets that a guard could not reach. It may have failed for this reason alone.
 fn unreachable(attribute: &str, blocked: &[String]) -> String {
-    let list = |sockets: &[&String]| sockets.iter().map(|socket| format!("\"{socket}\"")).collect::<Vec<_>>().join(", ");
-    let (local, remote): (Vec<_>, Vec<_>) = blocked.iter().partition(|socket| socket.starts_with('/'));
+    let list = |sockets: &[&String]| {
+        sockets.iter().map(|socket| format!("\"{socket}\"")).collect::<Vec<_>>().join(", ")
+    };
+    let (local, remote): (Vec<_>, Vec<_>) =
+        blocked.iter().partition(|socket| socket.starts_with('/'));
     match local.as_slice() {
         [] => format!(
             "the guard `{attribute}` cannot connect to {}, because guards have no network access: use a local socket",
@@ -168,8 +182,11 @@ mod tests {
     use crate::Exec;
 
     fn desired() -> Desired {
-        let declaration =
-            Declaration::new().set("shell", "x").set("creates", "/a").set("unless", json!(["/u"])).set("only_if", json!(["/o"]));
+        let declaration = Declaration::new()
+            .set("shell", "x")
+            .set("creates", "/a")
+            .set("unless", json!(["/u"]))
+            .set("only_if", json!(["/o"]));
         testing::compile::<Exec>(&declaration, testing::any_digest).unwrap()
     }
 
@@ -189,17 +206,26 @@ mod tests {
         assert_eq!(by_unless(Some(&GuardResult::Holds)), Some(RunDecision::Not));
         assert_eq!(decide(&desired(), Some(no()), Some(no())), RunDecision::Not);
         let bare = Desired { creates: None, ..desired() };
-        assert_eq!(decide(&bare, None, None), RunDecision::Run { reason: "`always` is true".into(), incomplete: None });
+        assert_eq!(
+            decide(&bare, None, None),
+            RunDecision::Run { reason: "`always` is true".into(), incomplete: None }
+        );
     }
 
     #[test]
     fn unanswered_guard_makes_need_unknown() {
         let missing = || GuardResult::Missing("`/o` does not exist".into());
         let unknown = "`only_if` cannot be evaluated: `/o` does not exist";
-        assert_eq!(decide(&desired(), Some(no()), Some(missing())), RunDecision::Unknown(unknown.into()));
+        assert_eq!(
+            decide(&desired(), Some(no()), Some(missing())),
+            RunDecision::Unknown(unknown.into())
+        );
         let unsupported = GuardResult::Unanswered("no".into());
         assert_eq!(by_unless(Some(&unsupported)), Some(RunDecision::Unknown("no".into())));
         assert_eq!(decide(&desired(), None, Some(unsupported)), RunDecision::Unknown("no".into()));
-        assert!(matches!(decide(&desired(), Some(missing()), None), RunDecision::Run { incomplete: Some(_), .. }));
+        assert!(matches!(
+            decide(&desired(), Some(missing()), None),
+            RunDecision::Run { incomplete: Some(_), .. }
+        ));
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! Each declaration says when its command runs: by a guard (`creates`, `unless`, `only_if`), by
 //! `refresh_only` or by `always`. Guards run as queries, which cannot change the node, so a plan
-//! evaluates them too. Unsupported on purpose: a search path for the program, and an implicit shell.
+//! evaluates them too. Unsupported on purpose: a search path for the program, and an implicit
+//! shell.
 
 mod attributes;
 
@@ -25,8 +26,9 @@ mod work;
 
 pub use desired::Desired;
 use runtime_sdk::{
-    Capability, CheckResult, Compiled, Context, Definition, DefinitionResult, Footprint, InterruptedOperation, NodeResult,
-    Outcome, Output, Parameters, Presence, ResourceType, Semantics, TestedState, Verification,
+    Capability, CheckResult, Compiled, Context, Definition, DefinitionResult, Footprint,
+    InterruptedOperation, NodeResult, Outcome, Output, Parameters, Presence, ResourceType,
+    Semantics, TestedState, Verification,
 };
 
 pub struct Exec;
@@ -77,11 +79,20 @@ impl ResourceType for Exec {
         }
     }
 
-    fn apply(desired: &Desired, work: &work::Work, _context: &Context) -> NodeResult<(Outcome, work::Applied)> {
+    fn apply(
+        desired: &Desired,
+        work: &work::Work,
+        _context: &Context,
+    ) -> NodeResult<(Outcome, work::Applied)> {
         work::apply(&undo::effective(desired), work)
     }
 
-    fn verify(desired: &Desired, _work: &work::Work, applied: &work::Applied, _context: &Context) -> NodeResult<Verification> {
+    fn verify(
+        desired: &Desired,
+        _work: &work::Work,
+        applied: &work::Applied,
+        _context: &Context,
+    ) -> NodeResult<Verification> {
         match desired.ensure {
             Presence::Present => work::verify(desired, applied),
             Presence::Absent => undo::verify(desired, applied),
@@ -92,7 +103,11 @@ impl ResourceType for Exec {
         work::refresh(desired)
     }
 
-    fn recover(desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        _operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         work::recover(&undo::effective(desired))
     }
 }

@@ -46,7 +46,9 @@ impl Ids {
 
 pub fn command(desired: &Desired, ids: Ids) -> Command {
     let command = match desired.shell {
-        true => desired.command.iter().fold(Command::new(SHELL).argument("-c"), |command, word| command.argument(word.text())),
+        true => desired.command.iter().fold(Command::new(SHELL).argument("-c"), |command, word| {
+            command.argument(word.text())
+        }),
         false => of_words(&desired.command),
     };
     Command {
@@ -60,13 +62,21 @@ pub fn command(desired: &Desired, ids: Ids) -> Command {
 /// Returns a guard as a command. It runs in the same environment as the command, but without its
 /// input.
 pub fn guard(words: &[Word], desired: &Desired, ids: Ids) -> Command {
-    Command { timeout_ms: Some(GUARD_MS), sockets: desired.sockets.clone(), ..surrounded(of_words(words), desired, ids) }
+    Command {
+        timeout_ms: Some(GUARD_MS),
+        sockets: desired.sockets.clone(),
+        ..surrounded(of_words(words), desired, ids)
+    }
 }
 
 /// Returns the command that takes the change back, if there is one.
 pub fn undo(desired: &Desired, ids: Ids) -> Option<Command> {
     let command = surrounded(of_words(desired.undo.as_ref()?), desired, ids);
-    Some(Command { timeout_ms: Some(u64::from(desired.timeout) * 1000), withhold: desired.sensitive, ..command })
+    Some(Command {
+        timeout_ms: Some(u64::from(desired.timeout) * 1000),
+        withhold: desired.sensitive,
+        ..command
+    })
 }
 
 /// Returns the command, its guards and its undo, for policy.
@@ -81,14 +91,23 @@ pub fn declared(desired: &Desired) -> Vec<Program> {
         })
     };
     let programs = guards.chain([Program::new(true, &command(desired, nobody))]);
-    let programs = programs.chain(undo(desired, nobody).map(|command| Program::new(true, &command)));
-    programs.map(|program| Program { user: name(&desired.user), group: name(&desired.group), ..program }).collect()
+    let programs =
+        programs.chain(undo(desired, nobody).map(|command| Program::new(true, &command)));
+    programs
+        .map(|program| Program {
+            user: name(&desired.user),
+            group: name(&desired.group),
+            ..program
+        })
+        .collect()
 }
 
 /// Explains why a program did not start, as the end of a sentence.
 pub fn not_started(program: &str, error: &HostError) -> String {
     match error {
-        HostError::NotFound => format!("`{program}` or the interpreter in its first line does not exist"),
+        HostError::NotFound => {
+            format!("`{program}` or the interpreter in its first line does not exist")
+        }
         // The host's text already names the problem: the working directory.
         HostError::WrongKind(text) => text.clone(),
         other => runtime_sdk::node::explain(other),
@@ -106,7 +125,9 @@ fn surrounded(command: Command, desired: &Desired, ids: Ids) -> Command {
         true => command,
         false => command.variable("PATH", PATH),
     };
-    let command = desired.variables().fold(command, |command, (name, value)| command.variable(name, value.text()));
+    let command = desired
+        .variables()
+        .fold(command, |command, (name, value)| command.variable(name, value.text()));
     Command {
         directory: desired.directory.clone(),
         user: ids.user,
@@ -134,8 +155,14 @@ mod tests {
 
     #[test]
     fn arguments_are_passed_literally() {
-        let direct = command(&desired(Declaration::new().set("command", json!(["/bin/echo", "$HOME *"]))), NOBODY);
-        assert_eq!((direct.program.as_str(), direct.arguments), ("/bin/echo", vec![Text::Plain("$HOME *".into())]));
+        let direct = command(
+            &desired(Declaration::new().set("command", json!(["/bin/echo", "$HOME *"]))),
+            NOBODY,
+        );
+        assert_eq!(
+            (direct.program.as_str(), direct.arguments),
+            ("/bin/echo", vec![Text::Plain("$HOME *".into())])
+        );
         let shell = command(&desired(Declaration::new().set("shell", "echo $HOME")), NOBODY);
         assert_eq!(shell.program, "/bin/sh");
         assert_eq!(shell.arguments, [Text::Plain("-c".into()), Text::Plain("echo $HOME".into())]);
@@ -143,9 +170,19 @@ mod tests {
 
     #[test]
     fn path_variable_has_default() {
-        let variables = |declaration: Declaration| command(&desired(declaration.set("shell", "x")), NOBODY).environment;
+        let variables = |declaration: Declaration| {
+            command(&desired(declaration.set("shell", "x")), NOBODY).environment
+        };
         assert_eq!(variables(Declaration::new()), [("PATH".to_owned(), Text::Plain(PATH.into()))]);
-        let own = variables(Declaration::new().set("environment", json!({"A": {"$secret": "s"}, "PATH": "/x"})));
-        assert_eq!(own, [("A".to_owned(), Text::Secret("s".into())), ("PATH".to_owned(), Text::Plain("/x".into()))]);
+        let own = variables(
+            Declaration::new().set("environment", json!({"A": {"$secret": "s"}, "PATH": "/x"})),
+        );
+        assert_eq!(
+            own,
+            [
+                ("A".to_owned(), Text::Secret("s".into())),
+                ("PATH".to_owned(), Text::Plain("/x".into()))
+            ]
+        );
     }
 }

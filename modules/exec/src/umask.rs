@@ -12,7 +12,8 @@ pub struct Umask(pub u32);
 
 impl Umask {
     fn parse(text: &str) -> Option<Self> {
-        let is_octal = (1..=4).contains(&text.len()) && text.bytes().all(|digit| (b'0'..=b'7').contains(&digit));
+        let is_octal = (1..=4).contains(&text.len())
+            && text.bytes().all(|digit| (b'0'..=b'7').contains(&digit));
         u32::from_str_radix(text, 8).ok().filter(|bits| is_octal && *bits <= 0o777).map(Self)
     }
 }
@@ -67,6 +68,9 @@ mod tests {
         for wrong in ["", "8", "1000", "00022", "u=rwx", "+22"] {
             assert!(Umask::from_value("umask", json!(wrong)).is_err(), "{wrong}");
         }
-        assert!(serde_json::from_value::<Umask>(json!("22")).is_err(), "a desired state has one spelling");
+        assert!(
+            serde_json::from_value::<Umask>(json!("22")).is_err(),
+            "a desired state has one spelling"
+        );
     }
 }

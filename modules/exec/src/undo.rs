@@ -1,6 +1,8 @@
 //! `ensure = "absent"`: runs `undo` in place of the command.
 
-use runtime_sdk::{Action, Change, CheckResult, Needed, NodeResult, Presence, Prior, Reading, Verification, json};
+use runtime_sdk::{
+    Action, Change, CheckResult, Needed, NodeResult, Presence, Prior, Reading, Verification, json,
+};
 
 use crate::desired::Desired;
 use crate::guard::{self, RunDecision};
@@ -33,12 +35,17 @@ fn need(desired: &Desired, ids: Ids) -> NodeResult<Option<RunDecision>> {
     has_guard.then(|| guard::need(&Desired { only_if: None, ..desired.clone() }, ids)).transpose()
 }
 
-/// Checks whether `undo` is needed. Without a guard, it runs once after a run that has declared the command.
+/// Checks whether `undo` is needed. Without a guard, it runs once after a run that has declared the
+/// command.
 pub fn check(desired: &Desired, prior: Option<&Prior>) -> NodeResult<CheckResult<Work>> {
     let Some(ids) = Ids::find(desired)? else {
-        return Ok(CheckResult::CannotPlan("the user or group of `undo` does not exist".to_owned()));
+        return Ok(CheckResult::CannotPlan(
+            "the user or group of `undo` does not exist".to_owned(),
+        ));
     };
-    let was_present = |prior: &Prior| json::parse::<Desired>(&prior.inputs).is_ok_and(|last| last.ensure == Presence::Present);
+    let was_present = |prior: &Prior| {
+        json::parse::<Desired>(&prior.inputs).is_ok_and(|last| last.ensure == Presence::Present)
+    };
     let is_in_effect = match need(desired, ids)? {
         None => prior.is_some_and(was_present),
         Some(RunDecision::Unknown(why) | RunDecision::Run { incomplete: Some(why), .. }) => {

@@ -18,9 +18,11 @@ const MOST: Duration = Duration::from_secs(24 * 60 * 60);
 /// Checks a complete desired state and returns its semantics.
 pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     check(desired)?;
-    let mut semantics =
-        Semantics::new(footprint(desired.creates.as_deref(), &desired.sockets, desired.parallel), longest(desired))
-            .capability("processes.run");
+    let mut semantics = Semantics::new(
+        footprint(desired.creates.as_deref(), &desired.sockets, desired.parallel),
+        longest(desired),
+    )
+    .capability("processes.run");
     if desired.only_if.is_some() || desired.unless.is_some() {
         semantics = semantics.capability("processes.query");
     }
@@ -34,7 +36,10 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if desired.creates.is_some() {
         semantics = semantics.capability("files.read");
     }
-    if [&desired.user, &desired.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_)))) {
+    if [&desired.user, &desired.group]
+        .into_iter()
+        .any(|account| matches!(account, Some(Principal::Name(_))))
+    {
         semantics = semantics.capability("accounts.read");
     }
     for program in program::declared(&undo::effective(desired)) {
@@ -53,7 +58,9 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
             .hint("name the command that takes this one back")
             .into());
     }
-    for (attribute, guard) in [("only_if", &desired.only_if), ("unless", &desired.unless), ("undo", &desired.undo)] {
+    for (attribute, guard) in
+        [("only_if", &desired.only_if), ("unless", &desired.unless), ("undo", &desired.undo)]
+    {
         if let Some(guard) = guard {
             check_program(attribute, guard)?;
         }
@@ -63,10 +70,17 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
             path::check(path).map_err(|error| error.at(attribute))?;
         }
     }
-    if desired.creates.as_ref().is_some_and(|path| matches!(path.split('/').nth(1), Some("dev" | "proc" | "sys"))) {
-        return Err(Diagnostic::at("creates", "`creates` cannot be a path in `/dev`, `/proc` or `/sys`")
-            .hint("write `unless = [\"/usr/bin/test\", \"-e\", PATH]`")
-            .into());
+    if desired
+        .creates
+        .as_ref()
+        .is_some_and(|path| matches!(path.split('/').nth(1), Some("dev" | "proc" | "sys")))
+    {
+        return Err(Diagnostic::at(
+            "creates",
+            "`creates` cannot be a path in `/dev`, `/proc` or `/sys`",
+        )
+        .hint("write `unless = [\"/usr/bin/test\", \"-e\", PATH]`")
+        .into());
     }
     check_sockets(desired)?;
     check_when(desired)?;
@@ -81,7 +95,11 @@ fn check_command(desired: &Desired) -> DefinitionResult<()> {
         return check_program("command", &desired.command);
     }
     match desired.command.as_slice() {
-        [word] if word.plain().is_none_or(|text| !text.trim().is_empty() && !text.contains('\0')) => Ok(()),
+        [word]
+            if word.plain().is_none_or(|text| !text.trim().is_empty() && !text.contains('\0')) =>
+        {
+            Ok(())
+        }
         _ => Err(Diagnostic::at("shell", "`shell` is empty, or contains a NUL character").into()),
     }
 }
@@ -89,15 +107,20 @@ fn check_command(desired: &Desired) -> DefinitionResult<()> {
 fn check_program(attribute: &str, words: &[Word]) -> DefinitionResult<()> {
     let program = words.first().and_then(Word::plain);
     let Some(program) = program else {
-        return Err(Diagnostic::at(attribute, format!("`{attribute}` is empty, or its program is sensitive"))
-            .hint("list the absolute path of a program, which cannot be sensitive, and its arguments")
-            .into());
+        return Err(Diagnostic::at(
+            attribute,
+            format!("`{attribute}` is empty, or its program is sensitive"),
+        )
+        .hint("list the absolute path of a program, which cannot be sensitive, and its arguments")
+        .into());
     };
     path::check(program).map_err(|error| error.at(attribute))?;
     if program == "/" || words.iter().filter_map(Word::plain).any(|word| word.contains('\0')) {
-        return Err(
-            Diagnostic::at(attribute, format!("`{attribute}` contains an invalid program path or a NUL character")).into()
-        );
+        return Err(Diagnostic::at(
+            attribute,
+            format!("`{attribute}` contains an invalid program path or a NUL character"),
+        )
+        .into());
     }
     Ok(())
 }
@@ -107,16 +130,20 @@ fn check_sockets(desired: &Desired) -> DefinitionResult<()> {
         path::check(socket).map_err(|error| error.at("sockets"))?;
     }
     if !desired.sockets.is_empty() && desired.only_if.is_none() && desired.unless.is_none() {
-        return Err(Diagnostic::at("sockets", "`sockets` has no effect without `unless` or `only_if`")
-            .hint("remove `sockets`: the command itself can connect to any socket")
-            .into());
+        return Err(Diagnostic::at(
+            "sockets",
+            "`sockets` has no effect without `unless` or `only_if`",
+        )
+        .hint("remove `sockets`: the command itself can connect to any socket")
+        .into());
     }
     Ok(())
 }
 
 /// Checks that the command has a trigger: either `always`, or guards and `refresh_only`.
 fn check_when(desired: &Desired) -> DefinitionResult<()> {
-    let has_guard = desired.creates.is_some() || desired.only_if.is_some() || desired.unless.is_some();
+    let has_guard =
+        desired.creates.is_some() || desired.only_if.is_some() || desired.unless.is_some();
     match (desired.always, has_guard || desired.refresh_only) {
         (true, true) => Err(Diagnostic::at("always", "`always` cannot be combined with a guard or `refresh_only`")
             .hint("remove `always`, or the guards and `refresh_only`")
@@ -155,12 +182,15 @@ fn check_output_conditions(desired: &Desired) -> DefinitionResult<()> {
     let changed_if = match &desired.changed_if {
         Some(ChangedIf::Always(true)) => {
             let error = Diagnostic::at("changed_if", "`changed_if` is text or `false`, not `true`");
-            return Err(error.hint("remove `changed_if`: a command that ran counts as a change").into());
+            return Err(error
+                .hint("remove `changed_if`: a command that ran counts as a change")
+                .into());
         }
         Some(ChangedIf::Prints(text)) => Some(text),
         Some(ChangedIf::Always(false)) | None => None,
     };
-    for (attribute, text) in [("failed_if", desired.failed_if.as_ref()), ("changed_if", changed_if)] {
+    for (attribute, text) in [("failed_if", desired.failed_if.as_ref()), ("changed_if", changed_if)]
+    {
         if let Some(text) = text {
             check_output_condition(desired, attribute, text)?;
         }
@@ -173,9 +203,15 @@ fn check_output_condition(desired: &Desired, attribute: &str, text: &str) -> Def
         return Err(Diagnostic::at(attribute, format!("`{attribute}` is empty")).into());
     }
     let variables = desired.variables().map(|(_, value)| value);
-    let is_sensitive = desired.command.iter().chain(variables).chain(&desired.stdin).any(|word| word.plain().is_none());
+    let is_sensitive = desired
+        .command
+        .iter()
+        .chain(variables)
+        .chain(&desired.stdin)
+        .any(|word| word.plain().is_none());
     if is_sensitive || desired.sensitive {
-        let message = format!("the output of the command is sensitive, so `{attribute}` cannot read it");
+        let message =
+            format!("the output of the command is sensitive, so `{attribute}` cannot read it");
         let error = Diagnostic::at(attribute, message);
         return Err(error.hint("let the command exit with another code, and set `returns`").into());
     }
@@ -191,7 +227,9 @@ fn check_numbers(desired: &Desired) -> DefinitionResult<()> {
     }
     for (attribute, number) in [("tries", desired.tries), ("timeout", desired.timeout)] {
         if number == 0 {
-            return Err(Diagnostic::at(attribute, format!("`{attribute}` must be at least 1")).into());
+            return Err(
+                Diagnostic::at(attribute, format!("`{attribute}` must be at least 1")).into()
+            );
         }
     }
     if longest(desired) > MOST {
@@ -204,8 +242,10 @@ fn check_numbers(desired: &Desired) -> DefinitionResult<()> {
 
 /// Returns the maximum duration of all attempts, with the extra time for guards.
 fn longest(desired: &Desired) -> Duration {
-    let (tries, sleep, timeout) = (u64::from(desired.tries), u64::from(desired.try_sleep), u64::from(desired.timeout));
-    let seconds = tries.saturating_mul(timeout).saturating_add(tries.saturating_sub(1).saturating_mul(sleep));
+    let (tries, sleep, timeout) =
+        (u64::from(desired.tries), u64::from(desired.try_sleep), u64::from(desired.timeout));
+    let seconds =
+        tries.saturating_mul(timeout).saturating_add(tries.saturating_sub(1).saturating_mul(sleep));
     Duration::from_secs(seconds).saturating_add(BESIDE)
 }
 
@@ -232,10 +272,16 @@ mod tests {
         assert_eq!(semantics.capabilities, ["processes.run"]);
         assert_eq!(semantics.timeout_ms, (2 * 300 + 10 + 120) * 1000);
         assert!(!semantics.only_refreshed);
-        let refreshed =
-            STATE.replace("\"always\":true", "\"always\":false").replace("\"refresh_only\":false", "\"refresh_only\":true");
+        let refreshed = STATE
+            .replace("\"always\":true", "\"always\":false")
+            .replace("\"refresh_only\":false", "\"refresh_only\":true");
         assert!(validate(&refreshed).unwrap().only_refreshed);
-        assert!(semantics.accepts_refresh && !semantics.sensitive && semantics.assets.is_empty() && semantics.claims.is_empty());
+        assert!(
+            semantics.accepts_refresh
+                && !semantics.sensitive
+                && semantics.assets.is_empty()
+                && semantics.claims.is_empty()
+        );
     }
 
     #[test]

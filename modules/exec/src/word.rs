@@ -39,7 +39,9 @@ impl Word {
 /// Quotes the text as a shell would expect it. A sensitive text is shown as `(sensitive)`.
 impl fmt::Display for Word {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-=:,@%+".contains(&byte));
+        let plain = |text: &str| {
+            text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-=:,@%+".contains(&byte))
+        };
         match self.plain() {
             None => f.write_str("(sensitive)"),
             Some(text) if !text.is_empty() && plain(text) => f.write_str(text),
@@ -61,7 +63,8 @@ mod tests {
 
     #[test]
     fn line_hides_only_sensitive_words() {
-        let words: Vec<Word> = Vec::from_value("command", json!(["a b", {"$secret": "s"}, "it's", ""])).unwrap();
+        let words: Vec<Word> =
+            Vec::from_value("command", json!(["a b", {"$secret": "s"}, "it's", ""])).unwrap();
         assert_eq!(line(&words), r"'a b' (sensitive) 'it'\''s' ''");
         assert!(!Vec::<Word>::is_sensitive(), "or none could be shown");
         assert!(Vec::<Word>::from_value("command", json!({"$secret": "s"})).is_err());

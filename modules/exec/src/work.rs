@@ -3,8 +3,8 @@
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::{self, Finished, Status};
 use runtime_sdk::{
-    Action, Change, CheckResult, Diagnostic, EffectClass, Failure, HostError, LifecycleError, Needed, NodeResult, Outcome,
-    Presence, Progress, Reading, Verification, log,
+    Action, Change, CheckResult, Diagnostic, EffectClass, Failure, HostError, LifecycleError,
+    Needed, NodeResult, Outcome, Presence, Progress, Reading, Verification, log,
 };
 use serde_json::{Value, json};
 
@@ -17,7 +17,8 @@ use crate::word;
 const LAST_WORDS: usize = 1_000;
 
 /// Advice for a command that has failed after it made the path in `creates`.
-const WAY_OUT: &str = "remove it to run the command again, or keep it with `runtime recover --accept ADDRESS`";
+const WAY_OUT: &str =
+    "remove it to run the command again, or keep it with `runtime recover --accept ADDRESS`";
 
 /// Data that `check` passes to `apply`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +36,9 @@ pub struct Applied {
 /// Checks whether the command is needed.
 pub fn check(desired: &Desired, follows_failure: bool) -> NodeResult<CheckResult<Work>> {
     if follows_failure && let Some(path) = leftover(desired)? {
-        return Ok(CheckResult::CannotPlan(format!("the command failed, and has left `{path}`: {WAY_OUT}")));
+        return Ok(CheckResult::CannotPlan(format!(
+            "the command failed, and has left `{path}`: {WAY_OUT}"
+        )));
     }
     let Some(ids) = Ids::find(desired)? else { return nobody_yet(desired) };
     if !desired.sockets.is_empty() {
@@ -43,10 +46,15 @@ pub fn check(desired: &Desired, follows_failure: bool) -> NodeResult<CheckResult
     }
     let need = guard::need(desired, ids)?;
     if desired.refresh_only {
-        return Ok(CheckResult::InSync(Reading { refreshable: need != RunDecision::Not, ..Reading::default() }));
+        return Ok(CheckResult::InSync(Reading {
+            refreshable: need != RunDecision::Not,
+            ..Reading::default()
+        }));
     }
     Ok(match need {
-        RunDecision::Not => CheckResult::InSync(Reading { observed: observed(desired), ..Reading::default() }),
+        RunDecision::Not => {
+            CheckResult::InSync(Reading { observed: observed(desired), ..Reading::default() })
+        }
         RunDecision::Unknown(why) => CheckResult::CannotPlan(why),
         RunDecision::Run { reason, incomplete } => CheckResult::NeedsApply(Needed {
             incomplete_preview: incomplete,
@@ -62,16 +70,23 @@ fn nobody_yet(desired: &Desired) -> NodeResult<CheckResult<Work>> {
     if desired.refresh_only {
         return Ok(CheckResult::InSync(Reading { refreshable: true, ..Reading::default() }));
     }
-    let reason = "the user or group does not exist on the node yet; another resource must create it first".to_owned();
-    let mut needed = Needed::new(Action::Update, vec![change(desired, reason)?], Work { ids: None });
+    let reason =
+        "the user or group does not exist on the node yet; another resource must create it first"
+            .to_owned();
+    let mut needed =
+        Needed::new(Action::Update, vec![change(desired, reason)?], Work { ids: None });
     needed.handles_refresh = true;
-    needed.incomplete_preview = Some("the guards can be evaluated only when the user and group exist".to_owned());
+    needed.incomplete_preview =
+        Some("the guards can be evaluated only when the user and group exist".to_owned());
     Ok(CheckResult::NeedsApply(needed))
 }
 
 fn change(desired: &Desired, reason: String) -> NodeResult<Change> {
     let (attribute, line) = match desired.shell {
-        true => ("shell", desired.command.first().and_then(word::Word::plain).unwrap_or("(sensitive)").to_owned()),
+        true => (
+            "shell",
+            desired.command.first().and_then(word::Word::plain).unwrap_or("(sensitive)").to_owned(),
+        ),
         false => ("command", word::line(&desired.command)),
     };
     Change::new(attribute, None, Some(Value::String(line)), reason)
@@ -96,7 +111,9 @@ pub fn refresh(desired: &Desired) -> NodeResult<Outcome> {
     match guard::need(desired, ids)? {
         RunDecision::Run { .. } => outcome(desired, &run(desired, ids)?),
         RunDecision::Not => Ok(Outcome { executed: false, ..Outcome::changed() }),
-        RunDecision::Unknown(why) => Err(unchanged(Diagnostic::new(format!("cannot determine if the command is needed: {why}")))),
+        RunDecision::Unknown(why) => Err(unchanged(Diagnostic::new(format!(
+            "cannot determine if the command is needed: {why}"
+        )))),
     }
 }
 
@@ -106,7 +123,12 @@ pub fn verify(desired: &Desired, applied: &Applied) -> NodeResult<Verification> 
         && !guard::path_exists(path)?
     {
         let reason = format!("the command ran, but `{path}` does not exist");
-        return Ok(Verification::NotConverged(vec![Change::new("creates", None, Some(json!(path)), reason)?]));
+        return Ok(Verification::NotConverged(vec![Change::new(
+            "creates",
+            None,
+            Some(json!(path)),
+            reason,
+        )?]));
     }
     if let Some(words) = &desired.unless
         && !guard::holds(words, desired, applied.ids)?
@@ -121,7 +143,8 @@ pub fn verify(desired: &Desired, applied: &Applied) -> NodeResult<Verification> 
 /// command had its effect: if it is needed again, something has changed on the node. A command
 /// with `always` or `only_if` runs again by itself.
 fn observed(desired: &Desired) -> Option<Value> {
-    let proves_effect = desired.only_if.is_none() && (desired.creates.is_some() || desired.unless.is_some());
+    let proves_effect =
+        desired.only_if.is_none() && (desired.creates.is_some() || desired.unless.is_some());
     proves_effect.then(|| json!({ "needed": false }))
 }
 
@@ -130,8 +153,15 @@ fn observed(desired: &Desired) -> Option<Value> {
 /// The host has already killed its remaining processes.
 pub fn recover(desired: &Desired) -> NodeResult<()> {
     if let Some(path) = leftover(desired)? {
-        let diagnostic = Diagnostic::at("creates", format!("the command did not succeed, and has left `{path}`")).hint(WAY_OUT);
-        return Err(LifecycleError::Failed(Failure { effect_class: EffectClass::PartialChange, diagnostic }));
+        let diagnostic = Diagnostic::at(
+            "creates",
+            format!("the command did not succeed, and has left `{path}`"),
+        )
+        .hint(WAY_OUT);
+        return Err(LifecycleError::Failed(Failure {
+            effect_class: EffectClass::PartialChange,
+            diagnostic,
+        }));
     }
     log::info("the interrupted command was killed; it runs again if it is still needed");
     Ok(())
@@ -145,19 +175,31 @@ fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
     }
     let mut tries = 1;
     loop {
-        let finished = processes::run(&command).map_err(|error| did_not_run(&command.program, &error, tries))?;
+        let finished = processes::run(&command)
+            .map_err(|error| did_not_run(&command.program, &error, tries))?;
         if finished.left_processes {
-            log::warning("killed the processes that the command left running: start daemons with a `service` resource");
+            log::warning(
+                "killed the processes that the command left running: start daemons with a `service` resource",
+            );
         }
         match finished.status {
-            Status::Exited(code) if desired.codes().contains(&code) && !means_failure(desired, &finished) => return Ok(finished),
+            Status::Exited(code)
+                if desired.codes().contains(&code) && !means_failure(desired, &finished) =>
+            {
+                return Ok(finished);
+            }
             Status::Exited(_) | Status::Killed(_) if tries < desired.tries => {
-                log::info(&format!("attempt {tries} of {}: {}", desired.tries, finished.status.words()));
+                log::info(&format!(
+                    "attempt {tries} of {}: {}",
+                    desired.tries,
+                    finished.status.words()
+                ));
             }
             _ => return Err(with_leftover(desired, failed(desired, &finished, tries))),
         }
         tries += 1;
-        processes::pause(u64::from(desired.try_sleep) * 1000).map_err(|error| did_not_run(&command.program, &error, tries))?;
+        processes::pause(u64::from(desired.try_sleep) * 1000)
+            .map_err(|error| did_not_run(&command.program, &error, tries))?;
     }
 }
 
@@ -174,15 +216,21 @@ fn means_change(desired: &Desired, finished: &Finished) -> bool {
 }
 
 fn prints(finished: &Finished, text: &str) -> bool {
-    [&finished.stdout, &finished.stderr].iter().any(|output| String::from_utf8_lossy(output).contains(text))
+    [&finished.stdout, &finished.stderr]
+        .iter()
+        .any(|output| String::from_utf8_lossy(output).contains(text))
 }
 
 /// Converts the error of a call that started no process. After a first attempt, the effect of the
 /// earlier ones is unknown.
 fn did_not_run(program: &str, error: &HostError, tries: u32) -> LifecycleError {
     let began = matches!(error, HostError::Deadline | HostError::Other(_));
-    let effect_class = if tries == 1 && !began { EffectClass::BeforeChange } else { EffectClass::UnknownOutcome };
-    let diagnostic = Diagnostic::new(format!("cannot run the command: {}", program::not_started(program, error)));
+    let effect_class =
+        if tries == 1 && !began { EffectClass::BeforeChange } else { EffectClass::UnknownOutcome };
+    let diagnostic = Diagnostic::new(format!(
+        "cannot run the command: {}",
+        program::not_started(program, error)
+    ));
     let failure = Failure { effect_class, diagnostic };
     match error {
         HostError::Denied(_) => LifecycleError::Denied(failure),
@@ -193,12 +241,25 @@ fn did_not_run(program: &str, error: &HostError, tries: u32) -> LifecycleError {
 fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError {
     let after_attempts = if tries > 1 { format!(" after {tries} attempts") } else { String::new() };
     if let Some(text) = desired.failed_if.as_ref().filter(|_| means_failure(desired, finished)) {
-        let diagnostic = Diagnostic::at("failed_if", format!("the command failed{after_attempts}: its output contains `{text}`"));
-        return LifecycleError::Failed(Failure { effect_class: EffectClass::UnknownOutcome, diagnostic });
+        let diagnostic = Diagnostic::at(
+            "failed_if",
+            format!("the command failed{after_attempts}: its output contains `{text}`"),
+        );
+        return LifecycleError::Failed(Failure {
+            effect_class: EffectClass::UnknownOutcome,
+            diagnostic,
+        });
     }
     let codes = desired.codes().iter().map(u8::to_string).collect::<Vec<_>>().join(" or ");
-    let expected = if matches!(finished.status, Status::Exited(_)) { format!(", expected {codes}") } else { String::new() };
-    let diagnostic = Diagnostic::new(format!("the command failed{after_attempts}: {}{expected}", finished.status.words()));
+    let expected = if matches!(finished.status, Status::Exited(_)) {
+        format!(", expected {codes}")
+    } else {
+        String::new()
+    };
+    let diagnostic = Diagnostic::new(format!(
+        "the command failed{after_attempts}: {}{expected}",
+        finished.status.words()
+    ));
     let diagnostic = match output_hint(desired, finished) {
         Some(words) => diagnostic.hint(words),
         None => diagnostic,
@@ -206,7 +267,8 @@ fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError 
     LifecycleError::Failed(Failure { effect_class: EffectClass::UnknownOutcome, diagnostic })
 }
 
-/// Returns the path in `creates` if it exists. After a failure it proves nothing, but the next run would skip the command.
+/// Returns the path in `creates` if it exists. After a failure it proves nothing, but the next run
+/// would skip the command.
 fn leftover(desired: &Desired) -> NodeResult<Option<&str>> {
     let Some(path) = &desired.creates else { return Ok(None) };
     Ok(guard::path_exists(path)?.then_some(path))
@@ -224,7 +286,8 @@ fn output_hint(desired: &Desired, finished: &Finished) -> Option<String> {
     if finished.withheld {
         return Some("the output is sensitive and not shown".to_owned());
     }
-    let words = finished.last_words(LAST_WORDS).filter(|_| desired.show_output != ShowOutput::Never)?;
+    let words =
+        finished.last_words(LAST_WORDS).filter(|_| desired.show_output != ShowOutput::Never)?;
     Some(format!("the command printed: {words}"))
 }
 
@@ -234,10 +297,16 @@ fn outcome(desired: &Desired, finished: &Finished) -> NodeResult<Outcome> {
     progress.whole("run the command", Ok(()))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end_matches('\n').to_owned();
     let code = if let Status::Exited(code) = finished.status { code } else { 0 };
-    let streams = [&finished.stdout, &finished.stderr].map(|bytes| text(bytes)).into_iter().filter(|text| !text.is_empty());
+    let streams = [&finished.stdout, &finished.stderr]
+        .map(|bytes| text(bytes))
+        .into_iter()
+        .filter(|text| !text.is_empty());
     let streams = streams.collect::<Vec<_>>().join("\n");
-    let output = (desired.show_output == ShowOutput::Always && !streams.is_empty()).then_some(streams);
-    let cut = finished.cut.then(|| "the output is cut, also in `stdout`; let the command write it to a file".to_owned());
+    let output =
+        (desired.show_output == ShowOutput::Always && !streams.is_empty()).then_some(streams);
+    let cut = finished.cut.then(|| {
+        "the output is cut, also in `stdout`; let the command write it to a file".to_owned()
+    });
     let output = output.into_iter().chain(cut).reduce(|output, cut| format!("{output}\n{cut}"));
     let unchanged = !means_change(desired, finished);
     let outcome = Outcome { executed: true, unchanged, output, ..Outcome::changed() };
@@ -268,7 +337,9 @@ mod tests {
     }
 
     fn message_and_hint(declaration: Declaration, finished: &Finished) -> (String, Option<String>) {
-        let LifecycleError::Failed(failure) = failed(&desired(declaration), finished, 1) else { panic!("another error") };
+        let LifecycleError::Failed(failure) = failed(&desired(declaration), finished, 1) else {
+            panic!("another error")
+        };
         assert_eq!(failure.effect_class, EffectClass::UnknownOutcome);
         (failure.diagnostic.message, failure.diagnostic.hint)
     }
@@ -279,27 +350,51 @@ mod tests {
 
     #[test]
     fn failure_reports_status_and_output() {
-        let (message, hint) = message_and_hint(shell().set("returns", json!([0, 3])), &finished(Status::Exited(1)));
+        let (message, hint) =
+            message_and_hint(shell().set("returns", json!([0, 3])), &finished(Status::Exited(1)));
         assert_eq!(message, "the command failed: exited with code 1, expected 0 or 3");
         assert_eq!(hint.as_deref(), Some("the command printed: no"));
-        assert_eq!(message_and_hint(shell(), &finished(Status::TimedOut)).0, "the command failed: timed out");
+        assert_eq!(
+            message_and_hint(shell(), &finished(Status::TimedOut)).0,
+            "the command failed: timed out"
+        );
         let message = "the command failed: its output contains `out`";
-        assert_eq!(message_and_hint(shell().set("failed_if", "out"), &finished(Status::Exited(0))).0, message);
-        assert_eq!(message_and_hint(shell().set("show_output", "never"), &finished(Status::Killed(9))).1, None);
-        let withheld = Finished { withheld: true, stdout: vec![], stderr: vec![], ..finished(Status::Exited(1)) };
-        assert_eq!(message_and_hint(shell(), &withheld).1.as_deref(), Some("the output is sensitive and not shown"));
+        assert_eq!(
+            message_and_hint(shell().set("failed_if", "out"), &finished(Status::Exited(0))).0,
+            message
+        );
+        assert_eq!(
+            message_and_hint(shell().set("show_output", "never"), &finished(Status::Killed(9))).1,
+            None
+        );
+        let withheld = Finished {
+            withheld: true,
+            stdout: vec![],
+            stderr: vec![],
+            ..finished(Status::Exited(1))
+        };
+        assert_eq!(
+            message_and_hint(shell(), &withheld).1.as_deref(),
+            Some("the output is sensitive and not shown")
+        );
     }
 
     #[test]
     fn unstarted_command_changed_nothing() {
         let class = |error: HostError, tries| match did_not_run("/bin/x", &error, tries) {
-            LifecycleError::Failed(failure) | LifecycleError::Denied(failure) => failure.effect_class,
+            LifecycleError::Failed(failure) | LifecycleError::Denied(failure) => {
+                failure.effect_class
+            }
             other => panic!("{other:?}"),
         };
         assert_eq!(class(HostError::WrongKind(String::new()), 1), EffectClass::BeforeChange);
         assert_eq!(class(HostError::NotFound, 1), EffectClass::BeforeChange);
         assert_eq!(class(HostError::Denied(String::new()), 1), EffectClass::BeforeChange);
-        assert_eq!(class(HostError::NotFound, 2), EffectClass::UnknownOutcome, "an earlier try ran");
+        assert_eq!(
+            class(HostError::NotFound, 2),
+            EffectClass::UnknownOutcome,
+            "an earlier try ran"
+        );
         assert_eq!(class(HostError::Other(String::new()), 1), EffectClass::UnknownOutcome);
     }
 
@@ -309,15 +404,21 @@ mod tests {
             LifecycleError::Failed(failure) => failure.diagnostic.message,
             other => panic!("{other:?}"),
         };
-        let program = "cannot run the command: `/bin/x` or the interpreter in its first line does not exist";
+        let program =
+            "cannot run the command: `/bin/x` or the interpreter in its first line does not exist";
         assert_eq!(error_message(HostError::NotFound), program);
         let directory = "entering the directory `/srv/x`: no such file or directory";
-        assert_eq!(error_message(HostError::WrongKind(directory.into())), format!("cannot run the command: {directory}"));
+        assert_eq!(
+            error_message(HostError::WrongKind(directory.into())),
+            format!("cannot run the command: {directory}")
+        );
     }
 
     #[test]
     fn outputs_omit_trailing_newlines() {
-        let outcome = outcome(&desired(shell().set("show_output", "always")), &finished(Status::Exited(0))).unwrap();
+        let outcome =
+            outcome(&desired(shell().set("show_output", "always")), &finished(Status::Exited(0)))
+                .unwrap();
         assert_eq!(outcome.outputs.as_deref(), Some(r#"{"exit_code":0,"stdout":"out"}"#));
         assert_eq!(outcome.output.as_deref(), Some("out\nno"));
         assert!(outcome.executed && !outcome.unchanged);

@@ -2,7 +2,9 @@
 
 use runtime_sdk::files::{self, Attributes, Content, Detail, Kind};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{Diagnostic, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Progress};
+use runtime_sdk::{
+    Diagnostic, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Progress,
+};
 
 use crate::desired::{Desired, Ensure, directories_above};
 use crate::state::{self, OpenedObject, State, desired_kind};
@@ -28,12 +30,16 @@ fn steps(desired: &Desired, state: &State) -> Vec<FileStep> {
     let found = state.object.as_ref().map(|object| object.kind);
     match (desired_kind(desired.ensure), found) {
         (None, None) => Vec::new(),
-        (None, Some(kind)) => vec![FileStep::Remove { recursive: desired.force && kind == Kind::Directory }],
+        (None, Some(kind)) => {
+            vec![FileStep::Remove { recursive: desired.force && kind == Kind::Directory }]
+        }
         (Some(declared), Some(kind)) if declared == kind => vec![correction(desired, state)],
         // The host replaces these by one rename, so the path is never empty in between.
         (Some(Kind::Symlink), Some(Kind::File)) => vec![FileStep::MakeSymlink],
         (Some(Kind::File), Some(kind)) if kind != Kind::Directory => vec![creation(desired.ensure)],
-        (Some(_), Some(kind)) => vec![FileStep::Remove { recursive: kind == Kind::Directory }, creation(desired.ensure)],
+        (Some(_), Some(kind)) => {
+            vec![FileStep::Remove { recursive: kind == Kind::Directory }, creation(desired.ensure)]
+        }
         (Some(_), None) => vec![creation(desired.ensure)],
     }
 }
@@ -49,13 +55,16 @@ fn creation(ensure: Ensure) -> FileStep {
 /// Returns the step that corrects an object of the right type.
 fn correction(desired: &Desired, state: &State) -> FileStep {
     let Some(object) = &state.object else { return creation(desired.ensure) };
-    let has_content = desired.content_name().is_none_or(|name| object.digest.as_deref() == Some(name));
+    let has_content =
+        desired.content_name().is_none_or(|name| object.digest.as_deref() == Some(name));
     let target = object.target.as_ref().map(|bytes| bytes.0.as_slice());
-    let has_target = desired.target.as_ref().is_none_or(|declared| target == Some(declared.as_bytes()));
+    let has_target =
+        desired.target.as_ref().is_none_or(|declared| target == Some(declared.as_bytes()));
     // Its old owner may still have the file open for writing.
     let is_takeover = object.owner != 0 && state.owner.is_some_and(|owner| owner != object.owner);
     let has_set_id = desired.mode.is_some_and(|mode| mode.bits() & 0o6000 != 0);
-    let needs_new_file = desired.content.is_some() && (has_set_id || (is_takeover && !desired.writes_into(object)));
+    let needs_new_file =
+        desired.content.is_some() && (has_set_id || (is_takeover && !desired.writes_into(object)));
     match desired.ensure {
         Ensure::File if needs_new_file && !object.obstacles.contains(files::Obstacles::MOUNTED) => {
             FileStep::Write { in_place: false }
@@ -69,7 +78,11 @@ fn correction(desired: &Desired, state: &State) -> FileStep {
 /// Returns all managed attributes, also those that are already right: a new owner clears the
 /// setuid and setgid bits, which the mode then restores.
 fn attributes(desired: &Desired, state: &State) -> Attributes {
-    Attributes { owner: state.owner, group: state.group, mode: desired.mode.map(|mode| mode.bits()) }
+    Attributes {
+        owner: state.owner,
+        group: state.group,
+        mode: desired.mode.map(|mode| mode.bits()),
+    }
 }
 
 /// Applies the desired state. Fails if the object has changed since it was `checked`.
@@ -77,7 +90,9 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     state::need_accounts(desired, checked)?;
     let OpenedObject { handle, object, at } = state::open(desired)?;
     if object != checked.object || at != checked.at {
-        return Err(unchanged(Diagnostic::at("path", "the object changed after the check").hint("apply again")));
+        return Err(unchanged(
+            Diagnostic::at("path", "the object changed after the check").hint("apply again"),
+        ));
     }
     let attributes = attributes(desired, checked);
     let mut progress = Progress::new();
@@ -90,16 +105,28 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
 
 /// Creates the missing parent directories. An interrupted run leaves those that it created, and
 /// the next run continues from there.
-fn make_parents(missing: &[String], declared: Attributes, progress: &mut Progress) -> NodeResult<()> {
+fn make_parents(
+    missing: &[String],
+    declared: Attributes,
+    progress: &mut Progress,
+) -> NodeResult<()> {
     let above = missing.first().and_then(|first| directories_above(first).next());
-    let observe = |path: &str| files::Object::open(path.as_bytes()).and_then(|object| object.observe(Detail::empty()));
-    let above = progress.harmless("inspect a parent directory", above.map(observe).transpose())?.flatten();
+    let observe = |path: &str| {
+        files::Object::open(path.as_bytes()).and_then(|object| object.observe(Detail::empty()))
+    };
+    let above =
+        progress.harmless("inspect a parent directory", above.map(observe).transpose())?.flatten();
     // In the home of the owner, a directory of root would be in the way.
-    let is_in_own = above.is_some_and(|above| above.owner != 0 && Some(above.owner) == declared.owner);
-    let attributes =
-        if is_in_own { Attributes { mode: None, ..declared } } else { Attributes { owner: None, group: None, mode: None } };
+    let is_in_own =
+        above.is_some_and(|above| above.owner != 0 && Some(above.owner) == declared.owner);
+    let attributes = if is_in_own {
+        Attributes { mode: None, ..declared }
+    } else {
+        Attributes { owner: None, group: None, mode: None }
+    };
     for directory in missing {
-        let handle = progress.harmless("inspect a parent directory", files::Object::open(directory.as_bytes()))?;
+        let handle = progress
+            .harmless("inspect a parent directory", files::Object::open(directory.as_bytes()))?;
         match handle.make_directory(attributes) {
             // Another resource created it in the meantime.
             Err(HostError::AlreadyExists) => {}
@@ -128,7 +155,9 @@ fn perform(
             let result = in_parent(handle.make_symlink(target.as_bytes(), *attributes), progress)?;
             progress.stepwise("create the symbolic link", result)
         }
-        FileStep::SetAttributes => progress.stepwise("set owner, group and mode", handle.set_attributes(*attributes)),
+        FileStep::SetAttributes => {
+            progress.stepwise("set owner, group and mode", handle.set_attributes(*attributes))
+        }
     }
 }
 
@@ -153,7 +182,12 @@ fn write(
     progress.whole("rename the new file to its path", committed)
 }
 
-fn write_in_place(handle: &files::Object, content: &Content, attributes: &Attributes, progress: &mut Progress) -> NodeResult<()> {
+fn write_in_place(
+    handle: &files::Object,
+    content: &Content,
+    attributes: &Attributes,
+    progress: &mut Progress,
+) -> NodeResult<()> {
     progress.stepwise("overwrite the file in place", handle.write_in_place(content, *attributes))
 }
 
@@ -169,7 +203,10 @@ fn remove(handle: &files::Object, recursive: bool, progress: &mut Progress) -> N
 
 /// Checks a call that creates an object in a directory: `not-found` can only mean that the
 /// directory is missing.
-fn in_parent<T>(result: Result<T, HostError>, progress: &Progress) -> NodeResult<Result<T, HostError>> {
+fn in_parent<T>(
+    result: Result<T, HostError>,
+    progress: &Progress,
+) -> NodeResult<Result<T, HostError>> {
     match result {
         Err(HostError::NotFound) => Err(progress.failed(no_parent())),
         other => Ok(other),
@@ -182,7 +219,8 @@ fn no_parent() -> Diagnostic {
 }
 
 fn not_empty() -> Diagnostic {
-    Diagnostic::at("force", "the directory is not empty").hint("set `force = true` to remove the directory and its contents")
+    Diagnostic::at("force", "the directory is not empty")
+        .hint("set `force = true` to remove the directory and its contents")
 }
 
 /// Removes the files that an interrupted operation staged next to the path or to the destination
@@ -191,7 +229,8 @@ fn not_empty() -> Diagnostic {
 pub fn recover(desired: &Desired, operation: &InterruptedOperation) -> NodeResult<()> {
     for place in desired.places() {
         let result = files::discard_staged(place.as_bytes(), &operation.staging_name);
-        let was_there = result.before_change("remove the temporary file of an interrupted operation")?;
+        let was_there =
+            result.before_change("remove the temporary file of an interrupted operation")?;
         if was_there {
             runtime_sdk::log::info("removed the temporary file of an interrupted operation");
         }
@@ -235,10 +274,22 @@ mod tests {
     #[test]
     fn other_type_is_removed_first() {
         let forced = |ensure, kind| from(ensure, true, Some(kind));
-        assert_eq!(forced(Ensure::File, Kind::Directory), [FileStep::Remove { recursive: true }, WRITE]);
-        assert_eq!(forced(Ensure::Symlink, Kind::Socket), [FileStep::Remove { recursive: false }, FileStep::MakeSymlink]);
-        assert_eq!(forced(Ensure::Directory, Kind::File), [FileStep::Remove { recursive: false }, FileStep::MakeDirectory]);
-        assert_eq!(forced(Ensure::Symlink, Kind::Directory), [FileStep::Remove { recursive: true }, FileStep::MakeSymlink]);
+        assert_eq!(
+            forced(Ensure::File, Kind::Directory),
+            [FileStep::Remove { recursive: true }, WRITE]
+        );
+        assert_eq!(
+            forced(Ensure::Symlink, Kind::Socket),
+            [FileStep::Remove { recursive: false }, FileStep::MakeSymlink]
+        );
+        assert_eq!(
+            forced(Ensure::Directory, Kind::File),
+            [FileStep::Remove { recursive: false }, FileStep::MakeDirectory]
+        );
+        assert_eq!(
+            forced(Ensure::Symlink, Kind::Directory),
+            [FileStep::Remove { recursive: true }, FileStep::MakeSymlink]
+        );
         assert_eq!(forced(Ensure::Symlink, Kind::File), [FileStep::MakeSymlink]);
         assert_eq!(forced(Ensure::File, Kind::Symlink), [WRITE]);
         assert_eq!(forced(Ensure::File, Kind::Fifo), [WRITE]);
@@ -246,12 +297,17 @@ mod tests {
 
     #[test]
     fn only_new_content_rewrites_file() {
-        let declared = Desired { mode: Mode::from_bits(0o600), ..desired(Ensure::File).with_content("a") };
-        let with = |content| state(Some(Object { digest: Some(digest(content)), ..object(Kind::File) }));
+        let declared =
+            Desired { mode: Mode::from_bits(0o600), ..desired(Ensure::File).with_content("a") };
+        let with =
+            |content| state(Some(Object { digest: Some(digest(content)), ..object(Kind::File) }));
         assert_eq!(steps(&declared, &with("a")), [FileStep::SetAttributes]);
         assert_eq!(steps(&declared, &with("b")), [WRITE]);
         assert_eq!(from(Ensure::File, false, Some(Kind::File)), [FileStep::SetAttributes]);
-        assert_eq!(from(Ensure::Directory, false, Some(Kind::Directory)), [FileStep::SetAttributes]);
+        assert_eq!(
+            from(Ensure::Directory, false, Some(Kind::Directory)),
+            [FileStep::SetAttributes]
+        );
     }
 
     #[test]
@@ -259,7 +315,10 @@ mod tests {
         let declared = desired(Ensure::File).with_content("a");
         let old = || Object { digest: Some(digest("b")), ..object(Kind::File) };
         let in_place = [FileStep::Write { in_place: true }];
-        assert_eq!(steps(&declared, &state(Some(Object { obstacles: Obstacles::MOUNTED, ..old() }))), in_place);
+        assert_eq!(
+            steps(&declared, &state(Some(Object { obstacles: Obstacles::MOUNTED, ..old() }))),
+            in_place
+        );
         let chosen = Desired { write: Write::InPlace, ..declared };
         assert_eq!(steps(&chosen, &state(Some(old()))), in_place);
         assert_eq!(steps(&chosen, &state(Some(object(Kind::Fifo)))), [WRITE]);
@@ -269,15 +328,20 @@ mod tests {
     #[test]
     fn only_new_target_recreates_link() {
         let declared = Desired { target: Some("b".into()), ..desired(Ensure::Symlink) };
-        let with = |target: &[u8]| state(Some(Object { target: Some(Bytes(target.to_vec())), ..object(Kind::Symlink) }));
+        let with = |target: &[u8]| {
+            state(Some(Object { target: Some(Bytes(target.to_vec())), ..object(Kind::Symlink) }))
+        };
         assert_eq!(steps(&declared, &with(b"b")), [FileStep::SetAttributes]);
         assert_eq!(steps(&declared, &with(b"c")), [FileStep::MakeSymlink]);
     }
 
     #[test]
     fn all_managed_attributes_are_set_together() {
-        let declared =
-            Desired { owner: Some(Principal::Name("web".into())), mode: Mode::from_bits(0o4755), ..desired(Ensure::File) };
+        let declared = Desired {
+            owner: Some(Principal::Name("web".into())),
+            mode: Mode::from_bits(0o4755),
+            ..desired(Ensure::File)
+        };
         let set = attributes(&declared, &State { owner: Some(33), ..state(None) });
         assert_eq!((set.owner, set.group, set.mode), (Some(33), None, Some(0o4755)));
     }
@@ -285,7 +349,11 @@ mod tests {
     #[test]
     fn not_found_means_missing_parent() {
         let progress = Progress::new();
-        let LifecycleError::Failed(failure) = in_parent::<()>(Err(HostError::NotFound), &progress).unwrap_err() else { panic!() };
+        let LifecycleError::Failed(failure) =
+            in_parent::<()>(Err(HostError::NotFound), &progress).unwrap_err()
+        else {
+            panic!()
+        };
         assert_eq!(failure.effect_class, EffectClass::BeforeChange);
         assert_eq!(failure.diagnostic.message, "the parent directory does not exist");
         assert!(in_parent::<()>(Err(HostError::NoSpace), &progress).unwrap().is_err());

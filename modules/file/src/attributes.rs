@@ -34,13 +34,13 @@ pub struct Attributes {
     /// manage them.
     #[attribute(identity)]
     pub leads_to: Option<Vec<AbsolutePath>>,
-    /// If true, missing parent directories are created with mode 0755. In a directory of `owner` they belong to that user,
-    /// elsewhere to the user of the run (root). They are not managed further: declare a directory if its owner or mode
-    /// matters.
+    /// If true, missing parent directories are created with mode 0755. In a directory of `owner`
+    /// they belong to that user, elsewhere to the user of the run (root). They are not managed
+    /// further: declare a directory if its owner or mode matters.
     #[attribute(identity, default = false)]
     pub parents: bool,
-    /// If true, nothing is created: a missing object needs no change. Existing objects are managed as
-    /// usual.
+    /// If true, nothing is created: a missing object needs no change. Existing objects are managed
+    /// as usual.
     #[attribute(default = false)]
     pub if_exists: bool,
     /// Content of the file, as text. Cannot be combined with `source`.
@@ -49,7 +49,8 @@ pub struct Attributes {
     /// combined with `content`.
     #[attribute(source)]
     pub source: Option<String>,
-    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin from `runtime fetch`.
+    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a
+    /// pin from `runtime fetch`.
     #[attribute(checksum_of = "source")]
     pub checksum: Option<String>,
     /// Owner of the object: a user name or a numeric id. Names are looked up on the node.
@@ -87,7 +88,12 @@ pub fn capabilities() -> Vec<Capability> {
     vec![
         Capability::new("files", "read", "/**", "to compare declared files with the node"),
         Capability::new("files", "write", "/**", "to create, change and remove declared files"),
-        Capability::new("processes", "query", "*", "to run the program in `validate` on a private copy of the node"),
+        Capability::new(
+            "processes",
+            "query",
+            "*",
+            "to run the program in `validate` on a private copy of the node",
+        ),
         Capability::new("accounts", "read", "*", "to look up the numeric ids of owners and groups"),
     ]
 }

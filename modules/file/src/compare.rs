@@ -2,7 +2,9 @@
 //! calls.
 use runtime_sdk::files::{Content, Kind, Obstacles};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{Action, Bytes, Change, Diagnostic, Ensure as _, LifecycleError, NodeResult, Principal, Value};
+use runtime_sdk::{
+    Action, Bytes, Change, Diagnostic, Ensure as _, LifecycleError, NodeResult, Principal, Value,
+};
 use serde_json::json;
 
 use crate::desired::{Desired, Ensure};
@@ -15,7 +17,9 @@ use crate::state::{Object, State, desired_kind, word};
 pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     let mut changes = differing(desired, state)?;
     if let Some(at) = &state.at {
-        changes.iter_mut().for_each(|change| change.reason += &format!("; the link at the path points to `{at}`"));
+        changes.iter_mut().for_each(|change| {
+            change.reason += &format!("; the link at the path points to `{at}`")
+        });
     }
     Ok(changes)
 }
@@ -26,7 +30,9 @@ fn differing(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         None if expected_kind.is_none() || desired.if_exists => Ok(Vec::new()),
         None => creation_changes(desired, state, None, "does not exist"),
         Some(object) if Some(object.kind) == expected_kind => attributes(desired, state, object),
-        Some(object) if expected_kind.is_none() => Ok(vec![ensure(desired, Some(object.kind), "exists")?]),
+        Some(object) if expected_kind.is_none() => {
+            Ok(vec![ensure(desired, Some(object.kind), "exists")?])
+        }
         Some(object) if desired.may_replace(object.kind == Kind::Symlink) => {
             let reason = format!("a {} exists at the path", word(object.kind));
             creation_changes(desired, state, Some(object.kind), &reason)
@@ -49,8 +55,12 @@ pub fn action(desired: &Desired, state: &State) -> Action {
 fn wrong_kind(found: Kind, expected: Ensure) -> LifecycleError {
     let message = format!("expected a {} at the path, found a {}", expected.as_str(), word(found));
     let hint = match found {
-        Kind::Directory => "set `force = true` to replace the directory and its contents, or move it away",
-        Kind::Symlink => "set `links = \"replace\"` to replace the link, or `links = \"follow\"` to manage its destination",
+        Kind::Directory => {
+            "set `force = true` to replace the directory and its contents, or move it away"
+        }
+        Kind::Symlink => {
+            "set `links = \"replace\"` to replace the link, or `links = \"follow\"` to manage its destination"
+        }
         _ => "set `force = true` to replace the object, or move it away",
     };
     unchanged(Diagnostic::at("ensure", message).hint(hint))
@@ -63,9 +73,16 @@ fn ensure(desired: &Desired, found: Option<Kind>, reason: &str) -> NodeResult<Ch
 }
 
 /// Returns the changes for a new object: the object itself and each managed attribute.
-fn creation_changes(desired: &Desired, state: &State, found: Option<Kind>, reason: &str) -> NodeResult<Vec<Change>> {
+fn creation_changes(
+    desired: &Desired,
+    state: &State,
+    found: Option<Kind>,
+    reason: &str,
+) -> NodeResult<Vec<Change>> {
     let mut changes = vec![ensure(desired, found, reason)?];
-    changes.extend(state.missing.iter().map(|directory| parent(directory)).collect::<NodeResult<Vec<_>>>()?);
+    changes.extend(
+        state.missing.iter().map(|directory| parent(directory)).collect::<NodeResult<Vec<_>>>()?,
+    );
     changes.extend(differences(desired, state, None)?);
     Ok(changes)
 }
@@ -83,7 +100,11 @@ fn attributes(desired: &Desired, state: &State, object: &Object) -> NodeResult<V
 
 /// Returns each managed attribute that differs from `object`, or all of them if there is no
 /// object.
-fn differences(desired: &Desired, state: &State, object: Option<&Object>) -> NodeResult<Vec<Change>> {
+fn differences(
+    desired: &Desired,
+    state: &State,
+    object: Option<&Object>,
+) -> NodeResult<Vec<Change>> {
     let changes = [
         content(desired, state.at.as_deref().unwrap_or(&desired.path), object)?,
         account("owner", desired.owner.as_ref(), state.owner, object, |object| object.owner)?,
@@ -100,7 +121,10 @@ fn content(desired: &Desired, path: &str, object: Option<&Object>) -> NodeResult
     let Some(name) = desired.content_name() else { return Ok(None) };
     let before = object.and_then(|object| object.digest.as_deref());
     if object.is_some() && before.is_none() {
-        return Err(unchanged(Diagnostic::at("content", "the host returned no digest of the file")));
+        return Err(unchanged(Diagnostic::at(
+            "content",
+            "the host returned no digest of the file",
+        )));
     }
     if before == Some(name) {
         return Ok(None);
@@ -138,14 +162,18 @@ fn account(
     let Some(declared) = declared else { return Ok(None) };
     let found = object.map(of);
     let Some(declared_id) = declared_id else {
-        let reason = "the name does not exist on the node yet; another resource must create it first";
-        return Change::new(attribute, found.map(Value::from), Some(json!(declared)), reason).map(Some);
+        let reason =
+            "the name does not exist on the node yet; another resource must create it first";
+        return Change::new(attribute, found.map(Value::from), Some(json!(declared)), reason)
+            .map(Some);
     };
     let mut reason = match found {
         Some(found) if found == declared_id => return Ok(None),
         Some(found) => match declared {
             Principal::Id(_) => format!("the {attribute} has the id {found}"),
-            Principal::Name(_) => format!("the {attribute} has the id {found}; the declared name has the id {declared_id}"),
+            Principal::Name(_) => format!(
+                "the {attribute} has the id {found}; the declared name has the id {declared_id}"
+            ),
         },
         None => NEW.to_owned(),
     };
@@ -213,19 +241,32 @@ mod tests {
 
     #[test]
     fn omitted_attributes_are_ignored() {
-        let odd = Object { owner: 7, group: 8, mode: Mode::from_bits(0), digest: text("sha256:x"), ..object(Kind::File) };
+        let odd = Object {
+            owner: 7,
+            group: 8,
+            mode: Mode::from_bits(0),
+            digest: text("sha256:x"),
+            ..object(Kind::File)
+        };
         assert_eq!(names(&desired(Ensure::File), &state(Some(odd))), Vec::<String>::new());
         let directory = Object { mode: Mode::from_bits(0), ..object(Kind::Directory) };
-        assert_eq!(names(&desired(Ensure::Directory), &state(Some(directory))), Vec::<String>::new());
+        assert_eq!(
+            names(&desired(Ensure::Directory), &state(Some(directory))),
+            Vec::<String>::new()
+        );
         assert_eq!(names(&desired(Ensure::Absent), &state(None)), Vec::<String>::new());
     }
 
     #[test]
     fn missing_object_lists_all_attributes() {
-        let declared = Desired { mode: Mode::from_bits(0o640), ..desired(Ensure::File).with_content("a") };
+        let declared =
+            Desired { mode: Mode::from_bits(0o640), ..desired(Ensure::File).with_content("a") };
         assert_eq!(names(&declared, &state(None)), ["ensure", "content", "mode"]);
         assert_eq!(action(&declared, &state(None)), Action::Create);
-        assert_eq!(only(&desired(Ensure::File), &state(None)), (text(r#""absent""#), text(r#""file""#), "does not exist".into()));
+        assert_eq!(
+            only(&desired(Ensure::File), &state(None)),
+            (text(r#""absent""#), text(r#""file""#), "does not exist".into())
+        );
     }
 
     #[test]
@@ -233,15 +274,26 @@ mod tests {
         let declared = Desired { parents: true, ..desired(Ensure::File) };
         let found = State { missing: vec!["/srv".into(), "/srv/site".into()], ..state(None) };
         let changes = changes(&declared, &found).unwrap();
-        let values: Vec<_> = changes.iter().map(|change| (change.attribute.as_str(), change.after.as_deref())).collect();
+        let values: Vec<_> = changes
+            .iter()
+            .map(|change| (change.attribute.as_str(), change.after.as_deref()))
+            .collect();
         let new_parent = |directory| ("parents", Some(directory));
-        assert_eq!(values, [("ensure", Some(r#""file""#)), new_parent(r#""/srv""#), new_parent(r#""/srv/site""#)]);
-        assert_eq!(names(&declared, &state(Some(object(Kind::File)))), Vec::<String>::new(), "they are not managed further");
+        assert_eq!(
+            values,
+            [("ensure", Some(r#""file""#)), new_parent(r#""/srv""#), new_parent(r#""/srv/site""#)]
+        );
+        assert_eq!(
+            names(&declared, &state(Some(object(Kind::File)))),
+            Vec::<String>::new(),
+            "they are not managed further"
+        );
     }
 
     #[test]
     fn if_exists_creates_nothing() {
-        let declared = Desired { if_exists: true, mode: Mode::from_bits(0o600), ..desired(Ensure::File) };
+        let declared =
+            Desired { if_exists: true, mode: Mode::from_bits(0o600), ..desired(Ensure::File) };
         assert_eq!(names(&declared, &state(None)), Vec::<String>::new());
         assert_eq!(names(&declared, &state(Some(object(Kind::File)))), ["mode"]);
     }
@@ -253,18 +305,32 @@ mod tests {
         assert_eq!(names(&declared, &state(Some(same))), Vec::<String>::new());
         let other = state(Some(Object { digest: Some(digest("b")), ..object(Kind::File) }));
         let change = changes(&declared, &other).unwrap().remove(0);
-        assert_eq!((change.before, change.after), (Some(json!(digest("b")).to_string()), Some(json!(digest("a")).to_string())));
+        assert_eq!(
+            (change.before, change.after),
+            (Some(json!(digest("b")).to_string()), Some(json!(digest("a")).to_string()))
+        );
         let content = change.content.unwrap();
-        assert_eq!((content.path, content.content), (b"/srv/it".to_vec(), Content::Asset(digest("a"))));
-        assert_eq!((change.reason.as_str(), action(&declared, &other)), ("the content differs", Action::Update));
+        assert_eq!(
+            (content.path, content.content),
+            (b"/srv/it".to_vec(), Content::Asset(digest("a")))
+        );
+        assert_eq!(
+            (change.reason.as_str(), action(&declared, &other)),
+            ("the content differs", Action::Update)
+        );
         let with_backup = Desired { backup: 1, ..declared };
-        assert_eq!(changes(&with_backup, &other).unwrap()[0].reason, "the content differs; the old version is kept");
+        assert_eq!(
+            changes(&with_backup, &other).unwrap()[0].reason,
+            "the content differs; the old version is kept"
+        );
     }
 
     #[test]
     fn reasons_warn_of_side_effects() {
         let declared = Desired { backup: 1, ..desired(Ensure::File).with_content("a") };
-        let with = |obstacles| state(Some(Object { digest: Some(digest("b")), obstacles, ..object(Kind::File) }));
+        let with = |obstacles| {
+            state(Some(Object { digest: Some(digest("b")), obstacles, ..object(Kind::File) }))
+        };
         assert_eq!(
             only(&declared, &with(Obstacles::MOUNTED)).2,
             "the content differs; the old version is kept; the file is overwritten in place, not atomically, because it is a mount point"
@@ -302,14 +368,21 @@ mod tests {
 
     #[test]
     fn owners_are_compared_by_id() {
-        let declared = Desired { owner: Some(Principal::Name("web".into())), ..desired(Ensure::File) };
-        let with = |found| State { owner: Some(33), ..state(Some(Object { owner: found, ..object(Kind::File) })) };
+        let declared =
+            Desired { owner: Some(Principal::Name("web".into())), ..desired(Ensure::File) };
+        let with = |found| State {
+            owner: Some(33),
+            ..state(Some(Object { owner: found, ..object(Kind::File) }))
+        };
         assert_eq!(names(&declared, &with(33)), Vec::<String>::new());
         let (before, after, reason) = only(&declared, &with(7));
         assert_eq!((before, after), (text("7"), text(r#""web""#)));
         assert_eq!(reason, "the owner has the id 7; the declared name has the id 33");
         let unknown = State { owner: None, ..with(7) };
-        assert_eq!(only(&declared, &unknown).2, "the name does not exist on the node yet; another resource must create it first");
+        assert_eq!(
+            only(&declared, &unknown).2,
+            "the name does not exist on the node yet; another resource must create it first"
+        );
         let by_id = Desired { owner: Some(Principal::Id(33)), ..desired(Ensure::File) };
         assert_eq!(only(&by_id, &with(7)).2, "the owner has the id 7");
     }
@@ -317,23 +390,36 @@ mod tests {
     #[test]
     fn link_targets_are_compared_by_bytes() {
         let declared = Desired { target: text("b"), ..desired(Ensure::Symlink) };
-        let with = |target: &[u8]| state(Some(Object { target: Some(Bytes(target.to_vec())), ..object(Kind::Symlink) }));
+        let with = |target: &[u8]| {
+            state(Some(Object { target: Some(Bytes(target.to_vec())), ..object(Kind::Symlink) }))
+        };
         assert_eq!(names(&declared, &with(b"b")), Vec::<String>::new());
-        assert_eq!(only(&declared, &with(b"./b")), (text(r#""./b""#), text(r#""b""#), "the target differs".into()));
+        assert_eq!(
+            only(&declared, &with(b"./b")),
+            (text(r#""./b""#), text(r#""b""#), "the target differs".into())
+        );
         assert_eq!(only(&declared, &with(b"\xff")).0, text(r#"{"$bytes":"/w=="}"#));
     }
 
     #[test]
     fn wrong_type_fails_with_hint() {
         for ensure in [Ensure::File, Ensure::Directory, Ensure::Symlink] {
-            for kind in [Kind::File, Kind::Directory, Kind::Symlink, Kind::Fifo, Kind::Socket, Kind::BlockDevice] {
+            for kind in [
+                Kind::File,
+                Kind::Directory,
+                Kind::Symlink,
+                Kind::Fifo,
+                Kind::Socket,
+                Kind::BlockDevice,
+            ] {
                 if desired_kind(ensure) == Some(kind) {
                     continue;
                 }
                 let error = changes(&desired(ensure), &state(Some(object(kind)))).unwrap_err();
                 let LifecycleError::Failed(failure) = error else { panic!("{error:?}") };
                 assert_eq!(failure.effect_class, EffectClass::BeforeChange);
-                let word = if kind == Kind::Symlink { "set `links = " } else { "set `force = true`" };
+                let word =
+                    if kind == Kind::Symlink { "set `links = " } else { "set `force = true`" };
                 assert!(failure.diagnostic.hint.unwrap().starts_with(word));
             }
         }
@@ -341,9 +427,14 @@ mod tests {
 
     #[test]
     fn force_replaces_other_type() {
-        let declared = Desired { force: true, mode: Mode::from_bits(0o644), ..desired(Ensure::File) };
+        let declared =
+            Desired { force: true, mode: Mode::from_bits(0o644), ..desired(Ensure::File) };
         let found = state(Some(object(Kind::Directory)));
-        assert_eq!(names(&declared, &found), ["ensure", "mode"], "also what would be equal: the new object has to get it");
+        assert_eq!(
+            names(&declared, &found),
+            ["ensure", "mode"],
+            "also what would be equal: the new object has to get it"
+        );
         assert_eq!(changes(&declared, &found).unwrap()[0].reason, "a directory exists at the path");
         assert_eq!(action(&declared, &found), Action::Replace);
     }
@@ -353,20 +444,36 @@ mod tests {
         for ensure in [Ensure::File, Ensure::Directory] {
             let declared = Desired { links: Links::Replace, ..desired(ensure) };
             let found = state(Some(object(Kind::Symlink)));
-            assert_eq!(changes(&declared, &found).unwrap()[0].reason, "a symlink exists at the path");
+            assert_eq!(
+                changes(&declared, &found).unwrap()[0].reason,
+                "a symlink exists at the path"
+            );
             assert_eq!(action(&declared, &found), Action::Replace);
-            assert!(changes(&declared, &state(Some(object(Kind::Socket)))).is_err(), "of other kinds nothing was said");
-            let followed = Desired { links: Links::Follow, leads_to: vec!["/run/it".into()], ..desired(ensure) };
+            assert!(
+                changes(&declared, &state(Some(object(Kind::Socket)))).is_err(),
+                "of other kinds nothing was said"
+            );
+            let followed = Desired {
+                links: Links::Follow,
+                leads_to: vec!["/run/it".into()],
+                ..desired(ensure)
+            };
             assert!(changes(&followed, &found).is_err(), "what a link leads to is no link");
         }
     }
 
     #[test]
     fn followed_link_reports_its_destination() {
-        let declared =
-            Desired { links: Links::Follow, leads_to: vec!["/run/it".into()], ..desired(Ensure::File).with_content("a") };
+        let declared = Desired {
+            links: Links::Follow,
+            leads_to: vec!["/run/it".into()],
+            ..desired(Ensure::File).with_content("a")
+        };
         let other = Object { digest: Some(digest("b")), ..object(Kind::File) };
-        let change = changes(&declared, &State { at: Some("/run/it".into()), ..state(Some(other)) }).unwrap().remove(0);
+        let change =
+            changes(&declared, &State { at: Some("/run/it".into()), ..state(Some(other)) })
+                .unwrap()
+                .remove(0);
         assert_eq!(change.reason, "the content differs; the link at the path points to `/run/it`");
         assert_eq!(change.content.unwrap().path, b"/run/it");
     }
@@ -375,7 +482,10 @@ mod tests {
     fn absent_deletes_any_object() {
         let found = state(Some(object(Kind::Socket)));
         let declared = desired(Ensure::Absent);
-        assert_eq!(only(&declared, &found), (text(r#""socket""#), text(r#""absent""#), "exists".into()));
+        assert_eq!(
+            only(&declared, &found),
+            (text(r#""socket""#), text(r#""absent""#), "exists".into())
+        );
         assert_eq!(action(&declared, &found), Action::Delete);
     }
 }

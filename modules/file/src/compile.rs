@@ -1,6 +1,9 @@
 //! Compiles attributes to the desired state.
 
-use runtime_sdk::{Asset, AssetRef, Compiled, DefinitionError, DefinitionResult, Parameters, TestedState, ValidationProgram};
+use runtime_sdk::{
+    Asset, AssetRef, Compiled, DefinitionError, DefinitionResult, Parameters, TestedState,
+    ValidationProgram,
+};
 use serde_json::json;
 
 use crate::attributes::Attributes;
@@ -28,7 +31,16 @@ impl DeclaredIdentity {
     pub fn footprint(&self) -> runtime_sdk::Footprint {
         let validate = self.validate.as_ref().map(ValidationProgram::program);
         let Self { path, ensure, force, leads_to, parents, backup, .. } = self;
-        Identity { path, ensure: *ensure, force: *force, leads_to, parents: *parents, backup: *backup, validate }.footprint()
+        Identity {
+            path,
+            ensure: *ensure,
+            force: *force,
+            leads_to,
+            parents: *parents,
+            backup: *backup,
+            validate,
+        }
+        .footprint()
     }
 }
 
@@ -39,7 +51,11 @@ pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
         ensure: Attributes::ensure(parameters)?,
         force: Attributes::force(parameters)?,
         links: Attributes::links(parameters)?,
-        leads_to: Attributes::leads_to(parameters)?.unwrap_or_default().into_iter().map(|place| place.0).collect(),
+        leads_to: Attributes::leads_to(parameters)?
+            .unwrap_or_default()
+            .into_iter()
+            .map(|place| place.0)
+            .collect(),
         parents: Attributes::parents(parameters)?,
         backup: validate::checked_backup(Attributes::backup(parameters)?)?,
         validate: Attributes::validate(parameters)?,
@@ -47,7 +63,8 @@ pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
 }
 
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-    let DeclaredIdentity { path, ensure, force, links, leads_to, parents, backup, validate } = identity(parameters)?;
+    let DeclaredIdentity { path, ensure, force, links, leads_to, parents, backup, validate } =
+        identity(parameters)?;
     refuse_meaningless(parameters, ensure)?;
     let origin = source::origin(parameters)?;
     let desired = Desired {
@@ -72,7 +89,11 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     Ok(match origin {
         Some(Origin { source, checksum, attribute }) => {
             let asked = compiled.asset(CONTENT, source, attribute);
-            if checksum.is_some() { asked.checksum(checksum).checksum_error(source::CHECKSUM_ERROR) } else { asked }
+            if checksum.is_some() {
+                asked.checksum(checksum).checksum_error(source::CHECKSUM_ERROR)
+            } else {
+                asked
+            }
         }
         None => compiled,
     })
@@ -106,7 +127,9 @@ pub fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> Defin
 /// Returns the desired state as manifest tests see it.
 pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
     let Desired { path, ensure, force, links, leads_to, parents, .. } = desired;
-    let Desired { if_exists, content: _, owner, group, mode, write, backup, validate, target, .. } = desired;
+    let Desired {
+        if_exists, content: _, owner, group, mode, write, backup, validate, target, ..
+    } = desired;
     let leads_to = (!leads_to.is_empty()).then_some(leads_to);
     let attributes = json!({
         "path": path, "ensure": ensure, "force": force, "links": links, "leads_to": leads_to, "parents": parents,
@@ -137,7 +160,8 @@ mod tests {
     }
 
     fn desired(declaration: &Declaration) -> String {
-        json::canonical(&testing::compile::<File>(declaration, testing::any_digest).unwrap()).unwrap()
+        json::canonical(&testing::compile::<File>(declaration, testing::any_digest).unwrap())
+            .unwrap()
     }
 
     #[test]
@@ -147,8 +171,12 @@ mod tests {
 
     #[test]
     fn compile_includes_all_attributes() {
-        let declaration =
-            file().set("content", "x").set("owner", "root").set("group", "0").set("mode", "u=rw,go=r").set("force", true);
+        let declaration = file()
+            .set("content", "x")
+            .set("owner", "root")
+            .set("group", "0")
+            .set("mode", "u=rw,go=r")
+            .set("force", true);
         let digest = testing::any_digest("content");
         let expected = format!(
             r#"{{"content":"{digest}","ensure":"file","force":true,"group":0,"mode":"0644","owner":"root","path":"/etc/motd"}}"#
@@ -158,11 +186,23 @@ mod tests {
 
     #[test]
     fn definition_functions_agree() {
-        let link = Declaration::new().set("path", "/a").set("ensure", "symlink").set("target", "b").set("owner", 7);
+        let link = Declaration::new()
+            .set("path", "/a")
+            .set("ensure", "symlink")
+            .set("target", "b")
+            .set("owner", 7);
         let tree = Declaration::new().set("path", "/a/b").set("ensure", "absent");
-        let directory = Declaration::new().set("path", "/").set("ensure", "directory").set("mode", "0755");
+        let directory =
+            Declaration::new().set("path", "/").set("ensure", "directory").set("mode", "0755");
         let source = file().set("source", "files/motd").set("owner", "1000").set("mode", "644");
-        for declaration in [link, tree, directory, source, file(), file().set("ensure", "present").set("content", "x")] {
+        for declaration in [
+            link,
+            tree,
+            directory,
+            source,
+            file(),
+            file().set("ensure", "present").set("content", "x"),
+        ] {
             testing::agree::<File>(&declaration);
             testing::agree::<File>(&declaration.set("force", true));
         }
@@ -172,7 +212,10 @@ mod tests {
     fn ensure_alias_compiles_to_canonical_word() {
         let declaration = file().set("ensure", "present");
         assert_eq!(desired(&declaration), desired(&file()));
-        assert_eq!(File::resolve_export("ensure", &declaration.parameters()).unwrap(), json!("file"));
+        assert_eq!(
+            File::resolve_export("ensure", &declaration.parameters()).unwrap(),
+            json!("file")
+        );
     }
 
     #[test]
@@ -180,15 +223,25 @@ mod tests {
         let declaration = file().set("mode", "644").deferred("content").deferred("owner");
         assert_eq!(File::resolve_export("mode", &declaration.parameters()).unwrap(), json!("0644"));
         assert_eq!(File::resolve_export("group", &declaration.parameters()).unwrap(), Value::Null);
-        assert!(matches!(File::resolve_export("owner", &declaration.parameters()), Err(DefinitionError::Parameter)));
-        assert!(matches!(File::resolve_export("content", &declaration.parameters()), Err(DefinitionError::Unsupported(_))));
+        assert!(matches!(
+            File::resolve_export("owner", &declaration.parameters()),
+            Err(DefinitionError::Parameter)
+        ));
+        assert!(matches!(
+            File::resolve_export("content", &declaration.parameters()),
+            Err(DefinitionError::Unsupported(_))
+        ));
     }
 
     #[test]
     fn content_is_never_read() {
-        let compiled = File::compile(&file().set("content", json!({"$secret": "0"})).parameters()).unwrap();
+        let compiled =
+            File::compile(&file().set("content", json!({"$secret": "0"})).parameters()).unwrap();
         assert_eq!(compiled.assets[0].source, AssetSource::Parameter("content".into()));
-        assert_eq!((compiled.assets[0].slot.as_str(), compiled.assets[0].attribute.as_str()), ("content", "content"));
+        assert_eq!(
+            (compiled.assets[0].slot.as_str(), compiled.assets[0].attribute.as_str()),
+            ("content", "content")
+        );
         let compiled = File::compile(&file().set("source", "files/motd").parameters()).unwrap();
         assert_eq!(compiled.assets[0].source, AssetSource::Local("files/motd".into()));
         assert_eq!(compiled.assets[0].attribute, "source");
@@ -196,7 +249,9 @@ mod tests {
 
     #[test]
     fn url_source_carries_checksum() {
-        let declaration = file().set("source", "https://example.org/motd").set("checksum", testing::any_digest("motd"));
+        let declaration = file()
+            .set("source", "https://example.org/motd")
+            .set("checksum", testing::any_digest("motd"));
         let compiled = File::compile(&declaration.parameters()).unwrap();
         let [asset] = compiled.assets.as_slice() else { panic!("one asset") };
         assert_eq!((asset.slot.as_str(), asset.attribute.as_str()), (CONTENT, "source"));
@@ -215,42 +270,66 @@ mod tests {
 
     #[test]
     fn effects_depend_only_on_identity() {
-        let effects = |declaration: Declaration| testing::footprint::<File>(&declaration).unwrap().effects;
+        let effects =
+            |declaration: Declaration| testing::footprint::<File>(&declaration).unwrap().effects;
         let own = || Effect::write_path("/etc/motd");
         let beneath = || Effect::write_path("/etc/motd/**");
         assert_eq!(effects(file()), [own()]);
         assert_eq!(effects(file().deferred("content").deferred("mode")), [own()]);
         assert_eq!(effects(file().set("force", true)), [own(), beneath()]);
         assert_eq!(effects(file().set("force", true).set("ensure", "absent")), [own(), beneath()]);
-        assert_eq!(effects(file().set("force", true).set("ensure", "directory")), [own()], "what it holds may be others'");
+        assert_eq!(
+            effects(file().set("force", true).set("ensure", "directory")),
+            [own()],
+            "what it holds may be others'"
+        );
     }
 
     #[test]
     fn footprint_includes_backup_names() {
         let footprint = testing::footprint::<File>(&file().set("backup", 2)).unwrap();
-        let keys: Vec<_> = footprint.effects.iter().map(|effect| String::from_utf8_lossy(&effect.key).into_owned()).collect();
+        let keys: Vec<_> = footprint
+            .effects
+            .iter()
+            .map(|effect| String::from_utf8_lossy(&effect.key).into_owned())
+            .collect();
         assert_eq!(keys, ["/etc/motd", "/etc/motd.~0~", "/etc/motd.~1~", "/etc/motd.~2~"]);
         assert!(footprint.effects[1..].iter().all(|effect| effect.actions == ["write"]));
         testing::agree::<File>(&file().set("content", "x").set("backup", 100));
-        assert_eq!(testing::footprint::<File>(&file().set("backup", 0)).unwrap().effects, [Effect::write_path("/etc/motd")]);
+        assert_eq!(
+            testing::footprint::<File>(&file().set("backup", 0)).unwrap().effects,
+            [Effect::write_path("/etc/motd")]
+        );
     }
 
     #[test]
     fn footprint_includes_link_destinations() {
-        let declaration = file().set("links", "follow").set("leads_to", json!(["/run/motd"])).set("backup", 1).set("force", true);
+        let declaration = file()
+            .set("links", "follow")
+            .set("leads_to", json!(["/run/motd"]))
+            .set("backup", 1)
+            .set("force", true);
         let footprint = testing::footprint::<File>(&declaration).unwrap();
-        let keys: Vec<_> = footprint.effects.iter().map(|effect| String::from_utf8_lossy(&effect.key).into_owned()).collect();
+        let keys: Vec<_> = footprint
+            .effects
+            .iter()
+            .map(|effect| String::from_utf8_lossy(&effect.key).into_owned())
+            .collect();
         let of = |path: &str| ["", ".~0~", ".~1~", "/**"].map(|more| format!("{path}{more}"));
         assert_eq!(keys, [of("/etc/motd"), of("/run/motd")].concat());
         assert_eq!(footprint.affected_paths, [b"/etc/motd".to_vec(), b"/run/motd".to_vec()]);
         testing::agree::<File>(&declaration);
         let desired = desired(&file().set("links", "replace"));
-        assert_eq!(desired, r#"{"ensure":"file","force":false,"links":"replace","path":"/etc/motd"}"#);
+        assert_eq!(
+            desired,
+            r#"{"ensure":"file","force":false,"links":"replace","path":"/etc/motd"}"#
+        );
     }
 
     #[test]
     fn parents_are_created_but_not_claimed() {
-        let declaration = Declaration::new().set("path", "/srv/site/pages/index").set("parents", true);
+        let declaration =
+            Declaration::new().set("path", "/srv/site/pages/index").set("parents", true);
         let footprint = testing::footprint::<File>(&declaration).unwrap();
         let parent_effects = ["/srv/site/pages", "/srv/site", "/srv"].map(Effect::make_directory);
         assert_eq!(footprint.effects[0], Effect::write_path("/srv/site/pages/index"));
@@ -258,7 +337,10 @@ mod tests {
         assert_eq!(footprint.affected_paths, [b"/srv/site/pages/index".to_vec()]);
         testing::agree::<File>(&declaration);
         let at_the_top = Declaration::new().set("path", "/index").set("parents", true);
-        assert_eq!(testing::footprint::<File>(&at_the_top).unwrap().effects, [Effect::write_path("/index")]);
+        assert_eq!(
+            testing::footprint::<File>(&at_the_top).unwrap().effects,
+            [Effect::write_path("/index")]
+        );
     }
 
     #[test]
@@ -274,8 +356,16 @@ mod tests {
             (file().set("content", "x").set("source", "y"), "source"),
             (file().set("target", "/x"), "target"),
             (file().set("content", "x").set("checksum", testing::any_digest("x")), "checksum"),
-            (file().set("ensure", "directory").set("checksum", testing::any_digest("x")), "checksum"),
-            (file().set("source", "http://example.org/x").set("checksum", testing::any_digest("x")), "source"),
+            (
+                file().set("ensure", "directory").set("checksum", testing::any_digest("x")),
+                "checksum",
+            ),
+            (
+                file()
+                    .set("source", "http://example.org/x")
+                    .set("checksum", testing::any_digest("x")),
+                "source",
+            ),
             (file().set("source", "http://example.org/x"), "source"),
             (file().set("ensure", "symlink"), "target"),
             (file().set("ensure", "symlink").set("target", ""), "target"),
@@ -293,7 +383,10 @@ mod tests {
             (file().set("links", "follow").set("leads_to", json!(["x"])), "leads_to"),
             (file().set("backup", 101), "backup"),
             (file().set("backup", -1), "backup"),
-            (Declaration::new().set("path", format!("/{}", "n".repeat(252))).set("backup", 1), "backup"),
+            (
+                Declaration::new().set("path", format!("/{}", "n".repeat(252))).set("backup", 1),
+                "backup",
+            ),
             (file().set("owner", json!({"$secret": "0"})), "owner"),
         ];
         for (declaration, attribute) in invalid {
@@ -314,20 +407,30 @@ mod tests {
     #[test]
     fn deferred_content_returns_parameter_error() {
         let declaration = file().deferred("content");
-        assert!(matches!(File::compile(&declaration.parameters()), Err(DefinitionError::Parameter)));
+        assert!(matches!(
+            File::compile(&declaration.parameters()),
+            Err(DefinitionError::Parameter)
+        ));
     }
 
     #[test]
     fn assign_asset_rejects_unknown_slot() {
         let mut desired = testing::compile::<File>(&file(), testing::any_digest).unwrap();
-        assert!(File::assign_asset(&mut desired, "content", testing::any_digest("content")).is_err());
-        let mut desired = testing::compile::<File>(&file().set("content", "x"), testing::any_digest).unwrap();
+        assert!(
+            File::assign_asset(&mut desired, "content", testing::any_digest("content")).is_err()
+        );
+        let mut desired =
+            testing::compile::<File>(&file().set("content", "x"), testing::any_digest).unwrap();
         assert!(File::assign_asset(&mut desired, "other", testing::any_digest("content")).is_err());
     }
 
     #[test]
     fn test_view_shows_canonical_values() {
-        let desired = testing::compile::<File>(&file().set("content", "x").set("mode", "644"), testing::any_digest).unwrap();
+        let desired = testing::compile::<File>(
+            &file().set("content", "x").set("mode", "644"),
+            testing::any_digest,
+        )
+        .unwrap();
         let view = File::test_view(&desired).unwrap();
         assert_eq!(view.content, Some(testing::any_digest("content")));
         let expected = concat!(

@@ -66,10 +66,13 @@ impl Identity<'_> {
         let own = places.fold(Footprint::empty(), |own, place| self.place(own, place));
         let parents = directories_above(self.path).filter(|_| self.parents);
         let own = parents.fold(own, |own, directory| own.effect(Effect::make_directory(directory)));
-        let has_defaults = Reader::of(self.path).is_some_and(|reader| reader.has_defaults_in(self.path));
-        let of_reader =
-            (self.ensure == Ensure::File && !has_defaults).then(|| readers::effects(self.path, self.validate.is_some()));
-        let replacement = readers::replacement(self.path).filter(|_| self.ensure == Ensure::File).map(Effect::read_path);
+        let has_defaults =
+            Reader::of(self.path).is_some_and(|reader| reader.has_defaults_in(self.path));
+        let of_reader = (self.ensure == Ensure::File && !has_defaults)
+            .then(|| readers::effects(self.path, self.validate.is_some()));
+        let replacement = readers::replacement(self.path)
+            .filter(|_| self.ensure == Ensure::File)
+            .map(Effect::read_path);
         let own = of_reader.into_iter().flatten().chain(replacement).fold(own, Footprint::effect);
         match self.validate {
             Some(program) => own.effect(Effect::program(program, &["query"])),
@@ -82,7 +85,11 @@ impl Identity<'_> {
         let own = own.effect(Effect::write_path(place)).affects(place);
         let versions = if self.backup > 0 { 0..self.backup + 1 } else { 0..0 };
         let own = versions.fold(own, |own, number| own.effect(backup_effect(place, number)));
-        if self.force && self.ensure != Ensure::Directory { own.effect(Effect::write_path(format!("{place}/**"))) } else { own }
+        if self.force && self.ensure != Ensure::Directory {
+            own.effect(Effect::write_path(format!("{place}/**")))
+        } else {
+            own
+        }
     }
 }
 
@@ -140,7 +147,15 @@ impl Desired {
     pub fn identity(&self) -> Identity<'_> {
         let validate = self.validate.as_ref().map(ValidationProgram::program);
         let Self { path, ensure, force, leads_to, parents, backup, .. } = self;
-        Identity { path, ensure: *ensure, force: *force, leads_to, parents: *parents, backup: *backup, validate }
+        Identity {
+            path,
+            ensure: *ensure,
+            force: *force,
+            leads_to,
+            parents: *parents,
+            backup: *backup,
+            validate,
+        }
     }
 
     /// Returns true if the content is a sensitive value. The host keeps no old versions of it.

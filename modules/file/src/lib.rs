@@ -38,9 +38,9 @@ pub use desired::{Desired, Ensure};
 pub use links::Links;
 pub use runtime_sdk::Mode;
 use runtime_sdk::{
-    Action, AssetRef, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Edge, Footprint,
-    InterruptedOperation, NodeResult, Outcome, Parameters, PlannedObject, ResourceId, Semantics, StateType, TestedState,
-    Validation,
+    Action, AssetRef, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
+    Edge, Footprint, InterruptedOperation, NodeResult, Outcome, Parameters, PlannedObject,
+    ResourceId, Semantics, StateType, TestedState, Validation,
 };
 pub use state::State;
 pub use write::Write;
@@ -52,7 +52,8 @@ runtime_sdk::export_resource_type!(File);
 impl Definition for File {
     const TYPE: &'static str = "file";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "A file, a directory or a symbolic link at a path, or its absence.";
+    const SUMMARY: &'static str =
+        "A file, a directory or a symbolic link at a path, or its absence.";
 
     type Attributes = attributes::Attributes;
     type Desired = Desired;
@@ -81,7 +82,11 @@ impl Definition for File {
         compile::test_view(desired)
     }
 
-    fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         order::edges(id, desired, catalog)
     }
 }
@@ -101,10 +106,20 @@ impl StateType for File {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<CheckedState> {
         let state = state::read(desired)?;
         let is_managed = state.object.is_some() || !desired.if_exists;
-        Ok(CheckedState { state, answers: if is_managed { reader::ask(desired)? } else { reader::ReaderAnswers::default() } })
+        Ok(CheckedState {
+            state,
+            answers: if is_managed {
+                reader::ask(desired)?
+            } else {
+                reader::ReaderAnswers::default()
+            },
+        })
     }
 
-    fn expected_changes(desired: &Desired, CheckedState { state, answers }: &CheckedState) -> NodeResult<Vec<Change>> {
+    fn expected_changes(
+        desired: &Desired,
+        CheckedState { state, answers }: &CheckedState,
+    ) -> NodeResult<Vec<Change>> {
         match &answers.overridden {
             Some(reason) => Ok(vec![Change::new("content", None, None, reason.as_str())?]),
             None => compare::changes(desired, state),
@@ -131,7 +146,11 @@ impl StateType for File {
         apply::apply(desired, &checked.state)
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         apply::recover(desired, operation)
     }
 }

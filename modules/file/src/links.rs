@@ -51,7 +51,10 @@ pub fn check(links: Links, leads_to: &[String], own: &str) -> Result<(), Diagnos
         _ => {}
     }
     if leads_to.len() > MAX_PLACES {
-        return refusal("`leads_to` contains more than 16 paths", "list only the paths that the link can point to");
+        return refusal(
+            "`leads_to` contains more than 16 paths",
+            "list only the paths that the link can point to",
+        );
     }
     for (index, place) in leads_to.iter().enumerate() {
         path::check(place).map_err(|error| error.at("leads_to"))?;
@@ -71,7 +74,8 @@ mod tests {
 
     #[test]
     fn follow_requires_valid_leads_to() {
-        let list = |places: &[&str]| places.iter().map(|place| (*place).to_owned()).collect::<Vec<_>>();
+        let list =
+            |places: &[&str]| places.iter().map(|place| (*place).to_owned()).collect::<Vec<_>>();
         check(Links::Refuse, &[], "/a").unwrap();
         check(Links::Replace, &[], "/a").unwrap();
         check(Links::Follow, &list(&["/b", "/c"]), "/a").unwrap();
@@ -87,7 +91,11 @@ mod tests {
             (Links::Follow, list(&["/b/../c"])),
             (Links::Follow, many),
         ] {
-            assert_eq!(check(links, &places, "/a").unwrap_err().attribute.as_deref(), Some("leads_to"), "{places:?}");
+            assert_eq!(
+                check(links, &places, "/a").unwrap_err().attribute.as_deref(),
+                Some("leads_to"),
+                "{places:?}"
+            );
         }
     }
 }

@@ -5,7 +5,9 @@
 //! has its own order with the next one. A resource with deferred values has a path, but no desired
 //! state yet. It cannot be `absent`, which accepts no attribute that can be deferred.
 
-use runtime_sdk::{Catalog, DefinitionError, DefinitionResult, Diagnostic, Edge, Peer, ResourceId, TypedPeer};
+use runtime_sdk::{
+    Catalog, DefinitionError, DefinitionResult, Diagnostic, Edge, Peer, ResourceId, TypedPeer,
+};
 
 use crate::File;
 use crate::desired::{Desired, Ensure};
@@ -17,11 +19,17 @@ const IN_DIRECTORY: &str = "a directory is applied before its contents";
 const FROM_DIRECTORY: &str = "a directory is removed after its contents";
 
 /// Returns the order of one resource relative to the declared directories.
-pub fn edges(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+pub fn edges(
+    id: &ResourceId,
+    desired: Option<&Desired>,
+    catalog: &Catalog,
+) -> DefinitionResult<Vec<Edge>> {
     let mut edges = Vec::new();
     let mut visited = Vec::new();
     for path in own_paths(id, desired, catalog)? {
-        if let Some(directory) = nearest(id, &path, catalog)?.filter(|directory| !visited.contains(&directory.id)) {
+        if let Some(directory) =
+            nearest(id, &path, catalog)?.filter(|directory| !visited.contains(&directory.id))
+        {
             visited.push(directory.id.clone());
             edges.extend(with_directory(id, desired, &directory)?);
         }
@@ -30,25 +38,39 @@ pub fn edges(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> D
 }
 
 /// Returns the order of a resource and a declared directory above one of its paths.
-fn with_directory(id: &ResourceId, desired: Option<&Desired>, directory: &TypedPeer<File>) -> DefinitionResult<Option<Edge>> {
-    let is_removed = |desired: Option<&Desired>| desired.is_some_and(|desired| desired.ensure == Ensure::Absent);
+fn with_directory(
+    id: &ResourceId,
+    desired: Option<&Desired>,
+    directory: &TypedPeer<File>,
+) -> DefinitionResult<Option<Edge>> {
+    let is_removed =
+        |desired: Option<&Desired>| desired.is_some_and(|desired| desired.ensure == Ensure::Absent);
     Ok(match (is_removed(directory.desired.as_ref()), is_removed(desired)) {
         (false, _) => Some(Edge::after(id, &directory.id, IN_DIRECTORY)),
         (true, true) => Some(Edge::after(&directory.id, id, FROM_DIRECTORY)),
         // This resource would create the directory again that the other one removes, in every run.
-        (true, false) if desired.is_some_and(|desired| desired.parents) => return Err(removed_by(&directory.id).into()),
+        (true, false) if desired.is_some_and(|desired| desired.parents) => {
+            return Err(removed_by(&directory.id).into());
+        }
         // The resource needs a directory that is removed. No order helps: it fails on the node.
         (true, false) => None,
     })
 }
 
 fn removed_by(directory: &ResourceId) -> Diagnostic {
-    Diagnostic::at("parents", format!("`{directory}` removes a directory that this resource creates"))
-        .hint("remove `parents`, or the other resource")
+    Diagnostic::at(
+        "parents",
+        format!("`{directory}` removes a directory that this resource creates"),
+    )
+    .hint("remove `parents`, or the other resource")
 }
 
 /// Returns the path of a resource and the allowed destinations of a link there.
-fn own_paths(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Vec<u8>>> {
+fn own_paths(
+    id: &ResourceId,
+    desired: Option<&Desired>,
+    catalog: &Catalog,
+) -> DefinitionResult<Vec<Vec<u8>>> {
     match desired {
         Some(desired) => Ok(desired.places().map(|place| place.as_bytes().to_vec()).collect()),
         // The resource has deferred values, so its paths come from the catalog.
@@ -60,14 +82,23 @@ fn own_paths(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> D
 }
 
 /// Returns the nearest declared directory, or link to one, above `path`.
-fn nearest(own: &ResourceId, path: &[u8], catalog: &Catalog) -> DefinitionResult<Option<TypedPeer<File>>> {
-    let own_type = |peer: &Peer| peer.id.type_name == <File as runtime_sdk::Definition>::TYPE && peer.id != *own;
+fn nearest(
+    own: &ResourceId,
+    path: &[u8],
+    catalog: &Catalog,
+) -> DefinitionResult<Option<TypedPeer<File>>> {
+    let own_type = |peer: &Peer| {
+        peer.id.type_name == <File as runtime_sdk::Definition>::TYPE && peer.id != *own
+    };
     let directories = catalog.above(path).into_iter().filter(own_type);
-    let directories = directories.map(TypedPeer::<File>::decode).collect::<DefinitionResult<Vec<_>>>()?;
+    let directories =
+        directories.map(TypedPeer::<File>::decode).collect::<DefinitionResult<Vec<_>>>()?;
     let can_hold = |desired: &Desired| desired.ensure != Ensure::File;
-    let directories = directories.into_iter().filter(|peer| peer.desired.as_ref().is_none_or(can_hold));
-    let depth =
-        |peer: &TypedPeer<File>| peer.affected_paths.iter().filter(|directory| is_above(directory, path)).map(Vec::len).max();
+    let directories =
+        directories.into_iter().filter(|peer| peer.desired.as_ref().is_none_or(can_hold));
+    let depth = |peer: &TypedPeer<File>| {
+        peer.affected_paths.iter().filter(|directory| is_above(directory, path)).map(Vec::len).max()
+    };
     Ok(directories.max_by_key(depth))
 }
 
@@ -97,7 +128,10 @@ mod tests {
     /// Returns the edges of a resource, as `first < second`.
     fn orders(peers: &Peers, name: &str) -> Vec<String> {
         let edges = peers.relationships::<File>(name).unwrap();
-        edges.iter().map(|edge| format!("{} < {}", edge.prerequisite.name, edge.dependent.name)).collect()
+        edges
+            .iter()
+            .map(|edge| format!("{} < {}", edge.prerequisite.name, edge.dependent.name))
+            .collect()
     }
 
     fn reason(peers: &Peers, name: &str) -> String {
@@ -130,7 +164,10 @@ mod tests {
     #[test]
     fn link_precedes_paths_beneath_it() {
         let peers = Peers::new()
-            .add::<File>("current", &file("/srv/current").set("ensure", "symlink").set("target", "releases/1"))
+            .add::<File>(
+                "current",
+                &file("/srv/current").set("ensure", "symlink").set("target", "releases/1"),
+            )
             .add::<File>("plain", &file("/srv/plain"))
             .add::<File>("beneath_link", &file("/srv/current/conf"))
             .add::<File>("beneath_file", &file("/srv/plain/conf"));
@@ -152,13 +189,17 @@ mod tests {
 
     #[test]
     fn removal_follows_remaining_directory() {
-        let peers = Peers::new().add::<File>("srv", &directory("/srv")).add::<File>("old", &absent("/srv/old"));
+        let peers = Peers::new()
+            .add::<File>("srv", &directory("/srv"))
+            .add::<File>("old", &absent("/srv/old"));
         assert_eq!(orders(&peers, "old"), ["srv < old"]);
     }
 
     #[test]
     fn file_in_removed_directory_is_unordered() {
-        let peers = Peers::new().add::<File>("srv", &absent("/srv")).add::<File>("page", &file("/srv/page"));
+        let peers = Peers::new()
+            .add::<File>("srv", &absent("/srv"))
+            .add::<File>("page", &file("/srv/page"));
         assert_eq!(orders(&peers, "page"), none());
     }
 
@@ -166,21 +207,27 @@ mod tests {
     fn parents_conflict_with_removed_directory() {
         let page = file("/srv/site/page").set("parents", true);
         let peers = Peers::new().add::<File>("srv", &absent("/srv")).add::<File>("page", &page);
-        let Err(DefinitionError::Invalid(refusal)) = peers.relationships::<File>("page") else { panic!("it is taken") };
+        let Err(DefinitionError::Invalid(refusal)) = peers.relationships::<File>("page") else {
+            panic!("it is taken")
+        };
         assert_eq!(refusal.attribute.as_deref(), Some("parents"));
         assert_eq!(refusal.message, "`file.srv` removes a directory that this resource creates");
     }
 
     #[test]
     fn file_follows_directories_of_link_destinations() {
-        let motd = file("/etc/motd").set("links", "follow").set("leads_to", serde_json::json!(["/run/x/motd", "/run/x/y/motd"]));
+        let motd = file("/etc/motd")
+            .set("links", "follow")
+            .set("leads_to", serde_json::json!(["/run/x/motd", "/run/x/y/motd"]));
         let peers = Peers::new()
             .add::<File>("etc", &directory("/etc"))
             .add::<File>("run", &directory("/run/x"))
             .add::<File>("motd", &motd)
             .add_deferred::<File>(
                 "waits",
-                &file("/srv/it").set("links", "follow").set("leads_to", serde_json::json!(["/run/x/it"])),
+                &file("/srv/it")
+                    .set("links", "follow")
+                    .set("leads_to", serde_json::json!(["/run/x/it"])),
             );
         assert_eq!(orders(&peers, "motd"), ["etc < motd", "run < motd"]);
         assert_eq!(orders(&peers, "waits"), ["run < waits"]);
@@ -188,21 +235,31 @@ mod tests {
 
     #[test]
     fn link_destination_precedes_its_contents() {
-        let site =
-            directory("/srv/site").set("links", "follow").set("leads_to", serde_json::json!(["/data/site", "/srv/site/own"]));
+        let site = directory("/srv/site")
+            .set("links", "follow")
+            .set("leads_to", serde_json::json!(["/data/site", "/srv/site/own"]));
         let peers = Peers::new()
             .add::<File>("srv", &directory("/srv"))
             .add::<File>("site", &site)
             .add::<File>("page", &file("/data/site/index"));
-        assert_eq!((orders(&peers, "page"), orders(&peers, "site")), (vec!["site < page".into()], vec!["srv < site".into()]));
+        assert_eq!(
+            (orders(&peers, "page"), orders(&peers, "site")),
+            (vec!["site < page".into()], vec!["srv < site".into()])
+        );
     }
 
     #[test]
     fn parents_still_follow_declared_directory() {
         let page = file("/srv/site/pages/index").set("parents", true);
         let other = file("/srv/site/pages/other").set("parents", true);
-        let peers = Peers::new().add::<File>("srv", &directory("/srv")).add::<File>("page", &page).add::<File>("other", &other);
-        assert_eq!((orders(&peers, "page"), orders(&peers, "other")), (vec!["srv < page".into()], vec!["srv < other".into()]));
+        let peers = Peers::new()
+            .add::<File>("srv", &directory("/srv"))
+            .add::<File>("page", &page)
+            .add::<File>("other", &other);
+        assert_eq!(
+            (orders(&peers, "page"), orders(&peers, "other")),
+            (vec!["srv < page".into()], vec!["srv < other".into()])
+        );
     }
 
     #[test]

@@ -8,12 +8,17 @@ use crate::state::State;
 
 /// Returns the missing parent directories and the object at the path, as planned.
 pub fn objects(desired: &Desired, state: &State) -> Vec<PlannedObject> {
-    let directory = |path: &String| PlannedObject { mode: Some(0o755), ..object(path, PlannedKind::Directory) };
+    let directory =
+        |path: &String| PlannedObject { mode: Some(0o755), ..object(path, PlannedKind::Directory) };
     let kind = match desired.ensure {
         Ensure::Absent => PlannedKind::Absent,
         Ensure::Directory => PlannedKind::Directory,
-        Ensure::Symlink => PlannedKind::Symlink(desired.target.clone().unwrap_or_default().into_bytes()),
-        Ensure::File => PlannedKind::File(desired.content_name().map(|name| Content::Asset(name.to_owned()))),
+        Ensure::Symlink => {
+            PlannedKind::Symlink(desired.target.clone().unwrap_or_default().into_bytes())
+        }
+        Ensure::File => {
+            PlannedKind::File(desired.content_name().map(|name| Content::Asset(name.to_owned())))
+        }
     };
     let own = PlannedObject {
         owner: state.owner,
@@ -42,10 +47,14 @@ mod tests {
 
     #[test]
     fn planned_file_has_content_and_attributes() {
-        let declared = Desired { mode: Mode::from_bits(0o600), ..desired(Ensure::File).with_content("a") };
+        let declared =
+            Desired { mode: Mode::from_bits(0o600), ..desired(Ensure::File).with_content("a") };
         let found = State { owner: Some(7), missing: vec!["/srv".into()], ..state(None) };
         let [parent, file] = objects(&declared, &found).try_into().unwrap();
-        assert_eq!((parent.path.as_slice(), parent.kind, parent.mode), (&b"/srv"[..], PlannedKind::Directory, Some(0o755)));
+        assert_eq!(
+            (parent.path.as_slice(), parent.kind, parent.mode),
+            (&b"/srv"[..], PlannedKind::Directory, Some(0o755))
+        );
         assert_eq!(file.kind, PlannedKind::File(Some(Content::Asset(digest("a")))));
         assert_eq!((file.owner, file.group, file.mode), (Some(7), None, Some(0o600)));
     }

@@ -16,15 +16,29 @@ pub struct ReaderAnswers {
 }
 
 pub fn ask(desired: &Desired) -> NodeResult<ReaderAnswers> {
-    let (Some(content), path) = (desired.content_name(), &desired.path) else { return Ok(ReaderAnswers::default()) };
+    let (Some(content), path) = (desired.content_name(), &desired.path) else {
+        return Ok(ReaderAnswers::default());
+    };
     let validation = if desired.validate.is_none() { readers::validation(path)? } else { None };
-    let Some(reader) = Reader::of(path).filter(|reader| !reader.has_defaults_in(path) && !desired.is_sensitive()) else {
+    let Some(reader) =
+        Reader::of(path).filter(|reader| !reader.has_defaults_in(path) && !desired.is_sensitive())
+    else {
         return Ok(ReaderAnswers { overridden: readers::replaced(path)?, validation });
     };
     let bytes = match assets::read(content, 0, MAX_BYTES as u32) {
         // A resource that is no longer declared has only the digest.
-        Err(runtime_sdk::HostError::Denied(_)) => return Ok(ReaderAnswers { overridden: None, validation }),
+        Err(runtime_sdk::HostError::Denied(_)) => {
+            return Ok(ReaderAnswers { overridden: None, validation });
+        }
         bytes => bytes.before_change("read the content")?,
     };
-    Ok(ReaderAnswers { overridden: reader.overridden(path, &String::from_utf8_lossy(&bytes), &|_| true, read_text)?, validation })
+    Ok(ReaderAnswers {
+        overridden: reader.overridden(
+            path,
+            &String::from_utf8_lossy(&bytes),
+            &|_| true,
+            read_text,
+        )?,
+        validation,
+    })
 }

@@ -25,7 +25,9 @@ pub struct Origin {
 pub fn origin(parameters: &Parameters) -> DefinitionResult<Option<Origin>> {
     let source = match (parameters.has("content")?, parameters.has("source")?) {
         (true, true) => {
-            return Err(Diagnostic::at("source", "`source` cannot be combined with `content`").hint("keep one of them").into());
+            return Err(Diagnostic::at("source", "`source` cannot be combined with `content`")
+                .hint("keep one of them")
+                .into());
         }
         (_, false) if parameters.has("checksum")? => return Err(without_source().into()),
         (true, false) => return Ok(Some(text())),
@@ -38,11 +40,16 @@ pub fn origin(parameters: &Parameters) -> DefinitionResult<Option<Origin>> {
 }
 
 fn text() -> Origin {
-    Origin { source: AssetSource::Parameter("content".into()), checksum: None, attribute: "content" }
+    Origin {
+        source: AssetSource::Parameter("content".into()),
+        checksum: None,
+        attribute: "content",
+    }
 }
 
 fn without_source() -> Diagnostic {
-    Diagnostic::at("checksum", "`checksum` has no effect without `source`").hint("set `source`, or remove `checksum`")
+    Diagnostic::at("checksum", "`checksum` has no effect without `source`")
+        .hint("set `source`, or remove `checksum`")
 }
 
 #[cfg(test)]
@@ -73,9 +80,17 @@ mod tests {
     fn path_source_is_local_file() {
         for path in ["files/motd", "a:b", "weird//name", "://x", "a b://c"] {
             let found = origin(&of(path).parameters()).unwrap().unwrap();
-            assert_eq!(found, Origin { source: AssetSource::Local(path.into()), checksum: None, attribute: "source" });
+            assert_eq!(
+                found,
+                Origin {
+                    source: AssetSource::Local(path.into()),
+                    checksum: None,
+                    attribute: "source"
+                }
+            );
         }
-        let found = origin(&of("files/motd").set("checksum", digest()).parameters()).unwrap().unwrap();
+        let found =
+            origin(&of("files/motd").set("checksum", digest()).parameters()).unwrap().unwrap();
         assert_eq!(found.checksum, Some(digest()));
     }
 
@@ -83,16 +98,33 @@ mod tests {
     fn https_source_requires_checksum() {
         let address = "https://example.org/motd";
         let found = origin(&of(address).set("checksum", digest()).parameters()).unwrap().unwrap();
-        let expected = Origin { source: AssetSource::Url(address.into()), checksum: Some(digest()), attribute: "source" };
+        let expected = Origin {
+            source: AssetSource::Url(address.into()),
+            checksum: Some(digest()),
+            attribute: "source",
+        };
         assert_eq!(found, expected);
-        assert_eq!(origin(&of(address).parameters()).unwrap().unwrap().checksum, None, "the lock file has it");
+        assert_eq!(
+            origin(&of(address).parameters()).unwrap().unwrap().checksum,
+            None,
+            "the lock file has it"
+        );
     }
 
     #[test]
     fn other_url_schemes_are_rejected() {
-        for address in ["http://example.org/motd", "HTTPS://example.org/motd", "ftp://x", "s3://bucket/key", "file:///etc/motd"] {
+        for address in [
+            "http://example.org/motd",
+            "HTTPS://example.org/motd",
+            "ftp://x",
+            "s3://bucket/key",
+            "file:///etc/motd",
+        ] {
             let (attribute, message, hint) = refusal(&of(address).set("checksum", digest()));
-            assert_eq!((attribute.as_str(), message.as_str()), ("source", "the URL does not start with `https://`"));
+            assert_eq!(
+                (attribute.as_str(), message.as_str()),
+                ("source", "the URL does not start with `https://`")
+            );
             assert!(hint.starts_with("use an `https` URL") && !hint.contains("example"), "{hint}");
         }
     }
@@ -101,10 +133,16 @@ mod tests {
     fn checksum_requires_digest_and_source() {
         for wrong in ["", "ab", "sha512:00", &digest().to_uppercase(), &digest()[7..]] {
             let (attribute, message, _) = refusal(&of("files/motd").set("checksum", wrong));
-            assert_eq!((attribute.as_str(), message.as_str()), ("checksum", "invalid SHA-256 checksum"));
+            assert_eq!(
+                (attribute.as_str(), message.as_str()),
+                ("checksum", "invalid SHA-256 checksum")
+            );
         }
         assert_eq!(refusal(&Declaration::new().set("checksum", digest())).0, "checksum");
-        assert_eq!(refusal(&Declaration::new().set("content", "x").set("checksum", digest())).0, "checksum");
+        assert_eq!(
+            refusal(&Declaration::new().set("content", "x").set("checksum", digest())).0,
+            "checksum"
+        );
     }
 
     #[test]

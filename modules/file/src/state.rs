@@ -94,14 +94,27 @@ impl From<Observation> for Object {
 /// Observes the path and looks up the desired accounts.
 pub fn read(desired: &Desired) -> NodeResult<State> {
     let OpenedObject { object, at, .. } = open(desired)?;
-    let missing =
-        if desired.parents && object.is_none() && at.is_none() { missing_directories(&desired.path)? } else { Vec::new() };
+    let missing = if desired.parents && object.is_none() && at.is_none() {
+        missing_directories(&desired.path)?
+    } else {
+        Vec::new()
+    };
     Ok(State {
         object,
         at,
         missing,
-        owner: desired.owner.as_ref().map(|owner| owner.look_up_user("owner")).transpose()?.flatten(),
-        group: desired.group.as_ref().map(|group| group.look_up_group("group")).transpose()?.flatten(),
+        owner: desired
+            .owner
+            .as_ref()
+            .map(|owner| owner.look_up_user("owner"))
+            .transpose()?
+            .flatten(),
+        group: desired
+            .group
+            .as_ref()
+            .map(|group| group.look_up_group("group"))
+            .transpose()?
+            .flatten(),
     })
 }
 
@@ -136,7 +149,9 @@ fn look(desired: &Desired, place: &str) -> NodeResult<(files::Object, Option<Obj
     let detail = if desired.content.is_some() { Detail::DIGEST } else { Detail::empty() };
     let object = handle.observe(detail).before_change("inspect the path")?.map(Object::from);
     let replaced = desired.force && desired.ensure != Ensure::Directory;
-    if desired.ensure == Ensure::Absent || replaced && object.as_ref().is_some_and(|object| object.kind == Kind::Directory) {
+    if desired.ensure == Ensure::Absent
+        || replaced && object.as_ref().is_some_and(|object| object.kind == Kind::Directory)
+    {
         let _ = handle.observe(Detail::REMOVAL).before_change("remove the object")?;
     }
     Ok((handle, object))
@@ -144,8 +159,11 @@ fn look(desired: &Desired, place: &str) -> NodeResult<(files::Object, Option<Obj
 
 fn leads_elsewhere(leads_to: &[u8]) -> Diagnostic {
     let leads_to = String::from_utf8_lossy(leads_to);
-    Diagnostic::at("leads_to", format!("the link at the path points to `{leads_to}`, which is not listed in `leads_to`"))
-        .hint("add this destination to `leads_to`, or correct the link")
+    Diagnostic::at(
+        "leads_to",
+        format!("the link at the path points to `{leads_to}`, which is not listed in `leads_to`"),
+    )
+    .hint("add this destination to `leads_to`, or correct the link")
 }
 
 /// Returns the missing parent directories of `path`, topmost first. A link counts as a directory:
@@ -166,7 +184,8 @@ fn missing_directories(path: &str) -> NodeResult<Vec<String>> {
 }
 
 fn not_a_directory(path: &str, found: Kind) -> Diagnostic {
-    Diagnostic::at("path", format!("expected a directory at `{path}`, found a {}", word(found))).hint("move the object away")
+    Diagnostic::at("path", format!("expected a directory at `{path}`, found a {}", word(found)))
+        .hint("move the object away")
 }
 
 /// Fails if a desired owner or group does not exist on the node.
@@ -203,12 +222,20 @@ mod tests {
 
     #[test]
     fn recorded_state_omits_desired_ids() {
-        let state =
-            State { object: Some(observation(Kind::File).into()), at: None, missing: Vec::new(), owner: Some(0), group: None };
+        let state = State {
+            object: Some(observation(Kind::File).into()),
+            at: None,
+            missing: Vec::new(),
+            owner: Some(0),
+            group: None,
+        };
         let expected = r#"{"object":{"digest":null,"group":2,"kind":"file","mode":"0777","owner":1,"target":null}}"#;
         assert_eq!(runtime_sdk::json::canonical(&state).unwrap(), expected);
         let followed = State { object: None, at: Some("/run/it".into()), ..state };
-        assert_eq!(runtime_sdk::json::canonical(&followed).unwrap(), r#"{"at":"/run/it","object":null}"#);
+        assert_eq!(
+            runtime_sdk::json::canonical(&followed).unwrap(),
+            r#"{"at":"/run/it","object":null}"#
+        );
     }
 
     #[test]
@@ -220,7 +247,10 @@ mod tests {
 
     #[test]
     fn missing_account_fails_when_needed() {
-        let desired = Desired { group: Some(Principal::Name("nobody".into())), ..crate::testing::desired(Ensure::File) };
+        let desired = Desired {
+            group: Some(Principal::Name("nobody".into())),
+            ..crate::testing::desired(Ensure::File)
+        };
         need_accounts(&desired, &State { group: Some(7), ..crate::testing::state(None) }).unwrap();
         let error = need_accounts(&desired, &crate::testing::state(None)).unwrap_err();
         let LifecycleError::Failed(failure) = error else { panic!("{error:?}") };

@@ -47,7 +47,15 @@ pub fn digest(name: &str) -> String {
 /// Returns an object that root owns.
 pub fn object(kind: Kind) -> Object {
     let mode = if kind == Kind::Symlink { None } else { Mode::from_bits(0o644) };
-    Object { kind, owner: 0, group: 0, mode, target: None, digest: None, obstacles: Obstacles::empty() }
+    Object {
+        kind,
+        owner: 0,
+        group: 0,
+        mode,
+        target: None,
+        digest: None,
+        obstacles: Obstacles::empty(),
+    }
 }
 
 /// Returns a state without looked-up accounts.

@@ -20,19 +20,27 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if desired.content.is_some() && desired.content_name().is_none() {
         return Err(Diagnostic::at("content", "the content has no asset").into());
     }
-    let mut semantics =
-        Semantics::new(desired.identity().footprint(), TIMEOUT).capability("files.read").capability("files.write");
-    if [&desired.owner, &desired.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_)))) {
+    let mut semantics = Semantics::new(desired.identity().footprint(), TIMEOUT)
+        .capability("files.read")
+        .capability("files.write");
+    if [&desired.owner, &desired.group]
+        .into_iter()
+        .any(|account| matches!(account, Some(Principal::Name(_))))
+    {
         semantics = semantics.capability("accounts.read");
     }
-    semantics = semantics.file_attributes(desired.owner.as_ref(), desired.group.as_ref(), desired.mode);
+    semantics =
+        semantics.file_attributes(desired.owner.as_ref(), desired.group.as_ref(), desired.mode);
     if desired.ensure == Ensure::Symlink {
         semantics = semantics.capability("files.links");
     }
-    if let Some(program) =
-        desired.validate.clone().or_else(|| readers::validator(&desired.path).filter(|_| desired.ensure == Ensure::File))
+    if let Some(program) = desired
+        .validate
+        .clone()
+        .or_else(|| readers::validator(&desired.path).filter(|_| desired.ensure == Ensure::File))
     {
-        semantics = semantics.capability("processes.query").program(program.semantics(&desired.path));
+        semantics =
+            semantics.capability("processes.query").program(program.semantics(&desired.path));
     }
     if let Some(name) = desired.content_name() {
         semantics = semantics.asset(name);
@@ -46,9 +54,13 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_meaning(desired)?;
     let name = desired.path.strip_prefix("/etc/sudoers.d/").filter(|_| desired.content.is_some());
     desired.content.iter().try_for_each(|_| readers::check_name(&desired.path, "path"))?;
-    let is_root = |owner: &Principal| *owner == Principal::Id(0) || *owner == Principal::Name("root".to_owned());
+    let is_root = |owner: &Principal| {
+        *owner == Principal::Id(0) || *owner == Principal::Name("root".to_owned())
+    };
     if name.is_some() && !desired.owner.as_ref().is_none_or(is_root) {
-        return Err(Diagnostic::at("owner", "sudo ignores a file that does not belong to root").into());
+        return Err(
+            Diagnostic::at("owner", "sudo ignores a file that does not belong to root").into()
+        );
     }
     check_target(desired)?;
     links::check(desired.links, &desired.leads_to, &desired.path)?;
@@ -71,7 +83,9 @@ pub fn meaningless(ensure: Ensure) -> &'static [&'static str] {
     match ensure {
         Ensure::File => &["target"],
         Ensure::Directory => &["content", "source", "checksum", "write", "backup", "target"],
-        Ensure::Symlink => &["links", "leads_to", "content", "source", "checksum", "mode", "write", "backup"],
+        Ensure::Symlink => {
+            &["links", "leads_to", "content", "source", "checksum", "mode", "write", "backup"]
+        }
         Ensure::Absent => &[
             "links",
             "leads_to",
@@ -97,7 +111,18 @@ pub fn meaningless_attribute(name: &str, ensure: Ensure) -> Diagnostic {
 }
 
 fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
-    let Desired { path: _, ensure, force: _, links, leads_to, parents, if_exists, content, owner, .. } = desired;
+    let Desired {
+        path: _,
+        ensure,
+        force: _,
+        links,
+        leads_to,
+        parents,
+        if_exists,
+        content,
+        owner,
+        ..
+    } = desired;
     let Desired { group, mode, write, backup, validate: _, target, .. } = desired;
     let parameters = [
         ("links", !links.is_default()),
@@ -120,9 +145,11 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
 
 fn check_target(desired: &Desired) -> DefinitionResult<()> {
     match &desired.target {
-        None if desired.ensure == Ensure::Symlink => Err(Diagnostic::at("target", "a symbolic link requires `target`")
-            .hint("set `target` to the destination of the link")
-            .into()),
+        None if desired.ensure == Ensure::Symlink => {
+            Err(Diagnostic::at("target", "a symbolic link requires `target`")
+                .hint("set `target` to the destination of the link")
+                .into())
+        }
         Some(target) if !path::is_target(target) => Err(path::no_target("target").into()),
         _ => Ok(()),
     }
@@ -140,7 +167,11 @@ fn check_backup(desired: &Desired) -> DefinitionResult<()> {
     }
     let mut last = desired.places().map(|place| format!("{place}.~{}~", desired.backup));
     last.try_for_each(|name| path::check(&name)).map_err(|_| {
-        Diagnostic::at("backup", "the path is too long for the names of old versions, such as `NAME.~1~`").hint("remove `backup`")
+        Diagnostic::at(
+            "backup",
+            "the path is too long for the names of old versions, such as `NAME.~1~`",
+        )
+        .hint("remove `backup`")
     })?;
     Ok(())
 }
@@ -177,12 +208,17 @@ mod tests {
 
     #[test]
     fn validate_returns_semantics() {
-        let text = format!(r#"{{"content":"{}","ensure":"file","force":false,"path":"/a"}}"#, digest());
+        let text =
+            format!(r#"{{"content":"{}","ensure":"file","force":false,"path":"/a"}}"#, digest());
         let semantics = validate(&text).unwrap();
         assert_eq!(semantics.assets, [digest()]);
         assert_eq!(semantics.capabilities, ["files.read", "files.write"]);
         assert_eq!(semantics.timeout_ms, 300_000);
-        assert!(!semantics.sensitive && !semantics.accepts_refresh && semantics.prerequisites.is_empty());
+        assert!(
+            !semantics.sensitive
+                && !semantics.accepts_refresh
+                && semantics.prerequisites.is_empty()
+        );
         assert_eq!(semantics.affected_paths, [b"/a".to_vec()]);
         assert!(semantics.claims.is_empty(), "the host derives them from the effects");
     }
@@ -234,10 +270,18 @@ mod tests {
         for text in invalid {
             assert_eq!(validate(text), None, "{text}");
         }
-        let on_a_directory = format!(r#"{{"content":"{}","ensure":"directory","force":false,"path":"/a"}}"#, digest());
+        let on_a_directory = format!(
+            r#"{{"content":"{}","ensure":"directory","force":false,"path":"/a"}}"#,
+            digest()
+        );
         assert_eq!(validate(&on_a_directory), None);
         assert!(validate(r#"{"ensure":"file","force":false,"path":"/a"}"#).is_some());
         assert!(validate(r#"{"backup":100,"ensure":"file","force":false,"path":"/a"}"#).is_some());
-        assert!(validate(r#"{"backup":1,"content":"secret:0","ensure":"file","force":false,"path":"/a"}"#).is_some());
+        assert!(
+            validate(
+                r#"{"backup":1,"content":"secret:0","ensure":"file","force":false,"path":"/a"}"#
+            )
+            .is_some()
+        );
     }
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use runtime_sdk::{DefinitionResult, Diagnostic, Effect, FileName, Footprint, OwnedFile, Presence, Semantics, TestedState};
+use runtime_sdk::{
+    DefinitionResult, Diagnostic, Effect, FileName, Footprint, OwnedFile, Presence, Semantics,
+    TestedState,
+};
 use serde::{Deserialize, Serialize};
 
 /// Time limit of a change.
@@ -47,7 +50,10 @@ impl Desired {
             return Err(Diagnostic::at("name", "`name` must start with a letter"));
         }
         if self.rules.as_ref().is_some_and(|rules| rules.len() > 100_000 || rules.contains('\0')) {
-            return Err(Diagnostic::at("rules", "`rules` exceeds 100,000 bytes, or contains a NUL character"));
+            return Err(Diagnostic::at(
+                "rules",
+                "`rules` exceeds 100,000 bytes, or contains a NUL character",
+            ));
         }
         if !self.confirm.is_none_or(|seconds| (5..=3_600).contains(&seconds)) {
             return Err(Diagnostic::at("confirm", "`confirm` must be from 5 to 3600 seconds"));
@@ -59,13 +65,18 @@ impl Desired {
         if self.rules.is_some() { Presence::Present } else { Presence::Absent }
     }
 
-    /// Returns a script for `nft` that replaces the whole table in one step. Deleting needs an existing table.
+    /// Returns a script for `nft` that replaces the whole table in one step. Deleting needs an
+    /// existing table.
     fn script(&self, rules: &str) -> String {
         let name = &self.name.0;
-        format!("table inet {name}\ndelete table inet {name}\ntable inet {name} {{\n{}\n}}\n", rules.trim_end())
+        format!(
+            "table inet {name}\ndelete table inet {name}\ntable inet {name} {{\n{}\n}}\n",
+            rules.trim_end()
+        )
     }
 
-    /// Returns the table and the unit that loads it at boot, and again after `nftables.service` has flushed all rules.
+    /// Returns the table and the unit that loads it at boot, and again after `nftables.service` has
+    /// flushed all rules.
     pub fn files(&self) -> [OwnedFile; 2] {
         let [table, unit] = paths(&self.name);
         let service = self.rules.as_ref().map(|_| {
@@ -84,13 +95,22 @@ impl Desired {
 
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
         self.check()?;
-        let capabilities = ["files.read", "files.write", "kernel.read", "kernel.write", "systemd.read"];
-        let semantics = capabilities.into_iter().fold(Semantics::new(footprint(&self.name), TIMEOUT), Semantics::capability);
-        Ok(semantics.capability(if self.rules.is_some() { "systemd.enable" } else { "systemd.disable" }))
+        let capabilities =
+            ["files.read", "files.write", "kernel.read", "kernel.write", "systemd.read"];
+        let semantics = capabilities
+            .into_iter()
+            .fold(Semantics::new(footprint(&self.name), TIMEOUT), Semantics::capability);
+        Ok(semantics.capability(if self.rules.is_some() {
+            "systemd.enable"
+        } else {
+            "systemd.disable"
+        }))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {
         let Self { name, rules, confirm } = self;
-        TestedState::new(&serde_json::json!({ "name": name, "ensure": self.ensure(), "rules": rules, "confirm": confirm }))
+        TestedState::new(
+            &serde_json::json!({ "name": name, "ensure": self.ensure(), "rules": rules, "confirm": confirm }),
+        )
     }
 }

@@ -1,7 +1,7 @@
 //! Resource type `firewall`: a table of nftables, now and after a reboot.
 //!
-//! The host tries the declared rules in a network of its own, and returns them as the kernel lists them. So
-//! they can be compared with the rules that are in force.
+//! The host tries the declared rules in a network of its own, and returns them as the kernel lists
+//! them. So they can be compared with the rules that are in force.
 
 mod desired;
 
@@ -10,9 +10,10 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::systemd::{self, FileState};
 use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::{
-    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, Footprint, FoundFile,
-    HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, Semantics, StateType,
-    TestedState, Value, kernel, owned_files,
+    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
+    FileName, Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult,
+    Outcome, Parameters, Presence, Progress, Semantics, StateType, TestedState, Value, kernel,
+    owned_files,
 };
 use serde::Serialize;
 
@@ -28,8 +29,9 @@ pub struct Attributes {
     pub name: FileName,
     /// Content of the table, in the language of `nft`: chains with their rules, and sets.
     pub rules: Option<String>,
-    /// Seconds in which somebody must confirm a run that changes the table, as with `apply --confirm`. Otherwise the
-    /// node takes the whole run back. `--on` confirms it with a new login.
+    /// Seconds in which somebody must confirm a run that changes the table, as with
+    /// `apply --confirm`. Otherwise the node takes the whole run back. `--on` confirms it with a
+    /// new login.
     pub confirm: Option<u32>,
     /// `absent` removes the table.
     #[attribute(ensure, identity, exported)]
@@ -45,21 +47,27 @@ impl Definition for Firewall {
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
-        let mut capabilities: Vec<_> = ["/etc/nftables.d", "/etc/nftables.d/*", "/etc/systemd/system/*"]
-            .into_iter()
-            .flat_map(|scope| {
-                [
-                    Capability::new("files", "read", scope, "to compare declared tables"),
-                    Capability::new("files", "write", scope, "to write declared tables"),
-                ]
-            })
-            .collect();
+        let mut capabilities: Vec<_> =
+            ["/etc/nftables.d", "/etc/nftables.d/*", "/etc/systemd/system/*"]
+                .into_iter()
+                .flat_map(|scope| {
+                    [
+                        Capability::new("files", "read", scope, "to compare declared tables"),
+                        Capability::new("files", "write", scope, "to write declared tables"),
+                    ]
+                })
+                .collect();
         capabilities.extend([
             Capability::new("kernel", "read", "*", "to compare the rules in force"),
             Capability::new("kernel", "write", "*", "to replace declared tables"),
             Capability::new("systemd", "read", "*", "to see if the table is loaded at boot"),
             Capability::new("systemd", "enable", "*", "to load the table at boot"),
-            Capability::new("systemd", "start", "*", "to load the table again when `nftables.service` is reloaded"),
+            Capability::new(
+                "systemd",
+                "start",
+                "*",
+                "to load the table again when `nftables.service` is reloaded",
+            ),
             Capability::new("systemd", "stop", "*", "to remove the table"),
             Capability::new("systemd", "disable", "*", "to remove the table"),
         ]);
@@ -73,10 +81,18 @@ impl Definition for Firewall {
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let (rules, ensure) = (Attributes::rules(parameters)?, Attributes::ensure(parameters)?);
         if ensure == Presence::Present && rules.is_none() {
-            return Err(Diagnostic::at("rules", "the table needs `rules`, or `ensure = \"absent\"`").into());
+            return Err(Diagnostic::at(
+                "rules",
+                "the table needs `rules`, or `ensure = \"absent\"`",
+            )
+            .into());
         }
         let rules = rules.filter(|_| ensure == Presence::Present);
-        let desired = Desired { name: Attributes::name(parameters)?, rules, confirm: Attributes::confirm(parameters)? };
+        let desired = Desired {
+            name: Attributes::name(parameters)?,
+            rules,
+            confirm: Attributes::confirm(parameters)?,
+        };
         desired.check()?;
         Ok(Compiled::new(desired))
     }
@@ -130,7 +146,10 @@ impl LiveTable {
         };
         let is_enabled = match systemd::status(&desired::unit(&desired.name)) {
             Err(HostError::Unsupported(_)) => None,
-            status => Some(status.before_change("read the unit of the table")?.file_state == Some(FileState::Enabled)),
+            status => Some(
+                status.before_change("read the unit of the table")?.file_state
+                    == Some(FileState::Enabled),
+            ),
         };
         Ok(Self { rules, declared, is_enabled })
     }
@@ -138,7 +157,11 @@ impl LiveTable {
     /// Returns the first line that only one of the two has: the one in force, and the declared one.
     fn differing(&self) -> (Option<String>, Option<String>) {
         let lines = |rules: &Option<String>| -> Vec<String> {
-            rules.iter().flat_map(|rules| rules.lines()).map(|line| line.trim().to_owned()).collect()
+            rules
+                .iter()
+                .flat_map(|rules| rules.lines())
+                .map(|line| line.trim().to_owned())
+                .collect()
         };
         let (found, declared) = (lines(&self.rules), lines(&self.declared));
         let extra = found.iter().find(|line| !declared.contains(line)).cloned();
@@ -154,7 +177,8 @@ impl StateType for Firewall {
         let files = owned_files::read(&desired.files())?;
         Ok(match kernel::read_firewall(&desired.name.0) {
             Err(HostError::Unsupported(message)) => {
-                // The host cannot try the rules, but still checks that they stay within their table.
+                // The host cannot try the rules, but still checks that they stay within their
+                // table.
                 if let Some(Err(HostError::InvalidArgument(why))) =
                     desired.rules.as_ref().map(|rules| kernel::try_firewall(&desired.name.0, rules))
                 {
@@ -164,7 +188,10 @@ impl StateType for Firewall {
             }
             rules => State {
                 files,
-                live: Some(LiveTable::read(desired, rules.before_change("read the rules in force")?)?),
+                live: Some(LiveTable::read(
+                    desired,
+                    rules.before_change("read the rules in force")?,
+                )?),
                 has_nft: true,
             },
         })
@@ -172,10 +199,17 @@ impl StateType for Firewall {
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.files(), &state.files)?;
-        let Some(live) = state.live.as_ref().filter(|_| changes.is_empty()) else { return Ok(changes) };
+        let Some(live) = state.live.as_ref().filter(|_| changes.is_empty()) else {
+            return Ok(changes);
+        };
         if live.rules != live.declared {
             let (extra, missing) = live.differing();
-            changes.push(Change::new("rules", extra.map(Value::from), missing.map(Value::from), "other rules are in force")?);
+            changes.push(Change::new(
+                "rules",
+                extra.map(Value::from),
+                missing.map(Value::from),
+                "other rules are in force",
+            )?);
         }
         if live.is_enabled.is_some_and(|is_enabled| is_enabled != desired.rules.is_some()) {
             changes.push(Change::new("ensure", None, None, "the table is not loaded at boot")?);
@@ -186,7 +220,9 @@ impl StateType for Firewall {
     fn action(desired: &Desired, state: &State) -> Action {
         match owned_files::action(desired.ensure(), &state.files) {
             // A table that somebody has loaded is not one that a later run may delete.
-            Action::Create if state.live.as_ref().is_some_and(|live| live.rules.is_some()) => Action::Update,
+            Action::Create if state.live.as_ref().is_some_and(|live| live.rules.is_some()) => {
+                Action::Update
+            }
             action => action,
         }
     }
@@ -195,7 +231,9 @@ impl StateType for Firewall {
         let (name, mut progress) = (&desired.name, Progress::new());
         if !state.has_nft && desired.rules.is_some() {
             let hint = "declare the package `nftables`";
-            return Err(unchanged(Diagnostic::new("`nft` is not installed on this node").hint(hint)));
+            return Err(unchanged(
+                Diagnostic::new("`nft` is not installed on this node").hint(hint),
+            ));
         }
         let live = state.live.as_ref();
         let is_enabled = live.and_then(|live| live.is_enabled);
@@ -206,16 +244,24 @@ impl StateType for Firewall {
         owned_files::make_directory(DIRECTORY, UNCHANGED, &mut progress)?;
         owned_files::apply(&desired.files(), &state.files, &mut progress)?;
         if live.is_some_and(|live| live.rules != live.declared) {
-            progress.whole("replace the table", kernel::set_firewall(&name.0, desired.rules.as_deref()))?;
+            progress.whole(
+                "replace the table",
+                kernel::set_firewall(&name.0, desired.rules.as_deref()),
+            )?;
         }
         if desired.rules.is_some() && is_enabled.is_some() {
             progress.stepwise("load the table at boot", systemd::enable(&desired::unit(name)))?;
-            progress.stepwise("start the unit of the table", systemd::start(&desired::unit(name)))?;
+            progress
+                .stepwise("start the unit of the table", systemd::start(&desired::unit(name)))?;
         }
         Ok(Outcome::changed())
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         owned_files::recover(&desired::paths(&desired.name), operation)
     }
 }
@@ -227,7 +273,9 @@ mod tests {
     use super::*;
 
     fn filter() -> Declaration {
-        Declaration::new().set("name", "filter").set("rules", "chain input {\n  type filter hook input priority 0;\n}\n")
+        Declaration::new()
+            .set("name", "filter")
+            .set("rules", "chain input {\n  type filter hook input priority 0;\n}\n")
     }
 
     #[test]
@@ -238,7 +286,12 @@ mod tests {
             testing::agree::<Firewall>(&declaration);
         }
         let unnamed = Declaration::new().set("name", "filter");
-        for invalid in [filter().set("name", "1a"), filter().set("confirm", 1), filter().set("rules", "\0"), unnamed] {
+        for invalid in [
+            filter().set("name", "1a"),
+            filter().set("confirm", 1),
+            filter().set("rules", "\0"),
+            unnamed,
+        ] {
             assert!(testing::compile::<Firewall>(&invalid, testing::any_digest).is_err());
         }
     }
@@ -246,8 +299,11 @@ mod tests {
     #[test]
     fn differing_rules_are_shown() {
         let rules = |text: &str| Some(text.to_owned());
-        let live =
-            LiveTable { rules: rules("chain a {\n\tdrop\n}\n"), declared: rules("chain a {\n\taccept\n}\n"), is_enabled: None };
+        let live = LiveTable {
+            rules: rules("chain a {\n\tdrop\n}\n"),
+            declared: rules("chain a {\n\taccept\n}\n"),
+            is_enabled: None,
+        };
         assert_eq!(live.differing(), (rules("drop"), rules("accept")));
     }
 }

@@ -13,17 +13,25 @@ use crate::state::{self, State};
 pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     let now = state::read(desired)?;
     if !now.matches_except_members(checked) {
-        return Err(unchanged(Diagnostic::at("name", "the group changed after the check").hint("apply again")));
+        return Err(unchanged(
+            Diagnostic::at("name", "the group changed after the check").hint("apply again"),
+        ));
     }
     let mut progress = Progress::new();
     let name = desired.name.0.as_str();
     match (desired.ensure, &now.group) {
         (Presence::Absent, _) => progress.whole("remove the group", accounts::delete_group(name)),
-        (Presence::Present, None) => progress.whole("create the group", accounts::create_group(name, &new_group(desired))),
+        (Presence::Present, None) => {
+            progress.whole("create the group", accounts::create_group(name, &new_group(desired)))
+        }
         (Presence::Present, Some(found)) => {
             let change = GroupChange {
                 id: desired.gid.map(|gid| gid.0).filter(|gid| *gid != found.gid),
-                members: desired.members.as_deref().map(names).filter(|names| found.members.as_ref() != Some(names)),
+                members: desired
+                    .members
+                    .as_deref()
+                    .map(names)
+                    .filter(|names| found.members.as_ref() != Some(names)),
             };
             match change {
                 GroupChange { id: None, members: None } => Ok(()),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    AccountId, AccountName, Claim, Compiled, DefinitionResult, Diagnostic, Effect, Ensure as _, Footprint, Parameters, Presence,
-    Semantics, TestedState,
+    AccountId, AccountName, Claim, Compiled, DefinitionResult, Diagnostic, Effect, Ensure as _,
+    Footprint, Parameters, Presence, Semantics, TestedState,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -47,10 +47,16 @@ impl Identity {
         };
         let mut footprint = Footprint::empty().effect(Effect::group(&self.name.0, actions));
         if self.members.is_some() {
-            footprint.claims.push(Claim { domain: "group".into(), key: self.name.0.clone().into(), qualifier: "*".into() });
+            footprint.claims.push(Claim {
+                domain: "group".into(),
+                key: self.name.0.clone().into(),
+                qualifier: "*".into(),
+            });
             // Read access makes the users visible to `order`, which derives the order from these
             // effects.
-            footprint.effects.extend(self.members.iter().flatten().map(|member| Effect::user(&member.0, &["read"])));
+            footprint.effects.extend(
+                self.members.iter().flatten().map(|member| Effect::user(&member.0, &["read"])),
+            );
         }
         footprint
     }
@@ -64,7 +70,11 @@ impl Desired {
 
 /// Reads the attributes that determine claims and effects.
 pub fn identity(parameters: &Parameters) -> DefinitionResult<Identity> {
-    Ok(Identity { name: Attributes::name(parameters)?, ensure: Attributes::ensure(parameters)?, members: members(parameters)? })
+    Ok(Identity {
+        name: Attributes::name(parameters)?,
+        ensure: Attributes::ensure(parameters)?,
+        members: members(parameters)?,
+    })
 }
 
 /// Returns the declared members, sorted and without duplicates.
@@ -80,7 +90,8 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     let Identity { name, ensure, members } = identity(parameters)?;
     let system = Attributes::system(parameters)?;
     if ensure == Presence::Absent {
-        let parameters = [("gid", parameters.has("gid")?), ("system", system), ("members", members.is_some())];
+        let parameters =
+            [("gid", parameters.has("gid")?), ("system", system), ("members", members.is_some())];
         if let Some((name, _)) = parameters.iter().find(|(_, is_set)| *is_set) {
             return Err(meaningless(name).into());
         }
@@ -107,14 +118,21 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
             return Err(AccountName::refusal("members").into());
         }
         if members.windows(2).any(|pair| pair[0] >= pair[1]) {
-            return Err(Diagnostic::at("members", "`members` is not sorted, or contains a duplicate").into());
+            return Err(Diagnostic::at(
+                "members",
+                "`members` is not sorted, or contains a duplicate",
+            )
+            .into());
         }
     }
     let parameters = [("gid", gid.is_some()), ("system", *system), ("members", members.is_some())];
-    if let (Presence::Absent, Some((name, _))) = (ensure, parameters.iter().find(|(_, is_set)| *is_set)) {
+    if let (Presence::Absent, Some((name, _))) =
+        (ensure, parameters.iter().find(|(_, is_set)| *is_set))
+    {
         return Err(meaningless(name).into());
     }
-    let semantics = Semantics::new(desired.identity().footprint(), TIMEOUT).capability("accounts.read");
+    let semantics =
+        Semantics::new(desired.identity().footprint(), TIMEOUT).capability("accounts.read");
     Ok(match ensure {
         Presence::Present => semantics.capability("accounts.create").capability("accounts.modify"),
         Presence::Absent => semantics.capability("accounts.delete"),
@@ -124,7 +142,9 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
 /// Returns the desired state as manifest tests see it.
 pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
     let Desired { name, ensure, gid, system, members } = desired;
-    TestedState::new(&json!({ "name": name, "ensure": ensure.as_str(), "gid": gid, "system": system, "members": members }))
+    TestedState::new(
+        &json!({ "name": name, "ensure": ensure.as_str(), "gid": gid, "system": system, "members": members }),
+    )
 }
 
 #[cfg(test)]
@@ -140,11 +160,14 @@ mod tests {
     }
 
     fn desired(declaration: &Declaration) -> String {
-        canonical::canonical(&testing::compile::<Group>(declaration, testing::any_digest).unwrap()).unwrap()
+        canonical::canonical(&testing::compile::<Group>(declaration, testing::any_digest).unwrap())
+            .unwrap()
     }
 
     fn refusal(declaration: &Declaration) -> Diagnostic {
-        match testing::compile::<Group>(declaration, testing::any_digest).expect_err("the declaration is refused") {
+        match testing::compile::<Group>(declaration, testing::any_digest)
+            .expect_err("the declaration is refused")
+        {
             DefinitionError::Invalid(diagnostic) => diagnostic,
             other => panic!("{other:?}"),
         }
@@ -158,8 +181,14 @@ mod tests {
     #[test]
     fn members_are_sorted_and_unique() {
         let declaration = group().set("gid", 812).set("members", json!(["b", "a", "b"]));
-        assert_eq!(desired(&declaration), r#"{"ensure":"present","gid":812,"members":["a","b"],"name":"web","system":false}"#);
-        assert!(desired(&group().set("members", json!([]))).contains(r#""members":[]"#), "none is not unmanaged");
+        assert_eq!(
+            desired(&declaration),
+            r#"{"ensure":"present","gid":812,"members":["a","b"],"name":"web","system":false}"#
+        );
+        assert!(
+            desired(&group().set("members", json!([]))).contains(r#""members":[]"#),
+            "none is not unmanaged"
+        );
     }
 
     #[test]
@@ -190,13 +219,17 @@ mod tests {
 
     #[test]
     fn members_are_claimed_separately() {
-        let footprint = |declaration: Declaration| testing::footprint::<Group>(&declaration).unwrap();
+        let footprint =
+            |declaration: Declaration| testing::footprint::<Group>(&declaration).unwrap();
         assert!(footprint(group()).claims.is_empty(), "the host derives the one of the group");
         let whole = footprint(group().set("members", json!(["a"])));
         assert_eq!(whole.claims[0].qualifier, "*", "every membership");
         assert_eq!(whole.effects[1], Effect::user("a", &["read"]));
         let deferred = group().deferred("gid");
-        assert_eq!(footprint(deferred).effects, [Effect::group("web", &["read", "create", "modify"])]);
+        assert_eq!(
+            footprint(deferred).effects,
+            [Effect::group("web", &["read", "create", "modify"])]
+        );
     }
 
     #[test]
@@ -214,7 +247,9 @@ mod tests {
             r#"{"ensure":"present","extra":1,"name":"web","system":false}"#,
         ];
         for text in invalid {
-            let accepted = canonical::parse_canonical::<Desired>(text).ok().and_then(|desired| Group::validate(&desired).ok());
+            let accepted = canonical::parse_canonical::<Desired>(text)
+                .ok()
+                .and_then(|desired| Group::validate(&desired).ok());
             assert_eq!(accepted, None, "{text}");
         }
     }

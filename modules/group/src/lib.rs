@@ -17,8 +17,9 @@ mod apply;
 
 pub use desired::Desired;
 use runtime_sdk::{
-    Action, Capability, Catalog, Change, Compiled, Conflict, Context, Definition, DefinitionResult, Edge, Footprint,
-    InterruptedOperation, NodeResult, Outcome, Parameters, Presence, ResourceId, Semantics, StateType, TestedState,
+    Action, Capability, Catalog, Change, Compiled, Conflict, Context, Definition, DefinitionResult,
+    Edge, Footprint, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, ResourceId,
+    Semantics, StateType, TestedState,
 };
 pub use state::State;
 
@@ -54,7 +55,11 @@ impl Definition for Group {
         desired::test_view(desired)
     }
 
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         order::edges(id, catalog)
     }
 }
@@ -88,7 +93,11 @@ impl StateType for Group {
 
     /// The account tools change their files completely or not at all, so the resource can safely be
     /// checked and applied again.
-    fn recover(_desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        _desired: &Desired,
+        _operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         Ok(())
     }
 }

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use runtime_sdk::{AccountId, Catalog, Conflict, DefinitionError, DefinitionResult, Diagnostic, Edge, Effect, Peer, ResourceId};
+use runtime_sdk::{
+    AccountId, Catalog, Conflict, DefinitionError, DefinitionResult, Diagnostic, Edge, Effect,
+    Peer, ResourceId,
+};
 
 use crate::Desired;
 
@@ -14,20 +17,36 @@ const AFTER_MEMBERS: &str = "a group is applied after the users that it lists in
 
 /// Returns the order of one group relative to its members.
 pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-    let own = catalog.find(id).ok_or_else(|| DefinitionError::Other(format!("the catalog does not contain `{id}`")))?;
-    let members: Vec<&[u8]> = own.effects.iter().filter(|effect| effect.domain == "user").map(|effect| &effect.key[..]).collect();
+    let own = catalog
+        .find(id)
+        .ok_or_else(|| DefinitionError::Other(format!("the catalog does not contain `{id}`")))?;
+    let members: Vec<&[u8]> = own
+        .effects
+        .iter()
+        .filter(|effect| effect.domain == "user")
+        .map(|effect| &effect.key[..])
+        .collect();
     if members.is_empty() {
         return Ok(Vec::new());
     }
-    let name = own.effects.iter().find(|effect| effect.domain == "group").map(|effect| effect.key.clone()).unwrap_or_default();
+    let name = own
+        .effects
+        .iter()
+        .find(|effect| effect.domain == "group")
+        .map(|effect| effect.key.clone())
+        .unwrap_or_default();
     let users = catalog.of_type("user");
-    let listed = users.iter().filter(|peer| managed_user(peer).is_some_and(|user| members.contains(&&user.key[..])));
+    let listed = users
+        .iter()
+        .filter(|peer| managed_user(peer).is_some_and(|user| members.contains(&&user.key[..])));
     listed.map(|peer| edge(id, &name, peer)).collect()
 }
 
 /// Returns the effect on the user that `peer` manages, if it manages one.
 fn managed_user(peer: &Peer) -> Option<&Effect> {
-    peer.effects.iter().find(|effect| effect.domain == "user" && (does(effect, "create") || does(effect, "delete")))
+    peer.effects.iter().find(|effect| {
+        effect.domain == "user" && (does(effect, "create") || does(effect, "delete"))
+    })
 }
 
 fn does(effect: &Effect, action: &str) -> bool {
@@ -41,8 +60,13 @@ fn edge(id: &ResourceId, name: &[u8], user: &Peer) -> DefinitionResult<Edge> {
             .hint("remove the user from `members`, or declare the user present")
             .into());
     }
-    if user.effects.iter().any(|effect| effect.domain == "group" && effect.key == name && does(effect, "join")) {
-        let message = format!("`{}` is listed in `members` and also joins this group itself", user.id);
+    if user
+        .effects
+        .iter()
+        .any(|effect| effect.domain == "group" && effect.key == name && does(effect, "join"))
+    {
+        let message =
+            format!("`{}` is listed in `members` and also joins this group itself", user.id);
         return Err(Diagnostic::at("members", message)
             .hint("declare the membership only once: remove the user from `members`")
             .into());
@@ -77,7 +101,12 @@ mod tests {
 
     fn user(address: &str, name: &str, actions: &[&str], joins: &[&str]) -> Peer {
         let joined = joins.iter().map(|group| Effect::group(group, &["join"]));
-        foreign(address, Vec::new(), joined.chain([Effect::user(name, actions)]).collect(), Vec::new())
+        foreign(
+            address,
+            Vec::new(),
+            joined.chain([Effect::user(name, actions)]).collect(),
+            Vec::new(),
+        )
     }
 
     fn refusal(peers: &Peers) -> String {
@@ -90,22 +119,37 @@ mod tests {
     #[test]
     fn group_follows_listed_users() {
         let peers = Peers::new()
-            .add_deferred::<Group>("web", &group("web").set("members", json!(["alice", "system"])).deferred("gid"))
+            .add_deferred::<Group>(
+                "web",
+                &group("web").set("members", json!(["alice", "system"])).deferred("gid"),
+            )
             .add_peer(user("user.a", "alice", &["read", "create", "modify"], &[]))
             .add_peer(user("user.b", "bob", &["read", "create", "modify"], &["web"]));
         let edges = peers.relationships::<Group>("web").unwrap();
-        assert_eq!(edges, [Edge::after(&"group.web".parse().unwrap(), &"user.a".parse().unwrap(), AFTER_MEMBERS)]);
-        let without = Peers::new().add::<Group>("web", &group("web")).add_peer(user("user.a", "alice", &["create"], &["web"]));
+        assert_eq!(
+            edges,
+            [Edge::after(&"group.web".parse().unwrap(), &"user.a".parse().unwrap(), AFTER_MEMBERS)]
+        );
+        let without = Peers::new().add::<Group>("web", &group("web")).add_peer(user(
+            "user.a",
+            "alice",
+            &["create"],
+            &["web"],
+        ));
         assert_eq!(without.relationships::<Group>("web").unwrap(), []);
     }
 
     #[test]
     fn contradicting_members_are_rejected() {
-        let web = || Peers::new().add::<Group>("web", &group("web").set("members", json!(["alice"])));
+        let web =
+            || Peers::new().add::<Group>("web", &group("web").set("members", json!(["alice"])));
         let absent = web().add_peer(user("user.a", "alice", &["read", "delete"], &[]));
         assert_eq!(refusal(&absent), "`user.a` is listed in `members` but declared absent");
         let twice = web().add_peer(user("user.a", "alice", &["create"], &["web"]));
-        assert_eq!(refusal(&twice), "`user.a` is listed in `members` and also joins this group itself");
+        assert_eq!(
+            refusal(&twice),
+            "`user.a` is listed in `members` and also joins this group itself"
+        );
     }
 
     #[test]
@@ -114,7 +158,11 @@ mod tests {
             let declaration = group(name).set("gid", gid);
             (
                 format!("group.{name}").parse().unwrap(),
-                runtime_sdk::testing::compile::<Group>(&declaration, runtime_sdk::testing::any_digest).unwrap(),
+                runtime_sdk::testing::compile::<Group>(
+                    &declaration,
+                    runtime_sdk::testing::any_digest,
+                )
+                .unwrap(),
             )
         };
         let found = conflicts(&[declared("a", 7), declared("b", 8), declared("c", 7)]);

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{AccountName, Change, Diagnostic, Ensure as _, HostCall as _, NodeResult, Presence, Value, accounts};
+use runtime_sdk::{
+    AccountName, Change, Diagnostic, Ensure as _, HostCall as _, NodeResult, Presence, Value,
+    accounts,
+};
 use serde::Serialize;
 use serde_json::json;
 
@@ -30,7 +33,9 @@ pub struct ObservedGroup {
 impl State {
     /// Returns true if both states are equal, ignoring the members.
     pub fn matches_except_members(&self, other: &State) -> bool {
-        let without = |state: &State| state.group.clone().map(|group| ObservedGroup { members: None, ..group });
+        let without = |state: &State| {
+            state.group.clone().map(|group| ObservedGroup { members: None, ..group })
+        };
         without(self) == without(other)
     }
 }
@@ -41,8 +46,10 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
     let found = |group: accounts::Group| ObservedGroup {
         gid: group.id,
         members: desired.members.as_ref().map(|declared| {
-            let unwanted =
-                group.hidden_members.into_iter().filter(|member| declared.iter().all(|declared| declared.0 != *member));
+            let unwanted = group
+                .hidden_members
+                .into_iter()
+                .filter(|member| declared.iter().all(|declared| declared.0 != *member));
             group.members.into_iter().chain(unwanted).collect::<BTreeSet<_>>().into_iter().collect()
         }),
         local: group.local,
@@ -87,7 +94,10 @@ fn protect_root_group(desired: &Desired) -> NodeResult<()> {
         (Presence::Present, None) => return Ok(()),
     };
     let message = format!("the group `{}` has the id 0, so it cannot be {what}", desired.name.0);
-    Err(unchanged(Diagnostic::at(attribute, message).hint(format!("remove `{attribute}`, or use another group"))))
+    Err(unchanged(
+        Diagnostic::at(attribute, message)
+            .hint(format!("remove `{attribute}`, or use another group")),
+    ))
 }
 
 fn ensure(desired: &Desired, reason: &str) -> NodeResult<Change> {
@@ -107,13 +117,22 @@ fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<V
         && found.is_none_or(|found| found.gid != declared.0)
     {
         let reason = if found.is_some() { "the id differs" } else { NEW };
-        changes.push(Change::new("gid", found.map(|found| json!(found.gid)), Some(json!(declared)), reason)?);
+        changes.push(Change::new(
+            "gid",
+            found.map(|found| json!(found.gid)),
+            Some(json!(declared)),
+            reason,
+        )?);
     }
     if let Some(declared) = &desired.members {
         let own = found.map(|found| found.members.clone().unwrap_or_default());
         let reason = members_reason(declared, own.as_deref());
         changes.extend(
-            reason.map(|reason| Change::new("members", own.map(Value::from), Some(json!(declared)), reason)).transpose()?,
+            reason
+                .map(|reason| {
+                    Change::new("members", own.map(Value::from), Some(json!(declared)), reason)
+                })
+                .transpose()?,
         );
     }
     Ok(changes)
@@ -124,7 +143,8 @@ fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<V
 fn members_reason(declared: &[AccountName], own: Option<&[String]>) -> Option<String> {
     let Some(own) = own else { return (!declared.is_empty()).then(|| NEW.to_owned()) };
     let missing = declared.iter().filter(|member| !own.contains(&member.0)).count();
-    let more = own.iter().filter(|member| !declared.iter().any(|declared| declared.0 == **member)).count();
+    let more =
+        own.iter().filter(|member| !declared.iter().any(|declared| declared.0 == **member)).count();
     match (missing, more) {
         (0, 0) => None,
         (missing, 0) => Some(format!("{missing} missing")),
@@ -153,7 +173,11 @@ mod tests {
     }
 
     fn reasons(desired: &Desired, state: &State) -> Vec<(String, String)> {
-        changes(desired, state).unwrap().into_iter().map(|change| (change.attribute, change.reason)).collect()
+        changes(desired, state)
+            .unwrap()
+            .into_iter()
+            .map(|change| (change.attribute, change.reason))
+            .collect()
     }
 
     #[test]
@@ -164,30 +188,53 @@ mod tests {
 
     #[test]
     fn new_group_lists_all_attributes() {
-        let declared = Desired { gid: Some(AccountId(7)), members: members(&["a"]), ..desired(Presence::Present) };
-        let names: Vec<String> = reasons(&declared, &State { group: None }).into_iter().map(|(name, _)| name).collect();
+        let declared = Desired {
+            gid: Some(AccountId(7)),
+            members: members(&["a"]),
+            ..desired(Presence::Present)
+        };
+        let names: Vec<String> =
+            reasons(&declared, &State { group: None }).into_iter().map(|(name, _)| name).collect();
         assert_eq!(names, ["ensure", "gid", "members"]);
         let empty = Desired { members: members(&[]), ..desired(Presence::Present) };
-        assert_eq!(reasons(&empty, &State { group: None }).len(), 1, "a group that is made has no members");
+        assert_eq!(
+            reasons(&empty, &State { group: None }).len(),
+            1,
+            "a group that is made has no members"
+        );
     }
 
     #[test]
     fn differences_have_reasons() {
-        let declared = Desired { gid: Some(AccountId(7)), members: members(&["a", "b"]), ..desired(Presence::Present) };
+        let declared = Desired {
+            gid: Some(AccountId(7)),
+            members: members(&["a", "b"]),
+            ..desired(Presence::Present)
+        };
         assert_eq!(reasons(&declared, &found(7, &["a", "b"])), []);
-        assert_eq!(reasons(&declared, &found(8, &["a", "b"])), [("gid".into(), "the id differs".into())]);
+        assert_eq!(
+            reasons(&declared, &found(8, &["a", "b"])),
+            [("gid".into(), "the id differs".into())]
+        );
         let reason = |names: &[&str]| reasons(&declared, &found(7, names)).remove(0).1;
         assert_eq!(reason(&["a"]), "1 missing");
         assert_eq!(reason(&["a", "b", "c"]), "1 not declared");
         assert_eq!(reason(&["c"]), "2 missing, 1 not declared");
-        assert_eq!(reasons(&desired(Presence::Absent), &found(7, &[])), [("ensure".into(), "exists".into())]);
+        assert_eq!(
+            reasons(&desired(Presence::Absent), &found(7, &[])),
+            [("ensure".into(), "exists".into())]
+        );
     }
 
     #[test]
     fn root_group_is_never_removed() {
         let renumbered = Desired { gid: Some(AccountId(7)), ..desired(Presence::Present) };
-        for (declared, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "gid")] {
-            let LifecycleError::Failed(failure) = changes(declared, &found(0, &[])).unwrap_err() else { panic!("{attribute}") };
+        for (declared, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "gid")]
+        {
+            let LifecycleError::Failed(failure) = changes(declared, &found(0, &[])).unwrap_err()
+            else {
+                panic!("{attribute}")
+            };
             assert_eq!(failure.diagnostic.attribute.as_deref(), Some(attribute));
         }
         let listed = Desired { members: members(&["a"]), ..desired(Presence::Present) };
@@ -201,7 +248,11 @@ mod tests {
             found.local = false;
         }
         assert_eq!(reasons(&desired(Presence::Present), &state), []);
-        let LifecycleError::Failed(failure) = changes(&desired(Presence::Absent), &state).unwrap_err() else { panic!() };
+        let LifecycleError::Failed(failure) =
+            changes(&desired(Presence::Absent), &state).unwrap_err()
+        else {
+            panic!()
+        };
         assert_eq!(failure.effect_class, EffectClass::BeforeChange);
     }
 }

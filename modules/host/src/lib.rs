@@ -9,9 +9,9 @@ use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::{
-    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Footprint, HostCall as _, HostError,
-    InterruptedOperation, NodeResult, Outcome, Parameters, Progress, Semantics, StateType, TestedState, TextFile, kernel,
-    owned_files, processes,
+    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
+    Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters,
+    Progress, Semantics, StateType, TestedState, TextFile, kernel, owned_files, processes,
 };
 use serde::Serialize;
 
@@ -28,13 +28,15 @@ pub struct Attributes {
     /// Time zone, such as `Europe/Berlin` or `UTC`.
     #[attribute(identity, exported)]
     pub timezone: Option<String>,
-    /// Locale of logins and of services, such as `en_US.UTF-8`. The node must have it: see `locale -a`.
+    /// Locale of logins and of services, such as `en_US.UTF-8`. The node must have it: see
+    /// `locale -a`.
     #[attribute(identity, exported)]
     pub locale: Option<String>,
     /// Names for addresses in `/etc/hosts`, such as `{ "10.0.0.5" = ["db1"] }`. Other lines stay.
     #[attribute(identity)]
     pub entries: Option<BTreeMap<String, Vec<String>>>,
-    /// Name for these `entries`. Several resources can have entries if their sections differ, such as one in each role.
+    /// Name for these `entries`. Several resources can have entries if their sections differ, such
+    /// as one in each role.
     #[attribute(identity)]
     pub section: Option<String>,
 }
@@ -53,10 +55,30 @@ impl Definition for Host {
             Capability::new("files", "write", "/etc/*", "to change the settings of the machine"),
             Capability::new("files", "read", "/etc/default/locale", "to compare the locale"),
             Capability::new("files", "write", "/etc/default/locale", "to change the locale"),
-            Capability::new("files", "read", "/usr/share/zoneinfo/**", "to check that the time zone exists"),
-            Capability::new("processes", "query", desired::LOCALE_PROGRAM, "to check that the locale exists"),
-            Capability::new("kernel", "read", HOSTNAME, "to compare the name of the running machine"),
-            Capability::new("kernel", "write", HOSTNAME, "to change the name of the running machine"),
+            Capability::new(
+                "files",
+                "read",
+                "/usr/share/zoneinfo/**",
+                "to check that the time zone exists",
+            ),
+            Capability::new(
+                "processes",
+                "query",
+                desired::LOCALE_PROGRAM,
+                "to check that the locale exists",
+            ),
+            Capability::new(
+                "kernel",
+                "read",
+                HOSTNAME,
+                "to compare the name of the running machine",
+            ),
+            Capability::new(
+                "kernel",
+                "write",
+                HOSTNAME,
+                "to change the name of the running machine",
+            ),
         ]
     }
 
@@ -121,8 +143,14 @@ fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
     }
     if desired.locale.is_some() {
         let [new, old] = LOCALES;
-        paths
-            .push((HostFile::Locale, if !exists(new)? && runtime_sdk::text_file::read_text(old)?.is_some() { old } else { new }));
+        paths.push((
+            HostFile::Locale,
+            if !exists(new)? && runtime_sdk::text_file::read_text(old)?.is_some() {
+                old
+            } else {
+                new
+            },
+        ));
     }
     paths.extend(desired.entries.as_ref().map(|_| (HostFile::Entries, "/etc/hosts")));
     Ok(paths)
@@ -132,22 +160,30 @@ fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
 fn has_zone(zone: &str) -> NodeResult<bool> {
     if !exists(&format!("{ZONES}/{zone}"))? {
         let hint = "`timedatectl list-timezones` lists all; they may need the package `tzdata`";
-        return Err(unchanged(Diagnostic::at("timezone", "the node does not have this time zone").hint(hint)));
+        return Err(unchanged(
+            Diagnostic::at("timezone", "the node does not have this time zone").hint(hint),
+        ));
     }
     let object = Object::open(LOCALTIME.as_bytes()).before_change("open the time zone")?;
-    let found = object.observe(Detail::empty()).before_change("read the time zone")?.and_then(|found| found.target);
+    let found = object
+        .observe(Detail::empty())
+        .before_change("read the time zone")?
+        .and_then(|found| found.target);
     Ok(found.is_some_and(|target| target.ends_with(format!("{ZONES}/{zone}").as_bytes())))
 }
 
-/// Returns true if the C library is known not to have the locale. Programs would then fall back to `C`.
+/// Returns true if the C library is known not to have the locale. Programs would then fall back to
+/// `C`.
 fn lacks_locale(locale: &str) -> NodeResult<bool> {
     let listed = match processes::query(&desired::list_locales()) {
         Err(HostError::NotFound | HostError::Unsupported(_)) => return Ok(false),
         finished => finished.before_change("list the locales")?.stdout,
     };
     let normal = |name: &str| {
-        name.split_once('.')
-            .map_or_else(|| name.to_owned(), |(language, set)| format!("{language}.{}", set.replace('-', "").to_lowercase()))
+        name.split_once('.').map_or_else(
+            || name.to_owned(),
+            |(language, set)| format!("{language}.{}", set.replace('-', "").to_lowercase()),
+        )
     };
     Ok(!String::from_utf8_lossy(&listed).lines().any(|name| normal(name) == normal(locale)))
 }
@@ -170,7 +206,8 @@ impl StateType for Host {
             Ok(Text { part, is_desired: after == before, path, before, after })
         };
         if desired.locale.is_some() {
-            let environment = runtime_sdk::text_file::read_text(desired::ENVIRONMENT)?.unwrap_or_default();
+            let environment =
+                runtime_sdk::text_file::read_text(desired::ENVIRONMENT)?.unwrap_or_default();
             desired.check_locale_override(&environment, "`/etc/environment`").map_err(unchanged)?;
         }
         Ok(State {
@@ -187,21 +224,39 @@ impl StateType for Host {
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let change = |text: &Text| {
-            let change = Change::new(text.part.attribute(), None, None, format!("`{}` differs", text.path))?;
+            let change =
+                Change::new(text.part.attribute(), None, None, format!("`{}` differs", text.path))?;
             Ok(change.content(text.path.as_bytes(), runtime_sdk::text_file::content(&text.after)))
         };
         let texts = state.texts.iter().filter(|text| !text.is_desired).map(change);
         let zone = desired.timezone.as_ref().filter(|_| !state.timezone);
-        let zone = zone.map(|zone| Change::new("timezone", None, Some(zone.as_str().into()), format!("`{LOCALTIME}` differs")));
+        let zone = zone.map(|zone| {
+            Change::new(
+                "timezone",
+                None,
+                Some(zone.as_str().into()),
+                format!("`{LOCALTIME}` differs"),
+            )
+        });
         let name = desired.hostname.as_ref().filter(|_| !state.hostname);
-        let name =
-            name.map(|name| Change::new("hostname", None, Some(name.as_str().into()), "the running machine has another name"));
-        let locale = state.lacks_locale.then(|| Change::new("locale", None, None, "the node does not have this locale"));
+        let name = name.map(|name| {
+            Change::new(
+                "hostname",
+                None,
+                Some(name.as_str().into()),
+                "the running machine has another name",
+            )
+        });
+        let locale = state
+            .lacks_locale
+            .then(|| Change::new("locale", None, None, "the node does not have this locale"));
         texts.chain(zone).chain(name).chain(locale).collect()
     }
 
     fn obstacle(_desired: &Desired, state: &State) -> Option<String> {
-        state.lacks_locale.then(|| "`locale -a` does not list the locale; install it, or run `locale-gen`".to_owned())
+        state.lacks_locale.then(|| {
+            "`locale -a` does not list the locale; install it, or run `locale-gen`".to_owned()
+        })
     }
 
     fn action(_desired: &Desired, _state: &State) -> Action {
@@ -211,22 +266,34 @@ impl StateType for Host {
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         for text in &state.texts {
-            text_file(text.path).write(&text.before, text.after.clone(), UNCHANGED, &mut progress)?;
+            text_file(text.path).write(
+                &text.before,
+                text.after.clone(),
+                UNCHANGED,
+                &mut progress,
+            )?;
         }
         if let Some(zone) = desired.timezone.as_ref().filter(|_| !state.timezone) {
-            let object = progress.harmless("open the time zone", Object::open(LOCALTIME.as_bytes()))?;
+            let object =
+                progress.harmless("open the time zone", Object::open(LOCALTIME.as_bytes()))?;
             progress.harmless("read the time zone", object.observe(Detail::empty()))?;
             let linked = object.make_symlink(format!("..{ZONES}/{zone}").as_bytes(), UNCHANGED);
             progress.stepwise("change the time zone", linked)?;
         }
         if let Some(name) = desired.hostname.as_ref().filter(|_| !state.hostname) {
-            progress.whole("change the name of the machine", kernel::set_parameter(HOSTNAME, name))?;
+            progress
+                .whole("change the name of the machine", kernel::set_parameter(HOSTNAME, name))?;
         }
         Ok(Outcome::changed())
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
-        let mut paths: Vec<String> = paths(desired)?.into_iter().map(|(_, path)| path.to_owned()).collect();
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
+        let mut paths: Vec<String> =
+            paths(desired)?.into_iter().map(|(_, path)| path.to_owned()).collect();
         paths.extend(desired.timezone.as_ref().map(|_| LOCALTIME.to_owned()));
         owned_files::recover(&paths, operation)
     }
@@ -242,7 +309,10 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Host>();
-        let all = Declaration::new().set("hostname", "web1").set("timezone", "Etc/GMT+1").set("locale", "de_DE@euro");
+        let all = Declaration::new()
+            .set("hostname", "web1")
+            .set("timezone", "Etc/GMT+1")
+            .set("locale", "de_DE@euro");
         for declaration in [all.set("entries", json!({ "::1": ["a.b"] })), Declaration::new()] {
             testing::agree::<Host>(&declaration);
         }
@@ -254,7 +324,11 @@ mod tests {
             ("entries", json!({ "db1": ["10.0.0.5"] })),
             ("entries", json!({ "10.0.0.5": [] })),
         ] {
-            assert!(testing::compile::<Host>(&Declaration::new().set(name, value), testing::any_digest).is_err(), "{name}");
+            assert!(
+                testing::compile::<Host>(&Declaration::new().set(name, value), testing::any_digest)
+                    .is_err(),
+                "{name}"
+            );
         }
     }
 }

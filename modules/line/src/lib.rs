@@ -6,9 +6,9 @@ use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::{self, Reader};
 use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
-    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic, Edge, FileText, Footprint,
-    Mode, Ownership, Parameters, Presence, Principal, ResourceId, Semantics, TestedState, TextFile, TextFileType, Type,
-    ValidationProgram, Value,
+    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
+    Edge, FileText, Footprint, Mode, Ownership, Parameters, Presence, Principal, ResourceId,
+    Semantics, TestedState, TextFile, TextFileType, Type, ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
 
@@ -28,27 +28,29 @@ pub struct Attributes {
     /// `present` adds the line if the file does not have it. `absent` removes it everywhere.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
-    /// Regular expression for the old forms of the line. The first line that matches is replaced, and the others are removed.
+    /// Regular expression for the old forms of the line. The first line that matches is replaced,
+    /// and the others are removed.
     #[attribute(identity, alias = "match")]
     pub pattern: Option<String>,
-    /// Line after which a new line is inserted. If omitted, it is added at the end. If this is the header of a section,
-    /// such as `[mysqld]`, only the lines of that section count.
+    /// Line after which a new line is inserted. If omitted, it is added at the end. If this is the
+    /// header of a section, such as `[mysqld]`, only the lines of that section count.
     #[attribute(identity)]
     pub after: Option<LineText>,
     /// Line before which a new line is inserted.
     pub before: Option<LineText>,
-    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the others,
-    /// which may create it, and then fails.
+    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
+    /// others, which may create it, and then fails.
     #[attribute(default = false)]
     pub create: bool,
     /// Owner of the file: a user name or a numeric id. If omitted, it stays.
     pub owner: Option<Principal>,
     /// Group of the file: a name or a numeric id. If omitted, it stays.
     pub group: Option<Principal>,
-    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive value gets 0600.
+    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
+    /// value gets 0600.
     pub mode: Option<Mode>,
-    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for the
-    /// path of the file. Files of sshd, sudo and apt have a default.
+    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
+    /// the path of the file. Files of sshd, sudo and apt have a default.
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
 }
@@ -65,8 +67,11 @@ impl LineText {
 
     fn check(&self, attribute: &str) -> Result<(), Diagnostic> {
         if self.0.trim().is_empty() || self.0.contains(['\n', '\r', '\0']) {
-            return Err(Diagnostic::at(attribute, format!("`{attribute}` is empty, or has several lines"))
-                .hint("`block` manages several lines"));
+            return Err(Diagnostic::at(
+                attribute,
+                format!("`{attribute}` is empty, or has several lines"),
+            )
+            .hint("`block` manages several lines"));
         }
         Ok(())
     }
@@ -110,7 +115,9 @@ pub struct Desired {
 
 impl Desired {
     fn pattern(&self) -> Result<Option<Regex>, Diagnostic> {
-        let invalid = |error| Diagnostic::at("pattern", format!("`pattern` is no regular expression: {error}"));
+        let invalid = |error| {
+            Diagnostic::at("pattern", format!("`pattern` is no regular expression: {error}"))
+        };
         self.pattern.as_deref().map(Regex::new).transpose().map_err(invalid)
     }
 
@@ -119,14 +126,24 @@ impl Desired {
         let is_sshd = Reader::of(&self.path).is_some_and(|reader| reader.dialect == Dialect::Ssh);
         let headers = if is_sshd { Dialect::Ssh } else { Dialect::Ini }.parse(lines).sections;
         let is_anchor = |at: &usize| self.after.as_ref().is_some_and(|after| after.0 == lines[*at]);
-        let end_after = |start: usize| headers.iter().map(|(at, _)| *at).find(|at| *at >= start).unwrap_or(lines.len());
-        let is_placed = self.after.is_some() || self.before.is_some() || self.line.as_str().starts_with([' ', '\t']);
+        let end_after = |start: usize| {
+            headers.iter().map(|(at, _)| *at).find(|at| *at >= start).unwrap_or(lines.len())
+        };
+        let is_placed = self.after.is_some()
+            || self.before.is_some()
+            || self.line.as_str().starts_with([' ', '\t']);
         let is_header = !Dialect::Ssh.parse(&[self.line.as_str().to_owned()]).sections.is_empty();
         match headers.iter().map(|(at, _)| *at).rfind(is_anchor) {
             Some(at) if !self.line.as_str().starts_with('[') => at + 1..end_after(at + 1),
-            None if self.after.as_ref().is_some_and(LineText::is_header) && !self.line.as_str().starts_with('[') => 0..0,
+            None if self.after.as_ref().is_some_and(LineText::is_header)
+                && !self.line.as_str().starts_with('[') =>
+            {
+                0..0
+            }
             // After a `Match`, a line would hold for some connections only.
-            None if is_sshd && !is_placed && !is_header && self.ensure == Presence::Present => 0..end_after(0),
+            None if is_sshd && !is_placed && !is_header && self.ensure == Presence::Present => {
+                0..end_after(0)
+            }
             _ => 0..lines.len(),
         }
     }
@@ -134,9 +151,14 @@ impl Desired {
 
 /// Returns the name of the part of the file. A sensitive line has the name of its pattern.
 fn part(line: &FileText, pattern: Option<&str>, after: Option<&LineText>) -> [String; 1] {
-    let name =
-        if line.is_sensitive() { format!("pattern {}", pattern.unwrap_or_default()) } else { format!("line {}", line.as_str()) };
-    [after.filter(|after| after.is_header()).map_or_else(|| name.clone(), |section| format!("{name} in {}", section.0))]
+    let name = if line.is_sensitive() {
+        format!("pattern {}", pattern.unwrap_or_default())
+    } else {
+        format!("line {}", line.as_str())
+    };
+    [after
+        .filter(|after| after.is_header())
+        .map_or_else(|| name.clone(), |section| format!("{name} in {}", section.0))]
 }
 
 impl Definition for Line {
@@ -192,7 +214,11 @@ impl Definition for Line {
             return Err(Diagnostic::at("before", "`before` cannot be combined with `after`").into());
         }
         if desired.pattern()?.is_some_and(|pattern| pattern.is_match("")) {
-            return Err(Diagnostic::at("pattern", "`pattern` matches an empty line, so it may match every line").into());
+            return Err(Diagnostic::at(
+                "pattern",
+                "`pattern` matches an empty line, so it may match every line",
+            )
+            .into());
         }
         Self::ownership(desired).semantics(Self::file(desired).semantics(part(
             &desired.line,
@@ -202,7 +228,19 @@ impl Definition for Line {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { owner, group, mode, path, create, validate, line, ensure, after, before, pattern } = desired;
+        let Desired {
+            owner,
+            group,
+            mode,
+            path,
+            create,
+            validate,
+            line,
+            ensure,
+            after,
+            before,
+            pattern,
+        } = desired;
         TestedState::new(&serde_json::json!({
             "owner": owner, "group": group, "mode": mode,
             "path": path, "line": line, "ensure": ensure, "after": after, "create": create, "validate": validate,
@@ -210,7 +248,11 @@ impl Definition for Line {
         }))
     }
 
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         Ok(TextFile::edges(id, catalog))
     }
 }
@@ -219,32 +261,59 @@ impl TextFileType for Line {
     const ATTRIBUTE: &'static str = "line";
 
     fn file(desired: &Desired) -> TextFile<'_> {
-        TextFile { path: &desired.path, create: desired.create, validate: desired.validate.as_ref() }
+        TextFile {
+            path: &desired.path,
+            create: desired.create,
+            validate: desired.validate.as_ref(),
+        }
     }
 
     fn ownership(desired: &Desired) -> Ownership<'_> {
-        Ownership { owner: desired.owner.as_ref(), group: desired.group.as_ref(), mode: desired.mode }
+        Ownership {
+            owner: desired.owner.as_ref(),
+            group: desired.group.as_ref(),
+            mode: desired.mode,
+        }
     }
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
-        let (mut lines, line, pattern) = (Lines::of(text), desired.line.as_str(), desired.pattern()?);
+        let (mut lines, line, pattern) =
+            (Lines::of(text), desired.line.as_str(), desired.pattern()?);
         let section = desired.section(&lines.list);
         // sshd, sudo and apt read any white space alike.
-        let ignores_spaces = desired.ensure == Presence::Absent && readers::validator(&desired.path).is_some();
-        let is_same = |other: &String| other == line || (ignores_spaces && other.split_whitespace().eq(line.split_whitespace()));
-        let is_own = |other: &String| is_same(other) || pattern.as_ref().is_some_and(|pattern| pattern.is_match(other));
-        let found: Vec<usize> = section.clone().filter(|index| is_own(&lines.list[*index])).collect();
-        let missing = |attribute| Diagnostic::at(attribute, format!("the file does not have the line in `{attribute}`"));
+        let ignores_spaces =
+            desired.ensure == Presence::Absent && readers::validator(&desired.path).is_some();
+        let is_same = |other: &String| {
+            other == line
+                || (ignores_spaces && other.split_whitespace().eq(line.split_whitespace()))
+        };
+        let is_own = |other: &String| {
+            is_same(other) || pattern.as_ref().is_some_and(|pattern| pattern.is_match(other))
+        };
+        let found: Vec<usize> =
+            section.clone().filter(|index| is_own(&lines.list[*index])).collect();
+        let missing = |attribute| {
+            Diagnostic::at(attribute, format!("the file does not have the line in `{attribute}`"))
+        };
         let place = match (desired.ensure, found.first(), &desired.after, &desired.before) {
             (Presence::Absent, ..) => None,
             (_, Some(_), ..) if pattern.is_none() => return Ok(text.to_owned()),
             (_, Some(first), ..) => Some(*first),
-            (_, _, Some(after), _) => {
-                Some(lines.list.iter().rposition(|other| *other == after.0).ok_or_else(|| missing("after"))? + 1)
-            }
-            (_, _, _, Some(before)) => {
-                Some(lines.list.iter().position(|other| *other == before.0).ok_or_else(|| missing("before"))?)
-            }
+            (_, _, Some(after), _) => Some(
+                lines
+                    .list
+                    .iter()
+                    .rposition(|other| *other == after.0)
+                    .ok_or_else(|| missing("after"))?
+                    + 1,
+            ),
+            (_, _, _, Some(before)) => Some(
+                lines
+                    .list
+                    .iter()
+                    .position(|other| *other == before.0)
+                    .ok_or_else(|| missing("before"))?,
+            ),
             _ => Some(lines.outside_blocks(section.end)),
         };
         found.iter().rev().for_each(|index| drop(lines.list.remove(*index)));
@@ -259,7 +328,11 @@ impl TextFileType for Line {
 
     /// A line that has replaced another one must not be deleted later.
     fn action(desired: &Desired, text: &str) -> Action {
-        let replaces = desired.pattern().ok().flatten().is_some_and(|pattern| text.lines().any(|line| pattern.is_match(line)));
+        let replaces = desired
+            .pattern()
+            .ok()
+            .flatten()
+            .is_some_and(|pattern| text.lines().any(|line| pattern.is_match(line)));
         match desired.ensure {
             Presence::Absent => Action::Delete,
             Presence::Present if replaces => Action::Update,
@@ -286,12 +359,18 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Line>();
-        let full = line("b").set("after", "a").set("create", true).set("validate", serde_json::json!(["/bin/true", "{}"]));
+        let full = line("b")
+            .set("after", "a")
+            .set("create", true)
+            .set("validate", serde_json::json!(["/bin/true", "{}"]));
         for declaration in [line("a"), line("a").set("ensure", "absent"), full] {
             testing::agree::<Line>(&declaration);
         }
         for invalid in ["", " ", "a\nb"] {
-            assert!(testing::compile::<Line>(&line(invalid), testing::any_digest).is_err(), "{invalid:?}");
+            assert!(
+                testing::compile::<Line>(&line(invalid), testing::any_digest).is_err(),
+                "{invalid:?}"
+            );
         }
     }
 
@@ -300,14 +379,23 @@ mod tests {
         assert_eq!(edit(&line("b"), "a\n").unwrap(), "a\nb\n");
         assert_eq!(edit(&line("b"), "b\na").unwrap(), "b\na");
         assert_eq!(edit(&line("b").set("after", "a"), "a\na\nc\n").unwrap(), "a\na\nb\nc\n");
-        assert_eq!(edit(&line("b").set("after", "x"), "a\n").unwrap_err(), "the file does not have the line in `after`");
+        assert_eq!(
+            edit(&line("b").set("after", "x"), "a\n").unwrap_err(),
+            "the file does not have the line in `after`"
+        );
     }
 
     #[test]
     fn line_finds_its_place() {
-        assert_eq!(edit(&line("a=2").set("pattern", "^#?a="), "#a=0\nb\na=1\n").unwrap(), "a=2\nb\n");
+        assert_eq!(
+            edit(&line("a=2").set("pattern", "^#?a="), "#a=0\nb\na=1\n").unwrap(),
+            "a=2\nb\n"
+        );
         assert_eq!(edit(&line("b").set("before", "c"), "a\nc\nc\n").unwrap(), "a\nb\nc\nc\n");
-        assert_eq!(edit(&line("p=1").set("after", "[a]"), "[a]\n[b]\np=1\n").unwrap(), "[a]\np=1\n[b]\np=1\n");
+        assert_eq!(
+            edit(&line("p=1").set("after", "[a]"), "[a]\n[b]\np=1\n").unwrap(),
+            "[a]\np=1\n[b]\np=1\n"
+        );
         assert_eq!(
             edit(&line("X no").set("path", "/etc/ssh/sshd_config"), "Match all\nX no\n").unwrap(),
             "X no\nMatch all\nX no\n"

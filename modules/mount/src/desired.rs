@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use runtime_sdk::processes::Command;
-use runtime_sdk::{DefinitionResult, Diagnostic, Effect, Footprint, Presence, Program, Semantics, TestedState, TextFile, path};
+use runtime_sdk::{
+    DefinitionResult, Diagnostic, Effect, Footprint, Presence, Program, Semantics, TestedState,
+    TextFile, path,
+};
 use serde::{Deserialize, Serialize};
 
 /// Time limit of a change. A remote server may answer late.
@@ -16,13 +19,19 @@ const UNMOUNT: &str = "/usr/bin/umount";
 pub const TABLE: &str = "/etc/fstab";
 
 /// Options that the kernel shows, each with its opposite, which is the default.
-const FLAGS: [(&str, &str); 6] =
-    [("ro", "rw"), ("nosuid", "suid"), ("nodev", "dev"), ("noexec", "exec"), ("noatime", "atime"), ("nodiratime", "diratime")];
+const FLAGS: [(&str, &str); 6] = [
+    ("ro", "rw"),
+    ("nosuid", "suid"),
+    ("nodev", "dev"),
+    ("noexec", "exec"),
+    ("noatime", "atime"),
+    ("nodiratime", "diratime"),
+];
 
 /// Types that show the content of their device.
 const DISK_TYPES: [&str; 16] = [
-    "auto", "bcachefs", "btrfs", "erofs", "exfat", "ext2", "ext3", "ext4", "f2fs", "iso9660", "jfs", "ntfs", "ntfs3", "squashfs",
-    "vfat", "xfs",
+    "auto", "bcachefs", "btrfs", "erofs", "exfat", "ext2", "ext3", "ext4", "f2fs", "iso9660",
+    "jfs", "ntfs", "ntfs3", "squashfs", "vfat", "xfs",
 ];
 
 /// Options that imply `nosuid`, `nodev` and `noexec`.
@@ -52,35 +61,48 @@ pub struct Entry {
 impl Entry {
     fn check(&self) -> Result<(), Diagnostic> {
         let is_word = |text: &str| {
-            !text.is_empty() && !text.contains(|c: char| c.is_control() || c.is_whitespace() || matches!(c, '#' | '\\'))
+            !text.is_empty()
+                && !text.contains(|c: char| {
+                    c.is_control() || c.is_whitespace() || matches!(c, '#' | '\\')
+                })
         };
-        for (attribute, text) in [("device", &self.device.replace(' ', "_")), ("fstype", &self.fstype)] {
+        for (attribute, text) in
+            [("device", &self.device.replace(' ', "_")), ("fstype", &self.fstype)]
+        {
             if !is_word(text) || text.starts_with('-') {
                 return Err(Diagnostic::at(
                     attribute,
-                    format!("`{attribute}` is empty, or contains `#`, `\\` or another special character"),
+                    format!(
+                        "`{attribute}` is empty, or contains `#`, `\\` or another special character"
+                    ),
                 ));
             }
         }
         if self.fstype == "swap" {
-            return Err(Diagnostic::at("fstype", "`mount` does not support swap space").hint("`swap` manages a swap file"));
+            return Err(Diagnostic::at("fstype", "`mount` does not support swap space")
+                .hint("`swap` manages a swap file"));
         }
         if self.options.iter().all(|option| is_word(option) && !option.contains(',')) {
             return Ok(());
         }
-        Err(Diagnostic::at("options", "`options` contains an empty option, or one with a space or comma")
-            .hint("write each option as its own text: `[\"noatime\", \"nodev\"]`"))
+        Err(Diagnostic::at(
+            "options",
+            "`options` contains an empty option, or one with a space or comma",
+        )
+        .hint("write each option as its own text: `[\"noatime\", \"nodev\"]`"))
     }
 
     pub fn options(&self) -> String {
         if self.options.is_empty() { "defaults".to_owned() } else { self.options.join(",") }
     }
 
-    /// Returns the sources besides the device: the directories of an overlay, and `tmpfs` for a type that may ignore its device.
+    /// Returns the sources besides the device: the directories of an overlay, and `tmpfs` for a
+    /// type that may ignore its device.
     pub fn other_sources(&self) -> impl Iterator<Item = &str> {
         let options = self.options.iter().filter_map(|option| option.split_once('='));
-        let layers =
-            options.filter(|(name, _)| name.trim_end_matches('+').ends_with("dir")).flat_map(|(_, paths)| paths.split(':'));
+        let layers = options
+            .filter(|(name, _)| name.trim_end_matches('+').ends_with("dir"))
+            .flat_map(|(_, paths)| paths.split(':'));
         let is_bind = self.options.iter().any(|option| matches!(option.as_str(), "bind" | "rbind"));
         let reads_device = DISK_TYPES.contains(&self.fstype.as_str()) && !is_bind;
         let names_device = self.device.starts_with("/dev/") || self.device.contains('=');
@@ -89,14 +111,25 @@ impl Entry {
 
     /// Returns the fields of the entry, in their order.
     fn fields(&self, path: &str) -> [String; 6] {
-        [escaped(&self.device), escaped(path), self.fstype.clone(), self.options(), "0".to_owned(), self.pass.to_string()]
+        [
+            escaped(&self.device),
+            escaped(path),
+            self.fstype.clone(),
+            self.options(),
+            "0".to_owned(),
+            self.pass.to_string(),
+        ]
     }
 
     /// Returns each flag of a mount point that the options determine, and if it must be set.
     fn flags(&self) -> impl Iterator<Item = (&'static str, &'static str, bool)> {
         let is_for_users = self.options.iter().any(|option| FOR_USERS.contains(&option.as_str()));
         let last = move |(flag, opposite): (&'static str, &'static str)| {
-            let named = self.options.iter().rev().find(|option| [flag, opposite].contains(&option.as_str()));
+            let named = self
+                .options
+                .iter()
+                .rev()
+                .find(|option| [flag, opposite].contains(&option.as_str()));
             let is_set = named.map(|option| option == flag);
             let is_implied = is_for_users && ["nosuid", "nodev", "noexec"].contains(&flag);
             (!is_implied || is_set.is_some()).then(|| (flag, opposite, is_set.unwrap_or(false)))
@@ -115,30 +148,54 @@ impl Entry {
     /// Returns the first declared value that a mounted tmpfs does not have.
     pub fn differing_value(&self, found: &[String]) -> Option<&String> {
         let number = |options: &[String], name: &str| {
-            let text = options.iter().rev().find_map(|option| option.strip_prefix(name))?.to_ascii_lowercase();
-            let unit = text.chars().last().and_then(|last| "kmg".find(last)).map_or(1, |index| 1_u64 << (10 * (index + 1)));
+            let text = options
+                .iter()
+                .rev()
+                .find_map(|option| option.strip_prefix(name))?
+                .to_ascii_lowercase();
+            let unit = text
+                .chars()
+                .last()
+                .and_then(|last| "kmg".find(last))
+                .map_or(1, |index| 1_u64 << (10 * (index + 1)));
             text.trim_end_matches(['k', 'm', 'g']).parse::<u64>().ok()?.checked_mul(unit)
         };
         // The kernel omits defaults, and rounds a size up to pages.
-        let values = [("size=", None, 1 << 16), ("mode=", Some(1777), 1), ("uid=", Some(0), 1), ("gid=", Some(0), 1)];
-        let (name, ..) = values.into_iter().filter(|_| self.fstype == "tmpfs").find(|(name, default, tolerance)| {
-            number(&self.options, name)
-                .zip(number(found, name).or(*default))
-                .is_some_and(|(own, found)| own.abs_diff(found) >= *tolerance)
-        })?;
+        let values = [
+            ("size=", None, 1 << 16),
+            ("mode=", Some(1777), 1),
+            ("uid=", Some(0), 1),
+            ("gid=", Some(0), 1),
+        ];
+        let (name, ..) = values.into_iter().filter(|_| self.fstype == "tmpfs").find(
+            |(name, default, tolerance)| {
+                number(&self.options, name)
+                    .zip(number(found, name).or(*default))
+                    .is_some_and(|(own, found)| own.abs_diff(found) >= *tolerance)
+            },
+        )?;
         self.options.iter().rfind(|option| option.starts_with(name))
     }
 
     pub fn mount(&self, path: &str) -> Command {
         let command = Command::new(MOUNT).argument("-t").argument(self.fstype.as_str());
-        command.argument("-o").argument(self.options().as_str()).argument(self.device.as_str()).argument(path)
+        command
+            .argument("-o")
+            .argument(self.options().as_str())
+            .argument(self.device.as_str())
+            .argument(path)
     }
 
-    /// Returns the command that changes the options of a mounted file system. It names every flag, since
-    /// omitted ones may stay.
+    /// Returns the command that changes the options of a mounted file system. It names every flag,
+    /// since omitted ones may stay.
     pub fn remount(&self, path: &str) -> Command {
-        let flags = self.flags().map(|(flag, opposite, is_set)| if is_set { flag } else { opposite });
-        let options: Vec<&str> = ["remount"].into_iter().chain(self.options.iter().map(String::as_str)).chain(flags).collect();
+        let flags =
+            self.flags().map(|(flag, opposite, is_set)| if is_set { flag } else { opposite });
+        let options: Vec<&str> = ["remount"]
+            .into_iter()
+            .chain(self.options.iter().map(String::as_str))
+            .chain(flags)
+            .collect();
         Command::new(MOUNT).argument("-o").argument(options.join(",").as_str()).argument(path)
     }
 }
@@ -148,7 +205,8 @@ fn escaped(text: &str) -> String {
     text.replace(' ', "\\040")
 }
 
-/// Returns the mount point of an entry, without `.` and repeated slashes. `None` for any other line.
+/// Returns the mount point of an entry, without `.` and repeated slashes. `None` for any other
+/// line.
 fn mount_point(line: &str) -> Option<String> {
     let mut fields = line.split_whitespace();
     fields.next().filter(|device| !device.starts_with('#'))?;
@@ -161,7 +219,8 @@ pub fn unmount(path: &str) -> Command {
     Command::new(UNMOUNT).argument(path)
 }
 
-/// Returns true for a mount point of the kernel, such as `/dev/shm`. It exists, and no module can look into it.
+/// Returns true for a mount point of the kernel, such as `/dev/shm`. It exists, and no module can
+/// look into it.
 pub fn is_of_kernel(path: &str) -> bool {
     matches!(path.split('/').nth(1), Some("dev" | "proc" | "sys"))
 }
@@ -170,11 +229,19 @@ pub fn is_of_kernel(path: &str) -> bool {
 pub fn unit_path(path: &str) -> String {
     let escape = |(at, byte): (usize, u8)| match byte {
         b'/' => "-".to_owned(),
-        _ if byte.is_ascii_alphanumeric() || b":_".contains(&byte) || (byte == b'.' && at > 0) => char::from(byte).to_string(),
+        _ if byte.is_ascii_alphanumeric() || b":_".contains(&byte) || (byte == b'.' && at > 0) => {
+            char::from(byte).to_string()
+        }
         _ => format!("\\x{byte:02x}"),
     };
-    let name: String =
-        path.strip_prefix('/').filter(|rest| !rest.is_empty()).unwrap_or("/").bytes().enumerate().map(escape).collect();
+    let name: String = path
+        .strip_prefix('/')
+        .filter(|rest| !rest.is_empty())
+        .unwrap_or("/")
+        .bytes()
+        .enumerate()
+        .map(escape)
+        .collect();
     // systemd has no unit with a longer name.
     format!("/etc/systemd/system/{}.mount", &name[..name.len().min(249)])
 }
@@ -184,7 +251,8 @@ pub fn footprint(path: &str) -> Footprint {
     let effects = directory.into_iter().filter(|_| !is_of_kernel(path) && path != "/");
     let effects = effects.chain([MOUNT, UNMOUNT].map(|program| Effect::program(program, &["run"])));
     let effects = effects.chain([Effect::read_path(unit_path(path))]);
-    let footprint = effects.fold(TextFile::footprint(TABLE, None, [format!("mount {path}")]), Footprint::effect);
+    let footprint = effects
+        .fold(TextFile::footprint(TABLE, None, [format!("mount {path}")]), Footprint::effect);
     // The root is always mounted, so nothing waits for it.
     if path == "/" { footprint } else { footprint.affects(path) }
 }
@@ -192,7 +260,9 @@ pub fn footprint(path: &str) -> Footprint {
 impl Desired {
     pub fn check(&self) -> Result<(), Diagnostic> {
         path::check(&self.path).map_err(|error| error.at("path"))?;
-        if self.path.contains(|c: char| c.is_control() || (c.is_whitespace() && c != ' ') || matches!(c, '#' | '\\' | '*')) {
+        if self.path.contains(|c: char| {
+            c.is_control() || (c.is_whitespace() && c != ' ') || matches!(c, '#' | '\\' | '*')
+        }) {
             return Err(Diagnostic::at("path", "`path` contains a special character"));
         }
         if self.path == "/" && self.entry.is_none() {
@@ -207,11 +277,18 @@ impl Desired {
 
     /// Returns the entry if the file system must be mounted now.
     pub fn mounted(&self) -> Option<&Entry> {
-        self.entry.as_ref().filter(|entry| self.live && !entry.options.iter().any(|option| option == "noauto"))
+        self.entry
+            .as_ref()
+            .filter(|entry| self.live && !entry.options.iter().any(|option| option == "noauto"))
     }
 
-    /// Returns the table in which each entry whose mount point `is_same` accepts names the declared path.
-    pub fn without_aliases<E>(&self, text: &str, is_same: impl Fn(&str) -> Result<bool, E>) -> Result<String, E> {
+    /// Returns the table in which each entry whose mount point `is_same` accepts names the declared
+    /// path.
+    pub fn without_aliases<E>(
+        &self,
+        text: &str,
+        is_same: impl Fn(&str) -> Result<bool, E>,
+    ) -> Result<String, E> {
         let line = |line: &str| match mount_point(line).filter(|found| *found != self.path) {
             Some(found) if is_same(&found)? => {
                 let mut fields: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
@@ -229,7 +306,10 @@ impl Desired {
 
     /// Returns true if the table has other options. Without an entry, it has none.
     pub fn changes_options(&self, text: &str) -> bool {
-        let found = text.lines().find(|line| self.is_own(line)).and_then(|line| line.split_whitespace().nth(3));
+        let found = text
+            .lines()
+            .find(|line| self.is_own(line))
+            .and_then(|line| line.split_whitespace().nth(3));
         self.entry.as_ref().is_some_and(|entry| found.unwrap_or("defaults") != entry.options())
     }
 
@@ -258,14 +338,20 @@ impl Desired {
 
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
         self.check()?;
-        let semantics = Semantics::new(footprint(&self.path), TIMEOUT).capability("files.read").capability("files.write");
+        let semantics = Semantics::new(footprint(&self.path), TIMEOUT)
+            .capability("files.read")
+            .capability("files.write");
         // The next boot runs the same commands, so policy decides on them without `live` too.
         let commands = match &self.entry {
-            Some(entry) => vec![entry.mount(&self.path), entry.remount(&self.path), unmount(&self.path)],
+            Some(entry) => {
+                vec![entry.mount(&self.path), entry.remount(&self.path), unmount(&self.path)]
+            }
             None => vec![unmount(&self.path)],
         };
         let semantics = semantics.capability("processes.run");
-        Ok(commands.iter().fold(semantics, |semantics, command| semantics.program(Program::new(true, command))))
+        Ok(commands
+            .iter()
+            .fold(semantics, |semantics, command| semantics.program(Program::new(true, command))))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {
@@ -297,10 +383,19 @@ mod tests {
         let own = "/dev/sdb1\t/srv  ext4 noatime 0 2\n";
         let text = format!("# /dev/sdb1 /srv old\n/dev/sda1 / ext4 defaults 0 1\n{own}");
         assert_eq!(desired.edit(&text), text);
-        assert_eq!(desired.edit("/dev/sdc1 /srv xfs defaults\n"), "/dev/sdb1 /srv ext4 noatime 0 2\n");
+        assert_eq!(
+            desired.edit("/dev/sdc1 /srv xfs defaults\n"),
+            "/dev/sdb1 /srv ext4 noatime 0 2\n"
+        );
         assert_eq!(desired.edit(""), "/dev/sdb1 /srv ext4 noatime 0 2\n");
-        assert!(desired.changes_options("/dev/sdb1 /srv ext4 nodev\n") && !desired.changes_options(&text));
-        assert_eq!(desired.edit("a /srv/ xfs ro\nb //srv xfs ro\n"), "/dev/sdb1 /srv ext4 noatime 0 2\n");
+        assert!(
+            desired.changes_options("/dev/sdb1 /srv ext4 nodev\n")
+                && !desired.changes_options(&text)
+        );
+        assert_eq!(
+            desired.edit("a /srv/ xfs ro\nb //srv xfs ro\n"),
+            "/dev/sdb1 /srv ext4 noatime 0 2\n"
+        );
         let absent = Desired { entry: None, ..desired };
         assert_eq!(absent.edit(&text), text.replace(own, ""));
     }

@@ -7,9 +7,10 @@ use runtime_sdk::files::{Object, Observation};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::text_file::{self, UNCHANGED};
 use runtime_sdk::{
-    Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Footprint,
-    HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId, Semantics,
-    StateType, TestedState, TextFile, kernel, owned_files,
+    Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, Edge, Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult,
+    Outcome, Parameters, Presence, Progress, ResourceId, Semantics, StateType, TestedState,
+    TextFile, kernel, owned_files,
 };
 use serde::Serialize;
 
@@ -23,7 +24,8 @@ pub struct Attributes {
     /// Absolute path of the mount point. The directory is created if it does not exist.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
-    /// Source of the file system, as in `/etc/fstab`: a device, `UUID=…`, `LABEL=…`, a directory, or `server:/path`.
+    /// Source of the file system, as in `/etc/fstab`: a device, `UUID=…`, `LABEL=…`, a directory,
+    /// or `server:/path`.
     pub device: Option<String>,
     /// Type of the file system, such as `ext4`, `nfs` or `tmpfs`. For a bind mount, write `none`.
     pub fstype: Option<String>,
@@ -51,8 +53,18 @@ impl Definition for Mount {
 
     fn capabilities() -> Vec<Capability> {
         vec![
-            Capability::new("files", "read", "/**", "to compare mount points, and to see if files would be hidden"),
-            Capability::new("files", "write", "/**", "to change `/etc/fstab`, and to create mount points"),
+            Capability::new(
+                "files",
+                "read",
+                "/**",
+                "to compare mount points, and to see if files would be hidden",
+            ),
+            Capability::new(
+                "files",
+                "write",
+                "/**",
+                "to change `/etc/fstab`, and to create mount points",
+            ),
             Capability::new("processes", "run", "*", "to run `mount` and `umount`"),
         ]
     }
@@ -63,7 +75,12 @@ impl Definition for Mount {
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let (path, live) = (Attributes::path(parameters)?.0, Attributes::live(parameters)?);
-        let missing = |attribute| Diagnostic::at(attribute, format!("the mount needs `{attribute}`, or `ensure = \"absent\"`"));
+        let missing = |attribute| {
+            Diagnostic::at(
+                attribute,
+                format!("the mount needs `{attribute}`, or `ensure = \"absent\"`"),
+            )
+        };
         let entry = match Attributes::ensure(parameters)? {
             Presence::Absent => None,
             Presence::Present => Some(Entry {
@@ -87,15 +104,27 @@ impl Definition for Mount {
     }
 
     /// A mount point comes after the directories above it, and before everything in it.
-    fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-        let Some(desired) = desired.filter(|desired| desired.path != "/") else { return Ok(Vec::new()) };
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
+        let Some(desired) = desired.filter(|desired| desired.path != "/") else {
+            return Ok(Vec::new());
+        };
         let path = desired.path.as_bytes();
         let changes = |peer: &runtime_sdk::Peer, matches_path: &dyn Fn(&[u8]) -> bool| {
             peer.id != *id && peer.affected_paths.iter().any(|other| matches_path(other))
         };
-        let above = catalog.above(path).into_iter().filter(|peer| peer.id != *id && peer.id.type_name != "permissions");
-        let above = above.map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
-        let is_within = |other: &[u8]| other.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"));
+        let above = catalog
+            .above(path)
+            .into_iter()
+            .filter(|peer| peer.id != *id && peer.id.type_name != "permissions");
+        let above = above
+            .map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
+        let is_within = |other: &[u8]| {
+            other.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"))
+        };
         let within = catalog.within(path).into_iter().filter(|peer| changes(peer, &is_within));
         let within = within.map(|peer| {
             Edge::after(&peer.id, id, "a file system is mounted before its files are changed")
@@ -156,10 +185,13 @@ impl MountStep {
             (Some(_), None) => Some(Self::Mount),
             (Some(_), Some(MountedFileSystem { is_declared: false, .. })) => Some(Self::Replace),
             // The kernel does not show all options, such as those of NFS.
-            (Some(entry), Some(_)) if state.has_other_options => Some(Self::Remount(entry.options())),
+            (Some(entry), Some(_)) if state.has_other_options => {
+                Some(Self::Remount(entry.options()))
+            }
             (Some(entry), Some(mounted)) => {
-                let option =
-                    entry.differing(&mounted.options).or_else(|| entry.differing_value(&mounted.options).map(String::as_str));
+                let option = entry
+                    .differing(&mounted.options)
+                    .or_else(|| entry.differing_value(&mounted.options).map(String::as_str));
                 option.map(|option| Self::Remount(option.to_owned()))
             }
             (None, Some(_)) if desired.entry.is_none() => Some(Self::Unmount),
@@ -178,24 +210,36 @@ impl StateType for Mount {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let (path, table) = (desired.path.as_bytes(), table().read()?);
         let device = desired.entry.as_ref().map_or("", |entry| &entry.device);
-        // The host refuses paths that another user could redirect. Removing an entry from the table follows none.
+        // The host refuses paths that another user could redirect. Removing an entry from the table
+        // follows none.
         for source in desired.entry.iter().flat_map(Entry::other_sources) {
             match kernel::read_mount(path, source) {
                 Err(HostError::Unsupported(_)) => {}
-                checked => checked.before_change("check the sources of the file system").map(drop)?,
+                checked => {
+                    checked.before_change("check the sources of the file system").map(drop)?
+                }
             }
         }
         let is_followed = desired.entry.is_some() || desired.live;
-        let (is_offline, mounted) = match if is_followed { kernel::read_mount(path, device) } else { Ok(None) } {
-            Err(HostError::Unsupported(_)) => (true, None),
-            mounted => (false, mounted.before_change("read the mount point")?),
-        };
-        // A file system in memory ignores the name of its device, and loses its files when it is unmounted.
-        let in_memory = mounted.as_ref().map(|mount| mount.filesystem.clone()).filter(|kind| kind == "tmpfs" || kind == "ramfs");
-        let is_same_memory = desired.entry.as_ref().is_some_and(|entry| in_memory.as_ref() == Some(&entry.fstype));
-        let mounted = mounted
-            .map(|mount| MountedFileSystem { is_declared: mount.is_from_source || is_same_memory, options: mount.options });
-        let displaces_files = mounted.as_ref().is_none_or(|mounted| in_memory.is_some() && !mounted.is_declared);
+        let (is_offline, mounted) =
+            match if is_followed { kernel::read_mount(path, device) } else { Ok(None) } {
+                Err(HostError::Unsupported(_)) => (true, None),
+                mounted => (false, mounted.before_change("read the mount point")?),
+            };
+        // A file system in memory ignores the name of its device, and loses its files when it is
+        // unmounted.
+        let in_memory = mounted
+            .as_ref()
+            .map(|mount| mount.filesystem.clone())
+            .filter(|kind| kind == "tmpfs" || kind == "ramfs");
+        let is_same_memory =
+            desired.entry.as_ref().is_some_and(|entry| in_memory.as_ref() == Some(&entry.fstype));
+        let mounted = mounted.map(|mount| MountedFileSystem {
+            is_declared: mount.is_from_source || is_same_memory,
+            options: mount.options,
+        });
+        let displaces_files =
+            mounted.as_ref().is_none_or(|mounted| in_memory.is_some() && !mounted.is_declared);
         let text = table.as_deref().unwrap_or_default();
         let is_same = |other: &str| match kernel::is_same_mount_point(path, other.as_bytes()) {
             Err(HostError::InvalidArgument(_)) => Ok(false),
@@ -204,8 +248,11 @@ impl StateType for Mount {
         let plain = desired.without_aliases(text, is_same)?;
         let (edited, has_other_options) = (desired.edit(&plain), desired.changes_options(&plain));
         let entry = edited == text;
-        let has_files =
-            displaces_files && desired.path != "/" && desired.mounted().is_some() && !desired::is_of_kernel(&desired.path) && {
+        let has_files = displaces_files
+            && desired.path != "/"
+            && desired.mounted().is_some()
+            && !desired::is_of_kernel(&desired.path)
+            && {
                 let object = Object::open(path).before_change("open the mount point")?;
                 match object.read_directory() {
                     Err(HostError::NotFound) => false,
@@ -214,42 +261,74 @@ impl StateType for Mount {
             };
         let unit = desired::unit_path(&desired.path);
         // A link to `/dev/null` masks the unit, so nothing is mounted.
-        let is_in_way = |found: &Observation| desired.entry.is_some() || found.target.as_deref() != Some(b"/dev/null");
+        let is_in_way = |found: &Observation| {
+            desired.entry.is_some() || found.target.as_deref() != Some(b"/dev/null")
+        };
         let overridden = text_file::observe(&unit)?
             .filter(is_in_way)
             .map(|_| format!("systemd takes this mount from `{unit}`; remove that file"));
-        Ok(State { table, edited, has_other_options, entry, mounted, has_files, is_offline, overridden })
+        Ok(State {
+            table,
+            edited,
+            has_other_options,
+            entry,
+            mounted,
+            has_files,
+            is_offline,
+            overridden,
+        })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let mut changes =
-            Vec::from_iter(state.overridden.as_deref().map(|reason| Change::new("path", None, None, reason)).transpose()?);
+        let mut changes = Vec::from_iter(
+            state
+                .overridden
+                .as_deref()
+                .map(|reason| Change::new("path", None, None, reason))
+                .transpose()?,
+        );
         if !state.entry {
             let change = Change::new("device", None, None, format!("`{TABLE}` differs"))?;
             changes.push(change.content(TABLE.as_bytes(), text_file::content(&state.edited)));
         }
         let change = match MountStep::needed(desired, state) {
             None => return Ok(changes),
-            Some(MountStep::Mount) => Change::new("ensure", None, Some("mounted".into()), "nothing is mounted there")?,
-            Some(MountStep::Replace) => {
-                Change::new("ensure", None, Some("mounted".into()), "another file system is mounted there")?
+            Some(MountStep::Mount) => {
+                Change::new("ensure", None, Some("mounted".into()), "nothing is mounted there")?
             }
-            Some(MountStep::Remount(options)) => {
-                Change::new("options", None, Some(options.into()), "the mounted file system has other options")?
+            Some(MountStep::Replace) => Change::new(
+                "ensure",
+                None,
+                Some("mounted".into()),
+                "another file system is mounted there",
+            )?,
+            Some(MountStep::Remount(options)) => Change::new(
+                "options",
+                None,
+                Some(options.into()),
+                "the mounted file system has other options",
+            )?,
+            Some(MountStep::Unmount) => {
+                Change::new("ensure", Some("mounted".into()), None, "the file system is mounted")?
             }
-            Some(MountStep::Unmount) => Change::new("ensure", Some("mounted".into()), None, "the file system is mounted")?,
         };
         changes.push(change);
         Ok(changes)
     }
 
     fn obstacle(desired: &Desired, state: &State) -> Option<String> {
-        if desired.path == "/" && state.mounted.as_ref().is_some_and(|mounted| !mounted.is_declared) {
+        if desired.path == "/" && state.mounted.as_ref().is_some_and(|mounted| !mounted.is_declared)
+        {
             return Some("the root file system comes from another `device`; a wrong one would stop the next boot".to_owned());
         }
         let is_hidden = !state.is_offline && state.has_files;
         is_hidden
-            .then(|| format!("`{}` contains files, which the mount would hide; move them first", desired.path))
+            .then(|| {
+                format!(
+                    "`{}` contains files, which the mount would hide; move them first",
+                    desired.path
+                )
+            })
             .or_else(|| state.overridden.clone())
     }
 
@@ -261,7 +340,8 @@ impl StateType for Mount {
         }
     }
 
-    /// Changes `/etc/fstab` last, so that a file system that cannot be mounted does not stop the next boot.
+    /// Changes `/etc/fstab` last, so that a file system that cannot be mounted does not stop the
+    /// next boot.
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (path, mut progress) = (&desired.path, Progress::new());
         let step = MountStep::needed(desired, state);
@@ -270,7 +350,9 @@ impl StateType for Mount {
         }
         // Another file system may have been mounted beneath the first.
         while step == Some(MountStep::Unmount)
-            && progress.harmless("read the mount point", kernel::read_mount(path.as_bytes(), ""))?.is_some()
+            && progress
+                .harmless("read the mount point", kernel::read_mount(path.as_bytes(), ""))?
+                .is_some()
         {
             progress.run("unmount the file system", &desired::unmount(path))?;
         }
@@ -282,7 +364,9 @@ impl StateType for Mount {
                     }
                     progress.run("mount the file system", &entry.mount(path))?;
                 }
-                Some(MountStep::Remount(_)) => progress.run("change the options of the file system", &entry.remount(path))?,
+                Some(MountStep::Remount(_)) => {
+                    progress.run("change the options of the file system", &entry.remount(path))?
+                }
                 Some(MountStep::Unmount) | None => {}
             }
         }
@@ -291,7 +375,11 @@ impl StateType for Mount {
         Ok(Outcome::changed())
     }
 
-    fn recover(_desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        _desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         owned_files::recover([&TABLE.to_owned()], operation)
     }
 }
@@ -332,7 +420,10 @@ mod tests {
     fn mounted_file_system_is_compared() {
         let desired = testing::compile::<Mount>(&data(), testing::any_digest).unwrap();
         let step = |mounted: Option<(bool, &str)>| {
-            let mounted = mounted.map(|(is_declared, option)| MountedFileSystem { is_declared, options: vec![option.into()] });
+            let mounted = mounted.map(|(is_declared, option)| MountedFileSystem {
+                is_declared,
+                options: vec![option.into()],
+            });
             let state = State {
                 table: None,
                 edited: String::new(),

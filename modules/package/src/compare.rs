@@ -13,12 +13,18 @@ use serde_json::json;
 /// and `when_held` is `fail`.
 pub fn changes(desired: &Desired, found: &Observation) -> NodeResult<Vec<Change>> {
     let mut changes = changes_of_package(desired, found)?;
-    if !changes.is_empty() && found.held && desired.when_held == WhenHeld::Fail && desired.hold != Some(false) {
-        let message =
-            format!("the package manager holds the package at {}", found.installed_version.as_deref().unwrap_or("its version"));
-        return Err(unchanged(
-            Diagnostic::new(message).hint("set `hold = false` to release the hold, or set `when_held` to `keep` or `change`"),
-        ));
+    if !changes.is_empty()
+        && found.held
+        && desired.when_held == WhenHeld::Fail
+        && desired.hold != Some(false)
+    {
+        let message = format!(
+            "the package manager holds the package at {}",
+            found.installed_version.as_deref().unwrap_or("its version")
+        );
+        return Err(unchanged(Diagnostic::new(message).hint(
+            "set `hold = false` to release the hold, or set `when_held` to `keep` or `change`",
+        )));
     }
     changes.extend(mark(desired, found)?);
     changes.extend(hold(desired, found)?);
@@ -37,7 +43,9 @@ pub fn hold_reason(desired: &Desired, found: &Observation) -> NodeResult<Option<
         return Ok(None);
     }
     let version = found.installed_version.as_deref().unwrap_or("its version");
-    Ok(Some(format!("the package manager holds the package at {version}, and `when_held` is `keep`")))
+    Ok(Some(format!(
+        "the package manager holds the package at {version}, and `when_held` is `keep`"
+    )))
 }
 
 fn word(state: State) -> &'static str {
@@ -59,36 +67,58 @@ fn ensure(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> 
             "was removed, but its configuration files remain".to_owned()
         }
         (Ensure::Present | Ensure::Latest, State::Partial) => {
-            format!("the installation is incomplete ({})", found.detail.as_deref().unwrap_or("partly installed"))
+            format!(
+                "the installation is incomplete ({})",
+                found.detail.as_deref().unwrap_or("partly installed")
+            )
         }
-        (Ensure::Absent | Ensure::Purged, State::Installed | State::Partial) => "is installed".to_owned(),
+        (Ensure::Absent | Ensure::Purged, State::Installed | State::Partial) => {
+            "is installed".to_owned()
+        }
         (Ensure::Purged, State::ConfigurationFiles) => "its configuration files remain".to_owned(),
     };
-    Change::new("ensure", Some(json!(word(found.state))), Some(json!(desired.ensure.as_str())), reason).map(Some)
+    Change::new(
+        "ensure",
+        Some(json!(word(found.state))),
+        Some(json!(desired.ensure.as_str())),
+        reason,
+    )
+    .map(Some)
 }
 
 fn version(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
     let installed = found.installed_version.as_ref().map(|version| json!(version));
     let target = found.target_version.as_ref().map(|version| json!(version));
     if !desired.ensure.installs() {
-        return installed
-            .map_or(Ok(None), |installed| Change::new("version", Some(installed), None, "removed with the package").map(Some));
+        return installed.map_or(Ok(None), |installed| {
+            Change::new("version", Some(installed), None, "removed with the package").map(Some)
+        });
     }
     if found.state != State::Installed {
-        return target.map_or(Ok(None), |target| Change::new("version", None, Some(target), "set on installation").map(Some));
+        return target.map_or(Ok(None), |target| {
+            Change::new("version", None, Some(target), "set on installation").map(Some)
+        });
     }
     match found.order {
         Some(VersionOrder::Lower) => {
-            let reason =
-                if desired.ensure == Ensure::Latest { "a higher version is available" } else { "a lower version is installed" };
+            let reason = if desired.ensure == Ensure::Latest {
+                "a higher version is available"
+            } else {
+                "a lower version is installed"
+            };
             Change::new("version", installed, target, reason).map(Some)
         }
-        Some(VersionOrder::Higher) if desired.ensure == Ensure::Present && desired.allow_downgrade => {
+        Some(VersionOrder::Higher)
+            if desired.ensure == Ensure::Present && desired.allow_downgrade =>
+        {
             Change::new("version", installed, target, "a higher version is installed").map(Some)
         }
         Some(VersionOrder::Higher) if desired.ensure == Ensure::Present => {
             let message = "a higher version is installed, and downgrades are not allowed";
-            Err(unchanged(Diagnostic::at("version", message).hint("set `allow_downgrade = true`, or declare the higher version")))
+            Err(unchanged(
+                Diagnostic::at("version", message)
+                    .hint("set `allow_downgrade = true`, or declare the higher version"),
+            ))
         }
         _ => Ok(None),
     }
@@ -101,14 +131,18 @@ fn mark(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
         return Ok(None);
     }
     let reason = "installed as a dependency, so the package manager may remove it";
-    Change::new("ensure", Some(json!("automatic")), Some(json!(desired.ensure.as_str())), reason).map(Some)
+    Change::new("ensure", Some(json!("automatic")), Some(json!(desired.ensure.as_str())), reason)
+        .map(Some)
 }
 
 fn hold(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
     match desired.hold {
         Some(declared) if declared != found.held => {
-            let reason =
-                if declared { "the package manager does not hold the package" } else { "the package manager holds the package" };
+            let reason = if declared {
+                "the package manager does not hold the package"
+            } else {
+                "the package manager holds the package"
+            };
             Change::new("hold", Some(json!(found.held)), Some(json!(declared)), reason).map(Some)
         }
         _ => Ok(None),

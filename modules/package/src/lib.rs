@@ -15,9 +15,9 @@ use attributes::Attributes;
 use package_provider::{Desired, Observation, REFRESH_INDEX};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{
-    Action, Capability, CheckResult, Compiled, Context, Definition, DefinitionResult, Diagnostic, Footprint,
-    InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading, ResourceType, Semantics, TestedState, Value,
-    Verification, json, selected_provider,
+    Action, Capability, CheckResult, Compiled, Context, Definition, DefinitionResult, Diagnostic,
+    Footprint, InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading,
+    ResourceType, Semantics, TestedState, Value, Verification, json, selected_provider,
 };
 
 /// Time limit, long enough for a large download.
@@ -30,8 +30,7 @@ runtime_sdk::export_resource_type!(Package);
 impl Definition for Package {
     const TYPE: &'static str = "package";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str =
-        "A package of the system's package manager: installed, at a version, at the latest version, or removed.";
+    const SUMMARY: &'static str = "A package of the system's package manager: installed, at a version, at the latest version, or removed.";
     const HAS_PROVIDERS: bool = true;
 
     type Attributes = Attributes;
@@ -56,7 +55,16 @@ impl Definition for Package {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { name, ensure, version, architecture, hold, when_held, allow_downgrade, configuration_files } = desired;
+        let Desired {
+            name,
+            ensure,
+            version,
+            architecture,
+            hold,
+            when_held,
+            allow_downgrade,
+            configuration_files,
+        } = desired;
         TestedState::new(&serde_json::json!({
             "name": name, "ensure": ensure, "version": version, "architecture": architecture, "hold": hold, "when_held": when_held,
             "allow_downgrade": allow_downgrade, "configuration_files": configuration_files,
@@ -73,11 +81,20 @@ impl ResourceType for Package {
         plan(desired, found)
     }
 
-    fn apply(desired: &Desired, found: &Observation, _context: &Context) -> NodeResult<(Outcome, ())> {
+    fn apply(
+        desired: &Desired,
+        found: &Observation,
+        _context: &Context,
+    ) -> NodeResult<(Outcome, ())> {
         Ok((selected_provider::apply(desired, found)?, ()))
     }
 
-    fn verify(desired: &Desired, _work: &Observation, _applied: &(), _context: &Context) -> NodeResult<Verification> {
+    fn verify(
+        desired: &Desired,
+        _work: &Observation,
+        _applied: &(),
+        _context: &Context,
+    ) -> NodeResult<Verification> {
         let found: Observation = selected_provider::read(desired)?;
         let changes = compare::changes(desired, &found)?;
         Ok(if changes.is_empty() {
@@ -91,7 +108,11 @@ impl ResourceType for Package {
         selected_provider::perform(action, desired)
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         selected_provider::recover(desired, operation)
     }
 }
@@ -104,8 +125,13 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
     }
     if found.target_version_unconfirmed && found.needs_index_update {
         let preview = match &found.advice {
-            Some(advice) => format!("the package index is fetched first: so far, {}; {advice}", not_offered(desired)),
-            None => "the package index is fetched first, and may contain another version".to_owned(),
+            Some(advice) => format!(
+                "the package index is fetched first: so far, {}; {advice}",
+                not_offered(desired)
+            ),
+            None => {
+                "the package index is fetched first, and may contain another version".to_owned()
+            }
         };
         let mut needed = Needed::new(action(desired, &found), changes, found);
         needed.incomplete_preview = Some(preview);
@@ -121,13 +147,20 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
         }));
     }
     if changes.is_empty() {
-        return Ok(CheckResult::InSync(Reading { observed: Some(observed(&found)?), ..Reading::default() }));
+        return Ok(CheckResult::InSync(Reading {
+            observed: Some(observed(&found)?),
+            ..Reading::default()
+        }));
     }
     Ok(CheckResult::NeedsApply(Needed::new(action(desired, &found), changes, found)))
 }
 
 fn not_offered(desired: &Desired) -> String {
-    let version = desired.version.as_ref().map(|version| format!(" at version `{version}`")).unwrap_or_default();
+    let version = desired
+        .version
+        .as_ref()
+        .map(|version| format!(" at version `{version}`"))
+        .unwrap_or_default();
     format!("no repository offers `{}`{version}", desired.name)
 }
 
@@ -155,7 +188,9 @@ fn observed(found: &Observation) -> NodeResult<Value> {
 #[cfg(test)]
 fn changes_of(plan: &CheckResult<Observation>) -> Vec<&str> {
     match plan {
-        CheckResult::NeedsApply(needed) => needed.changes.iter().map(|change| change.attribute.as_str()).collect(),
+        CheckResult::NeedsApply(needed) => {
+            needed.changes.iter().map(|change| change.attribute.as_str()).collect()
+        }
         _ => Vec::new(),
     }
 }

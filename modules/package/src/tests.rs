@@ -9,7 +9,11 @@ fn desired(ensure: Ensure) -> Desired {
     Desired::plain("demo", ensure)
 }
 
-fn found(installed: Option<&str>, target: Option<&str>, order: Option<VersionOrder>) -> Observation {
+fn found(
+    installed: Option<&str>,
+    target: Option<&str>,
+    order: Option<VersionOrder>,
+) -> Observation {
     Observation {
         state: if installed.is_some() { State::Installed } else { State::Absent },
         detail: None,
@@ -44,11 +48,14 @@ fn missing_package_is_created() {
 fn downgrade_requires_permission() {
     let newer = || found(Some("3"), Some("2"), Some(VersionOrder::Higher));
     assert!(matches!(
-        plan(&desired(Ensure::Latest), found(Some("3"), Some("3"), Some(VersionOrder::Equal))).unwrap(),
+        plan(&desired(Ensure::Latest), found(Some("3"), Some("3"), Some(VersionOrder::Equal)))
+            .unwrap(),
         CheckResult::InSync(_)
     ));
     let pinned = Desired { version: Some("2".into()), ..desired(Ensure::Present) };
-    let Err(LifecycleError::Failed(failure)) = plan(&pinned, newer()) else { panic!("a downgrade is refused") };
+    let Err(LifecycleError::Failed(failure)) = plan(&pinned, newer()) else {
+        panic!("a downgrade is refused")
+    };
     assert!(failure.diagnostic.hint.unwrap().contains("allow_downgrade"));
     let allowed = Desired { allow_downgrade: true, ..pinned };
     assert_eq!(changes_of(&plan(&allowed, newer()).unwrap()), ["version"]);
@@ -56,22 +63,35 @@ fn downgrade_requires_permission() {
 
 #[test]
 fn when_held_controls_held_package() {
-    let held = || Observation { held: true, ..found(Some("1"), Some("2"), Some(VersionOrder::Lower)) };
+    let held =
+        || Observation { held: true, ..found(Some("1"), Some("2"), Some(VersionOrder::Lower)) };
     assert!(matches!(plan(&desired(Ensure::Latest), held()), Err(LifecycleError::Failed(_))));
     let keep = Desired { when_held: WhenHeld::Keep, ..desired(Ensure::Latest) };
-    assert!(matches!(plan(&keep, held()).unwrap(), CheckResult::Skipped(reason) if reason.contains("holds the package at 1")));
+    assert!(
+        matches!(plan(&keep, held()).unwrap(), CheckResult::Skipped(reason) if reason.contains("holds the package at 1"))
+    );
     let change = Desired { when_held: WhenHeld::Change, ..desired(Ensure::Latest) };
     assert_eq!(changes_of(&plan(&change, held()).unwrap()), ["version"]);
     let let_go = Desired { hold: Some(false), ..desired(Ensure::Latest) };
     assert_eq!(changes_of(&plan(&let_go, held()).unwrap()), ["version", "hold"]);
-    let as_it_is = Observation { held: true, ..found(Some("2"), Some("2"), Some(VersionOrder::Equal)) };
-    assert!(matches!(plan(&desired(Ensure::Latest), as_it_is).unwrap(), CheckResult::InSync(_)), "nothing would change");
+    let as_it_is =
+        Observation { held: true, ..found(Some("2"), Some("2"), Some(VersionOrder::Equal)) };
+    assert!(
+        matches!(plan(&desired(Ensure::Latest), as_it_is).unwrap(), CheckResult::InSync(_)),
+        "nothing would change"
+    );
 }
 
 #[test]
 fn index_is_fetched_before_change() {
-    let stale = Observation { target_version_unconfirmed: true, needs_index_update: true, ..found(None, None, None) };
-    let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Present), stale).unwrap() else { panic!("the index is fetched") };
+    let stale = Observation {
+        target_version_unconfirmed: true,
+        needs_index_update: true,
+        ..found(None, None, None)
+    };
+    let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Present), stale).unwrap() else {
+        panic!("the index is fetched")
+    };
     assert_eq!(needed.prerequisite.as_deref(), Some("package.refresh_index.v1"));
     assert!(needed.incomplete_preview.is_some());
     let upkeep = Observation {
@@ -79,14 +99,17 @@ fn index_is_fetched_before_change() {
         needs_index_update: true,
         ..found(Some("1"), Some("1"), Some(VersionOrder::Equal))
     };
-    let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Latest), upkeep).unwrap() else { panic!("the index is fetched") };
+    let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Latest), upkeep).unwrap() else {
+        panic!("the index is fetched")
+    };
     assert!(needed.changes.is_empty(), "only upkeep");
 }
 
 #[test]
 fn unknown_package_fails_with_advice() {
     let advice = Some("did you mean `nginx`?".to_owned());
-    let unknown = Observation { target_version_unconfirmed: true, advice, ..found(None, None, None) };
+    let unknown =
+        Observation { target_version_unconfirmed: true, advice, ..found(None, None, None) };
     let refusal = |desired: &Desired| match plan(desired, unknown.clone()) {
         Err(LifecycleError::Failed(failure)) => failure.diagnostic,
         _ => panic!("nobody offers it"),
@@ -100,11 +123,25 @@ fn unknown_package_fails_with_advice() {
 
 #[test]
 fn automatic_package_is_marked_manual() {
-    let automatic = || Observation { automatic: true, held: true, ..found(Some("1"), Some("1"), Some(VersionOrder::Equal)) };
-    let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Present), automatic()).unwrap() else { panic!("it is marked") };
-    assert_eq!((needed.action, needed.changes[0].before.as_deref()), (Action::Update, Some("\"automatic\"")));
+    let automatic = || Observation {
+        automatic: true,
+        held: true,
+        ..found(Some("1"), Some("1"), Some(VersionOrder::Equal))
+    };
+    let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Present), automatic()).unwrap()
+    else {
+        panic!("it is marked")
+    };
+    assert_eq!(
+        (needed.action, needed.changes[0].before.as_deref()),
+        (Action::Update, Some("\"automatic\""))
+    );
     let keep = Desired { when_held: WhenHeld::Keep, ..desired(Ensure::Present) };
-    assert_eq!(changes_of(&plan(&keep, automatic()).unwrap()), ["ensure"], "a mark changes nothing that is held");
+    assert_eq!(
+        changes_of(&plan(&keep, automatic()).unwrap()),
+        ["ensure"],
+        "a mark changes nothing that is held"
+    );
 }
 
 #[test]
@@ -112,7 +149,13 @@ fn only_purged_removes_configuration_files() {
     let left = || Observation { state: State::ConfigurationFiles, ..found(None, None, None) };
     assert!(matches!(plan(&desired(Ensure::Absent), left()).unwrap(), CheckResult::InSync(_)));
     assert_eq!(changes_of(&plan(&desired(Ensure::Purged), left()).unwrap()), ["ensure"]);
-    let broken = Observation { state: State::Partial, detail: Some("half-configured".into()), ..found(None, Some("1"), None) };
-    let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Present), broken).unwrap() else { panic!("it is finished") };
+    let broken = Observation {
+        state: State::Partial,
+        detail: Some("half-configured".into()),
+        ..found(None, Some("1"), None)
+    };
+    let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Present), broken).unwrap() else {
+        panic!("it is finished")
+    };
     assert!(needed.changes[0].reason.contains("half-configured"));
 }

@@ -20,7 +20,8 @@ impl NativeManager for Apk {
     const SYSTEMS: &'static [&'static str] = &["alpine"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch")];
-    const OFFERS: OfferedOptions = OfferedOptions { recommends: false, start_services: false, files: None };
+    const OFFERS: OfferedOptions =
+        OfferedOptions { recommends: false, start_services: false, files: None };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)?;
@@ -44,7 +45,9 @@ mod tests {
     fn hold_and_replace_are_unsupported() {
         let demo = || Desired::plain("demo", Ensure::Present);
         assert_eq!(Apk::refuse(&demo()), Ok(()));
-        let error = Apk::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
+        let error =
+            Apk::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() })
+                .unwrap_err();
         assert_eq!(error.message, "apk cannot replace changed configuration files");
         let error = Apk::refuse(&Desired { hold: Some(true), ..demo() }).unwrap_err();
         assert_eq!(error.message, "apk cannot hold packages, or change held packages");

@@ -21,15 +21,20 @@ impl NativeManager for Apt {
     const SYSTEMS: &'static [&'static str] = &["debian", "ubuntu"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("aarch64", "arm64"), ("noarch", "all"), ("i686", "i386")];
-    const OFFERS: OfferedOptions = OfferedOptions { recommends: true, start_services: true, files: Some(".deb") };
+    const OFFERS: OfferedOptions =
+        OfferedOptions { recommends: true, start_services: true, files: Some(".deb") };
 
     /// Checks only the package name, since apt supports all attributes of the resource type.
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
-        let is_sound = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"+-.".contains(&byte);
+        let is_sound =
+            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"+-.".contains(&byte);
         if desired.name.bytes().all(is_sound) {
             return Ok(());
         }
-        Err(Diagnostic::at("name", "the name of a dpkg package can contain only lower-case letters, digits, `+`, `-` and `.`"))
+        Err(Diagnostic::at(
+            "name",
+            "the name of a dpkg package can contain only lower-case letters, digits, `+`, `-` and `.`",
+        ))
     }
 }
 

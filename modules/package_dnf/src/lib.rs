@@ -16,12 +16,15 @@ runtime_sdk::export_provider!(Provider<Dnf>);
 
 impl NativeManager for Dnf {
     const NAME: &'static str = "dnf";
-    const SUMMARY: &'static str = "Packages of rpm and dnf, on Fedora, Red Hat and derived systems.";
+    const SUMMARY: &'static str =
+        "Packages of rpm and dnf, on Fedora, Red Hat and derived systems.";
     const MANAGER: Manager = Manager::Dnf;
-    const SYSTEMS: &'static [&'static str] = &["fedora", "rhel", "centos", "rocky", "almalinux", "amzn"];
+    const SYSTEMS: &'static [&'static str] =
+        &["fedora", "rhel", "centos", "rocky", "almalinux", "amzn"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch"), ("i386", "i686")];
-    const OFFERS: OfferedOptions = OfferedOptions { recommends: true, start_services: false, files: Some(".rpm") };
+    const OFFERS: OfferedOptions =
+        OfferedOptions { recommends: true, start_services: false, files: Some(".rpm") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)
@@ -43,8 +46,13 @@ mod tests {
     #[test]
     fn only_replacing_files_is_unsupported() {
         let demo = || Desired::plain("demo", Ensure::Present);
-        assert_eq!(Dnf::refuse(&Desired { hold: Some(true), when_held: WhenHeld::Change, ..demo() }), Ok(()));
-        let error = Dnf::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
+        assert_eq!(
+            Dnf::refuse(&Desired { hold: Some(true), when_held: WhenHeld::Change, ..demo() }),
+            Ok(())
+        );
+        let error =
+            Dnf::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() })
+                .unwrap_err();
         assert_eq!(error.message, "dnf cannot replace changed configuration files");
     }
 }

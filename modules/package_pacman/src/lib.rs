@@ -20,7 +20,8 @@ impl NativeManager for Pacman {
     const SYSTEMS: &'static [&'static str] = &["arch"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "any"), ("noarch", "any")];
-    const OFFERS: OfferedOptions = OfferedOptions { recommends: false, start_services: false, files: Some(".pkg.tar.zst") };
+    const OFFERS: OfferedOptions =
+        OfferedOptions { recommends: false, start_services: false, files: Some(".pkg.tar.zst") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)?;
@@ -44,7 +45,9 @@ mod tests {
     fn hold_and_replace_are_unsupported() {
         let demo = || Desired::plain("demo", Ensure::Present);
         assert_eq!(Pacman::refuse(&demo()), Ok(()));
-        let error = Pacman::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
+        let error =
+            Pacman::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() })
+                .unwrap_err();
         assert_eq!(error.message, "pacman cannot replace changed configuration files");
         let error = Pacman::refuse(&Desired { hold: Some(true), ..demo() }).unwrap_err();
         assert_eq!(error.message, "pacman cannot hold packages, or change held packages");

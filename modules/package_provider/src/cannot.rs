@@ -37,10 +37,19 @@ mod tests {
     fn error_names_unsupported_attribute() {
         let plain = || Desired::plain("demo", Ensure::Present);
         let at = |result: Result<(), Diagnostic>| result.unwrap_err().attribute;
-        assert_eq!((replace_configuration_files("m", &plain()), hold("m", &plain())), (Ok(()), Ok(())));
+        assert_eq!(
+            (replace_configuration_files("m", &plain()), hold("m", &plain())),
+            (Ok(()), Ok(()))
+        );
         let replace = Desired { configuration_files: ConfigurationFiles::Replace, ..plain() };
-        assert_eq!(at(replace_configuration_files("m", &replace)).as_deref(), Some("configuration_files"));
-        for held in [Desired { hold: Some(false), ..plain() }, Desired { when_held: WhenHeld::Change, ..plain() }] {
+        assert_eq!(
+            at(replace_configuration_files("m", &replace)).as_deref(),
+            Some("configuration_files")
+        );
+        for held in [
+            Desired { hold: Some(false), ..plain() },
+            Desired { when_held: WhenHeld::Change, ..plain() },
+        ] {
             assert_eq!(at(hold("m", &held)).as_deref(), Some("hold"));
         }
     }

@@ -109,14 +109,20 @@ impl Desired {
             verbs.push("unhold");
         }
         let actions = verbs.into_iter().map(str::to_owned).collect();
-        let effect = Effect { domain: "package".into(), key: self.name.clone().into(), actions, qualifier: self.version.clone() };
+        let effect = Effect {
+            domain: "package".into(),
+            key: self.name.clone().into(),
+            actions,
+            qualifier: self.version.clone(),
+        };
         Footprint::empty().effect(effect)
     }
 
     /// Rejects invalid values and combinations that no package manager supports.
     pub fn check(&self) -> Result<(), Diagnostic> {
         check_name("name", &self.name)?;
-        for (attribute, word) in [("version", &self.version), ("architecture", &self.architecture)] {
+        for (attribute, word) in [("version", &self.version), ("architecture", &self.architecture)]
+        {
             if let Some(word) = word {
                 check_name(attribute, word)?;
             }
@@ -140,8 +146,11 @@ fn meaningless(attribute: &str, ensure: Ensure) -> Diagnostic {
         return Diagnostic::at(attribute, "`allow_downgrade` has no effect without `version`")
             .hint("set `version`, or remove `allow_downgrade`");
     }
-    Diagnostic::at(attribute, format!("`{attribute}` has no effect when `ensure` is `{}`", ensure.as_str()))
-        .hint(format!("remove `{attribute}`, or change `ensure`"))
+    Diagnostic::at(
+        attribute,
+        format!("`{attribute}` has no effect when `ensure` is `{}`", ensure.as_str()),
+    )
+    .hint(format!("remove `{attribute}`, or change `ensure`"))
 }
 
 /// Rejects text that no package manager accepts as a name or version. The provider checks the
@@ -149,7 +158,11 @@ fn meaningless(attribute: &str, ensure: Ensure) -> Diagnostic {
 pub fn check_name(attribute: &str, word: &str) -> Result<(), Diagnostic> {
     let sound = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.~:_^@".contains(&byte);
     let starts = word.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric());
-    if starts && word.len() <= MAX_WORD && word.bytes().all(sound) && (attribute == "version" || !word.contains(':')) {
+    if starts
+        && word.len() <= MAX_WORD
+        && word.bytes().all(sound)
+        && (attribute == "version" || !word.contains(':'))
+    {
         return Ok(());
     }
     let what = format!(

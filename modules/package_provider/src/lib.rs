@@ -1,8 +1,9 @@
 //! Data types and logic that the resource type `package` and its providers share.
 //!
 //! A provider for a package manager that the host supports is a [`Provider`] of its specific part
-//! ([`NativeManager`]). Its work on the node is in [`PackageOperations`]. Any other provider needs only the data
-//! types. The comparison and the policy about held packages belong to the resource type.
+//! ([`NativeManager`]). Its work on the node is in [`PackageOperations`]. Any other provider needs
+//! only the data types. The comparison and the policy about held packages belong to the resource
+//! type.
 
 pub mod cannot;
 mod desired;

@@ -7,9 +7,12 @@
 use std::marker::PhantomData;
 
 use runtime_sdk::packages::Manager;
-use runtime_sdk::provider::{Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System};
+use runtime_sdk::provider::{
+    Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
+};
 use runtime_sdk::{
-    Asset, AssetRef, Attribute, Capability, Compiled, DefinitionResult, Diagnostic, Footprint, NodeResult, Outcome, Parameters,
+    Asset, AssetRef, Attribute, Capability, Compiled, DefinitionResult, Diagnostic, Footprint,
+    NodeResult, Outcome, Parameters,
 };
 
 use crate::desired::Desired;
@@ -55,7 +58,8 @@ impl<N: NativeManager> Provider<N> {
 
     /// Returns the desired state with this package manager's name for the architecture.
     fn native(desired: &Desired) -> Desired {
-        let architecture = desired.architecture.as_deref().map(|word| Self::architecture(word).to_owned());
+        let architecture =
+            desired.architecture.as_deref().map(|word| Self::architecture(word).to_owned());
         Desired { architecture, ..desired.clone() }
     }
 
@@ -101,7 +105,11 @@ impl<N: NativeManager> ProviderDefinition for Provider<N> {
         options.assign(slot, asset)
     }
 
-    fn validate(options: &Options, _base: &Footprint, desired: Option<&Desired>) -> DefinitionResult<OptionsSemantics> {
+    fn validate(
+        options: &Options,
+        _base: &Footprint,
+        desired: Option<&Desired>,
+    ) -> DefinitionResult<OptionsSemantics> {
         N::OFFERS.check(options)?;
         if let Some(desired) = desired {
             N::refuse(desired)?;
@@ -113,21 +121,40 @@ impl<N: NativeManager> ProviderDefinition for Provider<N> {
 impl<N: NativeManager> ProviderLifecycle for Provider<N> {
     type Observation = Observation;
 
-    fn read(desired: &Desired, options: &Options, _context: &ProviderContext) -> NodeResult<Observation> {
+    fn read(
+        desired: &Desired,
+        options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Observation> {
         Self::operations(options).read(&Self::native(desired))
     }
 
-    fn apply(desired: &Desired, options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn apply(
+        desired: &Desired,
+        options: &Options,
+        current: &Observation,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         Self::operations(options).apply(&Self::native(desired), current)
     }
 
-    fn perform(action: &str, _desired: &Desired, options: &Options, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn perform(
+        action: &str,
+        _desired: &Desired,
+        options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         perform(action, &Self::operations(options))
     }
 
     /// Continuing is always safe: the package manager completes an interrupted installation when
     /// the same package is requested again.
-    fn recover(_desired: &Desired, _options: &Options, _operation: &Interrupted, _context: &ProviderContext) -> NodeResult<()> {
+    fn recover(
+        _desired: &Desired,
+        _options: &Options,
+        _operation: &Interrupted,
+        _context: &ProviderContext,
+    ) -> NodeResult<()> {
         Ok(())
     }
 }

@@ -1,7 +1,9 @@
 //! Operations on the node that all providers for a package manager of the host share.
 
 use runtime_sdk::node::not_supported;
-use runtime_sdk::packages::{self, Change, ChangeKind, Changed, Detail, Manager, Subject, Transaction};
+use runtime_sdk::packages::{
+    self, Change, ChangeKind, Changed, Detail, Manager, Subject, Transaction,
+};
 use runtime_sdk::{Capability, HostCall as _, HostError, NodeResult, Outcome, Progress};
 
 use crate::desired::{ConfigurationFiles, Desired, Ensure};
@@ -39,9 +41,15 @@ impl PackageOperations<'_> {
     pub fn read(&self, desired: &Desired) -> NodeResult<Observation> {
         let found = self.query(desired, Detail::empty())?;
         let installed = found.version.filter(|_| found.state == packages::State::Installed);
-        let offer = if self.looks_up(desired, installed.as_deref())? { self.offer(desired)? } else { RepositoryOffer::default() };
+        let offer = if self.looks_up(desired, installed.as_deref())? {
+            self.offer(desired)?
+        } else {
+            RepositoryOffer::default()
+        };
         let target = match desired.ensure {
-            Ensure::Present => desired.version.clone().or_else(|| installed.clone()).or(offer.candidate),
+            Ensure::Present => {
+                desired.version.clone().or_else(|| installed.clone()).or(offer.candidate)
+            }
             Ensure::Latest => self.higher(installed.as_deref(), offer.candidate)?,
             Ensure::Absent | Ensure::Purged => None,
         };
@@ -67,7 +75,9 @@ impl PackageOperations<'_> {
             _ if self.source.is_some() => false,
             Ensure::Latest => true,
             Ensure::Present if desired.version.is_none() => installed.is_none(),
-            Ensure::Present => self.order(installed, desired.version.as_deref())? != Some(VersionOrder::Equal),
+            Ensure::Present => {
+                self.order(installed, desired.version.as_deref())? != Some(VersionOrder::Equal)
+            }
             Ensure::Absent | Ensure::Purged => false,
         })
     }
@@ -83,15 +93,22 @@ impl PackageOperations<'_> {
         if let Some(version) = &desired.version {
             is_missing = true;
             for offered in &found.offered {
-                is_missing &= self.order(Some(offered), Some(version))? != Some(VersionOrder::Equal);
+                is_missing &=
+                    self.order(Some(offered), Some(version))? != Some(VersionOrder::Equal);
             }
         }
-        let index = packages::index(self.manager).before_change("read the age of the package index")?;
-        let is_too_old = self.index_max_age.is_some_and(|oldest| index.age_seconds.is_none_or(|age| age > oldest));
+        let index =
+            packages::index(self.manager).before_change("read the age of the package index")?;
+        let is_too_old = self
+            .index_max_age
+            .is_some_and(|oldest| index.age_seconds.is_none_or(|age| age > oldest));
         let needs_fetch = is_too_old || index.outdated || (is_missing && !index.fetched_in_run);
         let advice = match (is_missing, found.offered.is_empty()) {
             (false, _) => None,
-            (true, true) => self.query(desired, Detail::SIMILAR)?.similar.map(|name| format!("did you mean `{name}`?")),
+            (true, true) => self
+                .query(desired, Detail::SIMILAR)?
+                .similar
+                .map(|name| format!("did you mean `{name}`?")),
             (true, false) => Some(format!("the repositories offer {}", listed(&found.offered))),
         };
         Ok(RepositoryOffer { candidate: found.candidate, is_missing, needs_fetch, advice })
@@ -115,7 +132,10 @@ impl PackageOperations<'_> {
     /// is installed in a separate one before the other changes.
     fn change(&self, desired: &Desired, current: &Observation) -> Result<Vec<Changed>, HostError> {
         let steps = steps(desired, current);
-        let changes: Vec<Change> = steps.iter().map(|step| Change { subject: subject(desired), kind: kind(step) }).collect();
+        let changes: Vec<Change> = steps
+            .iter()
+            .map(|step| Change { subject: subject(desired), kind: kind(step) })
+            .collect();
         if changes.is_empty() {
             return Ok(Vec::new());
         }
@@ -124,9 +144,15 @@ impl PackageOperations<'_> {
         let (Some(asset), Some(change)) = (self.source, installs) else {
             return apply(changes);
         };
-        let rest: Vec<Change> = changes.into_iter().filter(|change| !installs_kind(change)).collect();
-        let mut changed =
-            packages::install_file(self.manager, asset, &change, configuration_files(desired), self.start_services)?;
+        let rest: Vec<Change> =
+            changes.into_iter().filter(|change| !installs_kind(change)).collect();
+        let mut changed = packages::install_file(
+            self.manager,
+            asset,
+            &change,
+            configuration_files(desired),
+            self.start_services,
+        )?;
         if !rest.is_empty() {
             changed.extend(apply(rest)?);
         }
@@ -156,14 +182,22 @@ impl PackageOperations<'_> {
     }
 
     fn query(&self, desired: &Desired, detail: Detail) -> NodeResult<packages::Observation> {
-        let found = packages::query(self.manager, &[subject(desired)], detail).map(|found| found.into_iter().next());
+        let found = packages::query(self.manager, &[subject(desired)], detail)
+            .map(|found| found.into_iter().next());
         let no_answer = || HostError::Other("the host returned no data about the package".into());
-        found.and_then(|found| found.ok_or_else(no_answer)).before_change("read the state of the package")
+        found
+            .and_then(|found| found.ok_or_else(no_answer))
+            .before_change("read the state of the package")
     }
 
-    fn order(&self, installed: Option<&str>, target: Option<&str>) -> NodeResult<Option<VersionOrder>> {
+    fn order(
+        &self,
+        installed: Option<&str>,
+        target: Option<&str>,
+    ) -> NodeResult<Option<VersionOrder>> {
         let (Some(installed), Some(target)) = (installed, target) else { return Ok(None) };
-        let order = packages::compare_versions(self.manager, installed, target).before_change("compare versions")?;
+        let order = packages::compare_versions(self.manager, installed, target)
+            .before_change("compare versions")?;
         Ok(Some(match order {
             packages::Order::Older => VersionOrder::Lower,
             packages::Order::Equal => VersionOrder::Equal,
@@ -173,7 +207,11 @@ impl PackageOperations<'_> {
 
     /// Returns the higher of the two versions: an installed version that is newer than the
     /// candidate stays.
-    fn higher(&self, installed: Option<&str>, candidate: Option<String>) -> NodeResult<Option<String>> {
+    fn higher(
+        &self,
+        installed: Option<&str>,
+        candidate: Option<String>,
+    ) -> NodeResult<Option<String>> {
         Ok(match self.order(installed, candidate.as_deref())? {
             Some(VersionOrder::Higher) => installed.map(str::to_owned),
             _ => candidate,
@@ -186,7 +224,9 @@ impl PackageOperations<'_> {
 fn classify_transaction(result: Result<Vec<Changed>, HostError>) -> NodeResult<Vec<Changed>> {
     let doing = "change the package";
     match result {
-        Err(HostError::Busy(_) | HostError::Changed(_) | HostError::TooLarge(_)) => result.before_change(doing),
+        Err(HostError::Busy(_) | HostError::Changed(_) | HostError::TooLarge(_)) => {
+            result.before_change(doing)
+        }
         result => Progress::new().stepwise(doing, result),
     }
 }
@@ -265,13 +305,18 @@ fn configuration_files(desired: &Desired) -> packages::ConfigurationFiles {
 /// Lists the packages that changed because others need it.
 fn dependencies(changed: &[Changed]) -> String {
     let listed = |kind: &str, words: &dyn Fn(&Changed) -> Option<String>| {
-        let names: Vec<String> = changed.iter().filter(|changed| !changed.requested).filter_map(words).collect();
+        let names: Vec<String> =
+            changed.iter().filter(|changed| !changed.requested).filter_map(words).collect();
         (!names.is_empty()).then(|| format!("also {kind}: {}", names.join(", ")))
     };
     let versions = |changed: &Changed| (changed.before.clone(), changed.after.clone());
     let lines = [
-        listed("installed", &|changed| matches!(versions(changed), (None, Some(_))).then(|| changed.name.clone())),
-        listed("removed", &|changed| matches!(versions(changed), (Some(_), None)).then(|| changed.name.clone())),
+        listed("installed", &|changed| {
+            matches!(versions(changed), (None, Some(_))).then(|| changed.name.clone())
+        }),
+        listed("removed", &|changed| {
+            matches!(versions(changed), (Some(_), None)).then(|| changed.name.clone())
+        }),
         listed("changed", &|changed| match versions(changed) {
             (Some(before), Some(after)) => Some(format!("{} {before} -> {after}", changed.name)),
             _ => None,
@@ -300,6 +345,9 @@ mod tests {
             changed("libc", Some("1"), Some("2"), false),
             changed("old", Some("1"), None, false),
         ]);
-        assert_eq!(text, "also installed: liba, libb\nalso removed: old\nalso changed: libc 1 -> 2");
+        assert_eq!(
+            text,
+            "also installed: liba, libb\nalso removed: old\nalso changed: libc 1 -> 2"
+        );
     }
 }

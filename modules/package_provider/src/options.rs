@@ -5,7 +5,8 @@
 
 use runtime_sdk::provider::OptionsSemantics;
 use runtime_sdk::{
-    Asset, AssetRef, Attribute, Attributes, Compiled, DefinitionError, DefinitionResult, Diagnostic, Footprint, Parameters,
+    Asset, AssetRef, Attribute, Attributes, Compiled, DefinitionError, DefinitionResult,
+    Diagnostic, Footprint, Parameters,
 };
 use serde::{Deserialize, Serialize};
 
@@ -46,8 +47,9 @@ struct RecommendsOption {
 /// Option of providers whose packages start their services.
 #[derive(Attributes)]
 struct StartServicesOption {
-    /// If false, installing or upgrading the package and its dependencies starts and restarts no unit of systemd. They are
-    /// still enabled. A `service` can then start it with its configuration in place. The default is true.
+    /// If false, installing or upgrading the package and its dependencies starts and restarts no
+    /// unit of systemd. They are still enabled. A `service` can then start it with its
+    /// configuration in place. The default is true.
     start_services: Option<bool>,
 }
 
@@ -109,11 +111,23 @@ impl OfferedOptions {
             None => (None, None),
         };
         if source.is_none() && checksum.is_some() {
-            return Err(Diagnostic::at("checksum", "`checksum` has no effect without `source`").into());
+            return Err(
+                Diagnostic::at("checksum", "`checksum` has no effect without `source`").into()
+            );
         }
-        let recommends = if self.recommends { RecommendsOption::recommends(parameters)? } else { None };
-        let start_services = if self.start_services { StartServicesOption::start_services(parameters)? } else { None };
-        let options = Options { index_max_age, recommends, start_services, source: source.as_ref().map(|_| Asset::pending()) };
+        let recommends =
+            if self.recommends { RecommendsOption::recommends(parameters)? } else { None };
+        let start_services = if self.start_services {
+            StartServicesOption::start_services(parameters)?
+        } else {
+            None
+        };
+        let options = Options {
+            index_max_age,
+            recommends,
+            start_services,
+            source: source.as_ref().map(|_| Asset::pending()),
+        };
         self.check(&options)?;
         let compiled = Compiled::new(options);
         match source {
@@ -125,7 +139,10 @@ impl OfferedOptions {
     /// Rejects options that [`compile`](Self::compile) cannot return.
     pub(crate) fn check(self, options: &Options) -> Result<(), Diagnostic> {
         if options.index_max_age.is_some_and(|age| age < LEAST_AGE) {
-            return Err(Diagnostic::at("index_max_age", format!("`index_max_age` must be at least {LEAST_AGE} seconds")));
+            return Err(Diagnostic::at(
+                "index_max_age",
+                format!("`index_max_age` must be at least {LEAST_AGE} seconds"),
+            ));
         }
         for (option, is_offered, is_set) in [
             ("recommends", self.recommends, options.recommends.is_some()),
@@ -133,7 +150,10 @@ impl OfferedOptions {
             ("source", self.files.is_some(), options.source.is_some()),
         ] {
             if is_set && !is_offered {
-                return Err(Diagnostic::at(option, format!("this provider has no option `{option}`")));
+                return Err(Diagnostic::at(
+                    option,
+                    format!("this provider has no option `{option}`"),
+                ));
             }
         }
         Ok(())
@@ -148,7 +168,9 @@ impl Options {
                 source.assign(asset);
                 Ok(())
             }
-            _ => Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"))),
+            _ => {
+                Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`")))
+            }
         }
     }
 
@@ -156,9 +178,11 @@ impl Options {
         let semantics = OptionsSemantics::new(Footprint::empty()).capability("packages.read");
         Ok(match &self.source {
             None => semantics,
-            Some(source) => {
-                semantics.asset(source.name().ok_or_else(|| Diagnostic::at("source", "the package file has no asset"))?)
-            }
+            Some(source) => semantics.asset(
+                source
+                    .name()
+                    .ok_or_else(|| Diagnostic::at("source", "the package file has no asset"))?,
+            ),
         })
     }
 }
@@ -173,13 +197,21 @@ mod tests {
 
     #[test]
     fn provider_has_only_offered_options() {
-        assert_eq!(names(OfferedOptions { recommends: false, start_services: false, files: None }), ["index_max_age"]);
-        let files = OfferedOptions { recommends: false, start_services: false, files: Some(".deb") };
+        assert_eq!(
+            names(OfferedOptions { recommends: false, start_services: false, files: None }),
+            ["index_max_age"]
+        );
+        let files =
+            OfferedOptions { recommends: false, start_services: false, files: Some(".deb") };
         assert_eq!(names(files), ["index_max_age", "source", "checksum"]);
         let all = OfferedOptions { recommends: true, ..files };
         assert_eq!(names(all), ["index_max_age", "recommends", "source", "checksum"]);
         let source = &all.attributes()[2];
-        assert!(source.document().starts_with("A package file to install from, `….deb`: beneath"), "{}", source.document());
+        assert!(
+            source.document().starts_with("A package file to install from, `….deb`: beneath"),
+            "{}",
+            source.document()
+        );
         assert!(source.is_source());
         assert_eq!(all.attributes()[3].source_of_checksum(), Some("source"));
     }
@@ -187,7 +219,8 @@ mod tests {
     #[test]
     fn check_rejects_unoffered_options() {
         let none = OfferedOptions { recommends: false, start_services: false, files: None };
-        let plain = Options { index_max_age: None, recommends: None, start_services: None, source: None };
+        let plain =
+            Options { index_max_age: None, recommends: None, start_services: None, source: None };
         assert!(none.check(&plain).is_ok());
         assert!(none.check(&Options { recommends: Some(false), ..plain.clone() }).is_err());
         assert!(none.check(&Options { source: Some(Asset::pending()), ..plain }).is_err());

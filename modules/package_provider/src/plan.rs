@@ -38,7 +38,9 @@ fn version_step(desired: &Desired, found: &Observation) -> Option<PackageStep> {
     let version = desired.version.clone();
     match (desired.ensure, found.state) {
         (Ensure::Absent, State::Installed | State::Partial) => Some(PackageStep::Remove),
-        (Ensure::Purged, State::Installed | State::Partial | State::ConfigurationFiles) => Some(PackageStep::Purge),
+        (Ensure::Purged, State::Installed | State::Partial | State::ConfigurationFiles) => {
+            Some(PackageStep::Purge)
+        }
         (Ensure::Absent | Ensure::Purged, _) => None,
         (_, State::Installed) => match (found.order, desired.ensure) {
             (Some(VersionOrder::Lower), _) => Some(PackageStep::Upgrade(version)),
@@ -57,7 +59,11 @@ mod tests {
     use super::*;
 
     fn desired(ensure: Ensure, version: Option<&str>) -> Desired {
-        Desired { version: version.map(str::to_owned), allow_downgrade: true, ..Desired::plain("demo", ensure) }
+        Desired {
+            version: version.map(str::to_owned),
+            allow_downgrade: true,
+            ..Desired::plain("demo", ensure)
+        }
     }
 
     fn found(state: State, order: Option<VersionOrder>) -> Observation {
@@ -80,15 +86,29 @@ mod tests {
     fn state_determines_step() {
         use State::{Absent, ConfigurationFiles, Installed, Partial};
         use VersionOrder::{Equal, Higher, Lower};
-        let one = |ensure, version, state, order| steps(&desired(ensure, version), &found(state, order)).pop();
+        let one = |ensure, version, state, order| {
+            steps(&desired(ensure, version), &found(state, order)).pop()
+        };
         let two = || Some("2".to_owned());
         assert_eq!(one(Ensure::Present, None, Absent, None), Some(PackageStep::Install(None)));
-        assert_eq!(one(Ensure::Present, None, ConfigurationFiles, None), Some(PackageStep::Install(None)));
+        assert_eq!(
+            one(Ensure::Present, None, ConfigurationFiles, None),
+            Some(PackageStep::Install(None))
+        );
         assert_eq!(one(Ensure::Present, None, Partial, None), Some(PackageStep::Install(None)));
         assert_eq!(one(Ensure::Present, None, Installed, Some(Equal)), None);
-        assert_eq!(one(Ensure::Present, Some("2"), Installed, Some(Lower)), Some(PackageStep::Upgrade(two())));
-        assert_eq!(one(Ensure::Present, Some("2"), Installed, Some(Higher)), Some(PackageStep::Downgrade("2".into())));
-        assert_eq!(one(Ensure::Latest, None, Installed, Some(Lower)), Some(PackageStep::Upgrade(None)));
+        assert_eq!(
+            one(Ensure::Present, Some("2"), Installed, Some(Lower)),
+            Some(PackageStep::Upgrade(two()))
+        );
+        assert_eq!(
+            one(Ensure::Present, Some("2"), Installed, Some(Higher)),
+            Some(PackageStep::Downgrade("2".into()))
+        );
+        assert_eq!(
+            one(Ensure::Latest, None, Installed, Some(Lower)),
+            Some(PackageStep::Upgrade(None))
+        );
         assert_eq!(one(Ensure::Latest, None, Installed, Some(Higher)), None, "a newer one stays");
         assert_eq!(one(Ensure::Latest, None, Installed, None), None);
         assert_eq!(one(Ensure::Absent, None, Installed, None), Some(PackageStep::Remove));
@@ -100,15 +120,24 @@ mod tests {
     #[test]
     fn automatic_package_is_marked_manual() {
         let automatic = |order| Observation { automatic: true, ..found(State::Installed, order) };
-        assert_eq!(steps(&desired(Ensure::Present, None), &automatic(None)), [PackageStep::Install(None)]);
-        assert_eq!(steps(&desired(Ensure::Latest, None), &automatic(Some(VersionOrder::Lower))), [PackageStep::Upgrade(None)]);
+        assert_eq!(
+            steps(&desired(Ensure::Present, None), &automatic(None)),
+            [PackageStep::Install(None)]
+        );
+        assert_eq!(
+            steps(&desired(Ensure::Latest, None), &automatic(Some(VersionOrder::Lower))),
+            [PackageStep::Upgrade(None)]
+        );
         assert_eq!(steps(&desired(Ensure::Absent, None), &automatic(None)), [PackageStep::Remove]);
     }
 
     #[test]
     fn hold_follows_installation() {
         let desired = Desired { hold: Some(true), ..desired(Ensure::Present, None) };
-        assert_eq!(steps(&desired, &found(State::Absent, None)), [PackageStep::Install(None), PackageStep::Hold]);
+        assert_eq!(
+            steps(&desired, &found(State::Absent, None)),
+            [PackageStep::Install(None), PackageStep::Hold]
+        );
         let held = Observation { held: true, ..found(State::Installed, None) };
         assert_eq!(steps(&desired, &held), []);
         assert_eq!(steps(&Desired { hold: Some(false), ..desired }, &held), [PackageStep::Unhold]);

@@ -17,10 +17,12 @@ impl NativeManager for Zypper {
     const NAME: &'static str = "zypper";
     const SUMMARY: &'static str = "Packages of rpm and zypper, on SUSE and derived systems.";
     const MANAGER: Manager = Manager::Zypper;
-    const SYSTEMS: &'static [&'static str] = &["suse", "opensuse", "sles", "opensuse-leap", "opensuse-tumbleweed"];
+    const SYSTEMS: &'static [&'static str] =
+        &["suse", "opensuse", "sles", "opensuse-leap", "opensuse-tumbleweed"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch"), ("i386", "i686")];
-    const OFFERS: OfferedOptions = OfferedOptions { recommends: true, start_services: false, files: Some(".rpm") };
+    const OFFERS: OfferedOptions =
+        OfferedOptions { recommends: true, start_services: false, files: Some(".rpm") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)
@@ -42,8 +44,13 @@ mod tests {
     #[test]
     fn only_replacing_files_is_unsupported() {
         let demo = || Desired::plain("demo", Ensure::Present);
-        assert_eq!(Zypper::refuse(&Desired { hold: Some(true), when_held: WhenHeld::Change, ..demo() }), Ok(()));
-        let error = Zypper::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
+        assert_eq!(
+            Zypper::refuse(&Desired { hold: Some(true), when_held: WhenHeld::Change, ..demo() }),
+            Ok(())
+        );
+        let error =
+            Zypper::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() })
+                .unwrap_err();
         assert_eq!(error.message, "zypper cannot replace changed configuration files");
     }
 }

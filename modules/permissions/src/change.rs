@@ -23,7 +23,11 @@ impl ModeChange {
             Diagnostic::at("mode", "`mode` is not a relative mode")
                 .hint("write it as for `chmod`, such as `u+rwX,go-w`: with `X`, only directories and programs become executable")
         };
-        self.0.split(',').try_fold(BitChanges::default(), clause).filter(|bits| bits.remove & bits.add == 0).ok_or_else(invalid)
+        self.0
+            .split(',')
+            .try_fold(BitChanges::default(), clause)
+            .filter(|bits| bits.remove & bits.add == 0)
+            .ok_or_else(invalid)
     }
 }
 

@@ -8,9 +8,10 @@ use change::ModeChange;
 use runtime_sdk::files::{self, Permissions as HostPermissions};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
-    Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect, Footprint,
-    HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Principal, Progress, ResourceId, Semantics,
-    StateType, TestedState, path,
+    Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, InterruptedOperation,
+    NodeResult, Outcome, Parameters, Principal, Progress, ResourceId, Semantics, StateType,
+    TestedState, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -34,8 +35,8 @@ pub struct Attributes {
     pub owner: Option<Principal>,
     /// Group of the directory and everything in it: a name or a numeric id.
     pub group: Option<Principal>,
-    /// Change of the permissions, as for `chmod`: `u+rwX,go-w`. With `X`, only directories and programs become
-    /// executable. `g+s` changes only directories.
+    /// Change of the permissions, as for `chmod`: `u+rwX,go-w`. With `X`, only directories and
+    /// programs become executable. `g+s` changes only directories.
     pub mode: Option<ModeChange>,
 }
 
@@ -98,7 +99,12 @@ impl Definition for Permissions {
         vec![
             Capability::new("files", "read", "/**", "to compare permissions"),
             Capability::new("files", "write", "/**", "to change permissions"),
-            Capability::new("accounts", "read", "*", "to look up the numeric ids of owners and groups"),
+            Capability::new(
+                "accounts",
+                "read",
+                "*",
+                "to look up the numeric ids of owners and groups",
+            ),
         ]
     }
 
@@ -124,22 +130,34 @@ impl Definition for Permissions {
             desired.group.as_ref(),
             None,
         );
-        let semantics =
-            if desired.to_host_permissions(None, None).add > 0o777 { semantics.capability("files.setuid") } else { semantics };
+        let semantics = if desired.to_host_permissions(None, None).add > 0o777 {
+            semantics.capability("files.setuid")
+        } else {
+            semantics
+        };
         Ok(semantics.capability("files.read").capability("files.write").capability("accounts.read"))
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         let Desired { path, owner, group, mode } = desired;
-        TestedState::new(&serde_json::json!({ "path": path, "owner": owner, "group": group, "mode": mode }))
+        TestedState::new(
+            &serde_json::json!({ "path": path, "owner": owner, "group": group, "mode": mode }),
+        )
     }
 
     /// Comes after everything that changes files in the directory, and after the directory itself.
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         let own = catalog.find(id).map(|own| own.affected_paths).unwrap_or_default();
-        let within = |path| catalog.within(path).into_iter().filter(|peer| peer.id.type_name != Self::TYPE);
+        let within =
+            |path| catalog.within(path).into_iter().filter(|peer| peer.id.type_name != Self::TYPE);
         let peers = own.iter().flat_map(|path| catalog.above(path).into_iter().chain(within(path)));
-        Ok(peers.map(|peer| Edge::after(id, &peer.id, "permissions are set after all files exist")).collect())
+        Ok(peers
+            .map(|peer| Edge::after(id, &peer.id, "permissions are set after all files exist"))
+            .collect())
     }
 }
 
@@ -159,7 +177,8 @@ impl StateType for Permissions {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let Desired { path, owner, group, .. } = desired;
         let missing = |what: &str, name: &str| {
-            let obstacle = format!("{what} `{name}` does not exist; declare it, or correct the name");
+            let obstacle =
+                format!("{what} `{name}` does not exist; declare it, or correct the name");
             State { count: 1, first: vec![".".to_owned()], obstacle: Some(obstacle) }
         };
         let ids = (
@@ -171,7 +190,10 @@ impl StateType for Permissions {
                 return Ok(missing(what, name));
             }
         }
-        match files::compare_permissions(path.as_bytes(), desired.to_host_permissions(ids.0.flatten(), ids.1.flatten())) {
+        match files::compare_permissions(
+            path.as_bytes(),
+            desired.to_host_permissions(ids.0.flatten(), ids.1.flatten()),
+        ) {
             Err(HostError::NotFound) => Ok(missing("the directory", path)),
             found => {
                 let found = found.before_change("compare the permissions")?;
@@ -184,7 +206,13 @@ impl StateType for Permissions {
         if state.count == 0 {
             return Ok(Vec::new());
         }
-        let named = state.first.iter().take(MAX_NAMED).map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+        let named = state
+            .first
+            .iter()
+            .take(MAX_NAMED)
+            .map(|name| format!("`{name}`"))
+            .collect::<Vec<_>>()
+            .join(", ");
         let left = state.count.saturating_sub(MAX_NAMED as u64);
         let more = if left > 0 { format!(" and {left} more") } else { String::new() };
         let attribute = if desired.mode.is_some() { "mode" } else { "owner" };
@@ -207,13 +235,20 @@ impl StateType for Permissions {
     fn apply(desired: &Desired, _state: &State, _context: &Context) -> NodeResult<Outcome> {
         let owner = desired.owner.as_ref().map(|owner| owner.find_user("owner")).transpose()?;
         let group = desired.group.as_ref().map(|group| group.find_group("group")).transpose()?;
-        let changed = files::set_permissions(desired.path.as_bytes(), desired.to_host_permissions(owner, group));
+        let changed = files::set_permissions(
+            desired.path.as_bytes(),
+            desired.to_host_permissions(owner, group),
+        );
         Progress::new().stepwise("change the permissions", changed)?;
         Ok(Outcome::changed())
     }
 
     /// Repeating the change completes it.
-    fn recover(_desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        _desired: &Desired,
+        _operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         Ok(())
     }
 }
@@ -231,10 +266,14 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Permissions>();
-        for declaration in [app().set("owner", "app"), app().set("group", 7).set("mode", "u+rwX,go-w")] {
+        for declaration in
+            [app().set("owner", "app"), app().set("group", 7).set("mode", "u+rwX,go-w")]
+        {
             testing::agree::<Permissions>(&declaration);
         }
-        for invalid in [app(), app().set("mode", "0644"), app().set("path", "/").set("owner", "app")] {
+        for invalid in
+            [app(), app().set("mode", "0644"), app().set("path", "/").set("owner", "app")]
+        {
             assert!(testing::compile::<Permissions>(&invalid, testing::any_digest).is_err());
         }
     }

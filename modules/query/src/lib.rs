@@ -1,5 +1,5 @@
-//! Resource type `query`: reads a command's output, a file, a directory or an account, for other resources. It changes
-//! nothing, so a plan reads it too.
+//! Resource type `query`: reads a command's output, a file, a directory or an account, for other
+//! resources. It changes nothing, so a plan reads it too.
 
 use std::time::Duration;
 
@@ -9,9 +9,10 @@ use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::processes::{self, Command, Status};
 use runtime_sdk::text_file::observe;
 use runtime_sdk::{
-    AccountName, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect,
-    Footprint, HostCall as _, HostError, NodeResult, Outcome, Output, Parameters, Peer, Program, Reading, ResourceId,
-    ResourceType, Semantics, TestedState, Verification, accounts, json, path,
+    AccountName, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, NodeResult, Outcome, Output,
+    Parameters, Peer, Program, Reading, ResourceId, ResourceType, Semantics, TestedState,
+    Verification, accounts, json, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -30,8 +31,8 @@ runtime_sdk::export_resource_type!(Query);
 /// Attributes of a declaration. Each is read only on demand.
 #[derive(runtime_sdk::Attributes)]
 pub struct Attributes {
-    /// Program, by its absolute path, and its arguments. It runs on a private copy of the node, like a guard of `exec`, and
-    /// must exit with 0.
+    /// Program, by its absolute path, and its arguments. It runs on a private copy of the node,
+    /// like a guard of `exec`, and must exit with 0.
     #[attribute(identity)]
     pub command: Option<Vec<String>>,
     /// Absolute path of a text file.
@@ -46,11 +47,12 @@ pub struct Attributes {
     /// User that runs `command`.
     #[attribute(identity)]
     pub user: Option<AccountName>,
-    /// Absolute paths of local sockets, or of directories with sockets, that `command` may connect to.
+    /// Absolute paths of local sockets, or of directories with sockets, that `command` may connect
+    /// to.
     #[attribute(identity)]
     pub sockets: Option<Vec<AbsolutePath>>,
-    /// If true, the text is in the output `secret` instead of `text` and `lines`. Required for a file that not everybody
-    /// can read.
+    /// If true, the text is in the output `secret` instead of `text` and `lines`. Required for a
+    /// file that not everybody can read.
     #[attribute(identity, default = false)]
     pub sensitive: bool,
 }
@@ -101,20 +103,34 @@ impl Desired {
             directory: Attributes::directory(parameters)?.map(|path| path.0),
             account: Attributes::account(parameters)?,
             user: Attributes::user(parameters)?,
-            sockets: Attributes::sockets(parameters)?.map(|paths| paths.into_iter().map(|path| path.0).collect()),
+            sockets: Attributes::sockets(parameters)?
+                .map(|paths| paths.into_iter().map(|path| path.0).collect()),
             sensitive: Attributes::sensitive(parameters)?,
         };
         desired.check().map(|()| desired)
     }
 
     fn check(&self) -> DefinitionResult<()> {
-        let questions = [self.command.is_some(), self.file.is_some(), self.directory.is_some(), self.account.is_some()];
+        let questions = [
+            self.command.is_some(),
+            self.file.is_some(),
+            self.directory.is_some(),
+            self.account.is_some(),
+        ];
         if questions.into_iter().filter(|is_set| *is_set).count() != 1 {
-            return Err(Diagnostic::new("a query needs exactly one of `command`, `file`, `directory` and `account`").into());
+            return Err(Diagnostic::new(
+                "a query needs exactly one of `command`, `file`, `directory` and `account`",
+            )
+            .into());
         }
         let program = self.command.as_ref().map(|words| words.first().map_or("", String::as_str));
-        let sockets = self.sockets.iter().flatten().map(|socket| ("sockets", Some(socket.as_str())));
-        let paths = [("command", program), ("file", self.file.as_deref()), ("directory", self.directory.as_deref())];
+        let sockets =
+            self.sockets.iter().flatten().map(|socket| ("sockets", Some(socket.as_str())));
+        let paths = [
+            ("command", program),
+            ("file", self.file.as_deref()),
+            ("directory", self.directory.as_deref()),
+        ];
         for (attribute, value) in paths.into_iter().chain(sockets) {
             value.map_or(Ok(()), path::check).map_err(|error| error.at(attribute))?;
         }
@@ -129,7 +145,9 @@ impl Desired {
             ("sensitive", self.sensitive && program.is_none() && self.file.is_none()),
         ];
         match unused.into_iter().find(|(_, is_unused)| *is_unused) {
-            Some((name, _)) => Err(Diagnostic::at(name, format!("`{name}` has no effect on this query")).into()),
+            Some((name, _)) => {
+                Err(Diagnostic::at(name, format!("`{name}` has no effect on this query")).into())
+            }
             None => Ok(()),
         }
     }
@@ -140,60 +158,99 @@ impl Desired {
 
     fn command(&self) -> Option<Command> {
         let (program, arguments) = self.command.as_ref()?.split_first()?;
-        let command = arguments.iter().fold(Command::new(program), |command, word| command.argument(word.as_str()));
-        let (sockets, timeout_ms) = (self.sockets.clone().unwrap_or_default(), Some(TIMEOUT.as_secs() * 1000));
-        Some(Command { sockets, timeout_ms, output_limit: MAX_BYTES, ..command.variable("PATH", PATH) })
+        let command = arguments
+            .iter()
+            .fold(Command::new(program), |command, word| command.argument(word.as_str()));
+        let (sockets, timeout_ms) =
+            (self.sockets.clone().unwrap_or_default(), Some(TIMEOUT.as_secs() * 1000));
+        Some(Command {
+            sockets,
+            timeout_ms,
+            output_limit: MAX_BYTES,
+            ..command.variable("PATH", PATH)
+        })
     }
 
     fn footprint(&self) -> Footprint {
         let program = self.command().map(|command| Effect::program(&command.program, &["query"]));
-        let sockets = self.sockets.iter().flatten().map(|socket| Effect::program(socket, &["connect"]));
-        let users = self.account.iter().chain(&self.user).map(|name| Effect::user(&name.0, &["read"]));
-        let paths = self
-            .path()
-            .map(str::to_owned)
-            .into_iter()
-            .chain(self.directory.iter().map(|path| format!("{}/**", path.trim_end_matches('/'))));
-        let effects = program.into_iter().chain(sockets).chain(users).chain(paths.map(Effect::read_path));
+        let sockets =
+            self.sockets.iter().flatten().map(|socket| Effect::program(socket, &["connect"]));
+        let users =
+            self.account.iter().chain(&self.user).map(|name| Effect::user(&name.0, &["read"]));
+        let paths =
+            self.path().map(str::to_owned).into_iter().chain(
+                self.directory.iter().map(|path| format!("{}/**", path.trim_end_matches('/'))),
+            );
+        let effects =
+            program.into_iter().chain(sockets).chain(users).chain(paths.map(Effect::read_path));
         effects.fold(Footprint::empty(), Footprint::effect)
     }
 
     fn text(&self, bytes: Vec<u8>) -> NodeResult<QueryOutputs> {
-        let text = String::from_utf8(bytes).map_err(|_| unchanged(Diagnostic::new("the answer is not UTF-8 text")))?;
+        let text = String::from_utf8(bytes)
+            .map_err(|_| unchanged(Diagnostic::new("the answer is not UTF-8 text")))?;
         let text = text.trim_end_matches(['\n', '\r']).to_owned();
         Ok(match self.sensitive {
             true => QueryOutputs { secret: text, ..QueryOutputs::default() },
-            false => QueryOutputs { lines: text.lines().map(str::to_owned).collect(), text, ..QueryOutputs::default() },
+            false => QueryOutputs {
+                lines: text.lines().map(str::to_owned).collect(),
+                text,
+                ..QueryOutputs::default()
+            },
         })
     }
 
     fn run(&self, mut command: Command) -> NodeResult<QueryResult> {
         if let Some(AccountName(name)) = &self.user {
-            let Some(user) = accounts::read_user(name).before_change("look up the user")? else { return Ok(Err(no_user(name))) };
+            let Some(user) = accounts::read_user(name).before_change("look up the user")? else {
+                return Ok(Err(no_user(name)));
+            };
             command.user = Some(user.id);
         }
         let finished = match processes::query(&command) {
-            Err(HostError::NotFound) => return Ok(Err(format!("`{}` does not exist", command.program))),
+            Err(HostError::NotFound) => {
+                return Ok(Err(format!("`{}` does not exist", command.program)));
+            }
             finished => finished.before_change("run the command")?,
         };
         if finished.has_listed_processes() {
-            return Err(unchanged(Diagnostic::at("command", "the command cannot see the processes of the node")));
+            return Err(unchanged(Diagnostic::at(
+                "command",
+                "the command cannot see the processes of the node",
+            )));
         }
         if finished.status != Status::Exited(0) {
-            let words = finished.last_words(500).filter(|_| !self.sensitive).map(|words| format!(": {words}"));
-            let blocked =
-                finished.blocked.first().map(|socket| format!("; it cannot connect to `{socket}`, which is not in `sockets`"));
-            return Ok(Err(format!("the command {}{}", finished.status.words(), blocked.or(words).unwrap_or_default())));
+            let words = finished
+                .last_words(500)
+                .filter(|_| !self.sensitive)
+                .map(|words| format!(": {words}"));
+            let blocked = finished.blocked.first().map(|socket| {
+                format!("; it cannot connect to `{socket}`, which is not in `sockets`")
+            });
+            return Ok(Err(format!(
+                "the command {}{}",
+                finished.status.words(),
+                blocked.or(words).unwrap_or_default()
+            )));
         }
         if finished.withheld {
-            return Err(unchanged(Diagnostic::at("command", "the command has read a secret, so its output is withheld")));
+            return Err(unchanged(Diagnostic::at(
+                "command",
+                "the command has read a secret, so its output is withheld",
+            )));
         }
-        if finished.cut { Err(unchanged(too_large("command"))) } else { self.text(finished.stdout).map(Ok) }
+        if finished.cut {
+            Err(unchanged(too_large("command")))
+        } else {
+            self.text(finished.stdout).map(Ok)
+        }
     }
 
     fn read(&self, path: &str) -> NodeResult<QueryResult> {
         let named = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-        let Some(found) = observe(path)? else { return Ok(Err(format!("`{path}` does not exist"))) };
+        let Some(found) = observe(path)? else {
+            return Ok(Err(format!("`{path}` does not exist")));
+        };
         match (found.kind, &self.file) {
             (Kind::Symlink, _) => {
                 let target = named.destination().before_change(&format!("follow `{path}`"))?;
@@ -202,16 +259,22 @@ impl Desired {
             }
             (_, None) => {
                 let names = named.read_directory().before_change(&format!("list `{path}`"))?;
-                let mut names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect();
+                let mut names: Vec<String> =
+                    names.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect();
                 names.sort_unstable();
                 Ok(Ok(QueryOutputs { names, ..QueryOutputs::default() }))
             }
             _ if found.size > u64::from(MAX_BYTES) => Err(unchanged(too_large("file"))),
             _ if found.mode & 0o004 == 0 && !self.sensitive => {
                 let message = format!("not everybody can read `{path}`, so it may hold a secret");
-                Err(unchanged(Diagnostic::at("file", message).hint("set `sensitive = true`, and read the output `secret`")))
+                Err(unchanged(
+                    Diagnostic::at("file", message)
+                        .hint("set `sensitive = true`, and read the output `secret`"),
+                ))
             }
-            _ => self.text(named.read(0, MAX_BYTES).before_change(&format!("read `{path}`"))?).map(Ok),
+            _ => self
+                .text(named.read(0, MAX_BYTES).before_change(&format!("read `{path}`"))?)
+                .map(Ok),
         }
     }
 }
@@ -225,7 +288,8 @@ fn too_large(attribute: &str) -> Diagnostic {
 }
 
 fn read_account(name: &str) -> NodeResult<QueryResult> {
-    let user = accounts::read_user(name).before_change("look up the user")?.ok_or_else(|| no_user(name));
+    let user =
+        accounts::read_user(name).before_change("look up the user")?.ok_or_else(|| no_user(name));
     Ok(user.map(|user| QueryOutputs {
         uid: user.id.into(),
         gid: user.group.into(),
@@ -239,15 +303,26 @@ fn read_account(name: &str) -> NodeResult<QueryResult> {
 impl Definition for Query {
     const TYPE: &'static str = "query";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "A value from the node: a command's output, a file, a directory or an account.";
+    const SUMMARY: &'static str =
+        "A value from the node: a command's output, a file, a directory or an account.";
 
     type Attributes = Attributes;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
         vec![
-            Capability::new("processes", "query", "*", "to run the declared command on a private copy of the node"),
-            Capability::new("processes", "connect", "*", "to let the command connect to the declared `sockets`"),
+            Capability::new(
+                "processes",
+                "query",
+                "*",
+                "to run the declared command on a private copy of the node",
+            ),
+            Capability::new(
+                "processes",
+                "connect",
+                "*",
+                "to let the command connect to the declared `sockets`",
+            ),
             Capability::new("files", "read", "/**", "to read the declared file or directory"),
             Capability::new("accounts", "read", "*", "to read the declared account"),
         ]
@@ -255,7 +330,9 @@ impl Definition for Query {
 
     fn outputs() -> Vec<Output> {
         vec![
-            Output::string("text").doc("Output of `command` or content of `file`, without final newlines. At most 64 KiB."),
+            Output::string("text").doc(
+                "Output of `command` or content of `file`, without final newlines. At most 64 KiB.",
+            ),
             Output::of::<Vec<String>>("lines").doc("Lines of `text`."),
             Output::string("secret").sensitive().doc("The text, if `sensitive` is true."),
             Output::of::<Vec<String>>("names").doc("Names in `directory`, sorted."),
@@ -284,9 +361,11 @@ impl Definition for Query {
             ("accounts.read", desired.account.is_some() || desired.user.is_some()),
         ];
         let needed = needs.into_iter().filter_map(|(name, is_needed)| is_needed.then_some(name));
-        let semantics = needed.fold(Semantics::new(desired.footprint(), 2 * TIMEOUT), Semantics::capability);
+        let semantics =
+            needed.fold(Semantics::new(desired.footprint(), 2 * TIMEOUT), Semantics::capability);
         let user = desired.user.clone().map(|user| user.0);
-        let program = desired.command().map(|command| Program { user, ..Program::new(false, &command) });
+        let program =
+            desired.command().map(|command| Program { user, ..Program::new(false, &command) });
         Ok(program.into_iter().fold(semantics, Semantics::program))
     }
 
@@ -295,19 +374,31 @@ impl Definition for Query {
     }
 
     /// Comes after the resources that manage what it reads.
-    fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         let Some(desired) = desired else { return Ok(Vec::new()) };
         let is_read = |peer: &Peer| {
             let mut names = desired.account.iter().chain(&desired.user);
-            names.any(|name| peer.effects.iter().any(|effect| effect.domain == "user" && effect.key == name.0.as_bytes()))
+            names.any(|name| {
+                peer.effects
+                    .iter()
+                    .any(|effect| effect.domain == "user" && effect.key == name.0.as_bytes())
+            })
         };
         let users = catalog.of_type("user").into_iter().filter(is_read);
         let program = desired.command.iter().flatten().next().map(String::as_str);
         let files = desired.path().or(program).into_iter().flat_map(|path| {
-            let is_same = move |peer: &Peer| peer.affected_paths.iter().any(|other| other == path.as_bytes());
+            let is_same =
+                move |peer: &Peer| peer.affected_paths.iter().any(|other| other == path.as_bytes());
             catalog.within(path).into_iter().filter(is_same)
         });
-        Ok(users.chain(files).map(|peer| Edge::after(id, &peer.id, "an object is applied before it is read")).collect())
+        Ok(users
+            .chain(files)
+            .map(|peer| Edge::after(id, &peer.id, "an object is applied before it is read"))
+            .collect())
     }
 }
 
@@ -322,16 +413,28 @@ impl ResourceType for Query {
             _ => read_account(desired.account.as_ref().map_or("", |name| &name.0))?,
         };
         Ok(match asked {
-            Ok(answer) => CheckResult::InSync(Reading { outputs: Some(json::value(&answer)?), ..Reading::default() }),
+            Ok(answer) => CheckResult::InSync(Reading {
+                outputs: Some(json::value(&answer)?),
+                ..Reading::default()
+            }),
             Err(reason) => CheckResult::CannotPlan(reason),
         })
     }
 
-    fn apply(_desired: &Desired, work: &Self::Work, _context: &Context) -> NodeResult<(Outcome, ())> {
+    fn apply(
+        _desired: &Desired,
+        work: &Self::Work,
+        _context: &Context,
+    ) -> NodeResult<(Outcome, ())> {
         match *work {}
     }
 
-    fn verify(_desired: &Desired, work: &Self::Work, (): &(), _context: &Context) -> NodeResult<Verification> {
+    fn verify(
+        _desired: &Desired,
+        work: &Self::Work,
+        (): &(),
+        _context: &Context,
+    ) -> NodeResult<Verification> {
         match *work {}
     }
 }

@@ -1,4 +1,5 @@
-//! Other sources of apt. It stops working if two of them have the same address and suite, but another key.
+//! Other sources of apt. It stops working if two of them have the same address and suite, but
+//! another key.
 
 use runtime_sdk::processes::{self, Command, Status};
 use runtime_sdk::readers::files_in;
@@ -21,11 +22,13 @@ struct Source {
 }
 
 pub fn effects() -> impl Iterator<Item = Effect> {
-    let paths = [LIST.to_owned(), DIRECTORY.to_owned(), format!("{DIRECTORY}/**"), APT_GET.to_owned()];
+    let paths =
+        [LIST.to_owned(), DIRECTORY.to_owned(), format!("{DIRECTORY}/**"), APT_GET.to_owned()];
     paths.map(Effect::read_path).into_iter().chain([Effect::program(APT_GET, &["run"])])
 }
 
-/// Returns the command that fetches the release file of the sources at `path`, and checks its signature.
+/// Returns the command that fetches the release file of the sources at `path`, and checks its
+/// signature.
 pub fn update(path: &str) -> Command {
     let sources = format!("Dir::Etc::sourcelist={path}");
     let options = [
@@ -41,27 +44,37 @@ pub fn update(path: &str) -> Command {
         "Acquire::Languages=none",
         "Acquire::IndexTargets::deb::Packages::DefaultEnabled=false",
     ];
-    let command = Command::new(APT_GET).argument("update").argument("--no-list-cleanup").argument("--error-on=any");
+    let command = Command::new(APT_GET)
+        .argument("update")
+        .argument("--no-list-cleanup")
+        .argument("--error-on=any");
     options.iter().fold(command, |command, option| command.argument(format!("-o{option}").as_str()))
 }
 
-/// Returns apt's message if it refuses what the server of the sources at `path` sends. A server that does not answer only
-/// causes a warning.
+/// Returns apt's message if it refuses what the server of the sources at `path` sends. A server
+/// that does not answer only causes a warning.
 pub fn refusal(path: &str, progress: &mut Progress) -> NodeResult<Option<String>> {
     if observe(APT_GET)?.is_none() {
         return Ok(None);
     }
-    let finished = progress.stepwise("let apt try the repository", processes::run(&update(path)))?;
+    let finished =
+        progress.stepwise("let apt try the repository", processes::run(&update(path)))?;
     if finished.status == Status::Exited(0) {
         return Ok(None);
     }
     let stderr = String::from_utf8_lossy(&finished.stderr);
     let is_refusal = |line: &&str| {
-        line.contains("GPG error") || line.contains("signature") || line.contains("not signed") || line.contains("Release file")
+        line.contains("GPG error")
+            || line.contains("signature")
+            || line.contains("not signed")
+            || line.contains("Release file")
     };
     let refusal = stderr.lines().find(is_refusal).map(str::to_owned);
     if refusal.is_none() {
-        log::warning(&format!("apt could not check the repository: {}", finished.last_words(300).unwrap_or_default()));
+        log::warning(&format!(
+            "apt could not check the repository: {}",
+            finished.last_words(300).unwrap_or_default()
+        ));
     }
     Ok(refusal)
 }
@@ -69,55 +82,80 @@ pub fn refusal(path: &str, progress: &mut Progress) -> NodeResult<Option<String>
 /// Returns the sources in all files but the one at `path`, each with its place.
 fn others(path: &str) -> NodeResult<Vec<(String, Source)>> {
     let mut others = Vec::new();
-    for file in [LIST.to_owned()].into_iter().chain(files_in(DIRECTORY)?).filter(|file| file != path) {
+    for file in
+        [LIST.to_owned()].into_iter().chain(files_in(DIRECTORY)?).filter(|file| file != path)
+    {
         let parse = match file.rsplit('.').next() {
             Some("list") => lines,
             Some("sources") => paragraphs,
             _ => continue,
         };
         let sources = parse(&read_text(&file)?.unwrap_or_default());
-        others.extend(sources.into_iter().map(|source| (format!("`{file}`, line {}", source.line), source)));
+        others.extend(
+            sources.into_iter().map(|source| (format!("`{file}`, line {}", source.line), source)),
+        );
     }
     Ok(others)
 }
 
-/// Returns the reason why the file at `path` with this text would break apt, or change the priority of another source.
+/// Returns the reason why the file at `path` with this text would break apt, or change the priority
+/// of another source.
 pub fn conflict(path: &str, text: &str, has_priority: bool) -> NodeResult<Option<String>> {
     let own = paragraphs(text);
-    let host = |(address, _): &(String, String)| address.split(['/', ':']).next().unwrap_or_default().to_owned();
+    let host = |(address, _): &(String, String)| {
+        address.split(['/', ':']).next().unwrap_or_default().to_owned()
+    };
     let reason = |own: &Source, place: &str, other: &Source| {
         if own.key != other.key && own.releases.iter().any(|it| other.releases.contains(it)) {
-            return Some(format!("{place}, has the same source with another key, which apt refuses; remove it"));
+            return Some(format!(
+                "{place}, has the same source with another key, which apt refuses; remove it"
+            ));
         }
         (has_priority && own.releases.iter().any(|own| other.releases.iter().any(|other| host(own) == host(other)))).then(|| {
             format!("`priority` would also hold for {place}, which has the same host; pin the suite with a `file` in `/etc/apt/preferences.d`")
         })
     };
-    Ok(others(path)?.iter().find_map(|(place, other)| own.iter().find_map(|own| reason(own, place, other))))
+    Ok(others(path)?
+        .iter()
+        .find_map(|(place, other)| own.iter().find_map(|own| reason(own, place, other))))
 }
 
-/// Returns the reason why removing the file at `path` and its key would not remove the repository, or break another.
+/// Returns the reason why removing the file at `path` and its key would not remove the repository,
+/// or break another.
 pub fn remainder(path: &str, key: &str) -> NodeResult<Option<String>> {
     let list = format!("`{}list`", path.trim_end_matches("sources"));
     Ok(others(path)?.iter().find_map(|(place, other)| match other.key.as_deref() == Some(key) {
         true => Some(format!("{place}, needs the key `{key}` too")),
-        false => place.starts_with(&list).then(|| format!("{place}, still has the repository; remove that file")),
+        false => place
+            .starts_with(&list)
+            .then(|| format!("{place}, still has the repository; remove that file")),
     }))
 }
 
 fn release(address: &str, suite: &str) -> (String, String) {
     // apt takes `http` and `https` for the same source, and `file:/a` for `file:///a`.
-    let address = address.split_once(':').map_or(address, |(_, rest)| rest.strip_prefix("//").unwrap_or(rest));
+    let address = address
+        .split_once(':')
+        .map_or(address, |(_, rest)| rest.strip_prefix("//").unwrap_or(rest));
     (address.trim_end_matches('/').to_owned(), suite.to_owned())
 }
 
 /// Parses the format `deb [OPTIONS] ADDRESS SUITE`.
 fn lines(text: &str) -> Vec<Source> {
     let source = |(index, line): (usize, &str)| {
-        let (_, rest) =
-            line.trim_start().split_once(char::is_whitespace).filter(|(kind, _)| matches!(*kind, "deb" | "deb-src"))?;
-        let (options, rest) = rest.trim_start().strip_prefix('[').and_then(|rest| rest.split_once(']')).unwrap_or(("", rest));
-        let key = options.split_whitespace().find_map(|option| option.strip_prefix("signed-by=")).map(str::to_owned);
+        let (_, rest) = line
+            .trim_start()
+            .split_once(char::is_whitespace)
+            .filter(|(kind, _)| matches!(*kind, "deb" | "deb-src"))?;
+        let (options, rest) = rest
+            .trim_start()
+            .strip_prefix('[')
+            .and_then(|rest| rest.split_once(']'))
+            .unwrap_or(("", rest));
+        let key = options
+            .split_whitespace()
+            .find_map(|option| option.strip_prefix("signed-by="))
+            .map(str::to_owned);
         let mut words = rest.split_whitespace();
         Some(Source { line: index + 1, releases: vec![release(words.next()?, words.next()?)], key })
     };
@@ -126,14 +164,25 @@ fn lines(text: &str) -> Vec<Source> {
 
 /// Parses the format with one field a line.
 fn paragraphs(text: &str) -> Vec<Source> {
-    let lines: Vec<(usize, &str)> = text.lines().enumerate().filter(|(_, line)| !line.starts_with('#')).collect();
+    let lines: Vec<(usize, &str)> =
+        text.lines().enumerate().filter(|(_, line)| !line.starts_with('#')).collect();
     let source = |paragraph: &[(usize, &str)]| {
         let fields = || paragraph.iter().filter_map(|(_, line)| line.split_once(':'));
-        let field = |name: &str| fields().find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim());
-        let (addresses, suites) = (field("URIs").filter(|_| field("Enabled") != Some("no"))?, field("Suites")?);
-        let releases =
-            addresses.split_whitespace().flat_map(|address| suites.split_whitespace().map(move |suite| release(address, suite)));
-        Some(Source { line: paragraph.first()?.0 + 1, releases: releases.collect(), key: field("Signed-By").map(str::to_owned) })
+        let field = |name: &str| {
+            fields()
+                .find(|(found, _)| found.eq_ignore_ascii_case(name))
+                .map(|(_, value)| value.trim())
+        };
+        let (addresses, suites) =
+            (field("URIs").filter(|_| field("Enabled") != Some("no"))?, field("Suites")?);
+        let releases = addresses.split_whitespace().flat_map(|address| {
+            suites.split_whitespace().map(move |suite| release(address, suite))
+        });
+        Some(Source {
+            line: paragraph.first()?.0 + 1,
+            releases: releases.collect(),
+            key: field("Signed-By").map(str::to_owned),
+        })
     };
     lines.split(|(_, line)| line.trim().is_empty()).filter_map(source).collect()
 }
@@ -144,10 +193,21 @@ mod tests {
 
     #[test]
     fn both_formats_give_the_same_source() {
-        let source = || vec![Source { line: 2, releases: vec![("a.org/b".into(), "c".into())], key: Some("/k".into()) }];
-        assert_eq!(lines("# deb x y\ndeb [arch=amd64 signed-by=/k] http://a.org/b/ c main\n"), source());
+        let source = || {
+            vec![Source {
+                line: 2,
+                releases: vec![("a.org/b".into(), "c".into())],
+                key: Some("/k".into()),
+            }]
+        };
         assert_eq!(
-            paragraphs("\nURIs: https://a.org/b\nsuites: c\nSigned-By: /k\n\nURIs: x\nSuites: y\nEnabled: no\n"),
+            lines("# deb x y\ndeb [arch=amd64 signed-by=/k] http://a.org/b/ c main\n"),
+            source()
+        );
+        assert_eq!(
+            paragraphs(
+                "\nURIs: https://a.org/b\nsuites: c\nSigned-By: /k\n\nURIs: x\nSuites: y\nEnabled: no\n"
+            ),
             source()
         );
     }

@@ -11,9 +11,11 @@ use runtime_sdk::files::Content;
 use runtime_sdk::node::{not_supported, unchanged};
 use runtime_sdk::text_file::{UNCHANGED, read_text};
 use runtime_sdk::{
-    Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionError, DefinitionResult,
-    Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile,
-    Parameters, Presence, Program, Progress, Semantics, StateType, TestedState, Type, Value, assets, facts, json, owned_files,
+    Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Context, Definition,
+    DefinitionError, DefinitionResult, Diagnostic, Effect, FileName, Footprint, FoundFile,
+    HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence,
+    Program, Progress, Semantics, StateType, TestedState, Type, Value, assets, facts, json,
+    owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -36,31 +38,35 @@ pub struct Attributes {
     /// Name of the repository in the files of the package manager.
     #[attribute(identity, exported)]
     pub name: FileName,
-    /// Address of the repository. After a change, apt fetches it once. If apt refuses its signature or finds no release,
-    /// the resource fails, and the old files return. A server that does not answer causes a warning.
+    /// Address of the repository. After a change, apt fetches it once. If apt refuses its signature
+    /// or finds no release, the resource fails, and the old files return. A server that does not
+    /// answer causes a warning.
     pub url: Option<Field>,
-    /// `absent` removes the repository and its key. Installed packages stay, and so does a key that rpm or
-    /// pacman has imported.
+    /// `absent` removes the repository and its key. Installed packages stay, and so does a key that
+    /// rpm or pacman has imported.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
-    /// Suites of a repository for apt, such as `bookworm`. The default is a repository without suites.
+    /// Suites of a repository for apt, such as `bookworm`. The default is a repository without
+    /// suites.
     pub suites: Option<Vec<Field>>,
     /// Components of a repository for apt, such as `main`.
     pub components: Option<Vec<Field>>,
-    /// File with the public key that signs the repository, in ASCII format: a path beneath the manifest's
-    /// directory, or an `https` URL. If omitted, the system must already trust the key. With apk, the key
-    /// must have the name `NAME.rsa.pub`.
+    /// File with the public key that signs the repository, in ASCII format: a path beneath the
+    /// manifest's directory, or an `https` URL. If omitted, the system must already trust the key.
+    /// With apk, the key must have the name `NAME.rsa.pub`.
     #[attribute(source)]
     pub key: Option<String>,
-    /// Expected digest of `key`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin from `runtime fetch`.
+    /// Expected digest of `key`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin
+    /// from `runtime fetch`.
     #[attribute(checksum_of = "key")]
     pub checksum: Option<String>,
-    /// Fingerprints of all OpenPGP keys in `key`, as `gpg --show-keys` prints them. A file with other keys is
-    /// an error. pacman needs them to trust `key`. Not for apk, whose keys have another format.
+    /// Fingerprints of all OpenPGP keys in `key`, as `gpg --show-keys` prints them. A file with
+    /// other keys is an error. pacman needs them to trust `key`. Not for apk, whose keys have
+    /// another format.
     #[attribute(identity)]
     pub fingerprints: Option<Vec<Fingerprint>>,
-    /// Priority, in the meaning of the package manager. Has no effect with apk. pacman has no priorities
-    /// either: the repository comes after those that `/etc/pacman.conf` already has.
+    /// Priority, in the meaning of the package manager. Has no effect with apk. pacman has no
+    /// priorities either: the repository comes after those that `/etc/pacman.conf` already has.
     pub priority: Option<u16>,
 }
 
@@ -71,8 +77,15 @@ pub struct Field(String);
 
 impl Field {
     fn check(&self, attribute: &str) -> Result<(), Diagnostic> {
-        let is_valid = !self.0.is_empty() && self.0.len() <= 2_000 && self.0.chars().all(|c| c.is_ascii_graphic());
-        let refusal = || Diagnostic::at(attribute, format!("`{attribute}` is empty, or contains a space or a special character"));
+        let is_valid = !self.0.is_empty()
+            && self.0.len() <= 2_000
+            && self.0.chars().all(|c| c.is_ascii_graphic());
+        let refusal = || {
+            Diagnostic::at(
+                attribute,
+                format!("`{attribute}` is empty, or contains a space or a special character"),
+            )
+        };
         if is_valid { Ok(()) } else { Err(refusal()) }
     }
 }
@@ -115,10 +128,16 @@ impl Desired {
         let Self { name, ensure, url, suites, components, key, fingerprints, .. } = self;
         name.check("name")?;
         if *ensure == Presence::Present && url.is_none() {
-            return Err(Diagnostic::at("url", "the repository needs `url`, or `ensure = \"absent\"`"));
+            return Err(Diagnostic::at(
+                "url",
+                "the repository needs `url`, or `ensure = \"absent\"`",
+            ));
         }
         if fingerprints.is_some() && key.is_none() {
-            return Err(Diagnostic::at("fingerprints", "`fingerprints` has no effect without `key`"));
+            return Err(Diagnostic::at(
+                "fingerprints",
+                "`fingerprints` has no effect without `key`",
+            ));
         }
         fingerprints.iter().flatten().try_for_each(Fingerprint::check)?;
         url.iter().try_for_each(|url| url.check("url"))?;
@@ -126,34 +145,56 @@ impl Desired {
         let has_components = components.iter().flatten().next().is_some();
         let mut is_flat = suites.iter().flatten().map(|suite| suite.0.ends_with('/')).peekable();
         if *ensure == Presence::Present
-            && (if is_flat.peek().is_none() { has_components } else { is_flat.any(|is_flat| is_flat == has_components) })
+            && (if is_flat.peek().is_none() {
+                has_components
+            } else {
+                is_flat.any(|is_flat| is_flat == has_components)
+            })
         {
-            return Err(Diagnostic::at("components", "apt needs `suites` and `components` together, unless a suite ends in `/`"));
+            return Err(Diagnostic::at(
+                "components",
+                "apt needs `suites` and `components` together, unless a suite ends in `/`",
+            ));
         }
         components.iter().flatten().try_for_each(|component| component.check("components"))
     }
 
     /// Fails unless the key file has exactly the declared fingerprints. Only pacman requires any.
     fn check_key(&self, manager: Manager) -> NodeResult<()> {
-        let Some(asset) = self.key.as_ref().and_then(Asset::name).filter(|_| self.ensure == Presence::Present) else {
+        let Some(asset) =
+            self.key.as_ref().and_then(Asset::name).filter(|_| self.ensure == Presence::Present)
+        else {
             return Ok(());
         };
         let file = assets::read(asset, 0, MAX_KEY).before_change("read the key")?;
         // No package manager reads a binary key from the file that it gets.
-        if self.fingerprints.is_none() && manager != Manager::Pacman && str::from_utf8(&file).is_ok() {
+        if self.fingerprints.is_none()
+            && manager != Manager::Pacman
+            && str::from_utf8(&file).is_ok()
+        {
             return Ok(());
         }
-        let Some(found) = openpgp::fingerprints(&file).filter(|_| file.len() < MAX_KEY as usize) else {
-            let error = Diagnostic::at(KEY, "`key` is no public OpenPGP key of version 4 in ASCII format");
+        let Some(found) = openpgp::fingerprints(&file).filter(|_| file.len() < MAX_KEY as usize)
+        else {
+            let error =
+                Diagnostic::at(KEY, "`key` is no public OpenPGP key of version 4 in ASCII format");
             return Err(unchanged(error.hint("export it with `gpg --armor --export`")));
         };
         let declared = self.fingerprints.as_deref().unwrap_or_default();
-        if found.iter().all(|key| declared.contains(key)) && declared.iter().all(|key| found.contains(key)) {
+        if found.iter().all(|key| declared.contains(key))
+            && declared.iter().all(|key| found.contains(key))
+        {
             return Ok(());
         }
         let found: Vec<&str> = found.iter().map(|key| key.0.as_str()).collect();
-        let error = Diagnostic::at("fingerprints", format!("`fingerprints` must list the keys in `key`: {}", found.join(", ")));
-        Err(unchanged(error.hint("compare them with those that the publisher states, before you declare them")))
+        let error = Diagnostic::at(
+            "fingerprints",
+            format!("`fingerprints` must list the keys in `key`: {}", found.join(", ")),
+        );
+        Err(unchanged(
+            error
+                .hint("compare them with those that the publisher states, before you declare them"),
+        ))
     }
 }
 
@@ -168,7 +209,8 @@ enum Manager {
 }
 
 /// Directories that may be missing.
-const DIRECTORIES: [&str; 5] = [APT_KEYS, APK_SOURCES, pacman::KEYS, "/etc/pki", "/etc/pki/rpm-gpg"];
+const DIRECTORIES: [&str; 5] =
+    [APT_KEYS, APK_SOURCES, pacman::KEYS, "/etc/pki", "/etc/pki/rpm-gpg"];
 
 const APT_KEYS: &str = "/etc/apt/keyrings";
 
@@ -184,7 +226,10 @@ impl Manager {
             Some("\"suse\"") => Ok(Self::Zypper),
             Some("\"alpine\"") => Ok(Self::Apk),
             Some("\"arch\"") => Ok(Self::Pacman),
-            _ => Err(not_supported("`repository` supports only systems with apt, dnf, zypper, apk or pacman".to_owned())),
+            _ => Err(not_supported(
+                "`repository` supports only systems with apt, dnf, zypper, apk or pacman"
+                    .to_owned(),
+            )),
         }
     }
 
@@ -196,24 +241,38 @@ impl Manager {
                 format!("/etc/apt/preferences.d/{name}"),
                 format!("/etc/apt/sources.list.d/{name}.sources"),
             ],
-            Self::Dnf => vec![format!("/etc/pki/rpm-gpg/RPM-GPG-KEY-{name}"), format!("/etc/yum.repos.d/{name}.repo")],
-            Self::Zypper => vec![format!("/etc/pki/rpm-gpg/RPM-GPG-KEY-{name}"), format!("/etc/zypp/repos.d/{name}.repo")],
-            Self::Apk => vec![format!("/etc/apk/keys/{name}.rsa.pub"), format!("{APK_SOURCES}/{name}.list")],
+            Self::Dnf => vec![
+                format!("/etc/pki/rpm-gpg/RPM-GPG-KEY-{name}"),
+                format!("/etc/yum.repos.d/{name}.repo"),
+            ],
+            Self::Zypper => vec![
+                format!("/etc/pki/rpm-gpg/RPM-GPG-KEY-{name}"),
+                format!("/etc/zypp/repos.d/{name}.repo"),
+            ],
+            Self::Apk => {
+                vec![format!("/etc/apk/keys/{name}.rsa.pub"), format!("{APK_SOURCES}/{name}.list")]
+            }
             Self::Pacman => vec![pacman::key_path(name)],
         }
     }
 
-    /// Returns the files of a repository: first its key, last the list of packages, which needs the key.
+    /// Returns the files of a repository: first its key, last the list of packages, which needs the
+    /// key.
     fn files(self, desired: &Desired) -> Vec<OwnedFile> {
         let paths = self.paths(&desired.name);
         let texts = match &desired.url {
-            Some(Field(url)) if desired.ensure == Presence::Present => self.texts(desired, url, &paths[0]),
+            Some(Field(url)) if desired.ensure == Presence::Present => {
+                self.texts(desired, url, &paths[0])
+            }
             _ => Vec::new(),
         };
-        let key = desired.key.as_ref().and_then(Asset::name).map(|name| Content::Asset(name.to_owned()));
-        let key = OwnedFile::new(&paths[0], KEY, key.filter(|_| desired.ensure == Presence::Present));
+        let key =
+            desired.key.as_ref().and_then(Asset::name).map(|name| Content::Asset(name.to_owned()));
+        let key =
+            OwnedFile::new(&paths[0], KEY, key.filter(|_| desired.ensure == Presence::Present));
         let mut texts = texts.into_iter();
-        let rest = paths[1..].iter().map(|path| OwnedFile::text(path, "url", texts.next().flatten()));
+        let rest =
+            paths[1..].iter().map(|path| OwnedFile::text(path, "url", texts.next().flatten()));
         [key].into_iter().chain(rest).collect()
     }
 
@@ -221,23 +280,37 @@ impl Manager {
     fn texts(self, desired: &Desired, url: &str, key_path: &str) -> Vec<Option<String>> {
         let (FileName(name), has_key) = (&desired.name, desired.key.is_some());
         let text = |lines: Vec<String>| Some(lines.iter().flat_map(|line| [line, "\n"]).collect());
-        let words =
-            |fields: &Option<Vec<Field>>| fields.iter().flatten().map(|field| field.0.as_str()).collect::<Vec<_>>().join(" ");
+        let words = |fields: &Option<Vec<Field>>| {
+            fields.iter().flatten().map(|field| field.0.as_str()).collect::<Vec<_>>().join(" ")
+        };
         match self {
             Self::Apt => {
-                let host = url.split("://").nth(1).and_then(|rest| rest.split(['/', ':']).next()).unwrap_or_default();
+                let host = url
+                    .split("://")
+                    .nth(1)
+                    .and_then(|rest| rest.split(['/', ':']).next())
+                    .unwrap_or_default();
                 let pin = |priority| {
-                    vec!["Package: *".to_owned(), format!("Pin: origin \"{host}\""), format!("Pin-Priority: {priority}")]
+                    vec![
+                        "Package: *".to_owned(),
+                        format!("Pin: origin \"{host}\""),
+                        format!("Pin-Priority: {priority}"),
+                    ]
                 };
                 let (suites, components) = (words(&desired.suites), words(&desired.components));
                 let suites = if suites.is_empty() { "./" } else { &suites };
-                let mut lines = vec!["Types: deb".to_owned(), format!("URIs: {url}"), format!("Suites: {suites}")];
+                let mut lines = vec![
+                    "Types: deb".to_owned(),
+                    format!("URIs: {url}"),
+                    format!("Suites: {suites}"),
+                ];
                 lines.extend((!components.is_empty()).then(|| format!("Components: {components}")));
                 lines.extend(has_key.then(|| format!("Signed-By: {key_path}")));
                 vec![desired.priority.and_then(|priority| text(pin(priority))), text(lines)]
             }
             Self::Dnf | Self::Zypper => {
-                let mut lines = vec![format!("[{name}]"), format!("name={name}"), format!("baseurl={url}")];
+                let mut lines =
+                    vec![format!("[{name}]"), format!("name={name}"), format!("baseurl={url}")];
                 lines.extend(["enabled=1".to_owned(), "gpgcheck=1".to_owned()]);
                 lines.extend((self == Self::Zypper).then(|| "autorefresh=1".to_owned()));
                 lines.extend(has_key.then(|| format!("gpgkey=file://{key_path}")));
@@ -251,24 +324,32 @@ impl Manager {
 }
 
 fn footprint(name: &FileName, has_fingerprints: bool) -> Footprint {
-    let mut paths: Vec<String> = Manager::ALL.iter().flat_map(|manager| manager.paths(name)).collect();
+    let mut paths: Vec<String> =
+        Manager::ALL.iter().flat_map(|manager| manager.paths(name)).collect();
     paths.sort();
     paths.dedup();
     let footprint = pacman::with_effects(OwnedFile::footprint(&paths), name, has_fingerprints);
-    DIRECTORIES.into_iter().map(Effect::make_directory).chain(apt::effects()).fold(footprint, Footprint::effect)
+    DIRECTORIES
+        .into_iter()
+        .map(Effect::make_directory)
+        .chain(apt::effects())
+        .fold(footprint, Footprint::effect)
 }
 
 impl Definition for Repository {
     const TYPE: &'static str = "repository";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "A source of packages for apt, dnf, zypper, apk or pacman, or its absence.";
+    const SUMMARY: &'static str =
+        "A source of packages for apt, dnf, zypper, apk or pacman, or its absence.";
 
     type Attributes = Attributes;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
-        let read = |scope| Capability::new("files", "read", scope, "to compare declared repositories");
-        let write = |scope| Capability::new("files", "write", scope, "to write declared repositories");
+        let read =
+            |scope| Capability::new("files", "read", scope, "to compare declared repositories");
+        let write =
+            |scope| Capability::new("files", "write", scope, "to write declared repositories");
         let scopes = [
             "/etc/apk/**",
             "/etc/apt/**",
@@ -282,14 +363,31 @@ impl Definition for Repository {
             "/etc/zypp/repos.d/*",
         ];
         let facts = Capability::new("facts", "read", "*", "to find the package manager");
-        let import = Capability::new("processes", "run", pacman::PACMAN_KEY, "to make pacman trust declared keys");
+        let import = Capability::new(
+            "processes",
+            "run",
+            pacman::PACMAN_KEY,
+            "to make pacman trust declared keys",
+        );
         let find = Capability::new("files", "read", apt::APT_GET, "to find apt");
-        let update = Capability::new("processes", "run", apt::APT_GET, "to let apt try a repository and its key");
-        scopes.into_iter().flat_map(|scope| [read(scope), write(scope)]).chain([facts, import, find, update]).collect()
+        let update = Capability::new(
+            "processes",
+            "run",
+            apt::APT_GET,
+            "to let apt try a repository and its key",
+        );
+        scopes
+            .into_iter()
+            .flat_map(|scope| [read(scope), write(scope)])
+            .chain([facts, import, find, update])
+            .collect()
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(footprint(&Attributes::name(parameters)?, Attributes::fingerprints(parameters)?.is_some()))
+        Ok(footprint(
+            &Attributes::name(parameters)?,
+            Attributes::fingerprints(parameters)?.is_some(),
+        ))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
@@ -307,7 +405,9 @@ impl Definition for Repository {
         desired.check()?;
         match key {
             Some(key) => Compiled::new(desired).source_file(KEY, key, checksum),
-            None if checksum.is_some() => Err(Diagnostic::at("checksum", "`checksum` has no effect without `key`").into()),
+            None if checksum.is_some() => {
+                Err(Diagnostic::at("checksum", "`checksum` has no effect without `key`").into())
+            }
             None => Ok(Compiled::new(desired)),
         }
     }
@@ -318,14 +418,19 @@ impl Definition for Repository {
                 key.assign(asset);
                 Ok(())
             }
-            _ => Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"))),
+            _ => {
+                Err(DefinitionError::Other(format!("no asset was requested for the slot `{slot}`")))
+            }
         }
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
-        let semantics = Semantics::new(footprint(&desired.name, desired.fingerprints.is_some()), TIMEOUT);
-        let semantics = ["facts.read", "files.read", "files.write"].into_iter().fold(semantics, Semantics::capability);
+        let semantics =
+            Semantics::new(footprint(&desired.name, desired.fingerprints.is_some()), TIMEOUT);
+        let semantics = ["facts.read", "files.read", "files.write"]
+            .into_iter()
+            .fold(semantics, Semantics::capability);
         let mut commands = pacman::commands(desired);
         commands.extend(
             Manager::Apt
@@ -334,8 +439,12 @@ impl Definition for Repository {
                 .filter(|_| desired.ensure == Presence::Present)
                 .map(|path| apt::update(path)),
         );
-        let semantics = if commands.is_empty() { semantics } else { semantics.capability("processes.run") };
-        let semantics = commands.iter().map(|command| Program::new(true, command)).fold(semantics, Semantics::program);
+        let semantics =
+            if commands.is_empty() { semantics } else { semantics.capability("processes.run") };
+        let semantics = commands
+            .iter()
+            .map(|command| Program::new(true, command))
+            .fold(semantics, Semantics::program);
         match &desired.key {
             None => Ok(semantics),
             Some(key) => match key.name() {
@@ -346,7 +455,8 @@ impl Definition for Repository {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { name, ensure, url, suites, components, key, fingerprints, priority } = desired;
+        let Desired { name, ensure, url, suites, components, key, fingerprints, priority } =
+            desired;
         let view = TestedState::new(&serde_json::json!({
             "name": name, "ensure": ensure, "url": url, "suites": suites, "components": components, "priority": priority,
             "fingerprints": fingerprints,
@@ -373,17 +483,26 @@ impl StateType for Repository {
 
     fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let manager = Manager::of_node()?;
-        // An earlier run has checked the recorded key, and the bundle of a deletion no longer has it.
-        if context.prior.as_ref().and_then(|prior| json::parse(&prior.inputs).ok()).as_ref() != Some(desired) {
+        // An earlier run has checked the recorded key, and the bundle of a deletion no longer has
+        // it.
+        if context.prior.as_ref().and_then(|prior| json::parse(&prior.inputs).ok()).as_ref()
+            != Some(desired)
+        {
             desired.check_key(manager)?;
         }
-        let pacman = (manager == Manager::Pacman).then(|| pacman::Configuration::read(desired)).transpose()?;
+        let pacman = (manager == Manager::Pacman)
+            .then(|| pacman::Configuration::read(desired))
+            .transpose()?;
         let files = manager.files(desired);
         let conflict = match files.last() {
-            Some(OwnedFile { path, content: Some(Content::Inline(text)), .. }) if manager == Manager::Apt => {
+            Some(OwnedFile { path, content: Some(Content::Inline(text)), .. })
+                if manager == Manager::Apt =>
+            {
                 apt::conflict(path, &String::from_utf8_lossy(text), desired.priority.is_some())?
             }
-            Some(OwnedFile { path, .. }) if manager == Manager::Apt => apt::remainder(path, &files[0].path)?,
+            Some(OwnedFile { path, .. }) if manager == Manager::Apt => {
+                apt::remainder(path, &files[0].path)?
+            }
             _ => None,
         };
         Ok(State { manager, files: owned_files::read(&files)?, pacman, conflict })
@@ -394,7 +513,13 @@ impl StateType for Repository {
         if let Some(pacman) = &state.pacman {
             changes.extend(pacman.change()?);
         }
-        changes.extend(state.conflict.as_deref().map(|reason| Change::new("url", None, None, reason)).transpose()?);
+        changes.extend(
+            state
+                .conflict
+                .as_deref()
+                .map(|reason| Change::new("url", None, None, reason))
+                .transpose()?,
+        );
         Ok(changes)
     }
 
@@ -403,24 +528,34 @@ impl StateType for Repository {
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
-        state.pacman.as_ref().map_or_else(|| owned_files::action(desired.ensure, &state.files), |pacman| pacman.action(desired))
+        state.pacman.as_ref().map_or_else(
+            || owned_files::action(desired.ensure, &state.files),
+            |pacman| pacman.action(desired),
+        )
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (files, mut progress) = (state.manager.files(desired), Progress::new());
-        let is_needed = |directory: &&str| files.iter().any(|file| file.content.is_some() && file.path.starts_with(*directory));
+        let is_needed = |directory: &&str| {
+            files.iter().any(|file| file.content.is_some() && file.path.starts_with(*directory))
+        };
         for directory in DIRECTORIES.into_iter().filter(is_needed) {
             owned_files::make_directory(directory, UNCHANGED, &mut progress)?;
         }
         let is_tried = state.manager == Manager::Apt && desired.ensure == Presence::Present;
-        let as_it_is = |file: &OwnedFile| Ok(OwnedFile::text(&file.path, file.attribute, read_text(&file.path)?));
-        let old: Vec<OwnedFile> = files.iter().filter(|_| is_tried).map(as_it_is).collect::<NodeResult<_>>()?;
+        let as_it_is = |file: &OwnedFile| {
+            Ok(OwnedFile::text(&file.path, file.attribute, read_text(&file.path)?))
+        };
+        let old: Vec<OwnedFile> =
+            files.iter().filter(|_| is_tried).map(as_it_is).collect::<NodeResult<_>>()?;
         owned_files::apply(&files, &state.files, &mut progress)?;
         if let Some(sources) = old.last()
             && let Some(refusal) = apt::refusal(&sources.path, &mut progress)?
         {
             owned_files::apply(&old, &owned_files::read(&old)?, &mut progress)?;
-            let error = Diagnostic::new(format!("apt refuses the repository, so its files are as before: {refusal}"));
+            let error = Diagnostic::new(format!(
+                "apt refuses the repository, so its files are as before: {refusal}"
+            ));
             return Err(progress.failed(error.hint("check `url`, `suites` and `key`")));
         }
         if let Some(pacman) = &state.pacman {
@@ -429,9 +564,16 @@ impl StateType for Repository {
         Ok(Outcome::changed())
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         let paths = Manager::of_node()?.paths(&desired.name);
-        owned_files::recover(paths.iter().chain([&pacman::CONFIGURATION.path.to_owned()]), operation)
+        owned_files::recover(
+            paths.iter().chain([&pacman::CONFIGURATION.path.to_owned()]),
+            operation,
+        )
     }
 }
 
@@ -443,8 +585,13 @@ mod tests {
     use super::*;
 
     fn docker() -> Declaration {
-        let docker = Declaration::new().set("name", "docker").set("url", "https://download.docker.com/linux/debian");
-        docker.set("suites", json!(["bookworm"])).set("components", json!(["stable"])).set("key", "docker.asc")
+        let docker = Declaration::new()
+            .set("name", "docker")
+            .set("url", "https://download.docker.com/linux/debian");
+        docker
+            .set("suites", json!(["bookworm"]))
+            .set("components", json!(["stable"]))
+            .set("key", "docker.asc")
     }
 
     fn texts(manager: Manager, declaration: &Declaration) -> Vec<String> {
@@ -477,6 +624,9 @@ mod tests {
         let repo = "[docker]\nname=docker\nbaseurl=https://download.docker.com/linux/debian\nenabled=1\ngpgcheck=1\n\
                     gpgkey=file:///etc/pki/rpm-gpg/RPM-GPG-KEY-docker\n";
         assert_eq!(texts(Manager::Dnf, &docker()), ["key", repo]);
-        assert_eq!(texts(Manager::Zypper, &Declaration::new().set("name", "x").set("ensure", "absent")), ["none", "none"]);
+        assert_eq!(
+            texts(Manager::Zypper, &Declaration::new().set("name", "x").set("ensure", "absent")),
+            ["none", "none"]
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Fingerprints of the OpenPGP keys in a file (RFC 9580, sections 4.2, 5.5.4 and 6.2).
 //!
-//! A file with anything unusual is rejected, because the package manager might find another key in it.
+//! A file with anything unusual is rejected, because the package manager might find another key in
+//! it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -24,7 +25,9 @@ pub struct Fingerprint(pub String);
 
 impl Fingerprint {
     pub fn check(&self) -> Result<(), Diagnostic> {
-        if self.0.len() == 40 && self.0.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'F')) {
+        if self.0.len() == 40
+            && self.0.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'F'))
+        {
             return Ok(());
         }
         Err(Diagnostic::at("fingerprints", "each of `fingerprints` must have 40 hex digits")
@@ -38,14 +41,15 @@ impl AttributeType for Fingerprint {
     }
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
-        let fingerprint = Self(String::from_value(attribute, value)?.replace(' ', "").to_ascii_uppercase());
+        let fingerprint =
+            Self(String::from_value(attribute, value)?.replace(' ', "").to_ascii_uppercase());
         fingerprint.check()?;
         Ok(fingerprint)
     }
 }
 
-/// Returns the fingerprints of all primary keys. `None` unless the file has keys of version 4 in ASCII
-/// format.
+/// Returns the fingerprints of all primary keys. `None` unless the file has keys of version 4 in
+/// ASCII format.
 pub fn fingerprints(file: &[u8]) -> Option<Vec<Fingerprint>> {
     let text = str::from_utf8(file).ok()?;
     if text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t')) {
@@ -60,7 +64,9 @@ pub fn fingerprints(file: &[u8]) -> Option<Vec<Fingerprint>> {
             match next_packet(&mut rest)? {
                 (PRIMARY_KEY, key @ [4, ..]) => {
                     let length = u16::try_from(key.len()).ok()?.to_be_bytes();
-                    found.push(Fingerprint(hex::encode_upper(Sha1::digest([&[0x99], &length[..], key].concat()))));
+                    found.push(Fingerprint(hex::encode_upper(Sha1::digest(
+                        [&[0x99], &length[..], key].concat(),
+                    ))));
                 }
                 (kind, _) if PARTS.contains(&kind) => {}
                 _ => return None,
@@ -72,7 +78,8 @@ pub fn fingerprints(file: &[u8]) -> Option<Vec<Fingerprint>> {
 
 /// Returns the bytes of a block, which has headers, an empty line, Base64 and an optional checksum.
 fn decode(block: &[&str]) -> Option<Vec<u8>> {
-    let headers = block.iter().take_while(|line| line.contains(": ") && !line.contains("-----")).count();
+    let headers =
+        block.iter().take_while(|line| line.contains(": ") && !line.contains("-----")).count();
     let data = match &block[headers..] {
         ["", data @ .., checksum] if checksum.len() == 5 && checksum.starts_with('=') => data,
         ["", data @ ..] => data,
@@ -85,7 +92,14 @@ fn decode(block: &[&str]) -> Option<Vec<u8>> {
 /// Removes the first packet from `bytes`, and returns its type and body.
 fn next_packet<'b>(bytes: &mut &'b [u8]) -> Option<(u8, &'b [u8])> {
     let header = *bytes.split_off_first()?;
-    let mut number = |size: usize| Some(bytes.split_off(..size)?.iter().fold(0, |number, byte| number << 8 | usize::from(*byte)));
+    let mut number = |size: usize| {
+        Some(
+            bytes
+                .split_off(..size)?
+                .iter()
+                .fold(0, |number, byte| number << 8 | usize::from(*byte)),
+        )
+    };
     let (kind, length) = match header {
         0x80..0xC0 if header & 3 != 3 => (header >> 2 & 0x0F, number(1 << (header & 3))?),
         0xC0.. => match number(1)? {
@@ -108,19 +122,32 @@ mod tests {
 
     #[test]
     fn fingerprints_match_gpg() {
-        let both = ["B4C5B29888D14604CC63D03400BD2867C8BB72F6", "C924A1DC85DF63E5A67D6AEB23C6125E5EDC3D38"]
-            .map(|text| Fingerprint(text.to_owned()));
+        let both = [
+            "B4C5B29888D14604CC63D03400BD2867C8BB72F6",
+            "C924A1DC85DF63E5A67D6AEB23C6125E5EDC3D38",
+        ]
+        .map(|text| Fingerprint(text.to_owned()));
         assert_eq!(fingerprints(KEYS.as_bytes()).unwrap(), both);
-        let commented = KEYS.replace(BEGIN, &format!("Our keys:\n{BEGIN}\nVersion: 1")).replace('\n', "\r\n");
-        assert_eq!(fingerprints(commented.repeat(2).as_bytes()).unwrap(), [both.clone(), both].concat());
+        let commented =
+            KEYS.replace(BEGIN, &format!("Our keys:\n{BEGIN}\nVersion: 1")).replace('\n', "\r\n");
+        assert_eq!(
+            fingerprints(commented.repeat(2).as_bytes()).unwrap(),
+            [both.clone(), both].concat()
+        );
     }
 
     #[test]
     fn new_headers_give_length() {
-        for (header, length) in [(&[0xC6, 100][..], 100), (&[0xC6, 0xC5, 0xFB], 1_723), (&[0xC6, 255, 0, 1, 0x86, 0xA0], 100_000)]
-        {
+        for (header, length) in [
+            (&[0xC6, 100][..], 100),
+            (&[0xC6, 0xC5, 0xFB], 1_723),
+            (&[0xC6, 255, 0, 1, 0x86, 0xA0], 100_000),
+        ] {
             let packet = [header, &vec![0; length + 1]].concat();
-            assert_eq!(next_packet(&mut packet.as_slice()).map(|(kind, body)| (kind, body.len())), Some((PRIMARY_KEY, length)));
+            assert_eq!(
+                next_packet(&mut packet.as_slice()).map(|(kind, body)| (kind, body.len())),
+                Some((PRIMARY_KEY, length))
+            );
         }
     }
 
@@ -132,7 +159,8 @@ mod tests {
         let early_end = KEYS.to_owned() + &KEYS.replace(BEGIN, &format!("{BEGIN}\nComment: {END}"));
         let late_start = format!("{KEYS}{BEGIN}\n \nzQR4\n\neHh4\n{END}\n");
         assert!(fingerprints(late_start.replace("zQR4\n", "zQR4").as_bytes()).is_some());
-        for file in [compressed, truncated, other_label, early_end, late_start, "<html>".to_owned()] {
+        for file in [compressed, truncated, other_label, early_end, late_start, "<html>".to_owned()]
+        {
             assert_eq!(fingerprints(file.as_bytes()), None, "{file}");
         }
     }

@@ -3,12 +3,16 @@
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::Command;
 use runtime_sdk::text_file::{Lines, UNCHANGED};
-use runtime_sdk::{Action, Asset, Change, Diagnostic, Effect, FileName, Footprint, NodeResult, Presence, Progress, TextFile};
+use runtime_sdk::{
+    Action, Asset, Change, Diagnostic, Effect, FileName, Footprint, NodeResult, Presence, Progress,
+    TextFile,
+};
 
 use crate::openpgp::Fingerprint;
 use crate::{Desired, Field};
 
-pub const CONFIGURATION: TextFile<'static> = TextFile { path: "/etc/pacman.conf", create: false, validate: None };
+pub const CONFIGURATION: TextFile<'static> =
+    TextFile { path: "/etc/pacman.conf", create: false, validate: None };
 
 pub const KEYS: &str = "/etc/pacman.d";
 
@@ -18,7 +22,11 @@ pub fn key_path(name: &str) -> String {
     format!("{KEYS}/{name}.asc")
 }
 
-pub fn with_effects(footprint: Footprint, FileName(name): &FileName, imports_key: bool) -> Footprint {
+pub fn with_effects(
+    footprint: Footprint,
+    FileName(name): &FileName,
+    imports_key: bool,
+) -> Footprint {
     let section = Effect::edit_path(CONFIGURATION.path, &format!("repository {name}"));
     let footprint = footprint.effect(section).affects(CONFIGURATION.path);
     if imports_key { footprint.effect(Effect::program(PACMAN_KEY, &["run"])) } else { footprint }
@@ -26,11 +34,15 @@ pub fn with_effects(footprint: Footprint, FileName(name): &FileName, imports_key
 
 /// Returns the commands that make pacman trust the key. The first creates a missing keyring.
 pub fn commands(desired: &Desired) -> Vec<Command> {
-    let Some(fingerprints) = desired.fingerprints.as_ref().filter(|_| desired.ensure == Presence::Present) else {
+    let Some(fingerprints) =
+        desired.fingerprints.as_ref().filter(|_| desired.ensure == Presence::Present)
+    else {
         return Vec::new();
     };
     let command = |option: &str| Command::new(PACMAN_KEY).argument(option);
-    let sign = fingerprints.iter().fold(command("--lsign-key"), |command, Fingerprint(key)| command.argument(key.as_str()));
+    let sign = fingerprints
+        .iter()
+        .fold(command("--lsign-key"), |command, Fingerprint(key)| command.argument(key.as_str()));
     vec![command("--init"), command("--add").argument(key_path(&desired.name.0).as_str()), sign]
 }
 
@@ -43,7 +55,10 @@ pub struct Configuration {
 
 impl Configuration {
     pub fn read(desired: &Desired) -> NodeResult<Self> {
-        let missing = || Diagnostic::new("`/etc/pacman.conf` does not exist").hint("reinstall the package `pacman`");
+        let missing = || {
+            Diagnostic::new("`/etc/pacman.conf` does not exist")
+                .hint("reinstall the package `pacman`")
+        };
         let before = CONFIGURATION.read()?.ok_or_else(|| unchanged(missing()))?;
         Ok(Self { after: edit(desired, &before).map_err(unchanged)?, before })
     }
@@ -51,13 +66,16 @@ impl Configuration {
     pub fn change(&self) -> NodeResult<Option<Change>> {
         let change = Change::new("url", None, None, "`/etc/pacman.conf` differs")?;
         let content = runtime_sdk::text_file::content(&self.after);
-        Ok((self.before != self.after).then(|| change.content(CONFIGURATION.path.as_bytes(), content)))
+        Ok((self.before != self.after)
+            .then(|| change.content(CONFIGURATION.path.as_bytes(), content)))
     }
 
     pub fn action(&self, desired: &Desired) -> Action {
         match desired.ensure {
             Presence::Absent => Action::Delete,
-            Presence::Present if count_sections(&self.before, &desired.name.0) == 0 => Action::Create,
+            Presence::Present if count_sections(&self.before, &desired.name.0) == 0 => {
+                Action::Create
+            }
             Presence::Present => Action::Update,
         }
     }
@@ -76,19 +94,26 @@ fn count_sections(text: &str, name: &str) -> usize {
 fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
     let name = &desired.name.0;
     if name == "local" {
-        return Err(Diagnostic::at("name", "pacman reserves the name `local`").hint("use the name of the repository's database"));
+        return Err(Diagnostic::at("name", "pacman reserves the name `local`")
+            .hint("use the name of the repository's database"));
     }
-    let section = desired.url.as_ref().filter(|_| desired.ensure == Presence::Present).map(|Field(url)| {
-        // The digest changes the section when the key is renewed.
-        let key = desired.key.as_ref().and_then(Asset::name);
-        let signed = key.map(|digest| format!("# Key: {digest}\nSigLevel = Required DatabaseOptional\n"));
-        format!("[{name}]\n{}Server = {url}", signed.unwrap_or_default())
-    });
+    let section =
+        desired.url.as_ref().filter(|_| desired.ensure == Presence::Present).map(|Field(url)| {
+            // The digest changes the section when the key is renewed.
+            let key = desired.key.as_ref().and_then(Asset::name);
+            let signed = key
+                .map(|digest| format!("# Key: {digest}\nSigLevel = Required DatabaseOptional\n"));
+            format!("[{name}]\n{}Server = {url}", signed.unwrap_or_default())
+        });
     let mut lines = Lines::of(text);
-    lines.replace_block([&format!("# BEGIN repository {name}"), &format!("# END repository {name}")], section.as_deref())?;
+    lines.replace_block(
+        [&format!("# BEGIN repository {name}"), &format!("# END repository {name}")],
+        section.as_deref(),
+    )?;
     let edited = lines.text(text);
     if count_sections(&edited, name) > usize::from(section.is_some()) {
-        let message = format!("`/etc/pacman.conf` has a section `[{name}]` that no run has written");
+        let message =
+            format!("`/etc/pacman.conf` has a section `[{name}]` that no run has written");
         return Err(Diagnostic::at("name", message).hint("remove that section by hand"));
     }
     Ok(edited)

@@ -99,7 +99,21 @@ mod tests {
         for good in ["root", "_apt", "systemd-network", "web.2", "HOST$"] {
             assert!(AccountName::from_value("name", json!(good)).is_ok(), "{good}");
         }
-        for bad in ["", "-r", "a:b", "a\nb", "a b", "0", "1a", "a,b", "a$b", "$", ".a", "ä", &"a".repeat(33)] {
+        for bad in [
+            "",
+            "-r",
+            "a:b",
+            "a\nb",
+            "a b",
+            "0",
+            "1a",
+            "a,b",
+            "a$b",
+            "$",
+            ".a",
+            "ä",
+            &"a".repeat(33),
+        ] {
             let error = AccountName::from_value("name", json!(bad)).unwrap_err();
             assert_eq!(error.attribute.as_deref(), Some("name"), "{bad}");
         }
@@ -108,7 +122,10 @@ mod tests {
     #[test]
     fn account_id_rejects_superuser() {
         assert_eq!(AccountId::from_value("uid", json!(1)), Ok(AccountId(1)));
-        assert_eq!(AccountId::from_value("uid", json!(4_294_967_294_u32)), Ok(AccountId(4_294_967_294)));
+        assert_eq!(
+            AccountId::from_value("uid", json!(4_294_967_294_u32)),
+            Ok(AccountId(4_294_967_294))
+        );
         for bad in [json!(0), json!(-1), json!(4_294_967_295_u32), json!("7"), json!(1.5)] {
             assert!(AccountId::from_value("uid", bad.clone()).is_err(), "{bad}");
         }

@@ -12,9 +12,9 @@ use crate::bindings::runtime::module::parameters as wit;
 use crate::node::{NodeResult, unchanged};
 use crate::resource_type::{CheckResult, Needed, Reading, Verification};
 use crate::{
-    AssetRef, Catalog, CatalogView, Change, Context, Definition, DefinitionResult, Diagnostic, Edge, Footprint,
-    InterruptedOperation, Outcome, Parameters, Prior, RecordedState, ResourceId, ResourceType, Safety, Semantics, TestedState,
-    json,
+    AssetRef, Catalog, CatalogView, Change, Context, Definition, DefinitionResult, Diagnostic,
+    Edge, Footprint, InterruptedOperation, Outcome, Parameters, Prior, RecordedState, ResourceId,
+    ResourceType, Safety, Semantics, TestedState, json,
 };
 
 /// The component of a [`ResourceType`]. See
@@ -71,12 +71,21 @@ impl<T: Definition> pure::Guest for Adapter<T> {
         T::validate(&json::parse_canonical(&desired)?)
     }
 
-    fn relationships(id: ResourceId, desired: Option<String>, catalog: &CatalogView) -> DefinitionResult<Vec<Edge>> {
-        let desired: Option<T::Desired> = desired.as_deref().map(json::parse_canonical).transpose()?;
+    fn relationships(
+        id: ResourceId,
+        desired: Option<String>,
+        catalog: &CatalogView,
+    ) -> DefinitionResult<Vec<Edge>> {
+        let desired: Option<T::Desired> =
+            desired.as_deref().map(json::parse_canonical).transpose()?;
         T::relationships(&id, desired.as_ref(), &Catalog::new(catalog))
     }
 
-    fn resolve_export(id: ResourceId, attribute: String, parameters: &wit::Parameters) -> DefinitionResult<String> {
+    fn resolve_export(
+        id: ResourceId,
+        attribute: String,
+        parameters: &wit::Parameters,
+    ) -> DefinitionResult<String> {
         Ok(json::canonical(&T::resolve_export(&attribute, &Parameters::new(&id, parameters))?)?)
     }
 
@@ -96,7 +105,11 @@ impl<T: Definition> pure::Guest for Adapter<T> {
         T::rules().must_replace(&attribute, &value(&prior)?, &value(&desired)?)
     }
 
-    fn must_replace_on_drift(output: String, recorded: String, observed: String) -> DefinitionResult<bool> {
+    fn must_replace_on_drift(
+        output: String,
+        recorded: String,
+        observed: String,
+    ) -> DefinitionResult<bool> {
         T::rules().must_replace_on_drift(&output, &value(&recorded)?, &value(&observed)?)
     }
 }
@@ -127,8 +140,12 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
         T::inspect(&desired(&state)?, &context)
     }
 
-    fn composition_conflicts(group: Vec<lifecycle::Declared>, context: Context) -> NodeResult<Vec<lifecycle::Conflict>> {
-        let decoded = group.into_iter().map(|declared| Ok((declared.id, desired(&declared.desired)?)));
+    fn composition_conflicts(
+        group: Vec<lifecycle::Declared>,
+        context: Context,
+    ) -> NodeResult<Vec<lifecycle::Conflict>> {
+        let decoded =
+            group.into_iter().map(|declared| Ok((declared.id, desired(&declared.desired)?)));
         T::conflicts(&decoded.collect::<NodeResult<Vec<_>>>()?, &context)
     }
 
@@ -137,7 +154,12 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
         Ok(match T::check(&desired, &context)? {
             CheckResult::InSync(Reading { observed, outputs, refreshable, validation }) => {
                 let (observed, outputs) = (text(observed.as_ref())?, text(outputs.as_ref())?);
-                lifecycle::CheckResult::InSync(lifecycle::Reading { observed, outputs, refreshable, validation })
+                lifecycle::CheckResult::InSync(lifecycle::Reading {
+                    observed,
+                    outputs,
+                    refreshable,
+                    validation,
+                })
             }
             CheckResult::Skipped(reason) => lifecycle::CheckResult::Skipped(reason),
             CheckResult::CannotPlan(reason) => lifecycle::CheckResult::CannotPlan(reason),
@@ -153,7 +175,12 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     validation,
                     stable_id,
                 } = needed;
-                let held = HeldWork::<T> { desired, work, is_applied: Cell::new(false), applied: OnceCell::new() };
+                let held = HeldWork::<T> {
+                    desired,
+                    work,
+                    is_applied: Cell::new(false),
+                    applied: OnceCell::new(),
+                };
                 lifecycle::CheckResult::NeedsApply(lifecycle::Needed {
                     action,
                     changes: sorted(changes),
@@ -177,7 +204,11 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
         T::refresh(&desired(&state)?, &context)
     }
 
-    fn recover_interrupted(state: String, operation: InterruptedOperation, context: Context) -> NodeResult<()> {
+    fn recover_interrupted(
+        state: String,
+        operation: InterruptedOperation,
+        context: Context,
+    ) -> NodeResult<()> {
         T::recover(&desired(&state)?, &operation, &context)
     }
 
@@ -197,7 +228,9 @@ pub struct HeldWork<T: ResourceType> {
 impl<T: ResourceType> lifecycle::GuestWork for HeldWork<T> {
     fn apply(&self, context: Context) -> NodeResult<Outcome> {
         if self.is_applied.replace(true) {
-            return Err(unchanged(Diagnostic::new("the host called `apply` twice for the same work")));
+            return Err(unchanged(Diagnostic::new(
+                "the host called `apply` twice for the same work",
+            )));
         }
         let (outcome, applied) = T::apply(&self.desired, &self.work, &context)?;
         // The cell is empty, because the work is applied only once.
@@ -207,11 +240,17 @@ impl<T: ResourceType> lifecycle::GuestWork for HeldWork<T> {
 
     fn verify(&self, context: Context) -> NodeResult<lifecycle::Verification> {
         let Some(applied) = self.applied.get() else {
-            return Err(unchanged(Diagnostic::new("the host called `verify` for work that was not applied")));
+            return Err(unchanged(Diagnostic::new(
+                "the host called `verify` for work that was not applied",
+            )));
         };
         Ok(match T::verify(&self.desired, &self.work, applied, &context)? {
-            Verification::Converged(observed) => lifecycle::Verification::Converged(text(observed.as_ref())?),
-            Verification::NotConverged(changes) => lifecycle::Verification::NotConverged(sorted(changes)),
+            Verification::Converged(observed) => {
+                lifecycle::Verification::Converged(text(observed.as_ref())?)
+            }
+            Verification::NotConverged(changes) => {
+                lifecycle::Verification::NotConverged(sorted(changes))
+            }
         })
     }
 }

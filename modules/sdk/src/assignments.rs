@@ -15,7 +15,8 @@ const SSH_ALIASES: [(&str, &str); 6] = [
 /// Syntax of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
-    /// `name = value` in `[sections]`. A value continues after a backslash, or in lines that are indented further.
+    /// `name = value` in `[sections]`. A value continues after a backslash, or in lines that are
+    /// indented further.
     Ini,
     /// Option files of MySQL and MariaDB. `-` and `_` are the same in a name.
     MySql,
@@ -85,7 +86,10 @@ impl Dialect {
         match self {
             Self::Ssh => {
                 let name = name.to_ascii_lowercase();
-                SSH_ALIASES.iter().find(|(old, _)| *old == name).map_or(name, |(_, new)| (*new).to_owned())
+                SSH_ALIASES
+                    .iter()
+                    .find(|(old, _)| *old == name)
+                    .map_or(name, |(_, new)| (*new).to_owned())
             }
             Self::MySql => name.replace('_', "-"),
             Self::Space => name.to_ascii_lowercase(),
@@ -96,11 +100,16 @@ impl Dialect {
     /// Returns the same text for all sections whose values replace each other.
     pub fn scope(self, section: &str) -> String {
         match self {
-            Self::Php if !section.starts_with("PATH=") && !section.starts_with("HOST=") => String::new(),
+            Self::Php if !section.starts_with("PATH=") && !section.starts_with("HOST=") => {
+                String::new()
+            }
             Self::MySql => section.to_ascii_lowercase(),
             Self::Ssh => {
-                let (keyword, criteria) = section.split_once(char::is_whitespace).unwrap_or((section, ""));
-                criteria.split_whitespace().fold(keyword.to_ascii_lowercase(), |scope, word| format!("{scope} {word}"))
+                let (keyword, criteria) =
+                    section.split_once(char::is_whitespace).unwrap_or((section, ""));
+                criteria
+                    .split_whitespace()
+                    .fold(keyword.to_ascii_lowercase(), |scope, word| format!("{scope} {word}"))
             }
             _ => section.trim().to_owned(),
         }
@@ -110,11 +119,17 @@ impl Dialect {
     pub fn unquoted(self, value: &str) -> String {
         let within = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
         match (self, within('\''), within('"')) {
-            (Self::Shell | Self::MySql | Self::Php | Self::PhpFpm, Some(text), _) => text.to_owned(),
+            (Self::Shell | Self::MySql | Self::Php | Self::PhpFpm, Some(text), _) => {
+                text.to_owned()
+            }
             (Self::Shell | Self::MySql | Self::Php | Self::PhpFpm, _, Some(text)) => {
                 let (mut plain, mut characters) = (String::new(), text.chars().peekable());
                 while let Some(c) = characters.next() {
-                    plain.push(characters.next_if(|next| c == '\\' && "\"\\$`".contains(*next)).unwrap_or(c));
+                    plain.push(
+                        characters
+                            .next_if(|next| c == '\\' && "\"\\$`".contains(*next))
+                            .unwrap_or(c),
+                    );
                 }
                 plain
             }
@@ -130,7 +145,8 @@ impl Dialect {
                 parsed.sections.push((index, section.to_owned()));
             } else if let Some(assignment) = self.assignment(lines, index) {
                 index = assignment.lines.end - 1;
-                let section = parsed.sections.last().map(|(_, name)| name.clone()).unwrap_or_default();
+                let section =
+                    parsed.sections.last().map(|(_, name)| name.clone()).unwrap_or_default();
                 parsed.assignments.push(Assignment { section, ..assignment });
             }
             index += 1;
@@ -143,7 +159,10 @@ impl Dialect {
             Self::Shell | Self::Space => None,
             Self::Ssh => {
                 let keyword = line.split(|c: char| c.is_whitespace() || c == '=').next()?;
-                ["match", "host"].iter().any(|known| keyword.eq_ignore_ascii_case(known)).then_some(line)
+                ["match", "host"]
+                    .iter()
+                    .any(|known| keyword.eq_ignore_ascii_case(known))
+                    .then_some(line)
             }
             _ => {
                 let inner = line.strip_prefix('[')?;
@@ -156,22 +175,26 @@ impl Dialect {
     /// Returns the name in a line, and the offset of its value if it has one.
     fn name(self, line: &str) -> Option<(&str, Option<usize>)> {
         let text = line.trim_start();
-        let text = text.strip_prefix("export ").filter(|_| self == Self::Shell).map_or(text, str::trim_start);
+        let text = text
+            .strip_prefix("export ")
+            .filter(|_| self == Self::Shell)
+            .map_or(text, str::trim_start);
         if is_comment(text) || text.starts_with(['[', '!']) {
             return None;
         }
         let offset = |rest: &str| Some(line.len() - rest.len());
         if self.is_spaced() {
-            let (name, rest) = text.split_at(text.find(|c: char| c.is_whitespace() || c == '=').unwrap_or(text.len()));
+            let (name, rest) = text
+                .split_at(text.find(|c: char| c.is_whitespace() || c == '=').unwrap_or(text.len()));
             let value = rest.trim_start().strip_prefix('=').unwrap_or(rest).trim_start();
             return Some((name, offset(value).filter(|_| !value.is_empty())));
         }
         let code = &text[..self.comment_in(text)];
         let separator = code.find('=').or_else(|| code.find(':').filter(|_| self == Self::Ini));
         match (self, separator) {
-            (Self::Shell, at) => {
-                at.filter(|at| crate::processes::is_variable_name(&text[..*at])).map(|at| (&text[..at], offset(&text[at + 1..])))
-            }
+            (Self::Shell, at) => at
+                .filter(|at| crate::processes::is_variable_name(&text[..*at]))
+                .map(|at| (&text[..at], offset(&text[at + 1..]))),
             (_, Some(at)) => Some((text[..at].trim_end(), offset(text[at + 1..].trim_start()))),
             (_, None) => Some((code.trim_end(), None)),
         }
@@ -210,7 +233,8 @@ impl Dialect {
         let last_line = (text.len() - lines[end - 1].len()).max(start);
         let value_end = match self {
             Self::Shell => {
-                let word_end = text.len() - lines[end - 1].len() + shell_word(&lines[first..], start).1;
+                let word_end =
+                    text.len() - lines[end - 1].len() + shell_word(&lines[first..], start).1;
                 // Files that no shell reads have spaces without quotes.
                 if is_comment(&text[word_end..]) || text[word_end..].trim_start().starts_with('&') {
                     word_end
@@ -220,7 +244,12 @@ impl Dialect {
             }
             _ if offset.is_none() => start,
             // `name = ; comment` has no value, but `colour=#fff` has one.
-            _ if text[..start].ends_with([' ', '\t']) && self != Self::Systemd && text[start..].starts_with("; ") => start,
+            _ if text[..start].ends_with([' ', '\t'])
+                && self != Self::Systemd
+                && text[start..].starts_with("; ") =>
+            {
+                start
+            }
             _ => last_line + self.comment_in(&text[last_line..]),
         };
         let value = text[start..value_end].trim_end();
@@ -235,7 +264,8 @@ impl Dialect {
         })
     }
 
-    /// Returns the index after the last line of a value that starts at `offset`, and true if that is ambiguous.
+    /// Returns the index after the last line of a value that starts at `offset`, and true if that
+    /// is ambiguous.
     fn continued(self, lines: &[String], first: usize, offset: usize) -> (usize, bool) {
         let indentation = |line: &str| line.len() - line.trim_start().len();
         let is_plain = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "_-. ".contains(c));
@@ -249,7 +279,8 @@ impl Dialect {
             if line.trim().is_empty() || !(is_escaped || is_indented) {
                 break;
             }
-            let is_own_value = self.header(line.trim()).is_some() || line.split_once('=').is_some_and(|(name, _)| is_plain(name));
+            let is_own_value = self.header(line.trim()).is_some()
+                || line.split_once('=').is_some_and(|(name, _)| is_plain(name));
             if !is_escaped && is_own_value && last == first && offset < lines[first].len() {
                 return (first + 1, true);
             }
@@ -264,7 +295,8 @@ fn is_comment(text: &str) -> bool {
     text.trim_start().chars().next().is_none_or(|first| matches!(first, '#' | ';'))
 }
 
-/// Returns the line and offset at which the word of a shell ends that starts at `start` in the first line.
+/// Returns the line and offset at which the word of a shell ends that starts at `start` in the
+/// first line.
 fn shell_word(lines: &[String], mut start: usize) -> (usize, usize) {
     let (mut quote, mut depth) = (None, 0_usize);
     for (index, line) in lines.iter().enumerate() {

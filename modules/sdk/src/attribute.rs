@@ -65,10 +65,16 @@ impl Type {
             Self::Number => value.is_number(),
             Self::Boolean => value.is_boolean(),
             Self::Resource => value.as_str().is_some_and(|text| text.split_once('.').is_some()),
-            Self::List(item) => value.as_array().is_some_and(|items| items.iter().all(|value| item.accepts(value))),
-            Self::Map(item) => value.as_object().is_some_and(|fields| fields.values().all(|value| item.accepts(value))),
+            Self::List(item) => {
+                value.as_array().is_some_and(|items| items.iter().all(|value| item.accepts(value)))
+            }
+            Self::Map(item) => value
+                .as_object()
+                .is_some_and(|fields| fields.values().all(|value| item.accepts(value))),
             Self::Union(types) => types.iter().any(|kind| kind.accepts(value)),
-            Self::Enum(words) => value.as_str().is_some_and(|text| words.iter().any(|word| word == text)),
+            Self::Enum(words) => {
+                value.as_str().is_some_and(|text| words.iter().any(|word| word == text))
+            }
         }
     }
 
@@ -82,7 +88,9 @@ impl Type {
             Self::Resource => json!("resource"),
             Self::List(item) => json!({ "list": item.json() }),
             Self::Map(item) => json!({ "map": item.json() }),
-            Self::Union(types) => json!({ "union": types.iter().map(Self::json).collect::<Vec<_>>() }),
+            Self::Union(types) => {
+                json!({ "union": types.iter().map(Self::json).collect::<Vec<_>>() })
+            }
             Self::Enum(words) => json!({ "enum": words }),
             Self::Text { pattern, is } => json!({ "text": { "pattern": pattern, "is": is } }),
         }
@@ -141,7 +149,8 @@ impl Attribute {
     /// Creates the attribute `ensure`, with the words and the default of `E`.
     pub fn ensure<E: Ensure>() -> Self {
         let Vocabulary { words, aliases, default, nullable } = E::VOCABULARY;
-        let all = words.iter().map(|(_, word, _)| *word).chain(aliases.iter().map(|(alias, _)| *alias));
+        let all =
+            words.iter().map(|(_, word, _)| *word).chain(aliases.iter().map(|(alias, _)| *alias));
         let mut attribute = Self::new("ensure", Type::Enum(all.map(str::to_owned).collect()));
         attribute.default = default.map(|word| json!(word.as_str()));
         if nullable { attribute.nullable() } else { attribute }
@@ -306,13 +315,25 @@ mod tests {
 
     #[test]
     fn descriptors_convert_to_canonical_json() {
-        let kind = Type::Map(Box::new(Type::List(Box::new(Type::Union(vec![Type::String, Type::Enum(vec!["a".into()])])))));
-        let attribute =
-            Attribute::new("limits", kind).alias("limit").nullable().exported().default_value(json!({"b": 1, "a": []}));
+        let kind = Type::Map(Box::new(Type::List(Box::new(Type::Union(vec![
+            Type::String,
+            Type::Enum(vec!["a".into()]),
+        ])))));
+        let attribute = Attribute::new("limits", kind)
+            .alias("limit")
+            .nullable()
+            .exported()
+            .default_value(json!({"b": 1, "a": []}));
         let wit = wit::Attribute::from(attribute.doc("Limits."));
         assert_eq!(wit.type_json, r#"{"map":{"list":{"union":["string",{"enum":["a"]}]}}}"#);
         assert_eq!(wit.default_json.as_deref(), Some(r#"{"a":[],"b":1}"#));
-        assert_eq!(wit.attribute_flags, wit::AttributeFlags::NULLABLE | wit::AttributeFlags::EXPORTED);
-        assert_eq!((wit.name.as_str(), wit.aliases, wit.doc.as_str()), ("limits", vec!["limit".to_owned()], "Limits."));
+        assert_eq!(
+            wit.attribute_flags,
+            wit::AttributeFlags::NULLABLE | wit::AttributeFlags::EXPORTED
+        );
+        assert_eq!(
+            (wit.name.as_str(), wit.aliases, wit.doc.as_str()),
+            ("limits", vec!["limit".to_owned()], "Limits.")
+        );
     }
 }

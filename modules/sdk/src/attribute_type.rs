@@ -56,7 +56,11 @@ pub trait AttributeType: Sized {
 
 /// Returns the error for a `value` that is not a `T`, because it is sensitive or has another type.
 pub fn refusal<T: AttributeType>(attribute: &str, value: &Value) -> Diagnostic {
-    if secret_slot(value).is_some() && !T::is_sensitive() { may_not_be_sensitive(attribute) } else { another_type(attribute) }
+    if secret_slot(value).is_some() && !T::is_sensitive() {
+        may_not_be_sensitive(attribute)
+    } else {
+        another_type(attribute)
+    }
 }
 
 pub(crate) fn may_not_be_sensitive(attribute: &str) -> Diagnostic {
@@ -119,7 +123,8 @@ macro_rules! whole_numbers {
 whole_numbers!(i8, i16, i32, i64, u8, u16, u32, u64);
 
 fn out_of_range(attribute: &str, least: &str, most: &str) -> Diagnostic {
-    Diagnostic::at(attribute, format!("`{attribute}` is out of range")).hint(format!("use a whole number from {least} to {most}"))
+    Diagnostic::at(attribute, format!("`{attribute}` is out of range"))
+        .hint(format!("use a whole number from {least} to {most}"))
 }
 
 impl AttributeType for Value {
@@ -138,7 +143,10 @@ impl AttributeType for ResourceId {
     }
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
-        value.as_str().and_then(|text| text.parse().ok()).ok_or_else(|| refusal::<Self>(attribute, &value))
+        value
+            .as_str()
+            .and_then(|text| text.parse().ok())
+            .ok_or_else(|| refusal::<Self>(attribute, &value))
     }
 }
 
@@ -153,7 +161,9 @@ impl<T: AttributeType> AttributeType for Vec<T> {
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
         match value {
-            Value::Array(items) => items.into_iter().map(|item| T::from_value(attribute, item)).collect(),
+            Value::Array(items) => {
+                items.into_iter().map(|item| T::from_value(attribute, item)).collect()
+            }
             other => Err(refusal::<String>(attribute, &other)),
         }
     }
@@ -170,9 +180,10 @@ impl<T: AttributeType> AttributeType for BTreeMap<String, T> {
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
         match value {
-            Value::Object(fields) if secret_slot_of(&fields).is_none() => {
-                fields.into_iter().map(|(name, item)| Ok((name, T::from_value(attribute, item)?))).collect()
-            }
+            Value::Object(fields) if secret_slot_of(&fields).is_none() => fields
+                .into_iter()
+                .map(|(name, item)| Ok((name, T::from_value(attribute, item)?)))
+                .collect(),
             other => Err(refusal::<String>(attribute, &other)),
         }
     }
@@ -235,10 +246,15 @@ mod tests {
         assert_eq!(type_of::<bool>(), r#""boolean""#);
         assert_eq!(type_of::<Value>(), r#""any""#);
         assert_eq!(type_of::<ResourceId>(), r#""resource""#);
-        assert_eq!(type_of::<Vec<BTreeMap<String, Sensitive<String>>>>(), r#"{"list":{"map":"string"}}"#);
+        assert_eq!(
+            type_of::<Vec<BTreeMap<String, Sensitive<String>>>>(),
+            r#"{"list":{"map":"string"}}"#
+        );
         assert_eq!(type_of::<Protocol>(), r#"{"enum":["tcp","udp-lite"]}"#);
         assert_eq!(type_of::<Account>(), r#"{"union":["string","integer"]}"#);
-        assert!(<Vec<BTreeMap<String, Sensitive<String>>>>::is_sensitive() && !Account::is_sensitive());
+        assert!(
+            <Vec<BTreeMap<String, Sensitive<String>>>>::is_sensitive() && !Account::is_sensitive()
+        );
     }
 
     #[test]
@@ -265,7 +281,10 @@ mod tests {
     fn sensitive_value_needs_sensitive_type() {
         let slot = || json!({"$secret": "s"});
         assert_eq!(read::<Sensitive<String>>(slot()), Ok(Sensitive::Slot("s".into())));
-        assert_eq!(read::<Vec<Sensitive<String>>>(json!([slot(), "x"])).map(|list| list.len()), Ok(2));
+        assert_eq!(
+            read::<Vec<Sensitive<String>>>(json!([slot(), "x"])).map(|list| list.len()),
+            Ok(2)
+        );
         assert_eq!(read::<Value>(slot()), Ok(slot()));
         let error = Err("`a` cannot be sensitive".to_owned());
         assert_eq!(read::<String>(slot()).map(|_| ()), error);

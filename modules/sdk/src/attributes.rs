@@ -4,7 +4,10 @@ use serde::Serialize;
 use serde_json::Value;
 
 pub use crate::attribute_type::refusal;
-use crate::{Attribute, AttributeType, Block, DefinitionError, DefinitionResult, Diagnostic, EnsureVocabulary, Parameters};
+use crate::{
+    Attribute, AttributeType, Block, DefinitionError, DefinitionResult, Diagnostic,
+    EnsureVocabulary, Parameters,
+};
 
 /// The attributes and child blocks of a resource type, or the attributes of a child block.
 ///
@@ -111,9 +114,14 @@ pub fn required<T: AttributeType>(parameters: &Parameters<'_>, name: &str) -> De
 }
 
 /// Returns the value of an attribute, or `None` if it is omitted or null.
-pub fn optional<T: AttributeType>(parameters: &Parameters<'_>, name: &str) -> DefinitionResult<Option<T>> {
+pub fn optional<T: AttributeType>(
+    parameters: &Parameters<'_>,
+    name: &str,
+) -> DefinitionResult<Option<T>> {
     match parameters.value(name)?.filter(|value| !value.is_null()) {
-        Some(value) => Ok(Some(T::from_value(name, value).map_err(|diagnostic| parameters.placed(diagnostic))?)),
+        Some(value) => Ok(Some(
+            T::from_value(name, value).map_err(|diagnostic| parameters.placed(diagnostic))?,
+        )),
         None => Ok(None),
     }
 }
@@ -127,13 +135,17 @@ pub fn or_default<T: AttributeType, V: Into<Value>>(
     if let Some(value) = optional(parameters, name)? {
         return Ok(value);
     }
-    let wrong = |_: Diagnostic| DefinitionError::Other(format!("the default of `{name}` has the wrong type"));
+    let wrong = |_: Diagnostic| {
+        DefinitionError::Other(format!("the default of `{name}` has the wrong type"))
+    };
     T::from_value(name, default().into()).map_err(wrong)
 }
 
 /// Converts a value to JSON for other resources.
 pub fn exported<T: Serialize>(value: &T) -> DefinitionResult<Value> {
-    serde_json::to_value(value).map_err(|_| DefinitionError::Other("an exported attribute cannot be converted to JSON".into()))
+    serde_json::to_value(value).map_err(|_| {
+        DefinitionError::Other("an exported attribute cannot be converted to JSON".into())
+    })
 }
 
 /// Returns the error for an attribute that other resources cannot read.

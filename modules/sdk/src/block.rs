@@ -33,7 +33,13 @@ impl Block {
     }
 
     fn new(name: &str, kind: BlockKind) -> Self {
-        Self { name: name.into(), kind, required: false, attributes: Vec::new(), doc: String::new() }
+        Self {
+            name: name.into(),
+            kind,
+            required: false,
+            attributes: Vec::new(),
+            doc: String::new(),
+        }
     }
 
     /// Requires at least one such block.
@@ -90,6 +96,12 @@ impl Block {
 impl From<Block> for wit::Block {
     fn from(block: Block) -> Self {
         let Block { name, kind, required, attributes, doc } = block;
-        Self { name, kind, required, attributes: attributes.into_iter().map(Into::into).collect(), doc }
+        Self {
+            name,
+            kind,
+            required,
+            attributes: attributes.into_iter().map(Into::into).collect(),
+            doc,
+        }
     }
 }

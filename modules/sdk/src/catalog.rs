@@ -3,7 +3,8 @@
 //! A [`CatalogSource`] provides the resources: the host in a component, a list in tests.
 
 use crate::{
-    CatalogView, Claim, Definition, DefinitionResult, Diagnostic, Edge, EdgeReason, Effect, Peer, ResourceId, TextFile, json,
+    CatalogView, Claim, Definition, DefinitionResult, Diagnostic, Edge, EdgeReason, Effect, Peer,
+    ResourceId, TextFile, json,
 };
 
 /// Source of the other resources.
@@ -97,16 +98,20 @@ impl<'a> Catalog<'a> {
         self.source.within(path.as_ref())
     }
 
-    /// Returns the orders of a resource that fills a directory: after those that change a directory above it,
-    /// and before those that change something in it.
+    /// Returns the orders of a resource that fills a directory: after those that change a directory
+    /// above it, and before those that change something in it.
     pub fn edges_of_directory(&self, id: &ResourceId) -> Vec<Edge> {
         let paths = self.find(id).map(|own| own.affected_paths).unwrap_or_default();
         let within = paths.iter().flat_map(|path| {
             let beneath = [path.as_slice(), b"/"].concat();
-            let is_beneath = move |peer: &Peer| peer.affected_paths.iter().any(|path| path.starts_with(&beneath));
+            let is_beneath = move |peer: &Peer| {
+                peer.affected_paths.iter().any(|path| path.starts_with(&beneath))
+            };
             self.within(path).into_iter().filter(is_beneath)
         });
-        let before = within.map(|peer| Edge::after(&peer.id, id, "a directory is applied before other files in it"));
+        let before = within.map(|peer| {
+            Edge::after(&peer.id, id, "a directory is applied before other files in it")
+        });
         TextFile::edges(id, self).into_iter().chain(before).collect()
     }
 }
@@ -137,8 +142,10 @@ impl<D: Definition> TypedPeer<D> {
         if id.type_name != D::TYPE {
             return Err(Diagnostic::new(format!("`{id}` is not of the type `{}`", D::TYPE)).into());
         }
-        let unreadable = |error| Diagnostic::new(format!("invalid desired state of `{id}`: {error}"));
-        let desired = desired.as_deref().map(json::parse_canonical).transpose().map_err(unreadable)?;
+        let unreadable =
+            |error| Diagnostic::new(format!("invalid desired state of `{id}`: {error}"));
+        let desired =
+            desired.as_deref().map(json::parse_canonical).transpose().map_err(unreadable)?;
         Ok(Self { id, desired, claims, effects, affected_paths })
     }
 }
@@ -146,21 +153,45 @@ impl<D: Definition> TypedPeer<D> {
 impl Edge {
     /// Creates an order: `dependent` is applied after `prerequisite`. `reason` explains it to the
     /// reader, without values: "the directory must exist first".
-    pub fn after(dependent: &ResourceId, prerequisite: &ResourceId, reason: impl Into<String>) -> Self {
+    pub fn after(
+        dependent: &ResourceId,
+        prerequisite: &ResourceId,
+        reason: impl Into<String>,
+    ) -> Self {
         let reason = EdgeReason::Order(reason.into());
-        Self { prerequisite: prerequisite.clone(), dependent: dependent.clone(), reason, way_out: None }
+        Self {
+            prerequisite: prerequisite.clone(),
+            dependent: dependent.clone(),
+            reason,
+            way_out: None,
+        }
     }
 
     /// Creates an order in which `dependent` needs the shared action `key` once `prerequisite` has
     /// changed. The dependent's `validate` must list the key as a prerequisite.
-    pub fn action(dependent: &ResourceId, prerequisite: &ResourceId, key: impl Into<String>) -> Self {
+    pub fn action(
+        dependent: &ResourceId,
+        prerequisite: &ResourceId,
+        key: impl Into<String>,
+    ) -> Self {
         let reason = EdgeReason::Action(key.into());
-        Self { prerequisite: prerequisite.clone(), dependent: dependent.clone(), reason, way_out: None }
+        Self {
+            prerequisite: prerequisite.clone(),
+            dependent: dependent.clone(),
+            reason,
+            way_out: None,
+        }
     }
 
-    /// Creates an order in which `dependent` is refreshed once `prerequisite` has changed, as with `subscribe`.
+    /// Creates an order in which `dependent` is refreshed once `prerequisite` has changed, as with
+    /// `subscribe`.
     pub fn refresh(dependent: &ResourceId, prerequisite: &ResourceId) -> Self {
-        Self { prerequisite: prerequisite.clone(), dependent: dependent.clone(), reason: EdgeReason::Refresh, way_out: None }
+        Self {
+            prerequisite: prerequisite.clone(),
+            dependent: dependent.clone(),
+            reason: EdgeReason::Refresh,
+            way_out: None,
+        }
     }
 
     /// Adds advice for avoiding this order in a manifest. The host shows it when orders form a

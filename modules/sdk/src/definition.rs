@@ -11,9 +11,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::{
-    AssetRef, AssetRequest, AssetSource, Attribute, Attributes, Block, Capability, Catalog, DefinitionError, Digest, Edge,
-    Effect, EnsureVocabulary, Footprint, Mode, Output, Parameters, Principal, Program, RecordedState, ResourceId, Rules,
-    Semantics, TestedState, json,
+    AssetRef, AssetRequest, AssetSource, Attribute, Attributes, Block, Capability, Catalog,
+    DefinitionError, Digest, Edge, Effect, EnsureVocabulary, Footprint, Mode, Output, Parameters,
+    Principal, Program, RecordedState, ResourceId, Rules, Semantics, TestedState, json,
 };
 
 /// Result of a definition function. Use `?` or `.into()` to convert a
@@ -135,7 +135,11 @@ pub trait Definition: 'static {
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Self::Desired>>;
 
     /// Inserts the name of one asset that `compile` requested into the desired state.
-    fn assign_asset(_desired: &mut Self::Desired, slot: &str, _asset: AssetRef) -> DefinitionResult<()> {
+    fn assign_asset(
+        _desired: &mut Self::Desired,
+        slot: &str,
+        _asset: AssetRef,
+    ) -> DefinitionResult<()> {
         Err(unsupported(format!("`{}` requests no assets, so it has no slot `{slot}`", Self::TYPE)))
     }
 
@@ -157,14 +161,21 @@ pub trait Definition: 'static {
 
     /// Returns the orders that follow from this resource and its peers. `desired` is `None` while
     /// the state waits for the node. Empty by default.
-    fn relationships(_id: &ResourceId, _desired: Option<&Self::Desired>, _catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        _id: &ResourceId,
+        _desired: Option<&Self::Desired>,
+        _catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         Ok(Vec::new())
     }
 
     /// Converts state that was recorded under an older schema version to the current version.
     /// Unsupported by default.
     fn migrate(from_version: u32, _recorded: RecordedState) -> DefinitionResult<RecordedState> {
-        Err(unsupported(format!("`{}` cannot migrate state from schema version {from_version}", Self::TYPE)))
+        Err(unsupported(format!(
+            "`{}` cannot migrate state from schema version {from_version}",
+            Self::TYPE
+        )))
     }
 }
 
@@ -203,30 +214,30 @@ impl Effect {
         Self::path(path, &["read", "write"])
     }
 
-    /// Allows changing a part of the file at an absolute path. Other resources can change other parts
-    /// of it. `part` is any text that names the part.
+    /// Allows changing a part of the file at an absolute path. Other resources can change other
+    /// parts of it. `part` is any text that names the part.
     pub fn edit_path(path: impl Into<Vec<u8>>, part: &str) -> Self {
         let part = match part.len() {
             0..=MAX_PART => part.to_owned(),
             // FNV-1a distinguishes long texts that start in the same way.
             _ => {
-                let hash = part
-                    .bytes()
-                    .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
+                let hash = part.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+                    (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+                });
                 format!("{}… {hash:016x}", &part[..part.floor_char_boundary(MAX_PART - 20)])
             }
         };
         Self { qualifier: Some(part), ..Self::write_path(path) }
     }
 
-    /// Allows changing everything beneath a directory. Other resources of the manifest can still manage
-    /// single objects there, which the type must leave to them.
+    /// Allows changing everything beneath a directory. Other resources of the manifest can still
+    /// manage single objects there, which the type must leave to them.
     pub fn fill_directory(path: &str) -> Self {
         Self { qualifier: Some("rest".to_owned()), ..Self::write_path(format!("{path}/**")) }
     }
 
-    /// Creates an effect on a directory that the resource creates if it is missing. Other resources of the manifest can set
-    /// its owner and mode, and fill it too.
+    /// Creates an effect on a directory that the resource creates if it is missing. Other resources
+    /// of the manifest can set its owner and mode, and fill it too.
     pub fn need_directory(path: &str) -> Self {
         Self { qualifier: Some("directory".to_owned()), ..Self::write_path(path) }
     }
@@ -261,8 +272,9 @@ impl Effect {
         Self::on("user", name, actions)
     }
 
-    /// Extends the effects in `/home/NAME` to the real home of that user, once `accounts::read_user` has returned it.
-    /// The policy must grant those paths too. The type claims them in its inspection.
+    /// Extends the effects in `/home/NAME` to the real home of that user, once
+    /// `accounts::read_user` has returned it. The policy must grant those paths too. The type
+    /// claims them in its inspection.
     pub fn home(name: &str) -> Self {
         Self { qualifier: Some("home".into()), ..Self::user(name, &["read"]) }
     }
@@ -273,7 +285,8 @@ impl Effect {
         Self::on("group", name, actions)
     }
 
-    /// Allows reading and setting the kernel parameter with this name, such as `net.ipv4.ip_forward`.
+    /// Allows reading and setting the kernel parameter with this name, such as
+    /// `net.ipv4.ip_forward`.
     pub fn parameter(name: &str) -> Self {
         Self::on("parameter", name, &["read", "write"])
     }
@@ -321,12 +334,18 @@ impl Semantics {
         self
     }
 
-    /// Adds the flags of `files` that a policy needs for files with this owner, group and mode: `files.chown` and
-    /// `files.setuid`. A suggested policy then sets them.
+    /// Adds the flags of `files` that a policy needs for files with this owner, group and mode:
+    /// `files.chown` and `files.setuid`. A suggested policy then sets them.
     #[must_use]
-    pub fn file_attributes(self, owner: Option<&Principal>, group: Option<&Principal>, mode: Option<Mode>) -> Self {
-        let is_root =
-            |principal: &Principal| matches!(principal, Principal::Id(0)) || *principal == Principal::Name("root".into());
+    pub fn file_attributes(
+        self,
+        owner: Option<&Principal>,
+        group: Option<&Principal>,
+        mode: Option<Mode>,
+    ) -> Self {
+        let is_root = |principal: &Principal| {
+            matches!(principal, Principal::Id(0)) || *principal == Principal::Name("root".into())
+        };
         let chown = (!owner.into_iter().chain(group).all(is_root)).then_some("files.chown");
         let setuid = mode.is_some_and(|mode| mode.bits() > 0o777).then_some("files.setuid");
         chown.into_iter().chain(setuid).fold(self, Self::capability)
@@ -355,7 +374,11 @@ impl Semantics {
 
     /// Returns the claims, effects and affected paths as a footprint.
     pub fn footprint(&self) -> Footprint {
-        Footprint { claims: self.claims.clone(), effects: self.effects.clone(), affected_paths: self.affected_paths.clone() }
+        Footprint {
+            claims: self.claims.clone(),
+            effects: self.effects.clone(),
+            affected_paths: self.affected_paths.clone(),
+        }
     }
 }
 
@@ -383,6 +406,11 @@ impl Capability {
     /// Requests permission for `action` on the host interface `interface`, for the objects in
     /// `scope`. `reason` explains the request to the administrator of the node.
     pub fn new(interface: &str, action: &str, scope: &str, reason: &str) -> Self {
-        Self { interface_name: interface.into(), action: action.into(), scope: scope.into(), reason: reason.into() }
+        Self {
+            interface_name: interface.into(),
+            action: action.into(),
+            scope: scope.into(),
+            reason: reason.into(),
+        }
     }
 }

@@ -81,14 +81,18 @@ pub trait Ensure: Copy + PartialEq + 'static {
             Some(word) => Some(Self::parse(&word).ok_or_else(|| unknown_word::<Self>(parameters))?),
         };
         match accepted.map(Self::normalize) {
-            Some(value) if !value.is_canonical() => Err(DefinitionError::Other(NOT_CANONICAL.into())),
+            Some(value) if !value.is_canonical() => {
+                Err(DefinitionError::Other(NOT_CANONICAL.into()))
+            }
             value => Ok(value),
         }
     }
 
     /// Returns the canonical value, for types that require one.
     fn required(parameters: &Parameters) -> DefinitionResult<Self> {
-        Self::resolve(parameters)?.ok_or_else(|| parameters.at("ensure", "`ensure` is missing").hint(expected::<Self>()).into())
+        Self::resolve(parameters)?.ok_or_else(|| {
+            parameters.at("ensure", "`ensure` is missing").hint(expected::<Self>()).into()
+        })
     }
 
     /// Returns the canonical word for other resources. Fails if `ensure` is unmanaged, because only
@@ -108,11 +112,18 @@ pub trait Ensure: Copy + PartialEq + 'static {
     fn vocabulary() -> EnsureVocabulary {
         let Vocabulary { words, aliases, default, nullable: _ } = Self::VOCABULARY;
         let canonical = words.iter().filter(|(value, ..)| value.is_canonical());
-        let normalized = words.iter().filter(|(value, ..)| !value.is_canonical()).map(|(value, word, _)| (*word, *value));
+        let normalized = words
+            .iter()
+            .filter(|(value, ..)| !value.is_canonical())
+            .map(|(value, word, _)| (*word, *value));
         let others = normalized.chain(aliases.iter().copied());
         EnsureVocabulary {
-            values: canonical.map(|(_, word, doc)| ((*word).to_owned(), (*doc).to_owned())).collect(),
-            aliases: others.map(|(word, value)| (word.to_owned(), value.normalize().as_str().to_owned())).collect(),
+            values: canonical
+                .map(|(_, word, doc)| ((*word).to_owned(), (*doc).to_owned()))
+                .collect(),
+            aliases: others
+                .map(|(word, value)| (word.to_owned(), value.normalize().as_str().to_owned()))
+                .collect(),
             default_value: default.map(|value| value.normalize().as_str().to_owned()),
         }
     }

@@ -7,8 +7,8 @@ use crate::{AttributeType, Diagnostic, Type, Value};
 /// Maximum length of a name, in bytes.
 const MAX_BYTES: usize = 100;
 
-/// Name without extension: 1 to 100 letters, digits, `_` and `-`, starting with a letter or digit. Many
-/// programs ignore files with other names.
+/// Name without extension: 1 to 100 letters, digits, `_` and `-`, starting with a letter or digit.
+/// Many programs ignore files with other names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct FileName(pub String);

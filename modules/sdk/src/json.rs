@@ -49,16 +49,21 @@ pub fn value<T: Serialize + ?Sized>(value: &T) -> Result<Value, JsonError> {
 pub fn canonical<T: Serialize + ?Sized>(object: &T) -> Result<String, JsonError> {
     let value = value(object)?;
     // `serde_jcs` takes several times as long.
-    let text = if is_plain(&value) { serde_json::to_string(&value) } else { serde_jcs::to_string(&value) };
+    let text =
+        if is_plain(&value) { serde_json::to_string(&value) } else { serde_jcs::to_string(&value) };
     text.map_err(JsonError::Write)
 }
 
-/// Returns true if `serde_json` writes the canonical form: numbers are integers, and keys are sorted ASCII.
+/// Returns true if `serde_json` writes the canonical form: numbers are integers, and keys are
+/// sorted ASCII.
 fn is_plain(value: &Value) -> bool {
     match value {
         Value::Number(number) => !number.is_f64(),
         Value::Array(items) => items.iter().all(is_plain),
-        Value::Object(fields) => fields.keys().is_sorted() && fields.iter().all(|(key, value)| key.is_ascii() && is_plain(value)),
+        Value::Object(fields) => {
+            fields.keys().is_sorted()
+                && fields.iter().all(|(key, value)| key.is_ascii() && is_plain(value))
+        }
         Value::Null | Value::Bool(_) | Value::String(_) => true,
     }
 }
@@ -81,7 +86,11 @@ fn check_integers(value: &Value) -> Result<(), JsonError> {
     match value {
         Value::Number(number) => {
             let magnitude = number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs));
-            if magnitude.is_some_and(|magnitude| magnitude > MAX_INTEGER) { Err(JsonError::Integer) } else { Ok(()) }
+            if magnitude.is_some_and(|magnitude| magnitude > MAX_INTEGER) {
+                Err(JsonError::Integer)
+            } else {
+                Ok(())
+            }
         }
         Value::Array(items) => items.iter().try_for_each(check_integers),
         Value::Object(fields) => fields.values().try_for_each(check_integers),
@@ -109,7 +118,10 @@ mod tests {
     fn canonical_writes_rfc_8785() {
         // Keys are sorted by UTF-16 units, so U+10000 comes before U+FFFD.
         let value = json!({"b": 1.0, "a": "\u{7}é\"", "\u{fffd}": [], "\u{10000}": null});
-        assert_eq!(canonical(&value).unwrap(), "{\"a\":\"\\u0007é\\\"\",\"b\":1,\"\u{10000}\":null,\"\u{fffd}\":[]}");
+        assert_eq!(
+            canonical(&value).unwrap(),
+            "{\"a\":\"\\u0007é\\\"\",\"b\":1,\"\u{10000}\":null,\"\u{fffd}\":[]}"
+        );
     }
 
     #[test]
@@ -125,10 +137,18 @@ mod tests {
     fn parse_canonical_rejects_other_forms() {
         let read = parse_canonical::<Pair>;
         assert_eq!(read(r#"{"a":"x","b":1}"#).unwrap(), Pair { a: Some("x".into()), b: 1 });
-        for other in [r#"{"b":1,"a":"x"}"#, r#"{ "b":1}"#, r#"{"a":null,"b":1}"#, "{\"b\":1}\n", r#"{"a":"\u0078","b":1}"#] {
+        for other in [
+            r#"{"b":1,"a":"x"}"#,
+            r#"{ "b":1}"#,
+            r#"{"a":null,"b":1}"#,
+            "{\"b\":1}\n",
+            r#"{"a":"\u0078","b":1}"#,
+        ] {
             assert!(matches!(read(other), Err(JsonError::NotCanonical)), "{other}");
         }
-        for wrong in [r#"{"b":1,"c":2}"#, r#"{"a":"x"}"#, r#"{"b":1,"b":1}"#, r#"{"b":"1"}"#, "", "[1]"] {
+        for wrong in
+            [r#"{"b":1,"c":2}"#, r#"{"a":"x"}"#, r#"{"b":1,"b":1}"#, r#"{"b":"1"}"#, "", "[1]"]
+        {
             assert!(matches!(read(wrong), Err(JsonError::Read(_))), "{wrong}");
         }
     }
@@ -136,7 +156,10 @@ mod tests {
     #[test]
     fn errors_do_not_quote_values() {
         let error = parse_canonical::<Pair>(r#"{"b":"hunter2"}"#).unwrap_err();
-        assert_eq!(error.to_string(), "invalid JSON: a field is unknown, missing or has the wrong type");
+        assert_eq!(
+            error.to_string(),
+            "invalid JSON: a field is unknown, missing or has the wrong type"
+        );
     }
 
     #[test]

@@ -33,7 +33,12 @@
 extern crate self as runtime_sdk;
 
 #[expect(missing_docs, reason = "generated: some items of the WIT cannot have documentation")]
-#[allow(clippy::all, clippy::allow_attributes_without_reason, unused_qualifications, reason = "generated code")]
+#[allow(
+    clippy::all,
+    clippy::allow_attributes_without_reason,
+    unused_qualifications,
+    reason = "generated code"
+)]
 pub mod bindings;
 
 pub mod json;
@@ -116,17 +121,22 @@ pub use attribute::{Attribute, Type};
 pub use attribute_type::AttributeType;
 pub use attributes::Attributes;
 pub use bindings::exports::runtime::module::definition::{
-    AssetRequest, AssetSource, Capability, DefinitionError, Edge, EdgeReason, EnsureVocabulary, Program, RecordSelectors,
-    RecordedState, Semantics, TestedState,
+    AssetRequest, AssetSource, Capability, DefinitionError, Edge, EdgeReason, EnsureVocabulary,
+    Program, RecordSelectors, RecordedState, Semantics, TestedState,
 };
 pub use bindings::exports::runtime::module::lifecycle::{
-    Action, Change, Conflict, ContentChange, Context, EffectClass, Failure, InterruptedOperation, LifecycleError,
-    OperationReason, Outcome, PlannedKind, PlannedObject, Prior, Safety, Validation,
+    Action, Change, Conflict, ContentChange, Context, EffectClass, Failure, InterruptedOperation,
+    LifecycleError, OperationReason, Outcome, PlannedKind, PlannedObject, Prior, Safety,
+    Validation,
 };
 pub use bindings::runtime::host::types::HostError;
-pub use bindings::runtime::host::{accounts, archives, assets, facts, files, kernel, openrc, packages, systemd};
+pub use bindings::runtime::host::{
+    accounts, archives, assets, facts, files, kernel, openrc, packages, systemd,
+};
 pub use bindings::runtime::module::catalog_view::{CatalogView, Peer};
-pub use bindings::runtime::module::types::{AssetRef, Claim, Diagnostic, Digest, Effect, Footprint, ResourceId};
+pub use bindings::runtime::module::types::{
+    AssetRef, Claim, Diagnostic, Digest, Effect, Footprint, ResourceId,
+};
 pub use block::Block;
 pub use catalog::{Catalog, TypedPeer};
 pub use definition::{Compiled, Definition, DefinitionResult};

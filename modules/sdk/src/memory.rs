@@ -25,7 +25,8 @@ const PAGE_BYTES: usize = 64 << 10;
 static mut ARENA: [MaybeUninit<u8>; ARENA_BYTES] = [MaybeUninit::uninit(); ARENA_BYTES];
 
 #[global_allocator]
-static ALLOCATOR: TalcSyncCell<ArenaThenGrowth, WasmBinning> = TalcSyncCell::new_wasm(ArenaThenGrowth { arena_is_taken: false });
+static ALLOCATOR: TalcSyncCell<ArenaThenGrowth, WasmBinning> =
+    TalcSyncCell::new_wasm(ArenaThenGrowth { arena_is_taken: false });
 
 /// Source of memory: first the arena, then pages from the host.
 #[derive(Debug)]
@@ -37,7 +38,8 @@ struct ArenaThenGrowth {
 // SAFETY: this code does not allocate, and accesses the allocator only through `talc`.
 unsafe impl Source for ArenaThenGrowth {
     fn acquire<B: Binning>(talc: &mut Talc<Self, B>, layout: Layout) -> Result<(), ()> {
-        let needed_bytes = layout.size().saturating_add(layout.align()).saturating_add(8 * CHUNK_UNIT);
+        let needed_bytes =
+            layout.size().saturating_add(layout.align()).saturating_add(8 * CHUNK_UNIT);
         let (base, size) = if talc.source.arena_is_taken || needed_bytes > ARENA_BYTES / 2 {
             let pages = needed_bytes.div_ceil(PAGE_BYTES);
             match memory_grow::<0>(pages) {

@@ -18,7 +18,8 @@ pub struct Mode(u32);
 const ALL: u32 = 0o7777;
 
 /// Hint for the notation of a mode.
-pub const HINT: &str = "write octal digits, such as `0644`, or all three classes, such as `u=rw,go=r`";
+pub const HINT: &str =
+    "write octal digits, such as `0644`, or all three classes, such as `u=rw,go=r`";
 
 /// Reason why a text is not a mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +37,9 @@ pub enum ModeError {
     #[error("the classes of a symbolic mode are `u`, `g`, `o` and `a`")]
     Class,
     /// A permission is unknown, or does not exist for its class.
-    #[error("the permissions of a symbolic mode are `r`, `w`, `x`, `s` (for `u` and `g`) and `t` (for `o`)")]
+    #[error(
+        "the permissions of a symbolic mode are `r`, `w`, `x`, `s` (for `u` and `g`) and `t` (for `o`)"
+    )]
     Permission,
     /// A class is set twice.
     #[error("the symbolic mode sets a class twice")]
@@ -83,7 +86,8 @@ impl AttributeType for Mode {
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
         let text = String::from_value(attribute, value)?;
-        text.parse().map_err(|error: ModeError| Diagnostic::at(attribute, error.to_string()).hint(HINT))
+        text.parse()
+            .map_err(|error: ModeError| Diagnostic::at(attribute, error.to_string()).hint(HINT))
     }
 }
 
@@ -102,7 +106,11 @@ fn symbolic(text: &str) -> Result<Mode, ModeError> {
     let mut covered = 0;
     for clause in text.split(',') {
         let Some((classes, permissions)) = clause.split_once('=') else {
-            return Err(if clause.contains(['+', '-']) { ModeError::Relative } else { ModeError::Unknown });
+            return Err(if clause.contains(['+', '-']) {
+                ModeError::Relative
+            } else {
+                ModeError::Unknown
+            });
         };
         let named = named_classes(classes)?;
         if covered & named != 0 {
@@ -149,7 +157,10 @@ fn permission_bits(permission: char, named: u32) -> Result<u32, ModeError> {
         'r' => named & 0o444,
         'w' => named & 0o222,
         'x' => named & 0o111,
-        's' => (if named & USER != 0 { 0o4000 } else { 0 }) | (if named & GROUP != 0 { 0o2000 } else { 0 }),
+        's' => {
+            (if named & USER != 0 { 0o4000 } else { 0 })
+                | (if named & GROUP != 0 { 0o2000 } else { 0 })
+        }
         't' if named & OTHER != 0 => 0o1000,
         _ => 0,
     };
@@ -187,14 +198,25 @@ mod tests {
         for text in ["644", "0644", "u=rw,go=r", "go=r,u=rw", "u=wr,g=r,o=r", "go=rr,u=rw"] {
             assert_eq!(parse(text).as_deref(), Ok("0644"), "{text}");
         }
-        for (text, mode) in [("000", "0000"), ("7777", "7777"), ("a=", "0000"), ("u=rwx,go=", "0700"), ("a=rx", "0555")] {
+        for (text, mode) in [
+            ("000", "0000"),
+            ("7777", "7777"),
+            ("a=", "0000"),
+            ("u=rwx,go=", "0700"),
+            ("a=rx", "0555"),
+        ] {
             assert_eq!(parse(text).as_deref(), Ok(mode), "{text}");
         }
     }
 
     #[test]
     fn special_bits_require_their_class() {
-        for (text, mode) in [("u=rwxs,go=rx", "4755"), ("u=rwx,g=rxs,o=", "2750"), ("ug=rwxs,o=", "6770"), ("a=rwxt", "1777")] {
+        for (text, mode) in [
+            ("u=rwxs,go=rx", "4755"),
+            ("u=rwx,g=rxs,o=", "2750"),
+            ("ug=rwxs,o=", "6770"),
+            ("a=rwxt", "1777"),
+        ] {
             assert_eq!(parse(text).as_deref(), Ok(mode), "{text}");
         }
         assert_eq!(parse("ug=rw,o=s"), Err(ModeError::Permission));

@@ -9,7 +9,9 @@ use serde_json::Value;
 
 use crate::files::Content;
 use crate::json::{self, JsonError};
-use crate::{Change, ContentChange, Diagnostic, EffectClass, Failure, HostError, LifecycleError, Outcome};
+use crate::{
+    Change, ContentChange, Diagnostic, EffectClass, Failure, HostError, LifecycleError, Outcome,
+};
 
 /// Result of a lifecycle function.
 pub type NodeResult<T> = Result<T, LifecycleError>;
@@ -103,7 +105,8 @@ impl Progress {
 
     /// Records a call that makes its whole change or, if the host refuses it, no change.
     pub fn whole<T>(&mut self, doing: &str, result: Result<T, HostError>) -> NodeResult<T> {
-        let is_known = |error: &HostError| !matches!(error, HostError::Deadline | HostError::Other(_));
+        let is_known =
+            |error: &HostError| !matches!(error, HostError::Deadline | HostError::Other(_));
         self.change(doing, result, is_known)
     }
 
@@ -112,8 +115,14 @@ impl Progress {
         self.change(doing, result, precedes_any_change)
     }
 
-    fn change<T>(&mut self, doing: &str, result: Result<T, HostError>, is_known: fn(&HostError) -> bool) -> NodeResult<T> {
-        let result = result.map_err(|error| lifecycle_error(&error, doing, self.class(is_known(&error))));
+    fn change<T>(
+        &mut self,
+        doing: &str,
+        result: Result<T, HostError>,
+        is_known: fn(&HostError) -> bool,
+    ) -> NodeResult<T> {
+        let result =
+            result.map_err(|error| lifecycle_error(&error, doing, self.class(is_known(&error))));
         self.changed |= result.is_ok();
         result
     }
@@ -147,14 +156,25 @@ fn precedes_any_change(error: &HostError) -> bool {
 impl Outcome {
     /// Creates the outcome of a change that ran no command and has no outputs.
     pub fn changed() -> Self {
-        Self { outputs: None, executed: false, handled_refresh: false, unchanged: false, output: None }
+        Self {
+            outputs: None,
+            executed: false,
+            handled_refresh: false,
+            unchanged: false,
+            output: None,
+        }
     }
 
     /// Adds outputs for other resources. `outputs` is a struct or map with the outputs that
     /// [`Definition::outputs`](crate::Definition::outputs) lists.
-    pub fn outputs<T: Serialize + ?Sized>(mut self, outputs: &T, progress: &Progress) -> NodeResult<Self> {
-        let text =
-            json::canonical(outputs).map_err(|error| progress.failed(Diagnostic::new(format!("invalid outputs: {error}"))))?;
+    pub fn outputs<T: Serialize + ?Sized>(
+        mut self,
+        outputs: &T,
+        progress: &Progress,
+    ) -> NodeResult<Self> {
+        let text = json::canonical(outputs).map_err(|error| {
+            progress.failed(Diagnostic::new(format!("invalid outputs: {error}")))
+        })?;
         self.outputs = Some(text);
         Ok(self)
     }
@@ -163,10 +183,21 @@ impl Outcome {
 impl Change {
     /// Creates the change of one attribute from the observed value, the desired value and an
     /// explanation of the difference.
-    pub fn new(attribute: &str, before: Option<Value>, after: Option<Value>, reason: impl Into<String>) -> NodeResult<Self> {
+    pub fn new(
+        attribute: &str,
+        before: Option<Value>,
+        after: Option<Value>,
+        reason: impl Into<String>,
+    ) -> NodeResult<Self> {
         let text = |value: Option<Value>| value.as_ref().map(json::canonical).transpose();
         let (before, after) = (text(before)?, text(after)?);
-        Ok(Self { attribute: attribute.into(), before, after, reason: reason.into(), content: None })
+        Ok(Self {
+            attribute: attribute.into(),
+            before,
+            after,
+            reason: reason.into(),
+            content: None,
+        })
     }
 
     /// Adds the new content of the file at `path`, so that the host can show a text diff.
@@ -183,7 +214,9 @@ mod tests {
 
     fn class(error: LifecycleError) -> EffectClass {
         match error {
-            LifecycleError::Denied(failure) | LifecycleError::Failed(failure) => failure.effect_class,
+            LifecycleError::Denied(failure) | LifecycleError::Failed(failure) => {
+                failure.effect_class
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -200,32 +233,57 @@ mod tests {
             EffectClass::BeforeChange,
         );
         let LifecycleError::Failed(failure) = error else { panic!("another error") };
-        assert_eq!(failure.diagnostic.message, "cannot create the user: the group `x` does not exist on this node");
+        assert_eq!(
+            failure.diagnostic.message,
+            "cannot create the user: the group `x` does not exist on this node"
+        );
     }
 
     #[test]
     fn first_failure_may_have_unknown_outcome() {
         let mut progress = Progress::new();
-        assert_eq!(class(progress.whole("x", fail(HostError::NoSpace)).unwrap_err()), EffectClass::BeforeChange);
-        assert_eq!(class(progress.whole("x", fail(HostError::Deadline)).unwrap_err()), EffectClass::UnknownOutcome);
-        assert_eq!(class(progress.stepwise("x", fail(HostError::NotFound)).unwrap_err()), EffectClass::BeforeChange);
+        assert_eq!(
+            class(progress.whole("x", fail(HostError::NoSpace)).unwrap_err()),
+            EffectClass::BeforeChange
+        );
+        assert_eq!(
+            class(progress.whole("x", fail(HostError::Deadline)).unwrap_err()),
+            EffectClass::UnknownOutcome
+        );
+        assert_eq!(
+            class(progress.stepwise("x", fail(HostError::NotFound)).unwrap_err()),
+            EffectClass::BeforeChange
+        );
         let denied = HostError::PermissionDenied(String::new());
-        assert_eq!(class(progress.stepwise("x", fail(denied)).unwrap_err()), EffectClass::UnknownOutcome);
+        assert_eq!(
+            class(progress.stepwise("x", fail(denied)).unwrap_err()),
+            EffectClass::UnknownOutcome
+        );
     }
 
     #[test]
     fn failure_after_change_is_partial() {
         let mut progress = Progress::new();
         progress.whole("x", Ok(())).unwrap();
-        assert_eq!(class(progress.harmless("x", fail(HostError::NoSpace)).unwrap_err()), EffectClass::PartialChange);
-        assert_eq!(class(progress.whole("x", fail(HostError::NotEmpty)).unwrap_err()), EffectClass::PartialChange);
+        assert_eq!(
+            class(progress.harmless("x", fail(HostError::NoSpace)).unwrap_err()),
+            EffectClass::PartialChange
+        );
+        assert_eq!(
+            class(progress.whole("x", fail(HostError::NotEmpty)).unwrap_err()),
+            EffectClass::PartialChange
+        );
         let other = HostError::Other(String::new());
-        assert_eq!(class(progress.whole("x", fail(other)).unwrap_err()), EffectClass::PartialChangeUnknown);
+        assert_eq!(
+            class(progress.whole("x", fail(other)).unwrap_err()),
+            EffectClass::PartialChangeUnknown
+        );
     }
 
     #[test]
     fn denial_message_names_operation() {
-        let error = fail(HostError::Denied("no rule".into())).before_change("read the file").unwrap_err();
+        let error =
+            fail(HostError::Denied("no rule".into())).before_change("read the file").unwrap_err();
         let LifecycleError::Denied(failure) = error else { panic!() };
         assert_eq!(failure.diagnostic.message, "cannot read the file: denied: no rule");
     }
@@ -234,15 +292,19 @@ mod tests {
     fn invalid_outputs_are_partial_change() {
         let mut progress = Progress::new();
         progress.whole("x", Ok(())).unwrap();
-        let outcome = Outcome::changed().outputs(&serde_json::json!({"b": 1, "a": "x"}), &progress).unwrap();
+        let outcome =
+            Outcome::changed().outputs(&serde_json::json!({"b": 1, "a": "x"}), &progress).unwrap();
         assert_eq!(outcome.outputs.as_deref(), Some(r#"{"a":"x","b":1}"#));
-        let error = Outcome::changed().outputs(&serde_json::json!({"a": u64::MAX}), &progress).unwrap_err();
+        let error =
+            Outcome::changed().outputs(&serde_json::json!({"a": u64::MAX}), &progress).unwrap_err();
         assert_eq!(class(error), EffectClass::PartialChange);
     }
 
     #[test]
     fn changes_contain_canonical_json() {
-        let change = Change::new("mode", None, Some(serde_json::json!({"b": 1.0, "a": "x"})), "it differs").unwrap();
+        let change =
+            Change::new("mode", None, Some(serde_json::json!({"b": 1.0, "a": "x"})), "it differs")
+                .unwrap();
         assert_eq!(change.before, None);
         assert_eq!(change.after.as_deref(), Some(r#"{"a":"x","b":1}"#));
         assert!(Change::new("n", Some(serde_json::json!(u64::MAX)), None, "").is_err());

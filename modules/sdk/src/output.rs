@@ -83,7 +83,10 @@ mod tests {
     #[test]
     fn outputs_convert_to_wit_descriptors() {
         let wit = wit::Output::from(Output::string("stdout").sensitive().doc("What it wrote."));
-        assert_eq!((wit.name.as_str(), wit.type_json.as_str(), wit.sensitive), ("stdout", r#""string""#, true));
+        assert_eq!(
+            (wit.name.as_str(), wit.type_json.as_str(), wit.sensitive),
+            ("stdout", r#""string""#, true)
+        );
         assert_eq!(wit.doc, "What it wrote.");
         assert_eq!(
             Output::of::<Sensitive<String>>("stdout").doc("What it wrote."),

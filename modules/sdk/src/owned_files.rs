@@ -5,7 +5,10 @@ use serde::Serialize;
 
 use crate::files::{Attributes, Content, Detail, Kind, Object, discard_staged};
 use crate::node::unchanged;
-use crate::{Action, Change, Diagnostic, Effect, Footprint, HostCall as _, InterruptedOperation, NodeResult, Presence, Progress};
+use crate::{
+    Action, Change, Diagnostic, Effect, Footprint, HostCall as _, InterruptedOperation, NodeResult,
+    Presence, Progress,
+};
 
 /// Maximum size of inline content, in bytes.
 const MAX_INLINE: u32 = 1 << 20;
@@ -45,8 +48,9 @@ impl OwnedFile {
 
     /// Returns the footprint of a resource that owns these files.
     pub fn footprint<'p>(paths: impl IntoIterator<Item = &'p String>) -> Footprint {
-        let add =
-            |footprint: Footprint, path: &String| footprint.effect(Effect::write_path(path.as_str())).affects(path.as_str());
+        let add = |footprint: Footprint, path: &String| {
+            footprint.effect(Effect::write_path(path.as_str())).affects(path.as_str())
+        };
         paths.into_iter().fold(Footprint::empty(), add)
     }
 
@@ -57,9 +61,15 @@ impl OwnedFile {
     pub fn read(&self) -> NodeResult<FoundFile> {
         let path = &self.path;
         let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-        let detail = if matches!(self.content, Some(Content::Asset(_))) { Detail::DIGEST } else { Detail::empty() };
+        let detail = if matches!(self.content, Some(Content::Asset(_))) {
+            Detail::DIGEST
+        } else {
+            Detail::empty()
+        };
         let found = object.observe(detail).before_change(&format!("look at `{path}`"))?;
-        let Some(found) = found else { return Ok(FoundFile { exists: false, is_desired: self.content.is_none() }) };
+        let Some(found) = found else {
+            return Ok(FoundFile { exists: false, is_desired: self.content.is_none() });
+        };
         if found.kind != Kind::File {
             return Err(unchanged(Diagnostic::new(format!("`{path}` is not a regular file"))));
         }
@@ -78,7 +88,11 @@ impl OwnedFile {
     fn change(&self, found: &FoundFile) -> NodeResult<Change> {
         let path = &self.path;
         let attribute = if self.content.is_some() { self.attribute } else { "ensure" };
-        let reason = if found.exists { format!("`{path}` differs") } else { format!("`{path}` does not exist") };
+        let reason = if found.exists {
+            format!("`{path}` differs")
+        } else {
+            format!("`{path}` does not exist")
+        };
         let change = Change::new(attribute, None, None, reason)?;
         Ok(match &self.content {
             Some(content) => change.content(path.as_bytes(), content.clone()),
@@ -94,7 +108,8 @@ impl OwnedFile {
             return progress.whole(&format!("remove `{path}`"), object.remove(false));
         };
         let attributes = Attributes { owner: None, group: None, mode: Some(self.mode) };
-        let staged = progress.harmless(&format!("write `{path}`"), object.stage(content, attributes))?;
+        let staged =
+            progress.harmless(&format!("write `{path}`"), object.stage(content, attributes))?;
         progress.whole(&format!("replace `{path}`"), staged.commit())
     }
 }
@@ -115,7 +130,8 @@ pub fn changes(files: &[OwnedFile], found: &[FoundFile]) -> NodeResult<Vec<Chang
     differing(files, found).map(|(file, found)| file.change(found)).collect()
 }
 
-/// Adds the attributes that a changed file has to its difference, so that `runtime accept` can take them over.
+/// Adds the attributes that a changed file has to its difference, so that `runtime accept` can take
+/// them over.
 ///
 /// # Errors
 /// If they are no JSON.
@@ -143,7 +159,10 @@ pub fn apply(files: &[OwnedFile], found: &[FoundFile], progress: &mut Progress) 
     differing(files, found).try_for_each(|(file, _)| file.apply(progress))
 }
 
-fn differing<'f>(files: &'f [OwnedFile], found: &'f [FoundFile]) -> impl Iterator<Item = (&'f OwnedFile, &'f FoundFile)> {
+fn differing<'f>(
+    files: &'f [OwnedFile],
+    found: &'f [FoundFile],
+) -> impl Iterator<Item = (&'f OwnedFile, &'f FoundFile)> {
     files.iter().zip(found).filter(|(_, found)| !found.is_desired)
 }
 
@@ -151,9 +170,14 @@ fn differing<'f>(files: &'f [OwnedFile], found: &'f [FoundFile]) -> impl Iterato
 ///
 /// # Errors
 /// If a staged file cannot be removed.
-pub fn recover<'p>(paths: impl IntoIterator<Item = &'p String>, operation: &InterruptedOperation) -> NodeResult<()> {
+pub fn recover<'p>(
+    paths: impl IntoIterator<Item = &'p String>,
+    operation: &InterruptedOperation,
+) -> NodeResult<()> {
     paths.into_iter().try_for_each(|path| {
-        discard_staged(path.as_bytes(), &operation.staging_name).before_change("remove the staged file").map(drop)
+        discard_staged(path.as_bytes(), &operation.staging_name)
+            .before_change("remove the staged file")
+            .map(drop)
     })
 }
 
@@ -162,9 +186,16 @@ pub fn recover<'p>(paths: impl IntoIterator<Item = &'p String>, operation: &Inte
 ///
 /// # Errors
 /// If it cannot be created.
-pub fn make_directory(path: &str, attributes: Attributes, progress: &mut Progress) -> NodeResult<()> {
+pub fn make_directory(
+    path: &str,
+    attributes: Attributes,
+    progress: &mut Progress,
+) -> NodeResult<()> {
     let directory = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
-    if progress.harmless(&format!("look at `{path}`"), directory.observe(Detail::empty()))?.is_none() {
+    if progress
+        .harmless(&format!("look at `{path}`"), directory.observe(Detail::empty()))?
+        .is_none()
+    {
         progress.whole(&format!("create `{path}`"), directory.make_directory(attributes))?;
     }
     Ok(())

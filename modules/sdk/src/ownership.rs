@@ -23,7 +23,9 @@ impl Ownership<'_> {
     /// If a name is invalid.
     pub fn semantics(self, mut semantics: Semantics) -> DefinitionResult<Semantics> {
         let principals = [("owner", self.owner), ("group", self.group)];
-        if let Some((name, _)) = principals.iter().find(|(_, principal)| principal.is_some_and(|principal| !principal.is_valid()))
+        if let Some((name, _)) = principals
+            .iter()
+            .find(|(_, principal)| principal.is_some_and(|principal| !principal.is_valid()))
         {
             return Err(Principal::refusal(name).into());
         }
@@ -38,18 +40,28 @@ impl Ownership<'_> {
     /// # Errors
     /// If the accounts cannot be read.
     pub fn changes(self, found: Option<&Observation>) -> NodeResult<Vec<Change>> {
-        let owner = self.owner.map(|owner| owner.look_up_user("owner").map(|id| (json!(owner), id))).transpose()?;
-        let group = self.group.map(|group| group.look_up_group("group").map(|id| (json!(group), id))).transpose()?;
+        let owner = self
+            .owner
+            .map(|owner| owner.look_up_user("owner").map(|id| (json!(owner), id)))
+            .transpose()?;
+        let group = self
+            .group
+            .map(|group| group.look_up_group("group").map(|id| (json!(group), id)))
+            .transpose()?;
         let mode = self.mode.map(|mode| (json!(mode), Some(mode.bits())));
         let found = found.map(|found| [found.owner, found.group, found.mode]);
-        let changes = [("owner", owner), ("group", group), ("mode", mode)].into_iter().enumerate().filter_map(
-            |(index, (name, declared))| {
+        let changes = [("owner", owner), ("group", group), ("mode", mode)]
+            .into_iter()
+            .enumerate()
+            .filter_map(|(index, (name, declared))| {
                 let found = found.map(|found| found[index]);
-                let (declared, _) = declared.filter(|(_, declared_id)| declared_id.is_none() || *declared_id != found)?;
-                let before = found.map(|found| if name == "mode" { json!(Mode::from_bits(found)) } else { json!(found) });
+                let (declared, _) = declared
+                    .filter(|(_, declared_id)| declared_id.is_none() || *declared_id != found)?;
+                let before = found.map(|found| {
+                    if name == "mode" { json!(Mode::from_bits(found)) } else { json!(found) }
+                });
                 Some(Change::new(name, before, Some(declared), format!("the {name} differs")))
-            },
-        );
+            });
         changes.collect()
     }
 

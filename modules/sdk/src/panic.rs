@@ -7,7 +7,8 @@
 pub extern "C" fn report_panics() {
     std::panic::set_hook(Box::new(|panic| {
         let message = panic.payload_as_str().unwrap_or("no message");
-        let location = panic.location().map(|location| format!(" at {location}")).unwrap_or_default();
+        let location =
+            panic.location().map(|location| format!(" at {location}")).unwrap_or_default();
         crate::bindings::runtime::host::log::panic(&format!("{message}{location}"));
     }));
 }

@@ -47,7 +47,10 @@ impl Source for wit::Parameters {
         let children = Self::children(self, block)?;
         Ok(children
             .into_iter()
-            .map(|wit::Child { label, parameters }| SourceChild { label, parameters: Box::new(parameters) })
+            .map(|wit::Child { label, parameters }| SourceChild {
+                label,
+                parameters: Box::new(parameters),
+            })
             .collect())
     }
 }
@@ -139,13 +142,16 @@ impl<'a> Parameters<'a> {
         let mut children = self.children(block)?;
         match children.len() {
             0 | 1 => Ok(children.pop()),
-            _ => Err(Diagnostic::at(block, format!("duplicate block `{block}`")).hint("keep one of them").into()),
+            _ => Err(Diagnostic::at(block, format!("duplicate block `{block}`"))
+                .hint("keep one of them")
+                .into()),
         }
     }
 
     /// Returns the child block with this name, which must exist.
     pub fn required_child(&self, block: &str) -> DefinitionResult<Child<'a>> {
-        self.child(block)?.ok_or_else(|| Diagnostic::at(block, format!("the block `{block}` is missing")).into())
+        self.child(block)?
+            .ok_or_else(|| Diagnostic::at(block, format!("the block `{block}` is missing")).into())
     }
 
     /// Creates a message about an attribute. In a child block, the message refers to the block and
@@ -171,7 +177,9 @@ impl BlockPosition {
     fn words(&self) -> String {
         match &self.label {
             Some(label) => format!("the block `{} \"{label}\"`", self.block),
-            None if self.number > 1 => format!("the block `{}`, number {}", self.block, self.number),
+            None if self.number > 1 => {
+                format!("the block `{}`, number {}", self.block, self.number)
+            }
             None => format!("the block `{}`", self.block),
         }
     }
@@ -192,7 +200,12 @@ impl Child<'_> {
 
     /// Returns the label of a block that is described as labelled.
     pub fn required_label(&self) -> DefinitionResult<&str> {
-        let missing = || DefinitionError::Other(format!("the host passed the block `{}` without its label", self.position.block));
+        let missing = || {
+            DefinitionError::Other(format!(
+                "the host passed the block `{}` without its label",
+                self.position.block
+            ))
+        };
         self.label().ok_or_else(missing)
     }
 
@@ -210,9 +223,9 @@ impl Child<'_> {
 fn unreadable(error: ParameterError) -> DefinitionError {
     match error {
         ParameterError::Deferred | ParameterError::Failed => DefinitionError::Parameter,
-        ParameterError::Unknown(name) => {
-            DefinitionError::Other(format!("the module reads `{name}`, but `describe` does not list it"))
-        }
+        ParameterError::Unknown(name) => DefinitionError::Other(format!(
+            "the module reads `{name}`, but `describe` does not list it"
+        )),
     }
 }
 

@@ -82,7 +82,10 @@ impl AttributeType for Target {
 
 /// Returns the error for an invalid link target.
 pub fn no_target(attribute: &str) -> Diagnostic {
-    Diagnostic::at(attribute, format!("`{attribute}` is empty, exceeds 4,095 bytes, or contains a NUL character"))
+    Diagnostic::at(
+        attribute,
+        format!("`{attribute}` is empty, exceeds 4,095 bytes, or contains a NUL character"),
+    )
 }
 
 /// Checks that the text is an absolute path in normal form.

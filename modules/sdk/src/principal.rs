@@ -83,7 +83,11 @@ impl Principal {
         self.look_up(attribute, accounts::find_group)
     }
 
-    fn look_up(&self, attribute: &str, find: impl Fn(&str) -> Result<Option<u32>, HostError>) -> NodeResult<Option<u32>> {
+    fn look_up(
+        &self,
+        attribute: &str,
+        find: impl Fn(&str) -> Result<Option<u32>, HostError>,
+    ) -> NodeResult<Option<u32>> {
         match self {
             Self::Id(id) => Ok(Some(*id)),
             Self::Name(name) => find(name).before_change(&format!("look up `{attribute}`")),
@@ -92,8 +96,11 @@ impl Principal {
 
     /// Returns the error for a name that does not exist on this node. `what` is `user` or `group`.
     pub fn unknown(attribute: &str, what: &str) -> Diagnostic {
-        Diagnostic::at(attribute, format!("the {what} in `{attribute}` does not exist on this node"))
-            .hint(format!("create the {what} before this resource, or use a numeric id"))
+        Diagnostic::at(
+            attribute,
+            format!("the {what} in `{attribute}` does not exist on this node"),
+        )
+        .hint(format!("create the {what} before this resource, or use a numeric id"))
     }
 
     /// Returns the error for an invalid principal.
@@ -113,7 +120,11 @@ fn is_number(text: &str) -> bool {
 
 fn is_name(name: &str) -> bool {
     let is_bad = |c: char| c.is_control() || matches!(c, ':' | '/' | ',');
-    !name.is_empty() && name.len() <= MAX_NAME_BYTES && name.trim() == name && !name.starts_with('-') && !name.contains(is_bad)
+    !name.is_empty()
+        && name.len() <= MAX_NAME_BYTES
+        && name.trim() == name
+        && !name.starts_with('-')
+        && !name.contains(is_bad)
 }
 
 #[cfg(test)]
@@ -132,17 +143,32 @@ mod tests {
         assert_eq!(parse("1000"), Some(Principal::Id(1000)));
         assert_eq!(parse(r#""1000""#), parse("1000"));
         assert_eq!(parse(r#""00""#), parse("0"));
-        assert_eq!(parse(r#""EXAMPLE\\domain users""#), Some(Principal::Name(r"EXAMPLE\domain users".into())));
+        assert_eq!(
+            parse(r#""EXAMPLE\\domain users""#),
+            Some(Principal::Name(r"EXAMPLE\domain users".into()))
+        );
     }
 
     #[test]
     fn invalid_names_and_ids_are_rejected() {
-        for wrong in ["-1", "4294967295", "4294967296", r#""4294967295""#, r#""""#, r#""a:b""#, r#"" a""#, r#""-a""#, r#""a\n""#]
-        {
+        for wrong in [
+            "-1",
+            "4294967295",
+            "4294967296",
+            r#""4294967295""#,
+            r#""""#,
+            r#""a:b""#,
+            r#"" a""#,
+            r#""-a""#,
+            r#""a\n""#,
+        ] {
             assert_eq!(parse(wrong), None, "{wrong}");
         }
         assert_eq!(parse(&format!("\"{}\"", "a".repeat(257))), None);
-        assert!(!Principal::Name("7".into()).is_valid(), "a name of digits has another canonical form");
+        assert!(
+            !Principal::Name("7".into()).is_valid(),
+            "a name of digits has another canonical form"
+        );
     }
 
     #[test]

@@ -1,7 +1,9 @@
 //! Runs programs of the node: `Command::new("/usr/sbin/nginx").argument("-t")`.
 
 use crate::bindings::exports::runtime::module::definition::Program;
-pub use crate::bindings::runtime::host::processes::{Command, Finished, Status, Text, on_undo, pause, query, run};
+pub use crate::bindings::runtime::host::processes::{
+    Command, Finished, Status, Text, on_undo, pause, query, run,
+};
 use crate::{Diagnostic, NodeResult, Progress, Sensitive};
 
 /// Default limit for the output that the host keeps, in bytes per stream.
@@ -10,7 +12,8 @@ pub const OUTPUT_LIMIT: u32 = 64 * 1024;
 /// Returns true if a shell can use a variable with this name.
 pub fn is_variable_name(name: &str) -> bool {
     let is_known = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_') && name.chars().all(is_known)
+    name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+        && name.chars().all(is_known)
 }
 
 impl Command {
@@ -58,8 +61,14 @@ impl Program {
         };
         Self {
             changes,
-            line: std::iter::once(Some(command.program.clone())).chain(command.arguments.iter().map(known)).collect(),
-            environment: command.environment.iter().map(|(name, value)| (name.clone(), known(value))).collect(),
+            line: std::iter::once(Some(command.program.clone()))
+                .chain(command.arguments.iter().map(known))
+                .collect(),
+            environment: command
+                .environment
+                .iter()
+                .map(|(name, value)| (name.clone(), known(value)))
+                .collect(),
             directory: command.directory.clone(),
             user: None,
             group: None,
@@ -136,7 +145,10 @@ mod tests {
     fn command_passes_secrets_as_slots() {
         let slot = Sensitive::Slot("exec.a/command/1".to_owned());
         let command = Command::new("/bin/x").argument("-p").argument(&slot).variable("A", "b");
-        assert_eq!(command.arguments, [Text::Plain("-p".into()), Text::Secret("exec.a/command/1".into())]);
+        assert_eq!(
+            command.arguments,
+            [Text::Plain("-p".into()), Text::Secret("exec.a/command/1".into())]
+        );
         assert_eq!(command.environment, [("A".to_owned(), Text::Plain("b".into()))]);
     }
 

@@ -5,7 +5,8 @@ use serde_json::Value;
 use crate::bindings::exports::runtime::module::lifecycle::Conflict;
 use crate::node::{NodeResult, not_supported};
 use crate::{
-    Action, Change, Context, Definition, InterruptedOperation, Outcome, PlannedObject, Prior, ResourceId, Safety, Validation,
+    Action, Change, Context, Definition, InterruptedOperation, Outcome, PlannedObject, Prior,
+    ResourceId, Safety, Validation,
 };
 
 /// A resource type that plans its own work, applies it and verifies the result.
@@ -37,19 +38,33 @@ pub trait ResourceType: Definition {
 
     /// Returns conflicts between the resources of this type. Unsupported by default, which means
     /// that there are never any.
-    fn conflicts(_group: &[(ResourceId, Self::Desired)], _context: &Context) -> NodeResult<Vec<Conflict>> {
-        Err(not_supported(format!("resources of the type `{}` conflict only through their claims", Self::TYPE)))
+    fn conflicts(
+        _group: &[(ResourceId, Self::Desired)],
+        _context: &Context,
+    ) -> NodeResult<Vec<Conflict>> {
+        Err(not_supported(format!(
+            "resources of the type `{}` conflict only through their claims",
+            Self::TYPE
+        )))
     }
 
     /// Returns the necessary work. Must not change anything.
     fn check(desired: &Self::Desired, context: &Context) -> NodeResult<CheckResult<Self::Work>>;
 
     /// Does the work.
-    fn apply(desired: &Self::Desired, work: &Self::Work, context: &Context) -> NodeResult<(Outcome, Self::Applied)>;
+    fn apply(
+        desired: &Self::Desired,
+        work: &Self::Work,
+        context: &Context,
+    ) -> NodeResult<(Outcome, Self::Applied)>;
 
     /// Checks that the work was successful. Must only read, and not repeat the work.
-    fn verify(desired: &Self::Desired, work: &Self::Work, applied: &Self::Applied, context: &Context)
-    -> NodeResult<Verification>;
+    fn verify(
+        desired: &Self::Desired,
+        work: &Self::Work,
+        applied: &Self::Applied,
+        context: &Context,
+    ) -> NodeResult<Verification>;
 
     /// Runs a shared action that [`check`](Self::check) requested. Unsupported by default.
     fn perform(_action: &str, _desired: &Self::Desired, _context: &Context) -> NodeResult<Outcome> {
@@ -64,7 +79,11 @@ pub trait ResourceType: Definition {
 
     /// Cleans up after an interrupted operation, so that the resource can safely be checked and
     /// applied again. Unsupported by default: an operator must then inspect the node.
-    fn recover(_desired: &Self::Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        _desired: &Self::Desired,
+        _operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         Err(not_supported(format!("`{}` cannot recover from an interrupted operation", Self::TYPE)))
     }
 

@@ -5,7 +5,8 @@ use serde_json::Value;
 
 use crate::{Change, DefinitionError, DefinitionResult, RecordSelectors, json};
 
-/// Compares two values, which are JSON null if an attribute is not set. `None` if they have another type.
+/// Compares two values, which are JSON null if an attribute is not set. `None` if they have another
+/// type.
 type Predicate = Box<dyn Fn(&Value, &Value) -> Option<bool>>;
 
 /// Rules for replacing an object: the host deletes it with `ensure = "absent"`, then creates it
@@ -14,8 +15,8 @@ type Predicate = Box<dyn Fn(&Value, &Value) -> Option<bool>>;
 /// Each attribute must be a field of the desired state with the same name, and cannot be sensitive.
 /// `tags.zone` selects a key of a map, or an attribute of a single block.
 ///
-/// An attribute that is not set has the value null. A function gets null only if it takes an `Option`; otherwise it
-/// counts as false.
+/// An attribute that is not set has the value null. A function gets null only if it takes an
+/// `Option`; otherwise it counts as false.
 ///
 /// ```
 /// use runtime_sdk::Rules;
@@ -45,7 +46,11 @@ impl Rules {
 
     /// Treats two values of an attribute as the same if `same` returns true. Another spelling then
     /// neither changes nor replaces the object.
-    pub fn equal<T: DeserializeOwned + 'static>(mut self, attribute: &str, same: fn(&T, &T) -> bool) -> Self {
+    pub fn equal<T: DeserializeOwned + 'static>(
+        mut self,
+        attribute: &str,
+        same: fn(&T, &T) -> bool,
+    ) -> Self {
         self.equality.push((attribute.into(), predicate(same)));
         self
     }
@@ -58,7 +63,11 @@ impl Rules {
 
     /// Replaces the object if this attribute changes and `must_replace` returns true for its prior
     /// and its desired value.
-    pub fn replace_when<T: DeserializeOwned + 'static>(mut self, attribute: &str, must_replace: fn(&T, &T) -> bool) -> Self {
+    pub fn replace_when<T: DeserializeOwned + 'static>(
+        mut self,
+        attribute: &str,
+        must_replace: fn(&T, &T) -> bool,
+    ) -> Self {
         self.replace_when.push((attribute.into(), predicate(must_replace)));
         self
     }
@@ -71,21 +80,27 @@ impl Rules {
 
     /// Replaces the object if this output has changed on the node, and `must_replace` returns true
     /// for its recorded and its observed value. Requires [`stable_id`](Self::stable_id).
-    pub fn replace_on_drift<T: DeserializeOwned + 'static>(mut self, output: &str, must_replace: fn(&T, &T) -> bool) -> Self {
+    pub fn replace_on_drift<T: DeserializeOwned + 'static>(
+        mut self,
+        output: &str,
+        must_replace: fn(&T, &T) -> bool,
+    ) -> Self {
         self.drift.push((output.into(), predicate(must_replace)));
         self
     }
 
     /// Names the output with the id of the object. An object keeps its id, and no other object ever
     /// gets it, even under the same name. The host then never replaces or deletes an object that
-    /// somebody else has put in its place. Requires [`ResourceType::read`](crate::ResourceType::read).
+    /// somebody else has put in its place. Requires
+    /// [`ResourceType::read`](crate::ResourceType::read).
     pub fn stable_id(mut self, output: &str) -> Self {
         self.stable_id = Some(output.into());
         self
     }
 
     pub(crate) fn selectors(self) -> RecordSelectors {
-        let names = |rules: Vec<(String, Predicate)>| rules.into_iter().map(|(name, _)| name).collect();
+        let names =
+            |rules: Vec<(String, Predicate)>| rules.into_iter().map(|(name, _)| name).collect();
         RecordSelectors {
             equality: names(self.equality),
             replace: self.replace,
@@ -97,44 +112,72 @@ impl Rules {
     }
 
     pub(crate) fn can_replace(&self) -> bool {
-        !(self.replace.is_empty() && self.replace_when.is_empty() && self.configuration.is_empty() && self.drift.is_empty())
+        !(self.replace.is_empty()
+            && self.replace_when.is_empty()
+            && self.configuration.is_empty()
+            && self.drift.is_empty())
     }
 
     /// Returns a selected field that the struct `D` lacks.
     pub(crate) fn missing_field<D: DeserializeOwned>(&self) -> Option<String> {
         let with_predicate = self.equality.iter().chain(&self.replace_when).map(|(name, _)| name);
-        let selectors = with_predicate.chain(&self.replace).filter_map(|selector| selector.split('.').next());
-        let mut selected = selectors.chain(self.configuration.first().map(|_| "configuration")).peekable();
+        let selectors =
+            with_predicate.chain(&self.replace).filter_map(|selector| selector.split('.').next());
+        let mut selected =
+            selectors.chain(self.configuration.first().map(|_| "configuration")).peekable();
         selected.peek()?;
         let mut fields = None;
         let _ = D::deserialize(FieldNames(&mut fields));
         selected.find(|name| fields.is_some_and(|fields| !fields.contains(name))).map(str::to_owned)
     }
 
-    pub(crate) fn is_equal(&self, attribute: &str, left: &Value, right: &Value) -> DefinitionResult<bool> {
+    pub(crate) fn is_equal(
+        &self,
+        attribute: &str,
+        left: &Value,
+        right: &Value,
+    ) -> DefinitionResult<bool> {
         ask(&self.equality, "equality", attribute, left, right)
     }
 
-    pub(crate) fn must_replace(&self, attribute: &str, prior: &Value, desired: &Value) -> DefinitionResult<bool> {
+    pub(crate) fn must_replace(
+        &self,
+        attribute: &str,
+        prior: &Value,
+        desired: &Value,
+    ) -> DefinitionResult<bool> {
         ask(&self.replace_when, "replacement", attribute, prior, desired)
     }
 
-    pub(crate) fn must_replace_on_drift(&self, output: &str, recorded: &Value, observed: &Value) -> DefinitionResult<bool> {
+    pub(crate) fn must_replace_on_drift(
+        &self,
+        output: &str,
+        recorded: &Value,
+        observed: &Value,
+    ) -> DefinitionResult<bool> {
         ask(&self.drift, "drift", output, recorded, observed)
     }
 
     /// Removes the changes whose old and new value are equivalent.
     pub(crate) fn drop_equal(&self, changes: &mut Vec<Change>) {
-        let value = |text: &Option<String>| text.as_deref().and_then(|text| json::parse::<Value>(text).ok()).unwrap_or_default();
+        let value = |text: &Option<String>| {
+            text.as_deref().and_then(|text| json::parse::<Value>(text).ok()).unwrap_or_default()
+        };
         changes.retain(|Change { attribute, before, after, .. }| {
             let (before, after) = (value(before), value(after));
-            let is_equal = |name: &str, before, after| self.is_equal(name, before, after).unwrap_or(false);
-            let mut keys = before.as_object().into_iter().chain(after.as_object()).flat_map(|members| members.keys());
+            let is_equal =
+                |name: &str, before, after| self.is_equal(name, before, after).unwrap_or(false);
+            let mut keys = before
+                .as_object()
+                .into_iter()
+                .chain(after.as_object())
+                .flat_map(|members| members.keys());
             let has_equal_keys = before.is_object()
                 && after.is_object()
                 && before != after
                 && keys.all(|key| {
-                    before.get(key) == after.get(key) || is_equal(&format!("{attribute}.{key}"), &before[key], &after[key])
+                    before.get(key) == after.get(key)
+                        || is_equal(&format!("{attribute}.{key}"), &before[key], &after[key])
                 });
             !is_equal(attribute, &before, &after) && !has_equal_keys
         });
@@ -177,11 +220,20 @@ fn predicate<T: DeserializeOwned + 'static>(ask: fn(&T, &T) -> bool) -> Predicat
     })
 }
 
-fn ask(rules: &[(String, Predicate)], kind: &str, name: &str, left: &Value, right: &Value) -> DefinitionResult<bool> {
+fn ask(
+    rules: &[(String, Predicate)],
+    kind: &str,
+    name: &str,
+    left: &Value,
+    right: &Value,
+) -> DefinitionResult<bool> {
     match rules.iter().find(|(known, _)| known == name) {
-        Some((_, ask)) => ask(left, right)
-            .ok_or_else(|| DefinitionError::Other(format!("the rule for `{name}` compares values of another type"))),
-        None => Err(DefinitionError::Unsupported(format!("the type has no {kind} rule for `{name}`"))),
+        Some((_, ask)) => ask(left, right).ok_or_else(|| {
+            DefinitionError::Other(format!("the rule for `{name}` compares values of another type"))
+        }),
+        None => {
+            Err(DefinitionError::Unsupported(format!("the type has no {kind} rule for `{name}`")))
+        }
     }
 }
 
@@ -202,14 +254,21 @@ mod tests {
         assert!(rules().is_equal("encoding", &json!("utf8"), &json!("UTF8")).unwrap());
         assert!(rules().must_replace("size", &json!(2), &json!(1)).unwrap());
         assert!(!rules().must_replace("size", &json!(1), &json!(2)).unwrap());
-        assert!(matches!(rules().must_replace("size", &json!("a"), &json!(2)), Err(DefinitionError::Other(_))));
-        assert!(matches!(rules().is_equal("size", &json!(1), &json!(1)), Err(DefinitionError::Unsupported(_))));
+        assert!(matches!(
+            rules().must_replace("size", &json!("a"), &json!(2)),
+            Err(DefinitionError::Other(_))
+        ));
+        assert!(matches!(
+            rules().is_equal("size", &json!(1), &json!(1)),
+            Err(DefinitionError::Unsupported(_))
+        ));
     }
 
     #[test]
     fn null_reaches_only_predicates_that_take_it() {
         assert!(!rules().must_replace("size", &json!(2), &Value::Null).unwrap());
-        let optional = Rules::new().replace_when("size", |_: &Option<u64>, desired| desired.is_none());
+        let optional =
+            Rules::new().replace_when("size", |_: &Option<u64>, desired| desired.is_none());
         assert!(optional.must_replace("size", &json!(2), &Value::Null).unwrap());
     }
 
@@ -229,8 +288,15 @@ mod tests {
         let change = |attribute: &str, before: &str, after: &str| {
             Change::new(attribute, Some(before.into()), Some(after.into()), "").unwrap()
         };
-        let mut changes = vec![change("encoding", "utf8", "UTF8"), change("name", "a", "A"), change("encoding", "a", "b")];
+        let mut changes = vec![
+            change("encoding", "utf8", "UTF8"),
+            change("name", "a", "A"),
+            change("encoding", "a", "b"),
+        ];
         rules().drop_equal(&mut changes);
-        assert_eq!(changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(), ["name", "encoding"]);
+        assert_eq!(
+            changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(),
+            ["name", "encoding"]
+        );
     }
 }

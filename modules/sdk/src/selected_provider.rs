@@ -8,13 +8,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::bindings::runtime::host::provider_types::{
-    Complaint, EffectClass as WitEffectClass, Failure as WitFailure, Interrupted, OperationReason as WitOperationReason,
-    Outcome as WitOutcome, ProviderError,
+    Complaint, EffectClass as WitEffectClass, Failure as WitFailure, Interrupted,
+    OperationReason as WitOperationReason, Outcome as WitOutcome, ProviderError,
 };
 use crate::bindings::runtime::host::providers;
 pub use crate::bindings::runtime::host::providers::Provider as Selected;
 use crate::node::{HostCall as _, NodeResult, unchanged};
-use crate::{Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, OperationReason, Outcome, json};
+use crate::{
+    Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, OperationReason,
+    Outcome, json,
+};
 
 /// Returns the selected provider.
 pub fn selected() -> NodeResult<Selected> {
@@ -33,7 +36,10 @@ pub fn read<O: DeserializeOwned>(desired: &(impl Serialize + ?Sized)) -> NodeRes
 }
 
 /// Changes the object from `current`, which [`read`] returned, to `desired`.
-pub fn apply(desired: &(impl Serialize + ?Sized), current: &(impl Serialize + ?Sized)) -> NodeResult<Outcome> {
+pub fn apply(
+    desired: &(impl Serialize + ?Sized),
+    current: &(impl Serialize + ?Sized),
+) -> NodeResult<Outcome> {
     outcome(providers::apply(&json::canonical(desired)?, &json::canonical(current)?))
 }
 
@@ -49,7 +55,10 @@ pub fn perform(action: &str, desired: &(impl Serialize + ?Sized)) -> NodeResult<
 
 /// Lets the provider clean up after an interrupted operation. For
 /// [`StateType::recover`](crate::StateType::recover).
-pub fn recover(desired: &(impl Serialize + ?Sized), operation: &InterruptedOperation) -> NodeResult<()> {
+pub fn recover(
+    desired: &(impl Serialize + ?Sized),
+    operation: &InterruptedOperation,
+) -> NodeResult<()> {
     let reason = match operation.reason {
         OperationReason::Converge => WitOperationReason::Converge,
         OperationReason::Refresh => WitOperationReason::Refresh,
@@ -60,7 +69,9 @@ pub fn recover(desired: &(impl Serialize + ?Sized), operation: &InterruptedOpera
 
 fn observation<O: DeserializeOwned>(answer: Result<String, ProviderError>) -> NodeResult<O> {
     let text = answer.map_err(to_lifecycle_error)?;
-    json::parse(&text).map_err(|error| unchanged(Diagnostic::new(format!("the provider returned an invalid result: {error}"))))
+    json::parse(&text).map_err(|error| {
+        unchanged(Diagnostic::new(format!("the provider returned an invalid result: {error}")))
+    })
 }
 
 fn outcome(answer: Result<WitOutcome, ProviderError>) -> NodeResult<Outcome> {
@@ -70,7 +81,8 @@ fn outcome(answer: Result<WitOutcome, ProviderError>) -> NodeResult<Outcome> {
 
 /// Converts the provider's error to one of the type.
 fn to_lifecycle_error(error: ProviderError) -> LifecycleError {
-    let diagnostic = |Complaint { attribute, message, hint }: Complaint| Diagnostic { attribute, message, hint };
+    let diagnostic =
+        |Complaint { attribute, message, hint }: Complaint| Diagnostic { attribute, message, hint };
     let failure = |WitFailure { effect_class, complaint }: WitFailure| {
         let effect_class = match effect_class {
             WitEffectClass::BeforeChange => EffectClass::BeforeChange,
@@ -90,7 +102,11 @@ fn to_lifecycle_error(error: ProviderError) -> LifecycleError {
 
 /// Converts an error of a provider's function to one that its type can receive.
 pub(crate) fn to_provider_error(error: LifecycleError) -> ProviderError {
-    let complaint = |Diagnostic { attribute, message, hint }: Diagnostic| Complaint { attribute, message, hint };
+    let complaint = |Diagnostic { attribute, message, hint }: Diagnostic| Complaint {
+        attribute,
+        message,
+        hint,
+    };
     let failure = |Failure { effect_class, diagnostic }: Failure| {
         let effect_class = match effect_class {
             EffectClass::BeforeChange => WitEffectClass::BeforeChange,
@@ -103,7 +119,9 @@ pub(crate) fn to_provider_error(error: LifecycleError) -> ProviderError {
     match error {
         LifecycleError::Denied(denied) => ProviderError::Denied(failure(denied)),
         LifecycleError::Failed(failed) => ProviderError::Failed(failure(failed)),
-        LifecycleError::Unsupported(diagnostic) => ProviderError::Unsupported(complaint(diagnostic)),
+        LifecycleError::Unsupported(diagnostic) => {
+            ProviderError::Unsupported(complaint(diagnostic))
+        }
         LifecycleError::Other(text) => ProviderError::Other(text),
     }
 }
@@ -114,7 +132,11 @@ mod tests {
 
     #[test]
     fn provider_error_conversion_round_trips() {
-        let diagnostic = || Diagnostic { attribute: Some("version".into()), message: "no".into(), hint: Some("do".into()) };
+        let diagnostic = || Diagnostic {
+            attribute: Some("version".into()),
+            message: "no".into(),
+            hint: Some("do".into()),
+        };
         let failure = |effect_class| Failure { effect_class, diagnostic: diagnostic() };
         for error in [
             LifecycleError::Denied(failure(EffectClass::BeforeChange)),

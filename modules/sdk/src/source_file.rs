@@ -6,12 +6,16 @@ use crate::{AssetSource, Compiled, DefinitionResult, Diagnostic};
 /// Prefix of a URL that can be downloaded.
 const HTTPS: &str = "https://";
 
-/// Returns the source of the file that `attribute` names: a path beneath the manifest's directory, or an
-/// `https` URL. Without a checksum, the host takes that of the lock file.
+/// Returns the source of the file that `attribute` names: a path beneath the manifest's directory,
+/// or an `https` URL. Without a checksum, the host takes that of the lock file.
 ///
 /// # Errors
 /// If the URL or the checksum is invalid.
-pub fn source_file(attribute: &str, source: String, checksum: Option<&str>) -> Result<AssetSource, Diagnostic> {
+pub fn source_file(
+    attribute: &str,
+    source: String,
+    checksum: Option<&str>,
+) -> Result<AssetSource, Diagnostic> {
     if checksum.is_some_and(|checksum| !is_digest(checksum)) {
         let hint = "write `sha256:` and 64 lower-case hex digits";
         return Err(Diagnostic::at("checksum", "invalid SHA-256 checksum").hint(hint));
@@ -26,11 +30,13 @@ pub fn source_file(attribute: &str, source: String, checksum: Option<&str>) -> R
     Ok(AssetSource::Url(source))
 }
 
-/// Returns true for a URL. Any text with a scheme counts as one, so a mistyped one is not taken for a
-/// file.
+/// Returns true for a URL. Any text with a scheme counts as one, so a mistyped one is not taken for
+/// a file.
 fn has_scheme(source: &str) -> bool {
     let is_part = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.');
-    let is_scheme = |scheme: &str| scheme.starts_with(|first: char| first.is_ascii_alphabetic()) && scheme.bytes().all(is_part);
+    let is_scheme = |scheme: &str| {
+        scheme.starts_with(|first: char| first.is_ascii_alphabetic()) && scheme.bytes().all(is_part)
+    };
     source.split_once("://").is_some_and(|(scheme, _)| is_scheme(scheme))
 }
 
@@ -39,11 +45,18 @@ impl<D> Compiled<D> {
     ///
     /// # Errors
     /// Same as [`source_file`].
-    pub fn source_file(self, attribute: &str, source: String, checksum: Option<String>) -> DefinitionResult<Self> {
+    pub fn source_file(
+        self,
+        attribute: &str,
+        source: String,
+        checksum: Option<String>,
+    ) -> DefinitionResult<Self> {
         let source = source_file(attribute, source, checksum.as_deref())?;
         let compiled = self.asset(attribute, source, attribute);
         Ok(match checksum {
-            Some(_) => compiled.checksum(checksum).checksum_error(&format!("checksum mismatch for `{attribute}`")),
+            Some(_) => compiled
+                .checksum(checksum)
+                .checksum_error(&format!("checksum mismatch for `{attribute}`")),
             None => compiled,
         })
     }

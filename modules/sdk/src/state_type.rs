@@ -6,8 +6,8 @@ use serde_json::Value;
 use crate::node::{NodeResult, not_supported};
 use crate::resource_type::{CheckResult, Needed, Reading, ResourceType, Verification};
 use crate::{
-    Action, Change, Conflict, Context, Definition, InterruptedOperation, Outcome, PlannedObject, Prior, ResourceId, Safety,
-    Validation, json,
+    Action, Change, Conflict, Context, Definition, InterruptedOperation, Outcome, PlannedObject,
+    Prior, ResourceId, Safety, Validation, json,
 };
 
 /// A resource type whose object has a state that can be read at any time.
@@ -38,8 +38,14 @@ pub trait StateType: Definition {
 
     /// Returns conflicts between the resources of this type on this node. `group` contains all of
     /// them. Unsupported by default, which means that only their claims can conflict.
-    fn conflicts(_group: &[(ResourceId, Self::Desired)], _context: &Context) -> NodeResult<Vec<Conflict>> {
-        Err(not_supported(format!("resources of the type `{}` conflict only through their claims", Self::TYPE)))
+    fn conflicts(
+        _group: &[(ResourceId, Self::Desired)],
+        _context: &Context,
+    ) -> NodeResult<Vec<Conflict>> {
+        Err(not_supported(format!(
+            "resources of the type `{}` conflict only through their claims",
+            Self::TYPE
+        )))
     }
 
     /// Returns the current state of the object. A missing object is a state and not an error. If
@@ -55,9 +61,9 @@ pub trait StateType: Definition {
     /// Returns each attribute that differs, with an explanation. Pure: no host calls.
     fn expected_changes(desired: &Self::Desired, state: &Self::State) -> NodeResult<Vec<Change>>;
 
-    /// Returns the reason why the changes cannot be made yet, such as a missing file that somebody else
-    /// creates. Called only if there are changes. The host tries again after all other resources. Pure:
-    /// no host calls.
+    /// Returns the reason why the changes cannot be made yet, such as a missing file that somebody
+    /// else creates. Called only if there are changes. The host tries again after all other
+    /// resources. Pure: no host calls.
     fn obstacle(_desired: &Self::Desired, _state: &Self::State) -> Option<String> {
         None
     }
@@ -82,20 +88,32 @@ pub trait StateType: Definition {
     /// that `outputs()` lists. The default, `None`, keeps the outputs that the last run recorded.
     /// A type with a [stable id](crate::Rules::stable_id) returns them for any object that exists.
     /// Pure: no host calls.
-    fn current_outputs(_desired: &Self::Desired, _state: &Self::State) -> NodeResult<Option<Value>> {
+    fn current_outputs(
+        _desired: &Self::Desired,
+        _state: &Self::State,
+    ) -> NodeResult<Option<Value>> {
         Ok(None)
     }
 
     /// Changes the object from `state` to the desired state. Add outputs to the result with
     /// [`Outcome::outputs`]. Here, `observed` in the context's `prior` is `state`.
-    fn apply(desired: &Self::Desired, state: &Self::State, context: &Context) -> NodeResult<Outcome>;
+    fn apply(
+        desired: &Self::Desired,
+        state: &Self::State,
+        context: &Context,
+    ) -> NodeResult<Outcome>;
 
-    /// Copies what only the state before a change shows, such as which files existed, into the state that is recorded.
+    /// Copies what only the state before a change shows, such as which files existed, into the
+    /// state that is recorded.
     fn carry_over(_before: &Self::State, _after: &mut Self::State) {}
 
     /// Cleans up after an interrupted operation, so that the resource can safely be checked and
     /// applied again. Unsupported by default: an operator must then inspect the node.
-    fn recover(_desired: &Self::Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        _desired: &Self::Desired,
+        _operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         Err(not_supported(format!("`{}` cannot recover from an interrupted operation", Self::TYPE)))
     }
 }
@@ -120,7 +138,10 @@ impl<T: StateType> ResourceType for T {
         <T as StateType>::inspect(desired, context)
     }
 
-    fn conflicts(group: &[(ResourceId, T::Desired)], context: &Context) -> NodeResult<Vec<Conflict>> {
+    fn conflicts(
+        group: &[(ResourceId, T::Desired)],
+        context: &Context,
+    ) -> NodeResult<Vec<Conflict>> {
         <T as StateType>::conflicts(group, context)
     }
 
@@ -128,9 +149,16 @@ impl<T: StateType> ResourceType for T {
         let state = <T as StateType>::read(desired, context)?;
         let changes = differences::<T>(desired, &state)?;
         if changes.is_empty() {
-            let (observed, outputs) = (Some(json::value(&state)?), T::current_outputs(desired, &state)?);
-            let validation = T::rules().can_replace().then(|| T::validation(desired, &state)).flatten();
-            return Ok(CheckResult::InSync(Reading { observed, outputs, refreshable: false, validation }));
+            let (observed, outputs) =
+                (Some(json::value(&state)?), T::current_outputs(desired, &state)?);
+            let validation =
+                T::rules().can_replace().then(|| T::validation(desired, &state)).flatten();
+            return Ok(CheckResult::InSync(Reading {
+                observed,
+                outputs,
+                refreshable: false,
+                validation,
+            }));
         }
         if let Some(reason) = T::obstacle(desired, &state) {
             return Ok(CheckResult::CannotPlan(reason));
@@ -138,13 +166,23 @@ impl<T: StateType> ResourceType for T {
         let (planned, validation) = (T::planned(desired, &state), T::validation(desired, &state));
         let action = T::action(desired, &state);
         let stable_id = match T::rules().stable_id.filter(|_| action != Action::Create) {
-            Some(output) => T::current_outputs(desired, &state)?.and_then(|outputs| Some(outputs[output].as_str()?.to_owned())),
+            Some(output) => T::current_outputs(desired, &state)?
+                .and_then(|outputs| Some(outputs[output].as_str()?.to_owned())),
             None => None,
         };
-        Ok(CheckResult::NeedsApply(Needed { planned, validation, stable_id, ..Needed::new(action, changes, state) }))
+        Ok(CheckResult::NeedsApply(Needed {
+            planned,
+            validation,
+            stable_id,
+            ..Needed::new(action, changes, state)
+        }))
     }
 
-    fn apply(desired: &T::Desired, state: &T::State, context: &Context) -> NodeResult<(Outcome, ())> {
+    fn apply(
+        desired: &T::Desired,
+        state: &T::State,
+        context: &Context,
+    ) -> NodeResult<(Outcome, ())> {
         let mut context = context.clone();
         if let Some(prior) = &mut context.prior {
             prior.observed = Some(json::canonical(state)?);
@@ -152,7 +190,12 @@ impl<T: StateType> ResourceType for T {
         Ok((<T as StateType>::apply(desired, state, &context)?, ()))
     }
 
-    fn verify(desired: &T::Desired, before: &T::State, (): &(), context: &Context) -> NodeResult<Verification> {
+    fn verify(
+        desired: &T::Desired,
+        before: &T::State,
+        (): &(),
+        context: &Context,
+    ) -> NodeResult<Verification> {
         let mut state = <T as StateType>::read(desired, context)?;
         T::carry_over(before, &mut state);
         let changes = differences::<T>(desired, &state)?;
@@ -162,7 +205,11 @@ impl<T: StateType> ResourceType for T {
         Ok(Verification::NotConverged(changes))
     }
 
-    fn recover(desired: &T::Desired, operation: &InterruptedOperation, context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &T::Desired,
+        operation: &InterruptedOperation,
+        context: &Context,
+    ) -> NodeResult<()> {
         <T as StateType>::recover(desired, operation, context)
     }
 

@@ -1,5 +1,5 @@
-//! Resource types that change a part of a text file, such as a line or a setting. Somebody else owns
-//! the file and its other parts.
+//! Resource types that change a part of a text file, such as a line or a setting. Somebody else
+//! owns the file and its other parts.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,9 +13,10 @@ use crate::node::unchanged;
 use crate::readers::{self, Reader};
 use crate::values::{secret_slot, secrets_in};
 use crate::{
-    Action, Capability, Catalog, Change, Context, Definition, DefinitionError, DefinitionResult, Diagnostic, Edge, Effect,
-    Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Ownership, Peer, PlannedKind, PlannedObject,
-    Progress, ResourceId, Semantics, StateType, Validation, ValidationProgram, Value, json, path,
+    Action, Capability, Catalog, Change, Context, Definition, DefinitionError, DefinitionResult,
+    Diagnostic, Edge, Effect, Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult,
+    Outcome, Ownership, Peer, PlannedKind, PlannedObject, Progress, ResourceId, Semantics,
+    StateType, Validation, ValidationProgram, Value, json, path,
 };
 
 /// Maximum size of the file, in bytes.
@@ -26,30 +27,32 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A resource type that changes a part of a text file.
 ///
-/// It implements [`StateType`]: the host shows the difference as text, and replaces the file with one
-/// rename. Resources that change the same file are applied one after the other.
+/// It implements [`StateType`]: the host shows the difference as text, and replaces the file with
+/// one rename. Resources that change the same file are applied one after the other.
 pub trait TextFileType: Definition {
     /// Attribute with the desired part, for the plan.
     const ATTRIBUTE: &'static str;
 
-    /// True if the resource declares all values of a name, so that further ones in other files count as overriding it.
+    /// True if the resource declares all values of a name, so that further ones in other files
+    /// count as overriding it.
     const DECLARES_WHOLE_LISTS: bool = false;
 
     /// Returns the file.
     fn file(desired: &Self::Desired) -> TextFile<'_>;
 
-    /// Returns the text of the file with the desired part. Must return `text` itself if nothing has to
-    /// change. A missing file has an empty text.
+    /// Returns the text of the file with the desired part. Must return `text` itself if nothing has
+    /// to change. A missing file has an empty text.
     ///
     /// # Errors
     /// If the text does not have the expected format.
     fn edit(desired: &Self::Desired, text: &str) -> Result<String, Diagnostic>;
 
-    /// Returns the effect of the change on the part. Called only if the text differs. A part that a run
-    /// has created can be deleted once it is no longer declared.
+    /// Returns the effect of the change on the part. Called only if the text differs. A part that a
+    /// run has created can be deleted once it is no longer declared.
     fn action(desired: &Self::Desired, text: &str) -> Action;
 
-    /// Returns the attributes that differ, with the values that the file has for them. `runtime accept` takes them over.
+    /// Returns the attributes that differ, with the values that the file has for them.
+    /// `runtime accept` takes them over.
     fn found(_desired: &Self::Desired, _text: &str) -> Option<Value> {
         None
     }
@@ -59,8 +62,8 @@ pub trait TextFileType: Definition {
         Ownership::default()
     }
 
-    /// Returns true if the resource declares this value of a file that has a known [`Reader`]. The resource then cannot
-    /// converge while another line overrides the value.
+    /// Returns true if the resource declares this value of a file that has a known [`Reader`]. The
+    /// resource then cannot converge while another line overrides the value.
     fn declares(_desired: &Self::Desired, _assignment: &Assignment) -> bool {
         false
     }
@@ -87,7 +90,12 @@ impl TextFile<'_> {
             Capability::new("files", "read", "/**", "to compare declared parts of files"),
             Capability::new("files", "write", "/**", "to change declared parts of files"),
             Capability::new("processes", "query", "*", "to validate files with declared programs"),
-            Capability::new("accounts", "read", "*", "to look up the numeric ids of owners and groups"),
+            Capability::new(
+                "accounts",
+                "read",
+                "*",
+                "to look up the numeric ids of owners and groups",
+            ),
         ]
     }
 
@@ -95,20 +103,37 @@ impl TextFile<'_> {
     pub fn edges(id: &ResourceId, catalog: &Catalog) -> Vec<Edge> {
         let paths = catalog.find(id).map(|own| own.affected_paths).unwrap_or_default();
         // `permissions` comes after all that it covers.
-        let above = paths.iter().flat_map(|path| catalog.above(path)).filter(|peer| peer.id.type_name != "permissions");
-        let above = above.map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
+        let above = paths
+            .iter()
+            .flat_map(|path| catalog.above(path))
+            .filter(|peer| peer.id.type_name != "permissions");
+        let above = above
+            .map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
         let creates = |peer: &Peer| {
-            matches!(peer.id.type_name.as_str(), "file" | "user") && peer.affected_paths.iter().any(|path| paths.contains(path))
+            matches!(peer.id.type_name.as_str(), "file" | "user")
+                && peer.affected_paths.iter().any(|path| paths.contains(path))
         };
         let same = paths.iter().flat_map(|path| catalog.within(path)).filter(creates);
-        above.chain(same.map(|peer| Edge::after(id, &peer.id, "an object is created before it is filled"))).collect()
+        above
+            .chain(
+                same.map(|peer| {
+                    Edge::after(id, &peer.id, "an object is created before it is filled")
+                }),
+            )
+            .collect()
     }
 
     /// Returns the footprint of a resource that changes some parts of the file: those with
     /// the names in `parts`.
-    pub fn footprint(path: &str, validate: Option<&ValidationProgram>, parts: impl IntoIterator<Item = String>) -> Footprint {
+    pub fn footprint(
+        path: &str,
+        validate: Option<&ValidationProgram>,
+        parts: impl IntoIterator<Item = String>,
+    ) -> Footprint {
         let edits = parts.into_iter().map(|part| Effect::edit_path(path, &part));
-        let effects = edits.chain(validate.map(ValidationProgram::effect)).chain(readers::effects(path, validate.is_some()));
+        let effects = edits
+            .chain(validate.map(ValidationProgram::effect))
+            .chain(readers::effects(path, validate.is_some()));
         effects.fold(Footprint::empty().affects(path), Footprint::effect)
     }
 
@@ -116,29 +141,43 @@ impl TextFile<'_> {
     ///
     /// # Errors
     /// If an attribute is invalid.
-    pub fn semantics(&self, parts: impl IntoIterator<Item = String>) -> DefinitionResult<Semantics> {
+    pub fn semantics(
+        &self,
+        parts: impl IntoIterator<Item = String>,
+    ) -> DefinitionResult<Semantics> {
         let Self { path, validate, .. } = self;
         path::check(path).map_err(|error| error.at("path"))?;
         let semantics = Semantics::new(Self::footprint(path, *validate, parts), TIMEOUT);
-        let semantics = semantics.capability("files.read").capability("files.write").capability("files.secrets");
-        let Some(program) = validate.cloned().or_else(|| readers::validator(path)) else { return Ok(semantics) };
+        let semantics = semantics
+            .capability("files.read")
+            .capability("files.write")
+            .capability("files.secrets");
+        let Some(program) = validate.cloned().or_else(|| readers::validator(path)) else {
+            return Ok(semantics);
+        };
         program.check("validate")?;
         Ok(semantics.capability("processes.query").program(program.semantics(path)))
     }
 
-    /// Returns the text, or `None` if the file does not exist. Bytes that are not UTF-8 become private characters, which
-    /// [`content`] turns back.
+    /// Returns the text, or `None` if the file does not exist. Bytes that are not UTF-8 become
+    /// private characters, which [`content`] turns back.
     ///
     /// # Errors
     /// If it is no text file of at most [`MAX_BYTES`].
     pub fn read(&self) -> NodeResult<Option<String>> {
         let (path, at) = (self.path, |message: String| unchanged(Diagnostic::at("path", message)));
         let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-        let Some(found) = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))? else { return Ok(None) };
+        let Some(found) =
+            object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?
+        else {
+            return Ok(None);
+        };
         if found.kind == Kind::Symlink {
             let target = object.destination().before_change(&format!("follow `{path}`"))?;
             let hint = format!("set `path` to `{}`", String::from_utf8_lossy(&target));
-            return Err(unchanged(Diagnostic::at("path", format!("`{path}` is a symbolic link")).hint(hint)));
+            return Err(unchanged(
+                Diagnostic::at("path", format!("`{path}` is a symbolic link")).hint(hint),
+            ));
         }
         if found.kind != Kind::File {
             return Err(at(format!("`{path}` is not a regular file")));
@@ -146,7 +185,9 @@ impl TextFile<'_> {
         let limit = u32::try_from(MAX_BYTES).unwrap_or(u32::MAX);
         let bytes = object.read(0, limit).before_change(&format!("read `{path}`"))?;
         if found.size > MAX_BYTES as u64 {
-            return Err(at(format!("`{path}` exceeds the limit of {MAX_BYTES} bytes for text files")));
+            return Err(at(format!(
+                "`{path}` exceeds the limit of {MAX_BYTES} bytes for text files"
+            )));
         }
         if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
             return Err(at(format!("`{path}` is UTF-16 text, which cannot be edited")));
@@ -154,25 +195,39 @@ impl TextFile<'_> {
         Ok(Some(decode(&bytes)))
     }
 
-    /// Replaces the text `before`, which [`read`](Self::read) has returned. Does nothing if both are equal.
+    /// Replaces the text `before`, which [`read`](Self::read) has returned. Does nothing if both
+    /// are equal.
     ///
     /// # Errors
     /// If another process has changed the file since then, or it cannot be written.
-    pub fn write(&self, before: &str, text: String, attributes: Attributes, progress: &mut Progress) -> NodeResult<()> {
+    pub fn write(
+        &self,
+        before: &str,
+        text: String,
+        attributes: Attributes,
+        progress: &mut Progress,
+    ) -> NodeResult<()> {
         let path = self.path;
         if text == before {
             return Ok(());
         }
         let object = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
-        let found = progress.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
+        let found =
+            progress.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
         if found.is_some_and(|found| found.links > 1) {
-            let error = Diagnostic::at("path", format!("`{path}` has other hard links, which would keep the old text"));
-            return Err(progress.failed(error.hint("replace it with a copy, or the others with symbolic links")));
+            let error = Diagnostic::at(
+                "path",
+                format!("`{path}` has other hard links, which would keep the old text"),
+            );
+            return Err(progress
+                .failed(error.hint("replace it with a copy, or the others with symbolic links")));
         }
         let staged = object.stage(&content(&text), attributes);
         let staged = progress.harmless(&format!("write `{path}`"), staged)?;
         if self.read()?.unwrap_or_default() != before {
-            return Err(progress.failed(Diagnostic::new(format!("another process is changing `{path}`")).hint("run again")));
+            return Err(progress.failed(
+                Diagnostic::new(format!("another process is changing `{path}`")).hint("run again"),
+            ));
         }
         progress.whole(&format!("replace `{path}`"), staged.commit())
     }
@@ -235,8 +290,8 @@ pub struct TextState {
     has_secret: bool,
 }
 
-/// Returns a desired state with the text of its sensitive values, or `None` if it needs none. Only built-in types may call
-/// this. The host then hides all that the resource writes.
+/// Returns a desired state with the text of its sensitive values, or `None` if it needs none. Only
+/// built-in types may call this. The host then hides all that the resource writes.
 ///
 /// # Errors
 /// If a sensitive value is no text.
@@ -249,10 +304,13 @@ pub fn reveal<D: Serialize + DeserializeOwned>(desired: &D) -> NodeResult<Option
     }
     for secret in secrets {
         let name = format!("secret:{}", secret_slot(secret).unwrap_or_default());
-        let bytes = crate::assets::read(&name, 0, u32::MAX).before_change("read a sensitive value")?;
+        let bytes =
+            crate::assets::read(&name, 0, u32::MAX).before_change("read a sensitive value")?;
         *secret = String::from_utf8_lossy(&bytes).into();
     }
-    serde_json::from_value(value).map(Some).map_err(|_| unchanged(Diagnostic::new("a sensitive value has the wrong type")))
+    serde_json::from_value(value)
+        .map(Some)
+        .map_err(|_| unchanged(Diagnostic::new("a sensitive value has the wrong type")))
 }
 
 /// Returns the text of a regular file that may belong to any package, or `None` if there is none.
@@ -262,7 +320,12 @@ pub fn reveal<D: Serialize + DeserializeOwned>(desired: &D) -> NodeResult<Option
 pub fn read_text(path: &str) -> NodeResult<Option<String>> {
     let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
     let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
-    let read = || object.read(0, MAX_BYTES as u32).before_change(&format!("read `{path}`")).map(|bytes| decode(&bytes));
+    let read = || {
+        object
+            .read(0, MAX_BYTES as u32)
+            .before_change(&format!("read `{path}`"))
+            .map(|bytes| decode(&bytes))
+    };
     found.filter(|found| found.kind == Kind::File).map(|_| read()).transpose()
 }
 
@@ -292,10 +355,11 @@ impl<T: TextFileType> StateType for T {
             edited => Some(edited.map_err(unchanged)?),
         };
         let changes_text = edited.as_ref() != Some(&text);
-        let ownership = match ownership.owner.or(ownership.group).is_some() || ownership.mode.is_some() {
-            true if exists || changes_text => ownership.changes(observe(path)?.as_ref())?,
-            _ => Vec::new(),
-        };
+        let ownership =
+            match ownership.owner.or(ownership.group).is_some() || ownership.mode.is_some() {
+                true if exists || changes_text => ownership.changes(observe(path)?.as_ref())?,
+                _ => Vec::new(),
+            };
         let overridden = match (Reader::of(path), &edited) {
             (Some(reader), Some(edited)) => {
                 let declares = |assignment: &Assignment| T::declares(desired, assignment);
@@ -311,16 +375,30 @@ impl<T: TextFileType> StateType for T {
             Some(program) => Some(program.validation(path)),
             None => readers::validation(path)?,
         };
-        let action = if changes_text { <T as TextFileType>::action(desired, &text) } else { Action::Update };
-        Ok(TextState { exists, text, edited, action, ownership, overridden, validation, has_secret })
+        let action =
+            if changes_text { <T as TextFileType>::action(desired, &text) } else { Action::Update };
+        Ok(TextState {
+            exists,
+            text,
+            edited,
+            action,
+            ownership,
+            overridden,
+            validation,
+            has_secret,
+        })
     }
 
     fn expected_changes(desired: &T::Desired, state: &TextState) -> NodeResult<Vec<Change>> {
         let change = |reason: &str| Change::new(T::ATTRIBUTE, None, None, reason);
         let own = match &state.edited {
-            Some(text) if *text == state.text => state.overridden.as_deref().map(change).transpose()?,
+            Some(text) if *text == state.text => {
+                state.overridden.as_deref().map(change).transpose()?
+            }
             Some(text) => {
-                let found = (state.exists && !state.has_secret).then(|| T::found(desired, &state.text)).flatten();
+                let found = (state.exists && !state.has_secret)
+                    .then(|| T::found(desired, &state.text))
+                    .flatten();
                 Some(
                     Change::new(T::ATTRIBUTE, found, None, "the file differs")?
                         .content(T::file(desired).path.as_bytes(), content(text)),
@@ -333,8 +411,9 @@ impl<T: TextFileType> StateType for T {
 
     fn obstacle(desired: &T::Desired, state: &TextState) -> Option<String> {
         let TextFile { path, create, .. } = T::file(desired);
-        let missing = (!state.exists && !create)
-            .then(|| format!("`{path}` does not exist; add `create = true` if nothing else creates it"));
+        let missing = (!state.exists && !create).then(|| {
+            format!("`{path}` does not exist; add `create = true` if nothing else creates it")
+        });
         missing.or_else(|| state.overridden.clone())
     }
 
@@ -343,7 +422,8 @@ impl<T: TextFileType> StateType for T {
     }
 
     fn planned(desired: &T::Desired, state: &TextState) -> Vec<PlannedObject> {
-        let (path, mode) = (T::file(desired).path.as_bytes(), T::ownership(desired).mode.map(Mode::bits));
+        let (path, mode) =
+            (T::file(desired).path.as_bytes(), T::ownership(desired).mode.map(Mode::bits));
         let object = |text: &String| PlannedObject {
             path: path.to_vec(),
             kind: PlannedKind::File(Some(content(text))),
@@ -359,20 +439,27 @@ impl<T: TextFileType> StateType for T {
     }
 
     fn apply(desired: &T::Desired, state: &TextState, _context: &Context) -> NodeResult<Outcome> {
-        let (file, mut attributes, mut progress) = (T::file(desired), T::ownership(desired).attributes()?, Progress::new());
+        let (file, mut attributes, mut progress) =
+            (T::file(desired), T::ownership(desired).attributes()?, Progress::new());
         attributes.mode = attributes.mode.or((state.has_secret && !state.exists).then_some(0o600));
         match state.edited.clone().filter(|text| *text != state.text) {
             Some(text) => file.write(&state.text, text, attributes, &mut progress)?,
             None => {
-                let object = progress.harmless("open the file", Object::open(file.path.as_bytes()))?;
+                let object =
+                    progress.harmless("open the file", Object::open(file.path.as_bytes()))?;
                 progress.harmless("look at the file", object.observe(Detail::empty()))?;
-                progress.stepwise("set owner, group and mode", object.set_attributes(attributes))?;
+                progress
+                    .stepwise("set owner, group and mode", object.set_attributes(attributes))?;
             }
         }
         Ok(Outcome::changed())
     }
 
-    fn recover(desired: &T::Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &T::Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         let discarded = discard_staged(T::file(desired).path.as_bytes(), &operation.staging_name);
         discarded.before_change("remove the staged file").map(drop)
     }
@@ -400,24 +487,45 @@ impl Lines {
         Self { list: with_ends(text).into_iter().map(|(line, _)| line.to_owned()).collect() }
     }
 
-    /// Replaces the lines between two markers, and the markers themselves. Adds them at the end if they are
-    /// missing. Removes them if `content` is `None`.
+    /// Replaces the lines between two markers, and the markers themselves. Adds them at the end if
+    /// they are missing. Removes them if `content` is `None`.
     ///
     /// # Errors
-    /// Unless the markers exist once each and in their order, or not at all. Also if another block lies between them.
-    pub fn replace_block(&mut self, [begin, end]: [&str; 2], content: Option<&str>) -> Result<(), Diagnostic> {
-        let positions = |marker| (0..self.list.len()).filter(|at| self.list[*at].trim() == marker).collect::<Vec<_>>();
-        let refusal = |message: String| Diagnostic::new(message).hint("correct the markers by hand");
+    /// Unless the markers exist once each and in their order, or not at all. Also if another block
+    /// lies between them.
+    pub fn replace_block(
+        &mut self,
+        [begin, end]: [&str; 2],
+        content: Option<&str>,
+    ) -> Result<(), Diagnostic> {
+        let positions = |marker| {
+            (0..self.list.len()).filter(|at| self.list[*at].trim() == marker).collect::<Vec<_>>()
+        };
+        let refusal =
+            |message: String| Diagnostic::new(message).hint("correct the markers by hand");
         let place = match (positions(begin).as_slice(), positions(end).as_slice()) {
             ([first], [last]) if first < last => *first..last + 1,
             ([], []) => self.list.len()..self.list.len(),
-            _ => return Err(refusal(format!("the file must have `{begin}` and `{end}` once each, and in this order"))),
+            _ => {
+                return Err(refusal(format!(
+                    "the file must have `{begin}` and `{end}` once each, and in this order"
+                )));
+            }
         };
-        let is_declared = |at: &usize| content.is_some_and(|content| content.lines().any(|line| line == self.list[*at]));
-        if let Some(inner) = place.clone().skip(1).find(|at| self.block_end(*at).is_some() && !is_declared(at)) {
-            return Err(refusal(format!("another block starts in line {}, within `{begin}`", inner + 1)));
+        let is_declared = |at: &usize| {
+            content.is_some_and(|content| content.lines().any(|line| line == self.list[*at]))
+        };
+        if let Some(inner) =
+            place.clone().skip(1).find(|at| self.block_end(*at).is_some() && !is_declared(at))
+        {
+            return Err(refusal(format!(
+                "another block starts in line {}, within `{begin}`",
+                inner + 1
+            )));
         }
-        let block = content.into_iter().flat_map(|content| [begin].into_iter().chain(content.lines()).chain([end]));
+        let block = content
+            .into_iter()
+            .flat_map(|content| [begin].into_iter().chain(content.lines()).chain([end]));
         self.list.splice(place, block.map(str::to_owned).collect::<Vec<_>>());
         Ok(())
     }
@@ -431,17 +539,27 @@ impl Lines {
 
     /// Returns the place for a new line: `index`, or the start of the block in which that lies.
     pub fn outside_blocks(&self, index: usize) -> usize {
-        (0..index).find(|start| self.block_end(*start).is_some_and(|end| end >= index)).unwrap_or(index)
+        (0..index)
+            .find(|start| self.block_end(*start).is_some_and(|end| end >= index))
+            .unwrap_or(index)
     }
 
-    /// Returns the changed form of `text`. Each line that it had keeps its end. A new one gets the end of the first.
+    /// Returns the changed form of `text`. Each line that it had keeps its end. A new one gets the
+    /// end of the first.
     pub fn text(&self, text: &str) -> String {
         let old = with_ends(text);
         let is_same = |((old, _), new): &(&(&str, &str), &String)| old == new;
         let head = old.iter().zip(&self.list).take_while(is_same).count();
-        let tail = old[head..].iter().rev().zip(self.list[head..].iter().rev()).take_while(is_same).count();
+        let tail = old[head..]
+            .iter()
+            .rev()
+            .zip(self.list[head..].iter().rev())
+            .take_while(is_same)
+            .count();
         let mut ends: BTreeMap<&str, VecDeque<&str>> = BTreeMap::new();
-        old[head..old.len() - tail].iter().for_each(|(line, end)| ends.entry(line).or_default().push_back(end));
+        old[head..old.len() - tail]
+            .iter()
+            .for_each(|(line, end)| ends.entry(line).or_default().push_back(end));
         let usual = old.first().map(|(_, end)| *end).filter(|end| !end.is_empty()).unwrap_or("\n");
         let mut changed = if text.starts_with(BOM) { BOM.to_owned() } else { String::new() };
         for (index, line) in self.list.iter().enumerate() {
@@ -471,7 +589,10 @@ mod tests {
     #[test]
     fn any_bytes_stay_as_they_are() {
         for bytes in [&b"caf\xe9\n"[..], b"\xf4\x8f", "\u{10fe41}é".as_bytes()] {
-            assert!(matches!(content(&decode(bytes)), Content::Inline(written) if written == bytes), "{bytes:?}");
+            assert!(
+                matches!(content(&decode(bytes)), Content::Inline(written) if written == bytes),
+                "{bytes:?}"
+            );
         }
     }
 
@@ -482,7 +603,10 @@ mod tests {
             lines.list.push("new".into());
             lines.text(text)
         };
-        assert_eq!((add(""), add("a"), add("a\r\n")), ("new\n".into(), "a\nnew\n".into(), "a\r\nnew\r\n".into()));
+        assert_eq!(
+            (add(""), add("a"), add("a\r\n")),
+            ("new\n".into(), "a\nnew\n".into(), "a\r\nnew\r\n".into())
+        );
         assert_eq!(add("\u{feff}a\nb\r\n\n"), "\u{feff}a\nb\r\n\nnew\n");
     }
 }

@@ -8,7 +8,8 @@ use crate::{AttributeType, Diagnostic, Effect, Program, Type, Validation, Value,
 /// Placeholder for the path of the file in an argument.
 const FILE: &str = "{}";
 
-/// Absolute path of a program, and its arguments. `{}` in an argument stands for the path of the file.
+/// Absolute path of a program, and its arguments. `{}` in an argument stands for the path of the
+/// file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ValidationProgram(Vec<String>);
@@ -38,7 +39,12 @@ impl ValidationProgram {
     pub fn semantics(&self, path: &str) -> Program {
         let command = self.command(path);
         let arguments = command.iter().skip(1);
-        Program::new(false, &arguments.fold(Command::new(self.program()), |command, word| command.argument(word.as_str())))
+        Program::new(
+            false,
+            &arguments.fold(Command::new(self.program()), |command, word| {
+                command.argument(word.as_str())
+            }),
+        )
     }
 
     /// Returns the effect that allows running the program.
@@ -59,7 +65,9 @@ impl ValidationProgram {
             return refusal("is empty");
         }
         path::check(self.program()).map_err(|error| error.at(attribute))?;
-        if self.program() == "/" || self.program().chars().any(char::is_control) || self.0.iter().any(|word| word.contains('\0'))
+        if self.program() == "/"
+            || self.program().chars().any(char::is_control)
+            || self.0.iter().any(|word| word.contains('\0'))
         {
             return refusal("contains an invalid program path or a NUL character");
         }
@@ -90,8 +98,17 @@ mod tests {
         let read = |value: Value| ValidationProgram::from_value("validate", value);
         let validation = read(json!(["/usr/sbin/visudo", "-cf", "{}"])).unwrap();
         assert_eq!(validation.command("/etc/sudoers"), ["/usr/sbin/visudo", "-cf", "/etc/sudoers"]);
-        assert_eq!(read(json!(["/usr/sbin/nginx", "-t"])).unwrap().command("/x"), ["/usr/sbin/nginx", "-t"]);
-        for wrong in [json!([]), json!(["visudo", "{}"]), json!(["/", "{}"]), json!(["/a\n", "{}"]), json!(["/a", "{}\0"])] {
+        assert_eq!(
+            read(json!(["/usr/sbin/nginx", "-t"])).unwrap().command("/x"),
+            ["/usr/sbin/nginx", "-t"]
+        );
+        for wrong in [
+            json!([]),
+            json!(["visudo", "{}"]),
+            json!(["/", "{}"]),
+            json!(["/a\n", "{}"]),
+            json!(["/a", "{}\0"]),
+        ] {
             assert!(read(wrong.clone()).is_err(), "{wrong}");
         }
     }

@@ -57,12 +57,15 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Sensitive<T> {
         match secret_slot(&value) {
             Some(slot) => Ok(Self::Slot(slot.to_owned())),
             // serde's own text quotes values.
-            None => T::deserialize(value).map(Self::Plain).map_err(|_| D::Error::custom("wrong type")),
+            None => {
+                T::deserialize(value).map(Self::Plain).map_err(|_| D::Error::custom("wrong type"))
+            }
         }
     }
 }
 
-/// Text for a file, plain or sensitive. Unlike [`Sensitive`], it does not make each value of its attribute sensitive.
+/// Text for a file, plain or sensitive. Unlike [`Sensitive`], it does not make each value of its
+/// attribute sensitive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct FileText(pub Sensitive<String>);
@@ -221,7 +224,10 @@ mod tests {
         }
         let debug = |password| format!("{:?}", Desired { password });
         assert_eq!(debug(Sensitive::Plain("hunter2".into())), "Desired { password: Plain(..) }");
-        assert_eq!(debug(Sensitive::Slot("user.web/password".into())), r#"Desired { password: Slot("user.web/password") }"#);
+        assert_eq!(
+            debug(Sensitive::Slot("user.web/password".into())),
+            r#"Desired { password: Slot("user.web/password") }"#
+        );
         let error = serde_json::from_str::<Sensitive<u8>>(r#""hunter2""#).unwrap_err().to_string();
         assert!(!error.contains("hunter2"), "{error}");
     }
@@ -231,7 +237,9 @@ mod tests {
         let id: ResourceId = serde_json::from_str(r#""file.motd""#).unwrap();
         assert_eq!((id.type_name.as_str(), id.name.as_str()), ("file", "motd"));
         assert_eq!(serde_json::to_string(&id).unwrap(), r#""file.motd""#);
-        assert!(["file", ".motd", "file.", ""].iter().all(|text| text.parse::<ResourceId>().is_err()));
+        assert!(
+            ["file", ".motd", "file.", ""].iter().all(|text| text.parse::<ResourceId>().is_err())
+        );
     }
 
     #[test]
@@ -244,8 +252,12 @@ mod tests {
         assert_eq!(asset.name(), Some("secret:file.motd/content"));
         asset.assign("secret:".to_owned());
         assert_eq!(asset.name(), None);
-        for wrong in ["sha256:", &format!("sha256:{}", "0A".repeat(32)), &"0a".repeat(32), &format!("sha512:{}", "0a".repeat(32))]
-        {
+        for wrong in [
+            "sha256:",
+            &format!("sha256:{}", "0A".repeat(32)),
+            &"0a".repeat(32),
+            &format!("sha512:{}", "0a".repeat(32)),
+        ] {
             assert!(!is_digest(wrong), "{wrong}");
         }
     }
@@ -253,6 +265,9 @@ mod tests {
     #[test]
     fn utf8_bytes_serialize_as_text() {
         assert_eq!(serde_json::to_string(&Bytes(b"/etc".to_vec())).unwrap(), r#""/etc""#);
-        assert_eq!(serde_json::to_string(&Bytes(vec![b'/', 0xff])).unwrap(), r#"{"$bytes":"L/8="}"#);
+        assert_eq!(
+            serde_json::to_string(&Bytes(vec![b'/', 0xff])).unwrap(),
+            r#"{"$bytes":"L/8="}"#
+        );
     }
 }

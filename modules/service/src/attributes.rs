@@ -26,8 +26,8 @@ pub struct Attributes {
     /// refreshed, so it accepts only the default, `restart`.
     #[attribute(identity, default = "restart")]
     pub on_refresh: OnRefresh,
-    /// Resources whose changes need only a reload, such as `[file.site]`. The service subscribes to them. It restarts
-    /// instead if another subscribed resource has changed too.
+    /// Resources whose changes need only a reload, such as `[file.site]`. The service subscribes to
+    /// them. It restarts instead if another subscribed resource has changed too.
     #[attribute(identity)]
     pub reload_on: Option<Vec<ResourceId>>,
     /// If true, changed service definitions are loaded (`systemctl daemon-reload`) before the

@@ -1,7 +1,9 @@
 //! Compares the desired with the observed state, for plans and for verification. Makes no host
 //! calls.
 
-use runtime_sdk::{Change, Diagnostic, EffectClass, Ensure as _, Failure, LifecycleError, NodeResult};
+use runtime_sdk::{
+    Change, Diagnostic, EffectClass, Ensure as _, Failure, LifecycleError, NodeResult,
+};
 use serde_json::{Value, json};
 use service_provider::{Activity, Boot, Desired, Ensure, Mask, Observation};
 
@@ -24,7 +26,9 @@ pub fn differences(desired: &Desired, found: &Observation) -> NodeResult<Differe
             AttributeComparison::Differs { name, before, after, reason } => {
                 differences.changes.push(Change::new(name, before, Some(after), reason)?);
             }
-            AttributeComparison::Refused(why) => differences.refusal = differences.refusal.or(Some(why)),
+            AttributeComparison::Refused(why) => {
+                differences.refusal = differences.refusal.or(Some(why))
+            }
         }
     }
     Ok(differences)
@@ -59,11 +63,16 @@ fn stays_masked(desired: &Desired, found: &Observation) -> bool {
 fn activity(desired: &Desired, found: &Observation) -> AttributeComparison {
     let Some(ensure) = desired.ensure else { return AttributeComparison::AsDesired };
     let reason = match (ensure, found.activity) {
-        (Ensure::Running, Activity::Running) | (Ensure::Stopped, Activity::Stopped | Activity::Failed) => {
+        (Ensure::Running, Activity::Running)
+        | (Ensure::Stopped, Activity::Stopped | Activity::Failed) => {
             return AttributeComparison::AsDesired;
         }
         (Ensure::Running, _) if stays_masked(desired, found) => {
-            return refuse("ensure", "the service is masked, so it cannot be started", "set `masked = false` to unmask it");
+            return refuse(
+                "ensure",
+                "the service is masked, so it cannot be started",
+                "set `masked = false` to unmask it",
+            );
         }
         (Ensure::Running, _) if !found.exists => "does not exist yet".to_owned(),
         (Ensure::Running, Activity::Failed) => format!("has failed: {}", found.words),
@@ -77,18 +86,31 @@ fn activity(desired: &Desired, found: &Observation) -> AttributeComparison {
 fn boot(desired: &Desired, found: &Observation) -> AttributeComparison {
     let Some(declared) = desired.enabled else { return AttributeComparison::AsDesired };
     let reason = match (declared, found.boot) {
-        (true, Boot::Enabled | Boot::ByOthers | Boot::ByPackage) | (false, Boot::Disabled | Boot::ByOthers | Boot::Static) => {
+        (true, Boot::Enabled | Boot::ByOthers | Boot::ByPackage)
+        | (false, Boot::Disabled | Boot::ByOthers | Boot::Static) => {
             return AttributeComparison::AsDesired;
         }
         (true, _) if stays_masked(desired, found) => {
-            return refuse("enabled", "the service is masked, so it cannot be enabled", "set `masked = false` to unmask it");
+            return refuse(
+                "enabled",
+                "the service is masked, so it cannot be enabled",
+                "set `masked = false` to unmask it",
+            );
         }
         (true, Boot::Static) => {
             let message = "the service cannot be enabled: its definition does not support this, and no other unit starts it";
-            return refuse("enabled", message, "remove `enabled`, or enable a unit that starts the service");
+            return refuse(
+                "enabled",
+                message,
+                "remove `enabled`, or enable a unit that starts the service",
+            );
         }
         (false, Boot::ByPackage) => {
-            return refuse("enabled", "the service cannot be disabled: its package starts it at boot", "set `masked = true`");
+            return refuse(
+                "enabled",
+                "the service cannot be disabled: its package starts it at boot",
+                "set `masked = true`",
+            );
         }
         (true, Boot::Elsewhere) => "is not enabled for its usual target",
         (true, Boot::UntilReboot) => "is enabled only until the next boot",
@@ -97,7 +119,12 @@ fn boot(desired: &Desired, found: &Observation) -> AttributeComparison {
         (false, Boot::Enabled | Boot::UntilReboot | Boot::Elsewhere) => "is enabled",
     };
     let before = found.exists.then(|| json!(found.boot == Boot::Enabled));
-    AttributeComparison::Differs { name: "enabled", before, after: json!(declared), reason: reason.to_owned() }
+    AttributeComparison::Differs {
+        name: "enabled",
+        before,
+        after: json!(declared),
+        reason: reason.to_owned(),
+    }
 }
 
 fn mask(desired: &Desired, found: &Observation) -> AttributeComparison {
@@ -109,5 +136,10 @@ fn mask(desired: &Desired, found: &Observation) -> AttributeComparison {
         (false, _) => "is masked",
     };
     let before = Some(json!(found.mask == Mask::Masked));
-    AttributeComparison::Differs { name: "masked", before, after: json!(declared), reason: reason.to_owned() }
+    AttributeComparison::Differs {
+        name: "masked",
+        before,
+        after: json!(declared),
+        reason: reason.to_owned(),
+    }
 }

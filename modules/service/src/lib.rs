@@ -14,11 +14,14 @@ use std::time::Duration;
 
 use attributes::Attributes;
 use runtime_sdk::{
-    Action, Capability, Catalog, CheckResult, Claim, Compiled, Context, Definition, DefinitionResult, Edge, EffectClass,
-    Footprint, InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading, ResourceId, ResourceType, Safety,
-    Semantics, TestedState, Value, Verification, selected_provider,
+    Action, Capability, Catalog, CheckResult, Claim, Compiled, Context, Definition,
+    DefinitionResult, Edge, EffectClass, Footprint, InterruptedOperation, Needed, NodeResult,
+    Outcome, Parameters, Reading, ResourceId, ResourceType, Safety, Semantics, TestedState, Value,
+    Verification, selected_provider,
 };
-use service_provider::{DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, ServiceStep, steps};
+use service_provider::{
+    DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, ServiceStep, steps,
+};
 
 /// Time limit, longer than init systems wait for a service to start or stop.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -30,7 +33,8 @@ runtime_sdk::export_resource_type!(Service);
 impl Definition for Service {
     const TYPE: &'static str = "service";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "A service of the init system: running or stopped, started at boot or not.";
+    const SUMMARY: &'static str =
+        "A service of the init system: running or stopped, started at boot or not.";
     const HAS_PROVIDERS: bool = true;
 
     type Attributes = Attributes;
@@ -51,20 +55,26 @@ impl Definition for Service {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
-        let mut semantics = Semantics::new(desired.footprint(), TIMEOUT).prerequisite(DAEMON_RELOAD);
+        let mut semantics =
+            Semantics::new(desired.footprint(), TIMEOUT).prerequisite(DAEMON_RELOAD);
         semantics.accepts_refresh = true;
         Ok(semantics)
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { name, ensure, enabled, masked, on_refresh, reload_on, daemon_reload } = desired;
+        let Desired { name, ensure, enabled, masked, on_refresh, reload_on, daemon_reload } =
+            desired;
         TestedState::new(&serde_json::json!({
             "name": name, "ensure": ensure, "enabled": enabled, "masked": masked, "on_refresh": on_refresh,
             "reload_on": reload_on, "daemon_reload": daemon_reload,
         }))
     }
 
-    fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         let reloads = desired.and_then(|desired| desired.reload_on.as_ref()).into_iter().flatten();
         reloads
             .map(|source| order::reload(id, source, catalog))
@@ -89,11 +99,20 @@ impl ResourceType for Service {
         plan(desired, found)
     }
 
-    fn apply(desired: &Desired, found: &Observation, _context: &Context) -> NodeResult<(Outcome, ())> {
+    fn apply(
+        desired: &Desired,
+        found: &Observation,
+        _context: &Context,
+    ) -> NodeResult<(Outcome, ())> {
         Ok((selected_provider::apply(desired, found)?, ()))
     }
 
-    fn verify(desired: &Desired, _work: &Observation, _applied: &(), _context: &Context) -> NodeResult<Verification> {
+    fn verify(
+        desired: &Desired,
+        _work: &Observation,
+        _applied: &(),
+        _context: &Context,
+    ) -> NodeResult<Verification> {
         let found: Observation = selected_provider::read(desired)?;
         let differences = compare::differences(desired, &found)?;
         if !differences.changes.is_empty() {
@@ -110,13 +129,21 @@ impl ResourceType for Service {
     fn refresh(desired: &Desired, context: &Context) -> NodeResult<Outcome> {
         match &desired.reload_on {
             Some(sources) if context.changed.iter().all(|changed| sources.contains(changed)) => {
-                selected_provider::refresh(&Desired { on_refresh: OnRefresh::Reload, reload_on: None, ..desired.clone() })
+                selected_provider::refresh(&Desired {
+                    on_refresh: OnRefresh::Reload,
+                    reload_on: None,
+                    ..desired.clone()
+                })
             }
             _ => selected_provider::refresh(desired),
         }
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         selected_provider::recover(desired, operation)
     }
 }
@@ -128,7 +155,13 @@ fn claims(desired: &Desired, identity: Identity) -> Vec<Claim> {
         return Vec::new();
     }
     let others = identity.names.into_iter().filter(|name| name != desired.name.unit());
-    others.map(|name| Claim { domain: "unit".into(), key: name.into_bytes(), qualifier: String::new() }).collect()
+    others
+        .map(|name| Claim {
+            domain: "unit".into(),
+            key: name.into_bytes(),
+            qualifier: String::new(),
+        })
+        .collect()
 }
 
 /// Plans the changes from the observed to the desired state.

@@ -15,8 +15,10 @@ pub fn edges(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> V
     for producer in UNIT_DIRECTORIES.iter().flat_map(|directory| catalog.within(directory)) {
         if producer.id != *id && producer.affected_paths.iter().any(|path| is_unit_file(path)) {
             let address = producer.id.to_string();
-            let way_out =
-                format!("set `daemon_reload = false` in `{id}` if it does not need the unit files of `{}`", producer.id);
+            let way_out = format!(
+                "set `daemon_reload = false` in `{id}` if it does not need the unit files of `{}`",
+                producer.id
+            );
             edges.insert(address, Edge::action(id, &producer.id, DAEMON_RELOAD).way_out(way_out));
         }
     }
@@ -27,8 +29,12 @@ pub fn edges(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> V
 pub fn reload(id: &ResourceId, source: &ResourceId, catalog: &Catalog) -> DefinitionResult<Edge> {
     let reason = match catalog.find(source) {
         None => "is merged with an equal declaration",
-        Some(peer) if peer.affected_paths.iter().any(|path| is_unit_file(path)) => "changes a unit, which needs a restart",
+        Some(peer) if peer.affected_paths.iter().any(|path| is_unit_file(path)) => {
+            "changes a unit, which needs a restart"
+        }
         Some(_) => return Ok(Edge::refresh(id, source)),
     };
-    Err(Diagnostic::at("reload_on", format!("`{source}` {reason}")).hint("move it to `meta { subscribe }`").into())
+    Err(Diagnostic::at("reload_on", format!("`{source}` {reason}"))
+        .hint("move it to `meta { subscribe }`")
+        .into())
 }

@@ -31,10 +31,14 @@ fn up() -> Observation {
 fn summary(desired: &Desired, found: Observation) -> Vec<String> {
     match plan(desired, found) {
         Ok(CheckResult::InSync(_)) => Vec::new(),
-        Ok(CheckResult::NeedsApply(needed)) => {
-            needed.changes.iter().map(|change| format!("{}: {}", change.attribute, change.reason)).collect()
+        Ok(CheckResult::NeedsApply(needed)) => needed
+            .changes
+            .iter()
+            .map(|change| format!("{}: {}", change.attribute, change.reason))
+            .collect(),
+        Err(LifecycleError::Failed(failure)) => {
+            vec![format!("refused: {}", failure.diagnostic.message)]
         }
-        Err(LifecycleError::Failed(failure)) => vec![format!("refused: {}", failure.diagnostic.message)],
         other => panic!("{other:?}"),
     }
 }
@@ -60,14 +64,19 @@ fn on_refresh_requires_running_service() {
         Err(DefinitionError::Invalid(diagnostic)) => diagnostic.attribute,
         other => panic!("{other:?}"),
     };
-    for declaration in [declared(), declared().set("ensure", "stopped"), declared().set("enabled", true)] {
+    for declaration in
+        [declared(), declared().set("ensure", "stopped"), declared().set("enabled", true)]
+    {
         assert_eq!(refusal(declaration.set("on_refresh", "reload")).as_deref(), Some("on_refresh"));
     }
     assert_eq!(
         desired(declared().set("ensure", "stopped").set("on_refresh", "restart")),
         desired(declared().set("ensure", "stopped"))
     );
-    assert_eq!(desired(declared().set("ensure", "running").set("on_refresh", "restart")), running());
+    assert_eq!(
+        desired(declared().set("ensure", "running").set("on_refresh", "restart")),
+        running()
+    );
 }
 
 #[test]
@@ -79,7 +88,9 @@ fn equivalent_spellings_compile_alike() {
 #[test]
 fn differences_have_reasons() {
     use Activity::{Changing, Failed, Running, Stopped};
-    let of = |desired: &Desired, activity| summary(desired, found(activity, Boot::Disabled, Mask::Unmasked));
+    let of = |desired: &Desired, activity| {
+        summary(desired, found(activity, Boot::Disabled, Mask::Unmasked))
+    };
     assert_eq!(of(&running(), Running), [""; 0]);
     assert_eq!(of(&running(), Stopped), ["ensure: is not running: active (running)"]);
     assert_eq!(of(&running(), Failed), ["ensure: has failed: active (running)"]);
@@ -94,7 +105,11 @@ fn differences_have_reasons() {
     let disabled = desired(declared().set("enabled", false));
     assert_eq!(summary(&disabled, found(Running, Boot::Static, Mask::Unmasked)), [""; 0]);
     for resource in [&enabled, &disabled] {
-        assert_eq!(summary(resource, found(Running, Boot::ByOthers, Mask::Unmasked)), [""; 0], "others start it");
+        assert_eq!(
+            summary(resource, found(Running, Boot::ByOthers, Mask::Unmasked)),
+            [""; 0],
+            "others start it"
+        );
     }
     let masked = desired(declared().set("masked", true));
     assert_eq!(
@@ -106,20 +121,32 @@ fn differences_have_reasons() {
 #[test]
 fn mask_is_removed_only_if_declared() {
     let masked = || found(Activity::Stopped, Boot::Disabled, Mask::Masked);
-    assert_eq!(summary(&running(), masked()), ["refused: the service is masked, so it cannot be started"]);
+    assert_eq!(
+        summary(&running(), masked()),
+        ["refused: the service is masked, so it cannot be started"]
+    );
     let both = desired(declared().set("ensure", "running").set("masked", false));
-    assert_eq!(summary(&both, masked()), ["masked: is masked", "ensure: is not running: active (running)"]);
+    assert_eq!(
+        summary(&both, masked()),
+        ["masked: is masked", "ensure: is not running: active (running)"]
+    );
 }
 
 #[test]
 fn static_service_is_still_started() {
     let both = desired(declared().set("ensure", "running").set("enabled", true));
     let found = |activity| found(activity, Boot::Static, Mask::Unmasked);
-    let CheckResult::NeedsApply(needed) = plan(&both, found(Activity::Stopped)).unwrap() else { panic!() };
-    assert_eq!(needed.changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(), ["ensure"]);
+    let CheckResult::NeedsApply(needed) = plan(&both, found(Activity::Stopped)).unwrap() else {
+        panic!()
+    };
+    assert_eq!(
+        needed.changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(),
+        ["ensure"]
+    );
     assert!(needed.incomplete_preview.unwrap().starts_with("the service cannot be enabled"));
     assert!(
-        summary(&both, found(Activity::Running))[0].starts_with("refused: the service cannot be enabled"),
+        summary(&both, found(Activity::Running))[0]
+            .starts_with("refused: the service cannot be enabled"),
         "and then it fails"
     );
 }
@@ -143,25 +170,43 @@ fn only_start_covers_refresh() {
     let stopped = found(Activity::Stopped, Boot::Disabled, Mask::Unmasked);
     assert!(needed(&running(), stopped).handles_refresh);
     let both = desired(declared().set("ensure", "running").set("enabled", true));
-    assert!(!needed(&both, found(Activity::Running, Boot::Disabled, Mask::Unmasked)).handles_refresh);
+    assert!(
+        !needed(&both, found(Activity::Running, Boot::Disabled, Mask::Unmasked)).handles_refresh
+    );
 }
 
 #[test]
 fn changed_definition_requires_daemon_reload() {
-    let prerequisite = |desired: &Desired| match plan(desired, Observation { definition_changed: true, ..up() }).unwrap() {
-        CheckResult::NeedsApply(needed) => (needed.prerequisite, needed.changes.len()),
-        CheckResult::InSync(_) => (None, 0),
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(prerequisite(&running()), (Some(DAEMON_RELOAD.to_owned()), 0), "upkeep, and no change");
-    assert_eq!(prerequisite(&desired(declared().set("ensure", "running").set("daemon_reload", false))), (None, 0));
-    assert_eq!(prerequisite(&desired(declared().set("enabled", false).set("masked", false))).0, None);
+    let prerequisite =
+        |desired: &Desired| match plan(desired, Observation { definition_changed: true, ..up() })
+            .unwrap()
+        {
+            CheckResult::NeedsApply(needed) => (needed.prerequisite, needed.changes.len()),
+            CheckResult::InSync(_) => (None, 0),
+            other => panic!("{other:?}"),
+        };
+    assert_eq!(
+        prerequisite(&running()),
+        (Some(DAEMON_RELOAD.to_owned()), 0),
+        "upkeep, and no change"
+    );
+    assert_eq!(
+        prerequisite(&desired(declared().set("ensure", "running").set("daemon_reload", false))),
+        (None, 0)
+    );
+    assert_eq!(
+        prerequisite(&desired(declared().set("enabled", false).set("masked", false))).0,
+        None
+    );
 }
 
 #[test]
 fn missing_service_has_incomplete_plan() {
-    let absent = Observation { exists: false, ..found(Activity::Stopped, Boot::Disabled, Mask::Unmasked) };
-    let CheckResult::NeedsApply(needed) = plan(&running(), absent.clone()).unwrap() else { panic!() };
+    let absent =
+        Observation { exists: false, ..found(Activity::Stopped, Boot::Disabled, Mask::Unmasked) };
+    let CheckResult::NeedsApply(needed) = plan(&running(), absent.clone()).unwrap() else {
+        panic!()
+    };
     assert!(needed.incomplete_preview.is_some());
     assert_eq!(needed.changes[0].before, None);
     let stopped = desired(declared().set("ensure", "stopped").set("enabled", false));
@@ -171,14 +216,17 @@ fn missing_service_has_incomplete_plan() {
 #[test]
 fn service_claims_its_other_names() {
     let names = || Identity { names: vec!["demo.service".into(), "other.service".into()] };
-    let held = |desired: &Desired| claims(desired, names()).into_iter().map(|claim| claim.key).collect::<Vec<_>>();
+    let held = |desired: &Desired| {
+        claims(desired, names()).into_iter().map(|claim| claim.key).collect::<Vec<_>>()
+    };
     assert_eq!(held(&running()), [b"other.service".to_vec()]);
     assert!(held(&desired(declared())).is_empty(), "who only looks holds nothing");
 }
 
 #[test]
 fn service_follows_unit_files() {
-    let writes = |address: &str, path: &str| foreign(address, Vec::new(), Vec::new(), vec![path.into()]);
+    let writes =
+        |address: &str, path: &str| foreign(address, Vec::new(), Vec::new(), vec![path.into()]);
     let peers = |declaration: &Declaration| {
         Peers::new()
             .add::<Service>("web", declaration)
@@ -187,13 +235,23 @@ fn service_follows_unit_files() {
             .add_peer(writes("file.directory", "/etc/systemd/system"))
             .add_peer(writes("file.conf", "/etc/web.conf"))
     };
-    let edges = |declaration: Declaration| peers(&declaration).relationships::<Service>("web").unwrap();
+    let edges =
+        |declaration: Declaration| peers(&declaration).relationships::<Service>("web").unwrap();
     let web = "service.web".parse().unwrap();
     let after = |address: &str| {
-        let way_out = format!("set `daemon_reload = false` in `service.web` if it does not need the unit files of `{address}`");
+        let way_out = format!(
+            "set `daemon_reload = false` in `service.web` if it does not need the unit files of `{address}`"
+        );
         Edge::action(&web, &address.parse().unwrap(), DAEMON_RELOAD).way_out(way_out)
     };
-    assert_eq!(edges(declared().set("ensure", "running")), [after("file.unit"), after("thing.dropin")]);
+    assert_eq!(
+        edges(declared().set("ensure", "running")),
+        [after("file.unit"), after("thing.dropin")]
+    );
     assert_eq!(edges(declared().set("ensure", "running").set("daemon_reload", false)), []);
-    assert_eq!(edges(declared().set("ensure", "stopped")), [], "it is stopped before its definition goes");
+    assert_eq!(
+        edges(declared().set("ensure", "stopped")),
+        [],
+        "it is stopped before its definition goes"
+    );
 }

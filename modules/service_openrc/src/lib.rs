@@ -2,13 +2,17 @@
 //! other systems with OpenRC as their init system.
 
 use runtime_sdk::openrc::{self, State};
-use runtime_sdk::provider::{Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System};
+use runtime_sdk::provider::{
+    Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
+};
 use runtime_sdk::{
-    Capability, Compiled, DefinitionResult, Diagnostic, Footprint, HostCall as _, HostError, NodeResult, Outcome, Parameters,
-    Progress, Value,
+    Capability, Compiled, DefinitionResult, Diagnostic, Footprint, HostCall as _, HostError,
+    NodeResult, Outcome, Parameters, Progress, Value,
 };
 use serde::{Deserialize, Serialize};
-use service_provider::{Activity, Boot, Desired, Identity, Mask, Observation, ServiceName, ServiceStep};
+use service_provider::{
+    Activity, Boot, Desired, Identity, Mask, Observation, ServiceName, ServiceStep,
+};
 
 pub struct Openrc;
 
@@ -67,7 +71,11 @@ impl ProviderDefinition for Openrc {
         Ok(Compiled::new(options))
     }
 
-    fn validate(options: &Options, _base: &Footprint, desired: Option<&Desired>) -> DefinitionResult<OptionsSemantics> {
+    fn validate(
+        options: &Options,
+        _base: &Footprint,
+        desired: Option<&Desired>,
+    ) -> DefinitionResult<OptionsSemantics> {
         check(options)?;
         if let Some(desired) = desired {
             refuse(desired)?;
@@ -91,15 +99,20 @@ fn check(options: &Options) -> Result<(), Diagnostic> {
 /// Rejects attributes that OpenRC does not support.
 fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
     let Some(script) = desired.name.script() else {
-        return Err(Diagnostic::at("name", "OpenRC supports only services, not other types of units"));
+        return Err(Diagnostic::at(
+            "name",
+            "OpenRC supports only services, not other types of units",
+        ));
     };
     if script.contains([':', '\\']) {
-        return Err(Diagnostic::at("name", "the name of an OpenRC service cannot contain `:` or `\\`"));
+        return Err(Diagnostic::at(
+            "name",
+            "the name of an OpenRC service cannot contain `:` or `\\`",
+        ));
     }
     if desired.masked.is_some() {
-        return Err(
-            Diagnostic::at("masked", "OpenRC does not support masked services").hint("remove `masked`, or set `enabled = false`")
-        );
+        return Err(Diagnostic::at("masked", "OpenRC does not support masked services")
+            .hint("remove `masked`, or set `enabled = false`"));
     }
     Ok(())
 }
@@ -108,38 +121,72 @@ impl ProviderLifecycle for Openrc {
     type Observation = Observation;
 
     /// Returns no other names, since a service of OpenRC has only one.
-    fn inspect(_desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Value> {
+    fn inspect(
+        _desired: &Desired,
+        _options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Value> {
         Ok(serde_json::json!(Identity { names: Vec::new() }))
     }
 
-    fn read(desired: &Desired, options: &Options, _context: &ProviderContext) -> NodeResult<Observation> {
-        let found = openrc::status(script(&desired.name)?).before_change("read the state of the service")?;
+    fn read(
+        desired: &Desired,
+        options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Observation> {
+        let found = openrc::status(script(&desired.name)?)
+            .before_change("read the state of the service")?;
         Ok(observation(desired, options, found.as_ref()))
     }
 
-    fn apply(desired: &Desired, options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn apply(
+        desired: &Desired,
+        options: &Options,
+        current: &Observation,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         let script = script(&desired.name)?;
-        service_provider::converge(desired, current, |step, progress| run_step(step, script, options, progress))
+        service_provider::converge(desired, current, |step, progress| {
+            run_step(step, script, options, progress)
+        })
     }
 
-    fn refresh(desired: &Desired, options: &Options, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn refresh(
+        desired: &Desired,
+        options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         let script = script(&desired.name)?;
-        service_provider::refresh(desired, |step, progress| run_step(step, script, options, progress))
+        service_provider::refresh(desired, |step, progress| {
+            run_step(step, script, options, progress)
+        })
     }
 
     /// OpenRC records the state of each service, so the resource can safely be checked and applied
     /// again.
-    fn recover(_desired: &Desired, _options: &Options, _operation: &Interrupted, _context: &ProviderContext) -> NodeResult<()> {
+    fn recover(
+        _desired: &Desired,
+        _options: &Options,
+        _operation: &Interrupted,
+        _context: &ProviderContext,
+    ) -> NodeResult<()> {
         Ok(())
     }
 }
 
 fn script(name: &ServiceName) -> NodeResult<&str> {
-    name.script().ok_or_else(|| runtime_sdk::node::unchanged(Diagnostic::at("name", "OpenRC supports only services")))
+    name.script().ok_or_else(|| {
+        runtime_sdk::node::unchanged(Diagnostic::at("name", "OpenRC supports only services"))
+    })
 }
 
-fn observation(desired: &Desired, options: &Options, found: Option<&openrc::Service>) -> Observation {
-    let (activity, words) = found.map_or((Activity::Stopped, "stopped"), |service| activity(service.state));
+fn observation(
+    desired: &Desired,
+    options: &Options,
+    found: Option<&openrc::Service>,
+) -> Observation {
+    let (activity, words) =
+        found.map_or((Activity::Stopped, "stopped"), |service| activity(service.state));
     let is_enabled = found.is_some_and(|service| match desired.enabled {
         // A disabled service must not be in any runlevel.
         Some(false) => !service.runlevels.is_empty(),
@@ -168,22 +215,40 @@ fn activity(state: State) -> (Activity, &'static str) {
     }
 }
 
-fn run_step(step: ServiceStep, script: &str, options: &Options, progress: &mut Progress) -> NodeResult<()> {
+fn run_step(
+    step: ServiceStep,
+    script: &str,
+    options: &Options,
+    progress: &mut Progress,
+) -> NodeResult<()> {
     match step {
-        ServiceStep::Enable => check_script_result(progress, "enable the service", openrc::add(script, &options.runlevel)),
+        ServiceStep::Enable => check_script_result(
+            progress,
+            "enable the service",
+            openrc::add(script, &options.runlevel),
+        ),
         ServiceStep::Disable => disable(script, progress),
-        ServiceStep::ForgetFailure => {
-            check_script_result(progress, "reset the crashed state of the service", openrc::zap(script))
+        ServiceStep::ForgetFailure => check_script_result(
+            progress,
+            "reset the crashed state of the service",
+            openrc::zap(script),
+        ),
+        ServiceStep::Start => {
+            check_script_result(progress, "start the service", openrc::start(script))
         }
-        ServiceStep::Start => check_script_result(progress, "start the service", openrc::start(script)),
-        ServiceStep::Stop => check_script_result(progress, "stop the service", openrc::stop(script)),
+        ServiceStep::Stop => {
+            check_script_result(progress, "stop the service", openrc::stop(script))
+        }
         // OpenRC does not record whether a script supports more than a restart.
         ServiceStep::Restart | ServiceStep::ReloadOrRestart => {
             check_script_result(progress, "restart the service", openrc::restart(script))
         }
-        ServiceStep::Reload => check_script_result(progress, "reload the service", openrc::reload(script)),
+        ServiceStep::Reload => {
+            check_script_result(progress, "reload the service", openrc::reload(script))
+        }
         ServiceStep::Mask | ServiceStep::Unmask => {
-            Err(progress.failed(Diagnostic::at("masked", "OpenRC does not support masked services")))
+            Err(progress
+                .failed(Diagnostic::at("masked", "OpenRC does not support masked services")))
         }
     }
 }
@@ -198,10 +263,16 @@ fn disable(script: &str, progress: &mut Progress) -> NodeResult<()> {
 }
 
 /// Converts the result of a call. A text is the output of a script that failed.
-fn check_script_result(progress: &mut Progress, doing: &str, result: Result<Option<String>, HostError>) -> NodeResult<()> {
+fn check_script_result(
+    progress: &mut Progress,
+    doing: &str,
+    result: Result<Option<String>, HostError>,
+) -> NodeResult<()> {
     match progress.stepwise(doing, result)? {
         None => Ok(()),
-        Some(text) if text.is_empty() => Err(progress.failed(Diagnostic::new(format!("cannot {doing}: the init script failed")))),
+        Some(text) if text.is_empty() => {
+            Err(progress.failed(Diagnostic::new(format!("cannot {doing}: the init script failed"))))
+        }
         Some(text) => Err(progress.failed(Diagnostic::new(format!("cannot {doing}: {text}")))),
     }
 }
@@ -231,12 +302,17 @@ mod tests {
     }
 
     fn service(state: State, runlevels: &[&str]) -> openrc::Service {
-        openrc::Service { state, runlevels: runlevels.iter().map(|name| (*name).to_owned()).collect() }
+        openrc::Service {
+            state,
+            runlevels: runlevels.iter().map(|name| (*name).to_owned()).collect(),
+        }
     }
 
     #[test]
     fn runlevel_has_default() {
-        let compile = |declaration: Declaration| Openrc::compile(&declaration.parameters()).map(|compiled| compiled.desired);
+        let compile = |declaration: Declaration| {
+            Openrc::compile(&declaration.parameters()).map(|compiled| compiled.desired)
+        };
         assert_eq!(compile(Declaration::new()).unwrap(), options());
         assert_eq!(compile(Declaration::new().set("runlevel", "boot")).unwrap().runlevel, "boot");
         for bad in ["", "-d", "a/b", ".."] {
@@ -246,7 +322,9 @@ mod tests {
 
     #[test]
     fn validate_rejects_unsupported_attributes() {
-        let is_invalid = |desired: &Desired| Openrc::validate(&options(), &desired.footprint(), Some(desired)).is_err();
+        let is_invalid = |desired: &Desired| {
+            Openrc::validate(&options(), &desired.footprint(), Some(desired)).is_err()
+        };
         assert!(!is_invalid(&desired("nginx")));
         assert!(is_invalid(&desired("ssh.socket")));
         assert!(is_invalid(&Desired { masked: Some(false), ..desired("nginx") }));
@@ -267,7 +345,8 @@ mod tests {
 
     #[test]
     fn state_maps_to_activity() {
-        let activity_in = |state| observation(&desired("nginx"), &options(), Some(&service(state, &[]))).activity;
+        let activity_in =
+            |state| observation(&desired("nginx"), &options(), Some(&service(state, &[]))).activity;
         assert_eq!(activity_in(State::Stopped), Activity::Stopped);
         assert_eq!(activity_in(State::Started), Activity::Running);
         assert_eq!(activity_in(State::Inactive), Activity::Running);

@@ -105,10 +105,11 @@ impl Desired {
             (Some(true), true, _) => contradicts("running"),
             (Some(true), _, Some(true)) => contradicts("enabled"),
             // The default is accepted, since it has no effect.
-            (_, false, _) if self.on_refresh != OnRefresh::Restart => {
-                Err(Diagnostic::at("on_refresh", "`on_refresh` has no effect unless `ensure` is `running`")
-                    .hint("remove `on_refresh`, or set `ensure = \"running\"`"))
-            }
+            (_, false, _) if self.on_refresh != OnRefresh::Restart => Err(Diagnostic::at(
+                "on_refresh",
+                "`on_refresh` has no effect unless `ensure` is `running`",
+            )
+            .hint("remove `on_refresh`, or set `ensure = \"running\"`")),
             _ => Ok(()),
         }
     }
@@ -118,9 +119,21 @@ impl Desired {
 pub(crate) mod tests {
     use super::*;
 
-    pub(crate) fn desired(ensure: Option<Ensure>, enabled: Option<bool>, masked: Option<bool>) -> Desired {
+    pub(crate) fn desired(
+        ensure: Option<Ensure>,
+        enabled: Option<bool>,
+        masked: Option<bool>,
+    ) -> Desired {
         let name = ServiceName::parse("name", "demo").unwrap();
-        Desired { name, ensure, enabled, masked, on_refresh: OnRefresh::Restart, reload_on: None, daemon_reload: true }
+        Desired {
+            name,
+            ensure,
+            enabled,
+            masked,
+            on_refresh: OnRefresh::Restart,
+            reload_on: None,
+            daemon_reload: true,
+        }
     }
 
     fn verbs(desired: &Desired) -> String {
@@ -130,9 +143,18 @@ pub(crate) mod tests {
     #[test]
     fn footprint_has_only_needed_actions() {
         assert_eq!(verbs(&desired(None, None, None)), "read");
-        assert_eq!(verbs(&desired(Some(Ensure::Running), Some(true), None)), "read start reset-failed restart enable");
-        assert_eq!(verbs(&desired(Some(Ensure::Stopped), Some(false), Some(true))), "read stop disable mask");
-        let reload = Desired { on_refresh: OnRefresh::Reload, ..desired(Some(Ensure::Running), None, Some(false)) };
+        assert_eq!(
+            verbs(&desired(Some(Ensure::Running), Some(true), None)),
+            "read start reset-failed restart enable"
+        );
+        assert_eq!(
+            verbs(&desired(Some(Ensure::Stopped), Some(false), Some(true))),
+            "read stop disable mask"
+        );
+        let reload = Desired {
+            on_refresh: OnRefresh::Reload,
+            ..desired(Some(Ensure::Running), None, Some(false))
+        };
         assert_eq!(verbs(&reload), "read start reset-failed reload unmask");
         assert_eq!(desired(None, None, None).footprint().effects[0].key, b"demo.service");
     }

@@ -1,7 +1,7 @@
 //! Data types and logic that the resource type `service` and its providers share.
 //!
-//! A provider returns an [`Observation`] and runs one [`ServiceStep`] at a time. The choice and the order
-//! of the steps are the same for all providers. The resource type decides what counts as a
+//! A provider returns an [`Observation`] and runs one [`ServiceStep`] at a time. The choice and the
+//! order of the steps are the same for all providers. The resource type decides what counts as a
 //! difference.
 
 mod desired;

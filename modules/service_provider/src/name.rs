@@ -13,7 +13,8 @@ const MAX_BYTES: usize = 255;
 const SERVICE: &str = ".service";
 
 /// Unit types that have a file, and can be started and stopped.
-pub const KINDS: [&str; 9] = [SERVICE, ".socket", ".timer", ".path", ".target", ".mount", ".automount", ".swap", ".slice"];
+pub const KINDS: [&str; 9] =
+    [SERVICE, ".socket", ".timer", ".path", ".target", ".mount", ".automount", ".swap", ".slice"];
 
 /// Unit types that only other programs create.
 const FOREIGN_KINDS: [&str; 2] = [".device", ".scope"];
@@ -27,8 +28,10 @@ pub struct ServiceName(String);
 impl ServiceName {
     /// Parses a name with or without a unit type.
     pub fn parse(attribute: &str, text: &str) -> Result<Self, Diagnostic> {
-        let first = text.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        let sound = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":-_.\\@+".contains(&byte));
+        let first =
+            text.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let sound =
+            text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":-_.\\@+".contains(&byte));
         if !first || !sound {
             let message = format!(
                 "`{attribute}` must consist of letters, digits, `:`, `-`, `_`, `.`, `\\`, `@` and `+`, starting with a letter, a digit or `_`"
@@ -36,19 +39,31 @@ impl ServiceName {
             return Err(Diagnostic::at(attribute, message));
         }
         if FOREIGN_KINDS.iter().any(|kind| text.ends_with(kind)) {
-            return Err(Diagnostic::at(attribute, format!("`{attribute}` has a unit type that cannot be started and stopped")));
+            return Err(Diagnostic::at(
+                attribute,
+                format!("`{attribute}` has a unit type that cannot be started and stopped"),
+            ));
         }
-        let name = if KINDS.iter().any(|kind| text.ends_with(kind)) { text.to_owned() } else { format!("{text}{SERVICE}") };
+        let name = if KINDS.iter().any(|kind| text.ends_with(kind)) {
+            text.to_owned()
+        } else {
+            format!("{text}{SERVICE}")
+        };
         let stem = KINDS.iter().find_map(|kind| name.strip_suffix(kind)).unwrap_or_default();
         if stem.is_empty() || name.len() > MAX_BYTES {
             return Err(Diagnostic::at(
                 attribute,
-                format!("`{attribute}` must have a name before the unit type, and at most {MAX_BYTES} bytes"),
+                format!(
+                    "`{attribute}` must have a name before the unit type, and at most {MAX_BYTES} bytes"
+                ),
             ));
         }
         if stem.ends_with('@') || stem.starts_with('@') {
-            return Err(Diagnostic::at(attribute, format!("`{attribute}` is a template, which cannot run itself"))
-                .hint("name an instance, such as `getty@tty1`"));
+            return Err(Diagnostic::at(
+                attribute,
+                format!("`{attribute}` is a template, which cannot run itself"),
+            )
+            .hint("name an instance, such as `getty@tty1`"));
         }
         Ok(Self(name))
     }
@@ -100,9 +115,20 @@ mod tests {
     #[test]
     fn parse_rejects_invalid_names() {
         let long = "a".repeat(248);
-        for text in
-            ["", "-.mount", ".service", "a b", "a/b", "getty@", "getty@.service", "@a", "sda.device", "x.scope", "ä", &long]
-        {
+        for text in [
+            "",
+            "-.mount",
+            ".service",
+            "a b",
+            "a/b",
+            "getty@",
+            "getty@.service",
+            "@a",
+            "sda.device",
+            "x.scope",
+            "ä",
+            &long,
+        ] {
             assert!(ServiceName::parse("name", text).is_err(), "{text:?}");
         }
     }

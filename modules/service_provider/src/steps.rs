@@ -31,14 +31,24 @@ pub fn steps(desired: &Desired, found: &Observation) -> Vec<ServiceStep> {
         steps.push(ServiceStep::Unmask);
     }
     steps.extend(match (desired.enabled, found.boot) {
-        (Some(true), Boot::Disabled | Boot::UntilReboot | Boot::Elsewhere) => Some(ServiceStep::Enable),
-        (Some(false), Boot::Enabled | Boot::UntilReboot | Boot::Elsewhere) => Some(ServiceStep::Disable),
+        (Some(true), Boot::Disabled | Boot::UntilReboot | Boot::Elsewhere) => {
+            Some(ServiceStep::Enable)
+        }
+        (Some(false), Boot::Enabled | Boot::UntilReboot | Boot::Elsewhere) => {
+            Some(ServiceStep::Disable)
+        }
         _ => None,
     });
     match (desired.ensure, found.activity) {
-        (Some(Ensure::Running), Activity::Failed) => steps.extend([ServiceStep::ForgetFailure, ServiceStep::Start]),
-        (Some(Ensure::Running), Activity::Stopped | Activity::Changing) => steps.push(ServiceStep::Start),
-        (Some(Ensure::Stopped), Activity::Running | Activity::Changing) => steps.push(ServiceStep::Stop),
+        (Some(Ensure::Running), Activity::Failed) => {
+            steps.extend([ServiceStep::ForgetFailure, ServiceStep::Start])
+        }
+        (Some(Ensure::Running), Activity::Stopped | Activity::Changing) => {
+            steps.push(ServiceStep::Start)
+        }
+        (Some(Ensure::Stopped), Activity::Running | Activity::Changing) => {
+            steps.push(ServiceStep::Stop)
+        }
         _ => {}
     }
     if desired.masked == Some(true) && found.mask != Mask::Masked {
@@ -54,10 +64,13 @@ pub fn converge(
     mut take: impl FnMut(ServiceStep, &mut Progress) -> NodeResult<()>,
 ) -> NodeResult<Outcome> {
     let steps = steps(desired, found);
-    if !found.exists && steps.iter().any(|step| matches!(step, ServiceStep::Enable | ServiceStep::Start)) {
+    if !found.exists
+        && steps.iter().any(|step| matches!(step, ServiceStep::Enable | ServiceStep::Start))
+    {
         return Err(unchanged(
-            Diagnostic::at("name", "the service does not exist on this node")
-                .hint("declare the package or file that provides the service, and add it to `require`"),
+            Diagnostic::at("name", "the service does not exist on this node").hint(
+                "declare the package or file that provides the service, and add it to `require`",
+            ),
         ));
     }
     let mut progress = Progress::new();
@@ -65,7 +78,9 @@ pub fn converge(
     for step in &steps {
         match take(*step, &mut progress) {
             // The service can run even if this step fails.
-            Err(LifecycleError::Failed(failure)) if matches!(step, ServiceStep::Enable | ServiceStep::Disable) => {
+            Err(LifecycleError::Failed(failure))
+                if matches!(step, ServiceStep::Enable | ServiceStep::Disable) =>
+            {
                 boot_failure = Some(failure)
             }
             taken => taken?,
@@ -83,7 +98,10 @@ pub fn converge(
 }
 
 /// Runs the declared action for a changed subscription.
-pub fn refresh(desired: &Desired, take: impl FnOnce(ServiceStep, &mut Progress) -> NodeResult<()>) -> NodeResult<Outcome> {
+pub fn refresh(
+    desired: &Desired,
+    take: impl FnOnce(ServiceStep, &mut Progress) -> NodeResult<()>,
+) -> NodeResult<Outcome> {
     let step = match desired.on_refresh {
         OnRefresh::Restart => ServiceStep::Restart,
         OnRefresh::Reload => ServiceStep::Reload,
@@ -103,13 +121,25 @@ mod tests {
     use crate::desired::tests::desired;
 
     fn found(activity: Activity, boot: Boot, mask: Mask) -> Observation {
-        Observation { exists: true, activity, words: "x".into(), boot, mask, definition_changed: false }
+        Observation {
+            exists: true,
+            activity,
+            words: "x".into(),
+            boot,
+            mask,
+            definition_changed: false,
+        }
     }
 
     #[test]
     fn difference_determines_steps() {
         use Activity::{Changing, Failed, Running, Stopped};
-        let of = |ensure, activity| steps(&desired(Some(ensure), None, None), &found(activity, Boot::Disabled, Mask::Unmasked));
+        let of = |ensure, activity| {
+            steps(
+                &desired(Some(ensure), None, None),
+                &found(activity, Boot::Disabled, Mask::Unmasked),
+            )
+        };
         assert_eq!(of(Ensure::Running, Running), []);
         assert_eq!(of(Ensure::Running, Stopped), [ServiceStep::Start]);
         assert_eq!(of(Ensure::Running, Changing), [ServiceStep::Start]);
@@ -118,22 +148,34 @@ mod tests {
         assert_eq!(of(Ensure::Stopped, Failed), [], "what has failed does not run");
         assert_eq!(of(Ensure::Stopped, Running), [ServiceStep::Stop]);
         assert_eq!(of(Ensure::Stopped, Changing), [ServiceStep::Stop], "it would be started again");
-        let boot = |enabled, boot| steps(&desired(None, Some(enabled), None), &found(Running, boot, Mask::Unmasked));
+        let boot = |enabled, boot| {
+            steps(&desired(None, Some(enabled), None), &found(Running, boot, Mask::Unmasked))
+        };
         assert_eq!(boot(true, Boot::UntilReboot), [ServiceStep::Enable]);
         assert_eq!(boot(false, Boot::UntilReboot), [ServiceStep::Disable]);
         assert_eq!(boot(false, Boot::Static), []);
         let nothing = desired(None, None, None);
-        assert_eq!(steps(&nothing, &found(Failed, Boot::Enabled, Mask::Masked)), [], "what is omitted stays");
+        assert_eq!(
+            steps(&nothing, &found(Failed, Boot::Enabled, Mask::Masked)),
+            [],
+            "what is omitted stays"
+        );
     }
 
     #[test]
     fn unmask_is_first_mask_is_last() {
         let start = desired(Some(Ensure::Running), Some(true), Some(false));
         let masked = found(Activity::Stopped, Boot::Disabled, Mask::UntilReboot);
-        assert_eq!(steps(&start, &masked), [ServiceStep::Unmask, ServiceStep::Enable, ServiceStep::Start]);
+        assert_eq!(
+            steps(&start, &masked),
+            [ServiceStep::Unmask, ServiceStep::Enable, ServiceStep::Start]
+        );
         let end = desired(Some(Ensure::Stopped), Some(false), Some(true));
         let running = found(Activity::Running, Boot::Enabled, Mask::Unmasked);
-        assert_eq!(steps(&end, &running), [ServiceStep::Disable, ServiceStep::Stop, ServiceStep::Mask]);
+        assert_eq!(
+            steps(&end, &running),
+            [ServiceStep::Disable, ServiceStep::Stop, ServiceStep::Mask]
+        );
     }
 
     #[test]
@@ -160,21 +202,32 @@ mod tests {
         let mut taken = Vec::new();
         let error = converge(&start, &stopped, |step, progress| {
             taken.push(step);
-            let answer = if step == ServiceStep::Enable { Err(HostError::AlreadyExists) } else { Ok(()) };
+            let answer =
+                if step == ServiceStep::Enable { Err(HostError::AlreadyExists) } else { Ok(()) };
             progress.stepwise("do it", answer)
         });
         let LifecycleError::Failed(failure) = error.unwrap_err() else { panic!() };
-        assert_eq!((taken, failure.effect_class), (vec![ServiceStep::Enable, ServiceStep::Start], EffectClass::PartialChange));
+        assert_eq!(
+            (taken, failure.effect_class),
+            (vec![ServiceStep::Enable, ServiceStep::Start], EffectClass::PartialChange)
+        );
     }
 
     #[test]
     fn missing_service_cannot_be_started() {
-        let absent = Observation { exists: false, ..found(Activity::Stopped, Boot::Disabled, Mask::Unmasked) };
-        let error = converge(&desired(Some(Ensure::Running), None, None), &absent, |_, _| unreachable!("nothing is asked for"));
+        let absent = Observation {
+            exists: false,
+            ..found(Activity::Stopped, Boot::Disabled, Mask::Unmasked)
+        };
+        let error = converge(&desired(Some(Ensure::Running), None, None), &absent, |_, _| {
+            unreachable!("nothing is asked for")
+        });
         let LifecycleError::Failed(failure) = error.unwrap_err() else { panic!() };
         assert_eq!(failure.effect_class, EffectClass::BeforeChange);
         let running = Observation { activity: Activity::Running, ..absent };
-        assert!(converge(&desired(Some(Ensure::Stopped), None, None), &running, |_, _| Ok(())).is_ok());
+        assert!(
+            converge(&desired(Some(Ensure::Stopped), None, None), &running, |_, _| Ok(())).is_ok()
+        );
     }
 
     #[test]

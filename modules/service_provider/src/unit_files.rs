@@ -14,11 +14,14 @@ pub const UNIT_DIRECTORIES: [&str; 5] = [
 /// Returns true for the path of a unit file or of a drop-in.
 pub fn is_unit_file(path: &[u8]) -> bool {
     let Ok(path) = std::str::from_utf8(path) else { return false };
-    let beneath = |directory: &&str| path.strip_prefix(*directory).and_then(|rest| rest.strip_prefix('/'));
+    let beneath =
+        |directory: &&str| path.strip_prefix(*directory).and_then(|rest| rest.strip_prefix('/'));
     let Some(rest) = UNIT_DIRECTORIES.iter().find_map(beneath) else { return false };
     match rest.split_once('/') {
         None => KINDS.iter().any(|kind| rest.ends_with(kind)),
-        Some((directory, file)) => directory.ends_with(".d") && file.ends_with(".conf") && !file.contains('/'),
+        Some((directory, file)) => {
+            directory.ends_with(".d") && file.ends_with(".conf") && !file.contains('/')
+        }
     }
 }
 

@@ -6,14 +6,18 @@
 mod observe;
 
 use runtime_sdk::node::not_supported;
-use runtime_sdk::provider::{Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System};
+use runtime_sdk::provider::{
+    Interrupted, OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
+};
 use runtime_sdk::systemd::{self, JobResult};
 use runtime_sdk::{
-    Capability, Compiled, DefinitionResult, Diagnostic, Footprint, HostCall as _, HostError, NodeResult, Outcome, Parameters,
-    Progress, Value,
+    Capability, Compiled, DefinitionResult, Diagnostic, Footprint, HostCall as _, HostError,
+    NodeResult, Outcome, Parameters, Progress, Value,
 };
 use serde::{Deserialize, Serialize};
-use service_provider::{Activity, DAEMON_RELOAD, Desired, Identity, Observation, ServiceName, ServiceStep};
+use service_provider::{
+    Activity, DAEMON_RELOAD, Desired, Identity, Observation, ServiceName, ServiceStep,
+};
 
 /// Maximum wait for a service that is starting or stopping, in milliseconds. After that, it is
 /// reported in this state.
@@ -71,9 +75,15 @@ impl ProviderDefinition for Systemd {
         Ok(Compiled::new(Options {}))
     }
 
-    fn validate(_options: &Options, _base: &Footprint, desired: Option<&Desired>) -> DefinitionResult<OptionsSemantics> {
+    fn validate(
+        _options: &Options,
+        _base: &Footprint,
+        desired: Option<&Desired>,
+    ) -> DefinitionResult<OptionsSemantics> {
         if desired.is_some_and(|desired| desired.name.unit().contains('+')) {
-            return Err(Diagnostic::at("name", "the name of a systemd unit cannot contain `+`").into());
+            return Err(
+                Diagnostic::at("name", "the name of a systemd unit cannot contain `+`").into()
+            );
         }
         Ok(OptionsSemantics::new(Footprint::empty()).capability("systemd.read"))
     }
@@ -82,25 +92,50 @@ impl ProviderDefinition for Systemd {
 impl ProviderLifecycle for Systemd {
     type Observation = Observation;
 
-    fn inspect(desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Value> {
-        let names = systemd::identity(desired.name.unit()).before_change("read the names of the service")?;
+    fn inspect(
+        desired: &Desired,
+        _options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Value> {
+        let names = systemd::identity(desired.name.unit())
+            .before_change("read the names of the service")?;
         let identity = Identity { names: names.unwrap_or_default() };
         Ok(serde_json::json!(identity))
     }
 
-    fn read(desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Observation> {
+    fn read(
+        desired: &Desired,
+        _options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Observation> {
         look(&desired.name).before_change("read the state of the service")
     }
 
-    fn apply(desired: &Desired, _options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
-        service_provider::converge(desired, current, |step, progress| run_step(step, &desired.name, progress))
+    fn apply(
+        desired: &Desired,
+        _options: &Options,
+        current: &Observation,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
+        service_provider::converge(desired, current, |step, progress| {
+            run_step(step, &desired.name, progress)
+        })
     }
 
-    fn refresh(desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn refresh(
+        desired: &Desired,
+        _options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         service_provider::refresh(desired, |step, progress| run_step(step, &desired.name, progress))
     }
 
-    fn perform(action: &str, _desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn perform(
+        action: &str,
+        _desired: &Desired,
+        _options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         if action != DAEMON_RELOAD {
             return Err(not_supported(format!("unknown shared action `{action}`")));
         }
@@ -111,7 +146,12 @@ impl ProviderLifecycle for Systemd {
     }
 
     /// systemd completes requested jobs by itself, and repeating a completed request has no effect.
-    fn recover(_desired: &Desired, _options: &Options, _operation: &Interrupted, _context: &ProviderContext) -> NodeResult<()> {
+    fn recover(
+        _desired: &Desired,
+        _options: &Options,
+        _operation: &Interrupted,
+        _context: &ProviderContext,
+    ) -> NodeResult<()> {
         Ok(())
     }
 }
@@ -143,12 +183,16 @@ fn run_step(step: ServiceStep, name: &ServiceName, progress: &mut Progress) -> N
         ServiceStep::Enable => file(progress, "enable the service", systemd::enable(unit)),
         ServiceStep::Disable => file(progress, "disable the service", systemd::disable(unit)),
         ServiceStep::Mask => mask(progress, unit),
-        ServiceStep::ForgetFailure => progress.whole("reset the failed state of the service", systemd::reset_failed(unit)),
+        ServiceStep::ForgetFailure => {
+            progress.whole("reset the failed state of the service", systemd::reset_failed(unit))
+        }
         ServiceStep::Stop => job(progress, "stop the service", name, systemd::stop(unit)),
         ServiceStep::Start => up(progress, "start the service", name, systemd::start(unit)),
         ServiceStep::Restart => up(progress, "restart the service", name, systemd::restart(unit)),
         ServiceStep::Reload => up(progress, "reload the service", name, systemd::reload(unit)),
-        ServiceStep::ReloadOrRestart => up(progress, "reload or restart the service", name, systemd::reload_or_restart(unit)),
+        ServiceStep::ReloadOrRestart => {
+            up(progress, "reload or restart the service", name, systemd::reload_or_restart(unit))
+        }
     }
 }
 
@@ -166,7 +210,12 @@ fn mask(progress: &mut Progress, unit: &str) -> NodeResult<()> {
     }
 }
 
-fn job(progress: &mut Progress, doing: &str, name: &ServiceName, ended: Result<JobResult, HostError>) -> NodeResult<()> {
+fn job(
+    progress: &mut Progress,
+    doing: &str,
+    name: &ServiceName,
+    ended: Result<JobResult, HostError>,
+) -> NodeResult<()> {
     match progress.stepwise(doing, ended)? {
         JobResult::Done => Ok(()),
         ended => Err(failed(progress, name, format!("cannot {doing}: {}", observe::job(&ended)))),
@@ -174,7 +223,12 @@ fn job(progress: &mut Progress, doing: &str, name: &ServiceName, ended: Result<J
 }
 
 /// Runs a job after which the service must run and stay active.
-fn up(progress: &mut Progress, doing: &str, name: &ServiceName, ended: Result<JobResult, HostError>) -> NodeResult<()> {
+fn up(
+    progress: &mut Progress,
+    doing: &str,
+    name: &ServiceName,
+    ended: Result<JobResult, HostError>,
+) -> NodeResult<()> {
     job(progress, doing, name, ended)?;
     let found = progress.harmless("read the state of the service", look(name))?;
     if found.activity == Activity::Running {
@@ -187,5 +241,7 @@ fn up(progress: &mut Progress, doing: &str, name: &ServiceName, ended: Result<Jo
 fn failed(progress: &Progress, name: &ServiceName, message: String) -> runtime_sdk::LifecycleError {
     // The failure is reported even if the log cannot be read.
     let _ = systemd::show_log(name.unit());
-    progress.failed(Diagnostic::new(message).hint(format!("run `journalctl -u {name}` to read its log")))
+    progress.failed(
+        Diagnostic::new(message).hint(format!("run `journalctl -u {name}` to read its log")),
+    )
 }

@@ -17,7 +17,11 @@ pub fn observation(unit: &Unit) -> Observation {
 
 /// Marks a service that systemd restarted during the observation.
 pub fn failing(found: Observation) -> Observation {
-    Observation { activity: Activity::Changing, words: format!("{}, restarting in a loop", found.words), ..found }
+    Observation {
+        activity: Activity::Changing,
+        words: format!("{}, restarting in a loop", found.words),
+        ..found
+    }
 }
 
 fn activity(unit: &Unit) -> Activity {
@@ -28,7 +32,9 @@ fn activity(unit: &Unit) -> Activity {
         // A unit that reloads its configuration is running. All other words mean that it is not
         // running, or not yet.
         ActiveState::Other(word) if word == "refreshing" => Activity::Running,
-        ActiveState::Activating | ActiveState::Deactivating | ActiveState::Other(_) => Activity::Changing,
+        ActiveState::Activating | ActiveState::Deactivating | ActiveState::Other(_) => {
+            Activity::Changing
+        }
     }
 }
 
@@ -38,9 +44,16 @@ fn boot(unit: &Unit) -> Boot {
         (Some(FileState::Disabled), Some(true)) => Boot::ByPackage,
         (Some(FileState::Enabled), _) | (_, Some(true)) => Boot::Enabled,
         (Some(FileState::EnabledRuntime), _) => Boot::UntilReboot,
-        (Some(FileState::Disabled | FileState::Linked | FileState::Masked | FileState::MaskedRuntime), _) | (_, Some(false)) => {
-            Boot::Disabled
-        }
+        (
+            Some(
+                FileState::Disabled
+                | FileState::Linked
+                | FileState::Masked
+                | FileState::MaskedRuntime,
+            ),
+            _,
+        )
+        | (_, Some(false)) => Boot::Disabled,
         (Some(FileState::Other(word)), _) if word == "linked-runtime" => Boot::Disabled,
         (None, _) if unit.load_state == LoadState::NotFound => Boot::Disabled,
         _ if unit.started_by_others => Boot::ByOthers,
@@ -96,7 +109,11 @@ pub fn job(ended: &JobResult) -> String {
 mod tests {
     use super::*;
 
-    fn unit(load_state: LoadState, active_state: ActiveState, file_state: Option<FileState>) -> Unit {
+    fn unit(
+        load_state: LoadState,
+        active_state: ActiveState,
+        file_state: Option<FileState>,
+    ) -> Unit {
         Unit {
             name: "demo.service".into(),
             names: vec!["demo.service".into()],
@@ -175,7 +192,11 @@ mod tests {
             of(&Unit { fully_enabled, started_by_others, ..unit }).boot
         };
         assert_eq!(boot(FileState::Static, None, true), Boot::ByOthers);
-        assert_eq!(boot(FileState::Disabled, None, true), Boot::Disabled, "it can be enabled itself");
+        assert_eq!(
+            boot(FileState::Disabled, None, true),
+            Boot::Disabled,
+            "it can be enabled itself"
+        );
         assert_eq!(boot(FileState::Indirect, Some(true), false), Boot::Enabled);
         assert_eq!(boot(FileState::Indirect, Some(false), true), Boot::Disabled);
         assert_eq!(boot(FileState::Generated, Some(true), true), Boot::Enabled, "an init script");
@@ -184,7 +205,10 @@ mod tests {
     #[test]
     fn missing_unit_can_be_masked() {
         let absent = of(&unit(LoadState::NotFound, ActiveState::Inactive, None));
-        assert_eq!((absent.exists, absent.boot, absent.mask), (false, Boot::Disabled, Mask::Unmasked));
+        assert_eq!(
+            (absent.exists, absent.boot, absent.mask),
+            (false, Boot::Disabled, Mask::Unmasked)
+        );
         let masked = of(&unit(LoadState::Masked, ActiveState::Inactive, None));
         assert_eq!((masked.exists, masked.mask), (true, Mask::Masked));
     }

@@ -3,7 +3,9 @@
 use runtime_sdk::assignments::Dialect;
 use runtime_sdk::readers::Reader;
 use runtime_sdk::values::{masked, secret_slot};
-use runtime_sdk::{AttributeType, Diagnostic, Mode, Presence, Principal, Type, ValidationProgram, Value};
+use runtime_sdk::{
+    AttributeType, Diagnostic, Mode, Presence, Principal, Type, ValidationProgram, Value,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Map;
 
@@ -46,16 +48,26 @@ impl Desired {
     pub fn check_reader(&self) -> Result<(), Diagnostic> {
         let is_git = self.path.ends_with("gitconfig") || self.path.ends_with("git/config");
         let values = self.values.masked().0;
-        let members = values.iter().flat_map(|(name, value)| value.as_object().into_iter().flatten().chain([(name, value)]));
+        let members = values.iter().flat_map(|(name, value)| {
+            value.as_object().into_iter().flatten().chain([(name, value)])
+        });
         for (name, value) in members {
             let reason = match value {
-                Value::Array(items) if items.len() > 1 && Reader::of(&self.path).is_some_and(|reader| !reader.adds_up(name)) => {
+                Value::Array(items)
+                    if items.len() > 1
+                        && Reader::of(&self.path).is_some_and(|reader| !reader.adds_up(name)) =>
+                {
                     "only one of its lines would count; join the values in one text"
                 }
-                Value::String(text) if self.path == "/etc/environment" && text.contains(['#', '"', '$', '`', '\\']) => {
+                Value::String(text)
+                    if self.path == "/etc/environment"
+                        && text.contains(['#', '"', '$', '`', '\\']) =>
+                {
                     "a login reads no `#` and no escapes in this file"
                 }
-                Value::String(text) if is_git && text.contains(['#', ';']) && !text.starts_with('"') => {
+                Value::String(text)
+                    if is_git && text.contains(['#', ';']) && !text.starts_with('"') =>
+                {
                     "git would take a part for a comment; put double quotes around the text"
                 }
                 _ => continue,
@@ -71,7 +83,11 @@ impl Desired {
             Format::Ini => Some(Dialect::of_ini(&self.path)),
             Format::Env => Some(Dialect::Shell),
             // For other programs, `host` is an ordinary name.
-            Format::Space if self.path.contains("ssh") || self.values.0.values().any(Value::is_object) => Some(Dialect::Ssh),
+            Format::Space
+                if self.path.contains("ssh") || self.values.0.values().any(Value::is_object) =>
+            {
+                Some(Dialect::Ssh)
+            }
             Format::Space => Some(Dialect::Space),
             Format::Json | Format::Toml | Format::Yaml => None,
         }
@@ -106,7 +122,9 @@ impl Settings {
         }
         let is_too_deep = self.0.values().any(|value| depth(value) > MAX_DEPTH);
         if is_too_deep || self.names().iter().any(|name| name.contains(char::is_control)) {
-            let message = format!("`{attribute}` has a name with a control character, or more than {MAX_DEPTH} levels");
+            let message = format!(
+                "`{attribute}` has a name with a control character, or more than {MAX_DEPTH} levels"
+            );
             return Err(Diagnostic::at(attribute, message));
         }
         Ok(())
@@ -120,11 +138,17 @@ impl AttributeType for Settings {
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
         if secret_slot(&value).is_some() {
-            return Err(Diagnostic::at(attribute, format!("the names in `{attribute}` are sensitive"))
-                .hint("make only the values sensitive: `{ password = var.password }`"));
+            return Err(Diagnostic::at(
+                attribute,
+                format!("the names in `{attribute}` are sensitive"),
+            )
+            .hint("make only the values sensitive: `{ password = var.password }`"));
         }
         let Value::Object(values) = value else {
-            return Err(Diagnostic::at(attribute, format!("`{attribute}` must be an object, such as `{{ name = \"value\" }}`")));
+            return Err(Diagnostic::at(
+                attribute,
+                format!("`{attribute}` must be an object, such as `{{ name = \"value\" }}`"),
+            ));
         };
         let settings = Self(values);
         settings.check(attribute)?;

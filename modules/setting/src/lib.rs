@@ -1,7 +1,7 @@
 //! Resource type `setting`: values in a configuration file that somebody else owns.
 //!
-//! Comments, order and all other values stay. Files with lines are in `lines`, and those with nested
-//! values in `nested`.
+//! Comments, order and all other values stay. Files with lines are in `lines`, and those with
+//! nested values in `nested`.
 
 mod desired;
 
@@ -15,9 +15,9 @@ pub use desired::{Desired, Settings};
 use runtime_sdk::assignments::Assignment;
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
-    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic, Edge, Footprint, Mode,
-    Ownership, Parameters, Presence, Principal, ResourceId, Semantics, TestedState, TextFile, TextFileType, ValidationProgram,
-    Value,
+    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
+    Edge, Footprint, Mode, Ownership, Parameters, Presence, Principal, ResourceId, Semantics,
+    TestedState, TextFile, TextFileType, ValidationProgram, Value,
 };
 
 pub struct Setting;
@@ -30,9 +30,10 @@ pub struct Attributes {
     /// Absolute path of the file.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
-    /// Values by name. An object is a section, or contains nested values. A list sets a name several
-    /// times in files with lines, and the declared values replace all that the name has. `null` removes a value from this file. One that you drop from `values` stays in the file, unless a run has added it and `removed` is `"delete"`.
-    /// Each text may be sensitive.
+    /// Values by name. An object is a section, or contains nested values. A list sets a name
+    /// several times in files with lines, and the declared values replace all that the name has.
+    /// `null` removes a value from this file. One that you drop from `values` stays in the file,
+    /// unless a run has added it and `removed` is `"delete"`. Each text may be sensitive.
     #[attribute(identity)]
     pub values: Settings,
     /// `absent` removes all values that `values` names.
@@ -41,18 +42,19 @@ pub struct Attributes {
     /// Format of the file. If omitted, it follows from the name of the file.
     #[attribute(identity)]
     pub format: Option<Format>,
-    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the others,
-    /// which may create it, and then fails.
+    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
+    /// others, which may create it, and then fails.
     #[attribute(default = false)]
     pub create: bool,
     /// Owner of the file: a user name or a numeric id. If omitted, it stays.
     pub owner: Option<Principal>,
     /// Group of the file: a name or a numeric id. If omitted, it stays.
     pub group: Option<Principal>,
-    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive value gets 0600.
+    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
+    /// value gets 0600.
     pub mode: Option<Mode>,
-    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for the
-    /// path of the file. Files of sshd, sudo and apt have a default.
+    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
+    /// the path of the file. Files of sshd, sudo and apt have a default.
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
 }
@@ -64,7 +66,8 @@ pub enum Format {
     Ini,
     /// Lines `NAME=value` for a shell, as in `/etc/default`. Values are quoted if necessary.
     Env,
-    /// Lines `Name value`, as in `sshd_config`. A section is named by its whole `Match` or `Host` line.
+    /// Lines `Name value`, as in `sshd_config`. A section is named by its whole `Match` or `Host`
+    /// line.
     Space,
     /// JSON, with or without comments.
     Json,
@@ -80,7 +83,12 @@ impl Format {
         let name = path.rsplit('/').next().unwrap_or_default();
         Some(match name.rsplit_once('.').map_or("", |(_, extension)| extension) {
             _ if path.starts_with("/etc/default/") || path == "/etc/environment" => Self::Env,
-            _ if name == "sshd_config" || name == "ssh_config" || path.starts_with("/etc/ssh/sshd_config.d/") => Self::Space,
+            _ if name == "sshd_config"
+                || name == "ssh_config"
+                || path.starts_with("/etc/ssh/sshd_config.d/") =>
+            {
+                Self::Space
+            }
             "ini" | "cnf" | "service" | "socket" | "timer" | "repo" => Self::Ini,
             "conf" if path.starts_with("/etc/systemd/") => Self::Ini,
             "env" => Self::Env,
@@ -129,19 +137,26 @@ impl Definition for Setting {
         desired.values.check("values")?;
         desired.format()?;
         desired.check_reader()?;
-        desired.dialect().map_or(Ok(()), |dialect| lines::check(dialect, &desired.values.masked()))?;
+        desired
+            .dialect()
+            .map_or(Ok(()), |dialect| lines::check(dialect, &desired.values.masked()))?;
         Self::ownership(desired).semantics(Self::file(desired).semantics(desired.values.names())?)
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { owner, group, mode, path, create, validate, format, values, ensure } = desired;
+        let Desired { owner, group, mode, path, create, validate, format, values, ensure } =
+            desired;
         TestedState::new(&serde_json::json!({
             "owner": owner, "group": group, "mode": mode,
             "path": path, "values": values, "ensure": ensure, "format": format, "create": create, "validate": validate,
         }))
     }
 
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         Ok(TextFile::edges(id, catalog))
     }
 }
@@ -151,11 +166,19 @@ impl TextFileType for Setting {
     const DECLARES_WHOLE_LISTS: bool = true;
 
     fn file(desired: &Desired) -> TextFile<'_> {
-        TextFile { path: &desired.path, create: desired.create, validate: desired.validate.as_ref() }
+        TextFile {
+            path: &desired.path,
+            create: desired.create,
+            validate: desired.validate.as_ref(),
+        }
     }
 
     fn ownership(desired: &Desired) -> Ownership<'_> {
-        Ownership { owner: desired.owner.as_ref(), group: desired.group.as_ref(), mode: desired.mode }
+        Ownership {
+            owner: desired.owner.as_ref(),
+            group: desired.group.as_ref(),
+            mode: desired.mode,
+        }
     }
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
@@ -172,17 +195,25 @@ impl TextFileType for Setting {
             Some(dialect) => lines::found(dialect, &desired.values, text),
             None => nested::found(desired.format().ok()?, &desired.values, text),
         };
-        found.filter(|_| desired.ensure == Presence::Present).map(|values| serde_json::json!({ "values": values }))
+        found
+            .filter(|_| desired.ensure == Presence::Present)
+            .map(|values| serde_json::json!({ "values": values }))
     }
 
     fn declares(desired: &Desired, assignment: &Assignment) -> bool {
-        desired.dialect().is_some_and(|dialect| lines::declares(dialect, &desired.values, assignment))
+        desired
+            .dialect()
+            .is_some_and(|dialect| lines::declares(dialect, &desired.values, assignment))
     }
 
     fn action(desired: &Desired, text: &str) -> Action {
         let without = Desired { ensure: Presence::Absent, ..desired.clone() };
         match Self::edit(&without, text) {
-            _ if desired.ensure == Presence::Absent || desired.values == desired.values.removed() => Action::Delete,
+            _ if desired.ensure == Presence::Absent
+                || desired.values == desired.values.removed() =>
+            {
+                Action::Delete
+            }
             Ok(same) if same == text => Action::Create,
             _ => Action::Update,
         }
@@ -210,9 +241,12 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Setting>();
-        let daemon = setting("/etc/docker/daemon.json", json!({ "log-opts": { "max-size": "10m" }, "debug": null }));
-        let sshd =
-            setting("/etc/ssh/sshd_config", json!({ "Port": [22, 2222] })).set("validate", json!(["/usr/sbin/sshd", "-t"]));
+        let daemon = setting(
+            "/etc/docker/daemon.json",
+            json!({ "log-opts": { "max-size": "10m" }, "debug": null }),
+        );
+        let sshd = setting("/etc/ssh/sshd_config", json!({ "Port": [22, 2222] }))
+            .set("validate", json!(["/usr/sbin/sshd", "-t"]));
         let absent = setting("/etc/php.ini", json!({ "PHP": { "a": 1 } })).set("ensure", "absent");
         for declaration in [daemon, sshd, absent] {
             testing::agree::<Setting>(&declaration);
@@ -223,13 +257,21 @@ mod tests {
     fn unusable_values_are_refused() {
         assert!(error(&setting("/etc/x.conf", json!({ "a": 1 }))).contains("does not follow"));
         assert!(error(&setting("/etc/x.json", json!({}))).contains("is empty"));
-        assert!(error(&setting("/etc/default/x", json!({ "a": { "b": 1 } }))).contains("can only contain"));
+        assert!(
+            error(&setting("/etc/default/x", json!({ "a": { "b": 1 } })))
+                .contains("can only contain")
+        );
     }
 
     #[test]
     fn each_value_has_own_claim() {
-        let footprint = testing::footprint::<Setting>(&setting("/a.json", json!({ "a": { "b": 1, "c": 2 }, "d": [] }))).unwrap();
-        let parts: Vec<_> = footprint.effects.iter().filter_map(|effect| effect.qualifier.as_deref()).collect();
+        let footprint = testing::footprint::<Setting>(&setting(
+            "/a.json",
+            json!({ "a": { "b": 1, "c": 2 }, "d": [] }),
+        ))
+        .unwrap();
+        let parts: Vec<_> =
+            footprint.effects.iter().filter_map(|effect| effect.qualifier.as_deref()).collect();
         assert_eq!(parts, ["setting a.b", "setting a.c", "setting d"]);
     }
 }

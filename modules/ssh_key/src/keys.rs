@@ -41,7 +41,10 @@ impl Key {
     pub fn check(&self) -> Result<(), Diagnostic> {
         let invalid = |message: &str, hint: &str| Err(Diagnostic::at("keys", message).hint(hint));
         if self.0.contains("PRIVATE KEY") {
-            return invalid("`keys` contains a private key", "use the file whose name ends in `.pub`");
+            return invalid(
+                "`keys` contains a private key",
+                "use the file whose name ends in `.pub`",
+            );
         }
         if data(&self.0).is_none() || self.0.trim() != self.0 || self.0.contains(char::is_control) {
             return invalid(
@@ -50,10 +53,19 @@ impl Key {
             );
         }
         if !is_complete(&self.0) {
-            return invalid("`keys` contains an incomplete key", "copy the whole line of the `.pub` file");
+            return invalid(
+                "`keys` contains an incomplete key",
+                "copy the whole line of the `.pub` file",
+            );
         }
-        match options(&self.0).into_iter().find(|option| !OPTIONS.contains(&option.trim_start_matches("no-"))) {
-            Some(option) => invalid(&format!("`keys` has the option `{option}`, so sshd would ignore the key"), "see `man sshd`"),
+        match options(&self.0)
+            .into_iter()
+            .find(|option| !OPTIONS.contains(&option.trim_start_matches("no-")))
+        {
+            Some(option) => invalid(
+                &format!("`keys` has the option `{option}`, so sshd would ignore the key"),
+                "see `man sshd`",
+            ),
             None => Ok(()),
         }
     }
@@ -70,16 +82,20 @@ impl Key {
 
     /// Returns true if sshd may find this key in `line`, in any spelling.
     ///
-    /// sshd accepts more than `ssh-keygen` writes: other names of the type, white space within Base64, and numbers with
-    /// leading zeros. So every word of the line counts, and only the numbers of the key are compared.
+    /// sshd accepts more than `ssh-keygen` writes: other names of the type, white space within
+    /// Base64, and numbers with leading zeros. So every word of the line counts, and only the
+    /// numbers of the key are compared.
     pub fn is_in(&self, line: &str) -> bool {
         is_authority(line) == is_authority(&self.0) && self.is_used_in(line)
     }
 
-    /// Returns true if `line` lets the holder of the key log in, directly or with a certificate that the key has signed.
+    /// Returns true if `line` lets the holder of the key log in, directly or with a certificate
+    /// that the key has signed.
     pub fn is_used_in(&self, line: &str) -> bool {
         let own = numbers(self.data());
-        !is_comment(line) && own.is_some() && line.split([' ', '\t', '\r', '\0']).any(|word| numbers(word) == own)
+        !is_comment(line)
+            && own.is_some()
+            && line.split([' ', '\t', '\r', '\0']).any(|word| numbers(word) == own)
     }
 }
 
@@ -96,9 +112,11 @@ impl AttributeType for Key {
     }
 }
 
-/// Returns true if the data of the key in a line contains the declared type, and ends with its last field.
+/// Returns true if the data of the key in a line contains the declared type, and ends with its last
+/// field.
 fn is_complete(line: &str) -> bool {
-    name_and_data(line).is_some_and(|[name, data]| fields(data).is_some_and(|fields| fields[0] == name.as_bytes()))
+    name_and_data(line)
+        .is_some_and(|[name, data]| fields(data).is_some_and(|fields| fields[0] == name.as_bytes()))
 }
 
 /// Returns the fields of a key's data: the type, and at least one more. Each follows its length.
@@ -116,7 +134,8 @@ fn fields(data: &str) -> Option<Vec<Vec<u8>>> {
 /// Returns the fields after the type, without the zeros at their ends.
 fn numbers(word: &str) -> Option<Vec<Vec<u8>>> {
     let trimmed = |field: Vec<u8>| {
-        let (start, end) = (field.iter().position(|byte| *byte != 0), field.iter().rposition(|byte| *byte != 0));
+        let (start, end) =
+            (field.iter().position(|byte| *byte != 0), field.iter().rposition(|byte| *byte != 0));
         start.zip(end).map(|(start, end)| field[start..=end].to_vec()).unwrap_or_default()
     };
     Some(fields(&word.replace(char::is_whitespace, ""))?.into_iter().skip(1).map(trimmed).collect())
@@ -129,9 +148,15 @@ fn is_authority(line: &str) -> bool {
 
 /// Returns the names of the options in a line, in lower case.
 fn options(line: &str) -> Vec<String> {
-    let first = words(line).first().map(|word| word.replace("\\\"", "").to_ascii_lowercase()).unwrap_or_default();
+    let first = words(line)
+        .first()
+        .map(|word| word.replace("\\\"", "").to_ascii_lowercase())
+        .unwrap_or_default();
     let names = first.split('"').step_by(2).flat_map(|unquoted| unquoted.split([',', '=']));
-    names.filter(|name| !name.is_empty() && !TYPES.iter().any(|start| name.starts_with(start))).map(str::to_owned).collect()
+    names
+        .filter(|name| !name.is_empty() && !TYPES.iter().any(|start| name.starts_with(start)))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Returns true if sshd skips the line.
@@ -149,7 +174,9 @@ fn name_and_data(line: &str) -> Option<[&str; 2]> {
         return None;
     }
     let words = words(line);
-    let is_key = |pair: &&[&str]| TYPES.iter().any(|name| pair[0].starts_with(name)) && pair[1].starts_with(DATA);
+    let is_key = |pair: &&[&str]| {
+        TYPES.iter().any(|name| pair[0].starts_with(name)) && pair[1].starts_with(DATA)
+    };
     words.windows(2).take(2).find(is_key).map(|pair| [pair[0], pair[1]])
 }
 
@@ -168,12 +195,16 @@ fn words(line: &str) -> Vec<&str> {
 mod tests {
     use super::*;
 
-    const ALICE: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFs";
+    const ALICE: &str =
+        "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFs";
 
     #[test]
     fn data_is_found_after_options() {
         assert_eq!(data("ssh-ed25519 AAAAx me@here"), Some("AAAAx"));
-        assert_eq!(data(r#"command="echo \"a b\"",no-pty ecdsa-sha2-nistp256 AAAAy"#), Some("AAAAy"));
+        assert_eq!(
+            data(r#"command="echo \"a b\"",no-pty ecdsa-sha2-nistp256 AAAAy"#),
+            Some("AAAAy")
+        );
         for line in ["", "# ssh-rsa AAAAx", "ssh-rsa", "AAAAx", "a b ssh-rsa AAAAx", "ssh-rsa x"] {
             assert_eq!(data(line), None, "{line:?}");
         }
@@ -182,32 +213,42 @@ mod tests {
     #[test]
     fn key_is_found_in_any_spelling() {
         let blob = |name: &str, modulus: &[u8]| {
-            let field = |bytes: &[u8]| [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat();
+            let field =
+                |bytes: &[u8]| [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat();
             STANDARD.encode([field(name.as_bytes()), field(&[1, 0, 1]), field(modulus)].concat())
         };
         let data = blob("ssh-rsa", &[7; 30]);
         let key = Key(format!("ssh-rsa {data}"));
         let padded = blob("RSA", &[&[0, 0][..], &[7; 30]].concat());
-        for line in
-            [format!("rsa-sha2-512 {data}"), format!("ssh-rsa {}\u{b}{}\0x", &data[..9], &data[9..]), format!("x {padded} y")]
-        {
+        for line in [
+            format!("rsa-sha2-512 {data}"),
+            format!("ssh-rsa {}\u{b}{}\0x", &data[..9], &data[9..]),
+            format!("x {padded} y"),
+        ] {
             assert!(key.is_in(&line), "{line:?}");
         }
-        assert!(!key.is_in(&format!(" # ssh-rsa {data}")) && !key.is_in(&format!("ssh-rsa {}", blob("ssh-rsa", &[8; 30]))));
+        assert!(
+            !key.is_in(&format!(" # ssh-rsa {data}"))
+                && !key.is_in(&format!("ssh-rsa {}", blob("ssh-rsa", &[8; 30])))
+        );
     }
 
     #[test]
     fn private_keys_are_rejected() {
         let key = |text: &str| Key::from_value("keys", text.into());
         assert_eq!(key(&format!("{ALICE}\n")).unwrap(), Key(ALICE.into()));
-        assert!(key("-----BEGIN OPENSSH PRIVATE KEY-----\n").unwrap_err().message.contains("private"));
+        assert!(
+            key("-----BEGIN OPENSSH PRIVATE KEY-----\n").unwrap_err().message.contains("private")
+        );
         assert!(key(&format!("{ALICE}\n{ALICE}")).is_err(), "one key in each element");
     }
 
     #[test]
     fn incomplete_keys_are_rejected() {
         let of_other_type = ALICE.replace("ssh-ed25519", "ssh-rsa");
-        for line in [&ALICE[..ALICE.len() - 4], &ALICE[..ALICE.len() - 1], "ssh-rsa AAAA", &of_other_type] {
+        for line in
+            [&ALICE[..ALICE.len() - 4], &ALICE[..ALICE.len() - 1], "ssh-rsa AAAA", &of_other_type]
+        {
             assert!(Key(line.into()).check().unwrap_err().message.contains("incomplete"), "{line}");
         }
     }

@@ -9,9 +9,10 @@ use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::Reader;
 use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
-    AccountName, Action, Capability, Catalog, Change, Claim, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge,
-    Effect, Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress,
-    ResourceId, Safety, Semantics, StateType, TestedState, TextFile, accounts, owned_files,
+    AccountName, Action, Capability, Catalog, Change, Claim, Compiled, Context, Definition,
+    DefinitionResult, Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError,
+    InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId, Safety,
+    Semantics, StateType, TestedState, TextFile, accounts, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -27,9 +28,9 @@ pub struct Attributes {
     /// Name of the user who can log in.
     #[attribute(identity, exported)]
     pub user: AccountName,
-    /// Public keys, each as in its `.pub` file. Options may precede a key. A key that you drop from the
-    /// list is removed with `exclusive`. It is also removed with `removed = "delete"`, if this resource has
-    /// added it. Otherwise it still logs in, and the plan says so.
+    /// Public keys, each as in its `.pub` file. Options may precede a key. A key that you drop from
+    /// the list is removed with `exclusive`. It is also removed with `removed = "delete"`, if this
+    /// resource has added it. Otherwise it still logs in, and the plan says so.
     #[attribute(identity)]
     pub keys: Vec<Key>,
     /// If true, all other keys of the user are removed.
@@ -38,8 +39,8 @@ pub struct Attributes {
     /// `absent` removes the keys, also as `cert-authority`.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
-    /// Path of the file. The default is `.ssh/authorized_keys` in the home of the user. Keys then also
-    /// leave `authorized_keys2`, which sshd reads too.
+    /// Path of the file. The default is `.ssh/authorized_keys` in the home of the user. Keys then
+    /// also leave `authorized_keys2`, which sshd reads too.
     #[attribute(identity)]
     pub path: Option<AbsolutePath>,
 }
@@ -83,10 +84,14 @@ impl Desired {
         }
         self.keys.iter().try_for_each(Key::check)?;
         if self.keys.is_empty() && !self.exclusive {
-            return Err(Diagnostic::at("keys", "`keys` is empty").hint("`exclusive = true` removes all keys of the user"));
+            return Err(Diagnostic::at("keys", "`keys` is empty")
+                .hint("`exclusive = true` removes all keys of the user"));
         }
         if self.exclusive && self.ensure == Presence::Absent {
-            return Err(Diagnostic::at("exclusive", "`exclusive` has no effect with `ensure = \"absent\"`"));
+            return Err(Diagnostic::at(
+                "exclusive",
+                "`exclusive` has no effect with `ensure = \"absent\"`",
+            ));
         }
         Ok(())
     }
@@ -94,11 +99,15 @@ impl Desired {
     /// Returns the desired state with the path in the home that the user has on this node.
     fn located(&self) -> NodeResult<Self> {
         let user = accounts::read_user(&self.user.0).before_change("look up the user")?;
-        let Some(user) = user.filter(|user| self.in_home && user.home != home(&self.user)) else { return Ok(self.clone()) };
+        let Some(user) = user.filter(|user| self.in_home && user.home != home(&self.user)) else {
+            return Ok(self.clone());
+        };
         let path = format!("{}/.ssh/authorized_keys", user.home.trim_end_matches('/'));
         if self.user.0 == "root" {
             let hint = format!("set `path` to `{path}`");
-            return Err(unchanged(Diagnostic::at("path", "root has another home directory than `/root`").hint(hint)));
+            return Err(unchanged(
+                Diagnostic::at("path", "root has another home directory than `/root`").hint(hint),
+            ));
         }
         Ok(Self { path, ..self.clone() })
     }
@@ -116,17 +125,29 @@ impl Desired {
         self.path.strip_suffix("/authorized_keys").filter(|directory| directory.ends_with("/.ssh"))
     }
 
-    /// Returns the file with the declared keys. In a home, sshd also reads `authorized_keys2`, which follows it.
+    /// Returns the file with the declared keys. In a home, sshd also reads `authorized_keys2`,
+    /// which follows it.
     fn paths(&self) -> Vec<String> {
-        [self.path.clone()].into_iter().chain(self.directory().map(|_| format!("{}2", self.path))).collect()
+        [self.path.clone()]
+            .into_iter()
+            .chain(self.directory().map(|_| format!("{}2", self.path)))
+            .collect()
     }
 
     /// Returns the footprint. Several resources may have to create the directory.
     fn footprint(&self) -> Footprint {
         let others = self.paths().into_iter().skip(1).chain(self.directory().map(str::to_owned));
-        let effects = others.flat_map(|path| self.parts().into_iter().map(move |part| Effect::edit_path(&*path, &part)));
-        let sshd = Reader::of(SSHD_CONFIG).filter(|_| self.in_home).map(|sshd| sshd.effects("")).unwrap_or_default();
-        let home = self.directory().and_then(|directory| directory.strip_suffix("/.ssh")).filter(|home| !home.is_empty());
+        let effects = others.flat_map(|path| {
+            self.parts().into_iter().map(move |part| Effect::edit_path(&*path, &part))
+        });
+        let sshd = Reader::of(SSHD_CONFIG)
+            .filter(|_| self.in_home)
+            .map(|sshd| sshd.effects(""))
+            .unwrap_or_default();
+        let home = self
+            .directory()
+            .and_then(|directory| directory.strip_suffix("/.ssh"))
+            .filter(|home| !home.is_empty());
         effects
             .chain(sshd)
             .chain(self.in_home.then(|| Effect::user(&self.user.0, &["read"])))
@@ -138,15 +159,22 @@ impl Desired {
     /// Returns the text of the file at `path` with the declared keys, or without them.
     fn edit(&self, path: &str, text: &str) -> String {
         let mut lines = Lines::of(text);
-        let mut missing: Vec<&Key> = self.keys.iter().filter(|_| self.ensure == Presence::Present && path == self.path).collect();
-        // sshd takes any line that matches, so each key stays once: in its declared form, at its first place.
+        let mut missing: Vec<&Key> = self
+            .keys
+            .iter()
+            .filter(|_| self.ensure == Presence::Present && path == self.path)
+            .collect();
+        // sshd takes any line that matches, so each key stays once: in its declared form, at its
+        // first place.
         lines.list.retain_mut(|line| match missing.iter().position(|key| key.is_in(line)) {
             Some(index) => {
                 line.clone_from(&missing.remove(index).0);
                 true
             }
             None if self.exclusive => keys::is_comment(line),
-            None if self.ensure == Presence::Absent => !self.keys.iter().any(|key| key.is_used_in(line)),
+            None if self.ensure == Presence::Absent => {
+                !self.keys.iter().any(|key| key.is_used_in(line))
+            }
             None => !self.keys.iter().any(|key| key.is_in(line)),
         });
         lines.list.extend(missing.into_iter().map(|key| key.0.clone()));
@@ -205,12 +233,20 @@ impl Definition for SshKey {
     }
 
     /// The user is created first.
-    fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         let mut edges = TextFile::edges(id, catalog);
         let Some(desired) = desired else { return Ok(edges) };
-        let creates = |effect: &Effect| effect.domain == "user" && effect.key == desired.user.0.as_bytes();
-        let users = catalog.of_type("user").into_iter().filter(|peer| peer.effects.iter().any(creates));
-        edges.extend(users.map(|peer| Edge::after(id, &peer.id, "a user is applied before its keys")));
+        let creates =
+            |effect: &Effect| effect.domain == "user" && effect.key == desired.user.0.as_bytes();
+        let users =
+            catalog.of_type("user").into_iter().filter(|peer| peer.effects.iter().any(creates));
+        edges.extend(
+            users.map(|peer| Edge::after(id, &peer.id, "a user is applied before its keys")),
+        );
         edges.dedup_by(|a, b| a.prerequisite == b.prerequisite && a.dependent == b.dependent);
         Ok(edges)
     }
@@ -237,10 +273,14 @@ impl StateType for SshKey {
     fn inspect(desired: &Desired, _context: &Context) -> NodeResult<Safety> {
         let located = desired.located()?;
         let paths = if located == *desired { Vec::new() } else { located.paths() };
-        let effects =
-            paths.iter().flat_map(|path| located.parts().into_iter().map(move |part| Effect::edit_path(&**path, &part)));
-        let claim =
-            |Effect { domain, key, qualifier, .. }| Claim { domain, key, qualifier: Option::unwrap_or_default(qualifier) };
+        let effects = paths.iter().flat_map(|path| {
+            located.parts().into_iter().map(move |part| Effect::edit_path(&**path, &part))
+        });
+        let claim = |Effect { domain, key, qualifier, .. }| Claim {
+            domain,
+            key,
+            qualifier: Option::unwrap_or_default(qualifier),
+        };
         Ok(Safety { claims: effects.map(claim).collect(), affected_paths: Vec::new() })
     }
 
@@ -261,7 +301,8 @@ impl StateType for SshKey {
             Ok(Change::new("keys", None, None, "the file differs")?
                 .content(file.path.as_bytes(), text_file::content(&file.after)))
         };
-        let ignored = files[0].ignored.as_deref().map(|reason| Change::new("path", None, None, reason));
+        let ignored =
+            files[0].ignored.as_deref().map(|reason| Change::new("path", None, None, reason));
         files.iter().filter(|file| file.after != file.before).map(change).chain(ignored).collect()
     }
 
@@ -271,7 +312,9 @@ impl StateType for SshKey {
     }
 
     fn action(desired: &Desired, files: &Vec<KeyFile>) -> Action {
-        let is_known = |key: &Key| files.iter().flat_map(|file| file.before.lines()).any(|line| key.is_in(line));
+        let is_known = |key: &Key| {
+            files.iter().flat_map(|file| file.before.lines()).any(|line| key.is_in(line))
+        };
         match desired.ensure {
             Presence::Absent => Action::Delete,
             Presence::Present if desired.keys.iter().any(is_known) => Action::Update,
@@ -282,23 +325,35 @@ impl StateType for SshKey {
     fn apply(desired: &Desired, files: &Vec<KeyFile>, _context: &Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         for file in files.iter().filter(|file| file.after != file.before) {
-            let attributes = if file.exists { UNCHANGED } else { prepare(&desired.located()?, &mut progress)? };
-            key_file(&file.path).write(&file.before, file.after.clone(), attributes, &mut progress)?;
+            let attributes =
+                if file.exists { UNCHANGED } else { prepare(&desired.located()?, &mut progress)? };
+            key_file(&file.path).write(
+                &file.before,
+                file.after.clone(),
+                attributes,
+                &mut progress,
+            )?;
         }
         Ok(Outcome::changed())
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         owned_files::recover(&desired.located()?.paths(), operation)
     }
 }
 
 /// Fails if sshd does not read the file, or if a third user could add keys to it.
 fn check_place(desired: &Desired) -> NodeResult<()> {
-    let (path, user) = (&desired.path, accounts::read_user(&desired.user.0).before_change("look up the user")?);
+    let (path, user) =
+        (&desired.path, accounts::read_user(&desired.user.0).before_change("look up the user")?);
     let Some(user) = user else { return Ok(()) };
     if let Some(sshd) = Reader::of(SSHD_CONFIG).filter(|_| desired.in_home)
-        && let Some(patterns) = sshd.value_for_user("AuthorizedKeysFile", &desired.user.0, text_file::read_text)?
+        && let Some(patterns) =
+            sshd.value_for_user("AuthorizedKeysFile", &desired.user.0, text_file::read_text)?
     {
         let expand = |pattern: &str| {
             let path = pattern
@@ -306,34 +361,61 @@ fn check_place(desired: &Desired) -> NodeResult<()> {
                 .replace("%h", &user.home)
                 .replace("%u", &desired.user.0)
                 .replace("%U", &user.id.to_string());
-            if path.starts_with('/') { path } else { format!("{}/{path}", user.home.trim_end_matches('/')) }
+            if path.starts_with('/') {
+                path
+            } else {
+                format!("{}/{path}", user.home.trim_end_matches('/'))
+            }
         };
         let read: Vec<String> = patterns.split_whitespace().map(expand).collect();
         let revokes = desired.exclusive || desired.ensure == Presence::Absent;
-        if !read.contains(path) || (revokes && read.iter().any(|other| !desired.paths().contains(other))) {
-            let message = format!("sshd reads the keys of this user from `{}`", read.join("` and `"));
-            return Err(unchanged(Diagnostic::at("path", message).hint("declare one `ssh_key` with `path` for each file")));
+        if !read.contains(path)
+            || (revokes && read.iter().any(|other| !desired.paths().contains(other)))
+        {
+            let message =
+                format!("sshd reads the keys of this user from `{}`", read.join("` and `"));
+            return Err(unchanged(
+                Diagnostic::at("path", message)
+                    .hint("declare one `ssh_key` with `path` for each file"),
+            ));
         }
     }
-    match text_file::observe(path)?.filter(|found| desired.ensure == Presence::Present && ![0, user.id].contains(&found.owner)) {
+    match text_file::observe(path)?
+        .filter(|found| desired.ensure == Presence::Present && ![0, user.id].contains(&found.owner))
+    {
         Some(found) => {
-            let message = format!("`{path}` belongs to the user {}, who can add keys to it", found.owner);
-            Err(unchanged(Diagnostic::at("path", message).hint("remove the file, or give it to root")))
+            let message =
+                format!("`{path}` belongs to the user {}, who can add keys to it", found.owner);
+            Err(unchanged(
+                Diagnostic::at("path", message).hint("remove the file, or give it to root"),
+            ))
         }
         None => Ok(()),
     }
 }
 
-/// Returns the reason why sshd would ignore the declared keys: others can write to their place, or the user cannot read it.
+/// Returns the reason why sshd would ignore the declared keys: others can write to their place, or
+/// the user cannot read it.
 fn wrong_permissions(desired: &Desired) -> NodeResult<Option<String>> {
     let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
-    let Some(user) = user.filter(|_| desired.ensure == Presence::Present && !desired.keys.is_empty()) else { return Ok(None) };
-    let home = desired.directory().and_then(|directory| directory.strip_suffix("/.ssh")).filter(|home| !home.is_empty());
+    let Some(user) =
+        user.filter(|_| desired.ensure == Presence::Present && !desired.keys.is_empty())
+    else {
+        return Ok(None);
+    };
+    let home = desired
+        .directory()
+        .and_then(|directory| directory.strip_suffix("/.ssh"))
+        .filter(|home| !home.is_empty());
     for (path, access) in [(Some(desired.path.as_str()), 4), (desired.directory(), 1), (home, 1)] {
         let Some(path) = path else { continue };
-        let Some(found) = text_file::observe(path)?.filter(|found| found.target.is_none()) else { continue };
-        let is_open = found.mode & 0o002 != 0 || (found.mode & 0o020 != 0 && found.group != user.group);
-        let is_closed = ![0, found.owner].contains(&user.id) && found.mode & (access << 3 | access) == 0;
+        let Some(found) = text_file::observe(path)?.filter(|found| found.target.is_none()) else {
+            continue;
+        };
+        let is_open =
+            found.mode & 0o002 != 0 || (found.mode & 0o020 != 0 && found.group != user.group);
+        let is_closed =
+            ![0, found.owner].contains(&user.id) && found.mode & (access << 3 | access) == 0;
         if is_open || is_closed {
             return Ok(Some(format!(
                 "sshd ignores the keys, because `{path}` has the mode {:04o} and the owner {}",
@@ -344,14 +426,18 @@ fn wrong_permissions(desired: &Desired) -> NodeResult<Option<String>> {
     locked_account(desired)
 }
 
-/// Returns a reason if the account is locked, and sshd does not use PAM. It then refuses every login of the user.
+/// Returns a reason if the account is locked, and sshd does not use PAM. It then refuses every
+/// login of the user.
 fn locked_account(desired: &Desired) -> NodeResult<Option<String>> {
     let Some(sshd) = Reader::of(SSHD_CONFIG).filter(|_| desired.in_home) else { return Ok(None) };
     let uses_pam = sshd.value_for_user("UsePAM", &desired.user.0, text_file::read_text)?;
-    if uses_pam.is_some_and(|value| value.eq_ignore_ascii_case("yes")) || text_file::observe(SSHD_CONFIG)?.is_none() {
+    if uses_pam.is_some_and(|value| value.eq_ignore_ascii_case("yes"))
+        || text_file::observe(SSHD_CONFIG)?.is_none()
+    {
         return Ok(None);
     }
-    let login = accounts::read_login(&desired.user.0).before_change("look up the lock of the account")?;
+    let login =
+        accounts::read_login(&desired.user.0).before_change("look up the lock of the account")?;
     let reason = "sshd has no `UsePAM yes`, so it refuses the keys of a locked account; set `locked = false` for the user";
     Ok(login.is_some_and(|login| login.has_lock_mark).then(|| reason.to_owned()))
 }
@@ -359,18 +445,28 @@ fn locked_account(desired: &Desired) -> NodeResult<Option<String>> {
 /// Creates the directory of a missing file, and returns the attributes of that file.
 fn prepare(desired: &Desired, progress: &mut Progress) -> NodeResult<FileAttributes> {
     let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
-    let missing = || Diagnostic::at("user", "the user does not exist on this node").hint("declare the user in the manifest");
+    let missing = || {
+        Diagnostic::at("user", "the user does not exist on this node")
+            .hint("declare the user in the manifest")
+    };
     let user = user.ok_or_else(|| unchanged(missing()))?;
     let Some(directory) = desired.directory() else {
         return Ok(FileAttributes { owner: None, group: None, mode: Some(0o644) });
     };
-    let attributes = |mode| FileAttributes { owner: Some(user.id), group: Some(user.group), mode: Some(mode) };
-    let object = progress.harmless(&format!("open `{directory}`"), Object::open(directory.as_bytes()))?;
-    if progress.harmless(&format!("look at `{directory}`"), object.observe(Detail::empty()))?.is_none() {
+    let attributes =
+        |mode| FileAttributes { owner: Some(user.id), group: Some(user.group), mode: Some(mode) };
+    let object =
+        progress.harmless(&format!("open `{directory}`"), Object::open(directory.as_bytes()))?;
+    if progress
+        .harmless(&format!("look at `{directory}`"), object.observe(Detail::empty()))?
+        .is_none()
+    {
         let result = object.make_directory(attributes(0o700));
         if result == Err(HostError::NotFound) {
             let error = Diagnostic::at("user", "the user has no home directory");
-            return Err(unchanged(error.hint("declare the user with `home` and `manage_home = true`")));
+            return Err(unchanged(
+                error.hint("declare the user with `home` and `manage_home = true`"),
+            ));
         }
         progress.whole(&format!("create `{directory}`"), result)?;
     }
@@ -398,11 +494,17 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<SshKey>();
-        let others = [keys(&[ALICE]).set("ensure", "absent"), keys(&[ALICE]).set("path", "/etc/ssh/keys/alice")];
-        for declaration in [keys(&[ALICE]), keys(&[]).set("exclusive", true)].iter().chain(&others) {
+        let others = [
+            keys(&[ALICE]).set("ensure", "absent"),
+            keys(&[ALICE]).set("path", "/etc/ssh/keys/alice"),
+        ];
+        for declaration in [keys(&[ALICE]), keys(&[]).set("exclusive", true)].iter().chain(&others)
+        {
             testing::agree::<SshKey>(declaration);
         }
-        for invalid in [keys(&[]), keys(&["x"]), keys(&[ALICE]).set("exclusive", true).set("ensure", "absent")] {
+        for invalid in
+            [keys(&[]), keys(&["x"]), keys(&[ALICE]).set("exclusive", true).set("ensure", "absent")]
+        {
             assert!(testing::compile::<SshKey>(&invalid, testing::any_digest).is_err());
         }
     }
@@ -410,9 +512,18 @@ mod tests {
     #[test]
     fn keys_are_compared_by_data() {
         let before = format!("# team\nssh-rsa AAAAbob bob\nno-pty {ALICE} old\n");
-        assert_eq!(edit(&keys(&[ALICE]), &before), format!("# team\nssh-rsa AAAAbob bob\n{ALICE}\n"));
-        assert_eq!(edit(&keys(&[ALICE]).set("exclusive", true), &before), format!("# team\n{ALICE}\n"));
-        assert_eq!(edit(&keys(&[ALICE]).set("ensure", "absent"), &before), "# team\nssh-rsa AAAAbob bob\n");
+        assert_eq!(
+            edit(&keys(&[ALICE]), &before),
+            format!("# team\nssh-rsa AAAAbob bob\n{ALICE}\n")
+        );
+        assert_eq!(
+            edit(&keys(&[ALICE]).set("exclusive", true), &before),
+            format!("# team\n{ALICE}\n")
+        );
+        assert_eq!(
+            edit(&keys(&[ALICE]).set("ensure", "absent"), &before),
+            "# team\nssh-rsa AAAAbob bob\n"
+        );
         let hidden = format!("{ALICE}\nrsa-sha2-512 AAAA\u{c}x\nno-pty {ALICE}\n");
         assert_eq!(edit(&keys(&[ALICE]).set("exclusive", true), &hidden), format!("{ALICE}\n"));
         assert_eq!(edit(&keys(&[ALICE]), &hidden), format!("{ALICE}\nrsa-sha2-512 AAAA\u{c}x\n"));

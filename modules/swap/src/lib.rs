@@ -8,9 +8,10 @@ use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::processes::{self, Command, Status};
 use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
-    Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect, Footprint,
-    HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Program, Progress, ResourceId,
-    Semantics, StateType, TestedState, TextFile, kernel, owned_files, path,
+    Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, InterruptedOperation,
+    NodeResult, Outcome, Parameters, Presence, Program, Progress, ResourceId, Semantics, StateType,
+    TestedState, TextFile, kernel, owned_files, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -69,7 +70,9 @@ struct Commands {
 
 impl Commands {
     fn new(path: &str, bytes: u64) -> Self {
-        let command = |words: &[&str]| words[1..].iter().fold(Command::new(words[0]), |command, word| command.argument(*word));
+        let command = |words: &[&str]| {
+            words[1..].iter().fold(Command::new(words[0]), |command, word| command.argument(*word))
+        };
         Self {
             allocate: command(&["/usr/bin/fallocate", "-l", &bytes.to_string(), path]),
             format: command(&["/sbin/mkswap", path]),
@@ -82,9 +85,14 @@ impl Commands {
 
 fn footprint(path: &str) -> Footprint {
     let Commands { allocate, format, on, off, list } = Commands::new(path, 0);
-    let programs = [allocate, format, on, off].map(|command| Effect::program(&command.program, &["run"]));
-    let effects = programs.into_iter().chain([Effect::program(&list.program, &["query"]), Effect::write_path(path)]);
-    effects.fold(TextFile::footprint(TABLE, None, [format!("swap {path}")]), Footprint::effect).affects(path)
+    let programs =
+        [allocate, format, on, off].map(|command| Effect::program(&command.program, &["run"]));
+    let effects = programs
+        .into_iter()
+        .chain([Effect::program(&list.program, &["query"]), Effect::write_path(path)]);
+    effects
+        .fold(TextFile::footprint(TABLE, None, [format!("swap {path}")]), Footprint::effect)
+        .affects(path)
 }
 
 fn table() -> TextFile<'static> {
@@ -95,24 +103,40 @@ impl Desired {
     /// Returns the size in bytes, or `None` if the file must not exist.
     fn bytes(&self) -> Result<Option<u64>, Diagnostic> {
         let parse = |size: &String| {
-            let (number, shift) = size.strip_suffix("MiB").zip(Some(20)).or(size.strip_suffix("GiB").zip(Some(30)))?;
-            number.trim_end().parse::<u32>().ok().filter(|number| *number > 0).map(|number| u64::from(number) << shift)
+            let (number, shift) = size
+                .strip_suffix("MiB")
+                .zip(Some(20))
+                .or(size.strip_suffix("GiB").zip(Some(30)))?;
+            number
+                .trim_end()
+                .parse::<u32>()
+                .ok()
+                .filter(|number| *number > 0)
+                .map(|number| u64::from(number) << shift)
         };
-        let invalid = || Diagnostic::at("size", "`size` is no size").hint("write a whole number and `MiB` or `GiB`: `512MiB`");
+        let invalid = || {
+            Diagnostic::at("size", "`size` is no size")
+                .hint("write a whole number and `MiB` or `GiB`: `512MiB`")
+        };
         self.size.as_ref().map(|size| parse(size).ok_or_else(invalid)).transpose()
     }
 
-    /// Returns the table with an entry for the file, or without one. An existing entry keeps its options.
+    /// Returns the table with an entry for the file, or without one. An existing entry keeps its
+    /// options.
     fn edit(&self, text: &str) -> String {
         let mut lines = Lines::of(text);
         let is_own = |line: &String| {
             let fields: Vec<&str> = line.split_whitespace().collect();
             matches!(fields[..], [path, _, "swap", ..] if path == self.path)
         };
-        let is_used = |line: &String| is_own(line) && !line.split([',', ' ', '\t']).any(|word| word == "noauto");
+        let is_used = |line: &String| {
+            is_own(line) && !line.split([',', ' ', '\t']).any(|word| word == "noauto")
+        };
         if self.size.is_none() || !lines.list.iter().any(is_used) {
             lines.list.retain(|line| !is_own(line));
-            lines.list.extend(self.size.as_ref().map(|_| format!("{} none swap sw 0 0", self.path)));
+            lines
+                .list
+                .extend(self.size.as_ref().map(|_| format!("{} none swap sw 0 0", self.path)));
         }
         lines.text(text)
     }
@@ -129,9 +153,19 @@ impl Definition for Swap {
     fn capabilities() -> Vec<Capability> {
         vec![
             Capability::new("files", "read", "/**", "to compare the swap file and `/etc/fstab`"),
-            Capability::new("files", "write", "/**", "to create and remove the swap file, and to change `/etc/fstab`"),
+            Capability::new(
+                "files",
+                "write",
+                "/**",
+                "to create and remove the swap file, and to change `/etc/fstab`",
+            ),
             Capability::new("processes", "query", "*", "to list the swap files in use"),
-            Capability::new("processes", "run", "*", "to run `fallocate`, `mkswap`, `swapon` and `swapoff`"),
+            Capability::new(
+                "processes",
+                "run",
+                "*",
+                "to run `fallocate`, `mkswap`, `swapon` and `swapoff`",
+            ),
         ]
     }
 
@@ -140,37 +174,61 @@ impl Definition for Swap {
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let missing = || Diagnostic::at("size", "the swap file needs `size`, or `ensure = \"absent\"`");
+        let missing =
+            || Diagnostic::at("size", "the swap file needs `size`, or `ensure = \"absent\"`");
         let size = match Attributes::ensure(parameters)? {
             Presence::Present => Some(Attributes::size(parameters)?.ok_or_else(missing)?),
             Presence::Absent => None,
         };
-        let desired = Desired { path: Attributes::path(parameters)?.0, size, live: Attributes::live(parameters)? };
+        let desired = Desired {
+            path: Attributes::path(parameters)?.0,
+            size,
+            live: Attributes::live(parameters)?,
+        };
         Self::validate(&desired)?;
         Ok(Compiled::new(desired))
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         path::check(&desired.path).map_err(|error| error.at("path"))?;
-        let is_special = |c: char| c.is_whitespace() || c.is_control() || matches!(c, '#' | '\\' | '*');
-        if desired.path == "/" || desired.path.starts_with("/dev/") || desired.path.contains(is_special) {
-            return Err(Diagnostic::at("path", "`path` is a device, or contains a space or special character")
-                .hint("add a swap partition to `/etc/fstab` with `line`")
-                .into());
+        let is_special =
+            |c: char| c.is_whitespace() || c.is_control() || matches!(c, '#' | '\\' | '*');
+        if desired.path == "/"
+            || desired.path.starts_with("/dev/")
+            || desired.path.contains(is_special)
+        {
+            return Err(Diagnostic::at(
+                "path",
+                "`path` is a device, or contains a space or special character",
+            )
+            .hint("add a swap partition to `/etc/fstab` with `line`")
+            .into());
         }
-        let Commands { allocate, format, on, off, list } = Commands::new(&desired.path, desired.bytes()?.unwrap_or_default());
-        let changes = [allocate, format, on].into_iter().filter(|_| desired.size.is_some()).chain([off]);
-        let programs = changes.map(|command| Program::new(true, &command)).chain([Program::new(false, &list)]);
-        let semantics = programs.fold(Semantics::new(footprint(&desired.path), TIMEOUT), Semantics::program);
-        Ok(["files.read", "files.write", "processes.query", "processes.run"].into_iter().fold(semantics, Semantics::capability))
+        let Commands { allocate, format, on, off, list } =
+            Commands::new(&desired.path, desired.bytes()?.unwrap_or_default());
+        let changes =
+            [allocate, format, on].into_iter().filter(|_| desired.size.is_some()).chain([off]);
+        let programs =
+            changes.map(|command| Program::new(true, &command)).chain([Program::new(false, &list)]);
+        let semantics =
+            programs.fold(Semantics::new(footprint(&desired.path), TIMEOUT), Semantics::program);
+        Ok(["files.read", "files.write", "processes.query", "processes.run"]
+            .into_iter()
+            .fold(semantics, Semantics::capability))
     }
 
     fn test_view(Desired { path, size, live }: &Desired) -> DefinitionResult<TestedState> {
         let ensure = if size.is_some() { Presence::Present } else { Presence::Absent };
-        TestedState::new(&serde_json::json!({ "path": path, "size": size, "ensure": ensure, "live": live }))
+        TestedState::new(
+            &serde_json::json!({ "path": path, "size": size, "ensure": ensure, "live": live }),
+        )
     }
 
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         Ok(TextFile::edges(id, catalog))
     }
 }
@@ -193,7 +251,9 @@ pub struct State {
 
 impl State {
     fn has_right_file(&self, desired: &Desired) -> bool {
-        desired.bytes().is_ok_and(|bytes| bytes == self.size && (bytes.is_none() || self.is_formatted))
+        desired
+            .bytes()
+            .is_ok_and(|bytes| bytes == self.size && (bytes.is_none() || self.is_formatted))
     }
 }
 
@@ -202,7 +262,8 @@ impl StateType for Swap {
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let path = &desired.path;
-        // The programs take the path by name. The host refuses one that another user could redirect.
+        // The programs take the path by name. The host refuses one that another user could
+        // redirect.
         let is_offline = match kernel::read_mount(path.as_bytes(), "") {
             Err(HostError::Unsupported(_)) => true,
             checked => checked.before_change("check the path").map(|_| false)?,
@@ -210,35 +271,63 @@ impl StateType for Swap {
         let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
         let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
         let is_file = found.as_ref().is_some_and(|found| found.kind == Kind::File);
-        let header = if is_file { object.read(0, HEADER).before_change(&format!("read `{path}`"))? } else { Vec::new() };
-        let is_formatted = PAGE_SIZES.into_iter().any(|size| header.get(size - SIGNATURE.len()..size) == Some(SIGNATURE));
+        let header = if is_file {
+            object.read(0, HEADER).before_change(&format!("read `{path}`"))?
+        } else {
+            Vec::new()
+        };
+        let is_formatted = PAGE_SIZES
+            .into_iter()
+            .any(|size| header.get(size - SIGNATURE.len()..size) == Some(SIGNATURE));
         // An interrupted run leaves a file of zeros.
         if found.is_some() && !(is_file && (is_formatted || header.iter().all(|byte| *byte == 0))) {
-            return Err(unchanged(Diagnostic::at("path", format!("`{path}` is no swap file")).hint("move it away")));
+            return Err(unchanged(
+                Diagnostic::at("path", format!("`{path}` is no swap file")).hint("move it away"),
+            ));
         }
         let is_on = is_formatted && !is_offline && {
-            let listed = processes::query(&Commands::new(path, 0).list).before_change("list the swap files")?;
+            let listed = processes::query(&Commands::new(path, 0).list)
+                .before_change("list the swap files")?;
             if listed.status != Status::Exited(0) {
                 return Err(unchanged(Diagnostic::new("cannot read `/proc/swaps`")));
             }
-            String::from_utf8_lossy(&listed.stdout).lines().any(|line| line.split_whitespace().next() == Some(path))
+            String::from_utf8_lossy(&listed.stdout)
+                .lines()
+                .any(|line| line.split_whitespace().next() == Some(path))
         };
         let is_private = found.as_ref().is_none_or(|found| found.mode == MODE && found.owner == 0);
         let (size, table) = (found.map(|found| found.size), table().read()?.unwrap_or_default());
-        Ok(State { size, is_formatted, is_private, is_on, is_live: desired.live && !is_offline, table })
+        Ok(State {
+            size,
+            is_formatted,
+            is_private,
+            is_on,
+            is_live: desired.live && !is_offline,
+            table,
+        })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = Vec::new();
         if !state.has_right_file(desired) {
             let before = state.size.map(|bytes| format!("{}MiB", bytes >> 20).into());
-            changes.push(Change::new("size", before, desired.size.clone().map(Into::into), "the swap file differs")?);
+            changes.push(Change::new(
+                "size",
+                before,
+                desired.size.clone().map(Into::into),
+                "the swap file differs",
+            )?);
         } else if !state.is_private {
             changes.push(Change::new("path", None, None, "others than root can read the file")?);
         }
         if state.is_live && state.is_on != desired.size.is_some() {
             let word = |is_on: bool| Some(if is_on { "on" } else { "off" }.into());
-            changes.push(Change::new("ensure", word(state.is_on), word(!state.is_on), "the kernel uses other swap files")?);
+            changes.push(Change::new(
+                "ensure",
+                word(state.is_on),
+                word(!state.is_on),
+                "the kernel uses other swap files",
+            )?);
         }
         let text = desired.edit(&state.table);
         if text != state.table {
@@ -264,13 +353,19 @@ impl StateType for Swap {
     /// The table names the file only while the next boot can use it.
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (bytes, mut progress) = (desired.bytes().map_err(unchanged)?, Progress::new());
-        let (commands, is_right) = (Commands::new(&desired.path, bytes.unwrap_or_default()), state.has_right_file(desired));
-        let write_table = |progress: &mut Progress| table().write(&state.table, desired.edit(&state.table), UNCHANGED, progress);
+        let (commands, is_right) = (
+            Commands::new(&desired.path, bytes.unwrap_or_default()),
+            state.has_right_file(desired),
+        );
+        let write_table = |progress: &mut Progress| {
+            table().write(&state.table, desired.edit(&state.table), UNCHANGED, progress)
+        };
         if state.is_on && !is_right {
             progress.run("turn the swap file off", &commands.off)?;
         }
         let object = progress.harmless("open the file", Object::open(desired.path.as_bytes()))?;
-        let exists = progress.harmless("look at the file", object.observe(Detail::empty()))?.is_some();
+        let exists =
+            progress.harmless("look at the file", object.observe(Detail::empty()))?.is_some();
         let private = FileAttributes { owner: Some(0), group: Some(0), mode: Some(MODE) };
         if bytes.is_none() {
             write_table(&mut progress)?;
@@ -278,7 +373,8 @@ impl StateType for Swap {
             return Ok(Outcome::changed());
         }
         if !is_right {
-            let staged = progress.harmless("create the file", object.stage(&Content::Inline(Vec::new()), private))?;
+            let staged = progress
+                .harmless("create the file", object.stage(&Content::Inline(Vec::new()), private))?;
             progress.whole("create the file", staged.commit())?;
             progress.run("allocate the file", &commands.allocate)?;
             progress.run("format the file", &commands.format)?;
@@ -291,7 +387,11 @@ impl StateType for Swap {
         write_table(&mut progress).map(|()| Outcome::changed())
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         owned_files::recover([&desired.path, &TABLE.to_owned()], operation)
     }
 }

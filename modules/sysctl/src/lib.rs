@@ -6,9 +6,10 @@ use std::time::Duration;
 use runtime_sdk::readers::Reader;
 use runtime_sdk::text_file::read_text;
 use runtime_sdk::{
-    Action, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Effect, FileName,
-    Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence,
-    Progress, Semantics, StateType, TestedState, Type, Value, kernel, owned_files,
+    Action, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _, HostError,
+    InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
+    Semantics, StateType, TestedState, Type, Value, kernel, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -22,8 +23,8 @@ runtime_sdk::export_resource_type!(Sysctl);
 /// Attributes of a declaration. Each is read only on demand.
 #[derive(runtime_sdk::Attributes)]
 pub struct Attributes {
-    /// Name of the file in `/etc/sysctl.d`, without `.conf`. The system reads the files in the order of their
-    /// names.
+    /// Name of the file in `/etc/sysctl.d`, without `.conf`. The system reads the files in the
+    /// order of their names.
     #[attribute(identity, exported)]
     pub name: FileName,
     /// Values by name, such as `{ "net.ipv4.ip_forward" = 1 }`.
@@ -45,22 +46,33 @@ pub struct Values(BTreeMap<String, String>);
 impl Values {
     /// Returns the values in the order in which they must be set.
     fn in_order(&self) -> impl Iterator<Item = (&String, &String)> {
-        let (first, rest): (Vec<_>, Vec<_>) = self.0.iter().partition(|(name, _)| resets_others(name));
+        let (first, rest): (Vec<_>, Vec<_>) =
+            self.0.iter().partition(|(name, _)| resets_others(name));
         first.into_iter().chain(rest)
     }
 
     fn check(&self) -> Result<(), Diagnostic> {
         let is_known = |c: char| c.is_ascii_alphanumeric() || "_-./:@".contains(c);
-        // systemd-sysctl also accepts a leading `-`, and paths. Policy knows one name for each parameter.
-        let is_part = |part: &str| part.starts_with(|first: char| first != '/') && part.chars().all(is_known);
+        // systemd-sysctl also accepts a leading `-`, and paths. Policy knows one name for each
+        // parameter.
+        let is_part =
+            |part: &str| part.starts_with(|first: char| first != '/') && part.chars().all(is_known);
         let is_name = |name: &String| {
-            let is_top = |(top, _): (&str, &str)| top.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-            name.len() <= 255 && name.split_once('.').is_some_and(is_top) && name.split('.').all(is_part)
+            let is_top =
+                |(top, _): (&str, &str)| top.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+            name.len() <= 255
+                && name.split_once('.').is_some_and(is_top)
+                && name.split('.').all(is_part)
         };
-        let is_value = |value: &String| *value == single_spaced(value) && !value.is_empty() && value.len() <= 4_096;
+        let is_value = |value: &String| {
+            *value == single_spaced(value) && !value.is_empty() && value.len() <= 4_096
+        };
         match self.0.iter().find(|(name, value)| !is_name(name) || !is_value(value)) {
-            Some(_) => Err(Diagnostic::at("values", "`values` has an invalid name, or an empty value")
-                .hint("write names as `sysctl -a` prints them, such as `\"net.ipv4.ip_forward\" = 1`")),
+            Some(_) => Err(Diagnostic::at(
+                "values",
+                "`values` has an invalid name, or an empty value",
+            )
+            .hint("write names as `sysctl -a` prints them, such as `\"net.ipv4.ip_forward\" = 1`")),
             None if self.0.is_empty() => Err(Diagnostic::at("values", "`values` is empty")),
             None => Ok(()),
         }
@@ -73,7 +85,12 @@ impl AttributeType for Values {
     }
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
-        let refusal = || Diagnostic::at(attribute, format!("`{attribute}` must be an object with texts and numbers"));
+        let refusal = || {
+            Diagnostic::at(
+                attribute,
+                format!("`{attribute}` must be an object with texts and numbers"),
+            )
+        };
         let Value::Object(members) = value else { return Err(refusal()) };
         let text = |value: Value| match value {
             Value::String(text) => Some(single_spaced(&text)),
@@ -115,10 +132,14 @@ impl Desired {
 
     /// Returns the values that differ in a file with the declared names.
     fn differing(&self, text: &str) -> Option<Value> {
-        let lines = text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with(['#', ';']));
-        let found = lines.map(|line| line.split_once('=').map(|(name, value)| (name.trim(), single_spaced(value))));
+        let lines =
+            text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with(['#', ';']));
+        let found = lines.map(|line| {
+            line.split_once('=').map(|(name, value)| (name.trim(), single_spaced(value)))
+        });
         let found: BTreeMap<&str, String> = found.collect::<Option<_>>()?;
-        let differing = found.iter().filter(|(name, value)| self.values.0.get(**name) != Some(value));
+        let differing =
+            found.iter().filter(|(name, value)| self.values.0.get(**name) != Some(value));
         let values = Value::from_iter(differing.map(|(name, value)| (*name, value.as_str())));
         found.keys().eq(self.values.0.keys()).then(|| serde_json::json!({ "values": values }))
     }
@@ -135,14 +156,22 @@ fn path(FileName(name): &FileName) -> String {
 
 /// Returns the footprint. A removal leaves the parameters to others.
 fn footprint(name: &FileName, values: &Values, ensure: Presence) -> Footprint {
-    let parameters = values.0.keys().filter(|_| ensure == Presence::Present).map(|name| Effect::parameter(name));
-    let others = Reader::of(&path(name)).filter(|_| ensure == Presence::Present).map(|reader| reader.effects(&path(name)));
-    parameters.chain(others.into_iter().flatten()).fold(OwnedFile::footprint([&path(name)]), Footprint::effect)
+    let parameters =
+        values.0.keys().filter(|_| ensure == Presence::Present).map(|name| Effect::parameter(name));
+    let others = Reader::of(&path(name))
+        .filter(|_| ensure == Presence::Present)
+        .map(|reader| reader.effects(&path(name)));
+    parameters
+        .chain(others.into_iter().flatten())
+        .fold(OwnedFile::footprint([&path(name)]), Footprint::effect)
 }
 
 /// Returns true for a parameter whose change sets others back to their defaults.
 fn resets_others(name: &str) -> bool {
-    matches!(name, "net.ipv4.ip_forward" | "net.ipv4.conf.all.forwarding" | "net.ipv6.conf.all.forwarding")
+    matches!(
+        name,
+        "net.ipv4.ip_forward" | "net.ipv4.conf.all.forwarding" | "net.ipv6.conf.all.forwarding"
+    )
 }
 
 /// Returns true for a parameter that starts an action, and has no value to read.
@@ -150,20 +179,32 @@ fn is_action(name: &str) -> bool {
     name.ends_with(".route.flush") || matches!(name, "vm.drop_caches" | "vm.compact_memory")
 }
 
-/// Returns true if the kernel prints the declared value as `found`. It converts hexadecimal numbers, and joins ranges.
+/// Returns true if the kernel prints the declared value as `found`. It converts hexadecimal
+/// numbers, and joins ranges.
 fn is_in_force(declared: &str, found: &str) -> bool {
-    let number =
-        |word: &str| word.strip_prefix("0x").map_or_else(|| word.parse().ok(), |digits| i128::from_str_radix(digits, 16).ok());
+    let number = |word: &str| {
+        word.strip_prefix("0x")
+            .map_or_else(|| word.parse().ok(), |digits| i128::from_str_radix(digits, 16).ok())
+    };
     let numbers = |text: &str| text.split(' ').map(number).collect::<Option<Vec<_>>>();
     let range = |item: &str| {
         let (first, last) = item.split_once('-').unwrap_or((item, item));
         Some(first.trim().parse::<u16>().ok()?..=last.trim().parse().ok()?)
     };
-    let ports =
-        |text: &str| Some(text.split(',').map(range).collect::<Option<Vec<_>>>()?.into_iter().flatten().collect::<BTreeSet<_>>());
+    let ports = |text: &str| {
+        Some(
+            text.split(',')
+                .map(range)
+                .collect::<Option<Vec<_>>>()?
+                .into_iter()
+                .flatten()
+                .collect::<BTreeSet<_>>(),
+        )
+    };
     declared == found
         || numbers(declared).is_some_and(|declared| numbers(found) == Some(declared))
-        || (declared.contains(',') && ports(declared).is_some_and(|declared| ports(found) == Some(declared)))
+        || (declared.contains(',')
+            && ports(declared).is_some_and(|declared| ports(found) == Some(declared)))
 }
 
 impl Definition for Sysctl {
@@ -177,14 +218,23 @@ impl Definition for Sysctl {
     fn capabilities() -> Vec<Capability> {
         vec![
             Capability::new("files", "read", "/**", "to find the values for the next boot"),
-            Capability::new("files", "write", "/etc/sysctl.d/*", "to write the values for the next boot"),
+            Capability::new(
+                "files",
+                "write",
+                "/etc/sysctl.d/*",
+                "to write the values for the next boot",
+            ),
             Capability::new("kernel", "read", "*", "to compare declared parameters"),
             Capability::new("kernel", "write", "*", "to set declared parameters"),
         ]
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(footprint(&Attributes::name(parameters)?, &Attributes::values(parameters)?, Attributes::ensure(parameters)?))
+        Ok(footprint(
+            &Attributes::name(parameters)?,
+            &Attributes::values(parameters)?,
+            Attributes::ensure(parameters)?,
+        ))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
@@ -199,14 +249,17 @@ impl Definition for Sysctl {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.name.check("name")?;
         desired.values.check()?;
-        let semantics = Semantics::new(footprint(&desired.name, &desired.values, desired.ensure), TIMEOUT);
+        let semantics =
+            Semantics::new(footprint(&desired.name, &desired.values, desired.ensure), TIMEOUT);
         let capabilities = ["files.read", "files.write", "kernel.read", "kernel.write"];
         Ok(capabilities.into_iter().fold(semantics, Semantics::capability))
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         let Desired { name, values, ensure, live } = desired;
-        TestedState::new(&serde_json::json!({ "name": name, "values": values, "ensure": ensure, "live": live }))
+        TestedState::new(
+            &serde_json::json!({ "name": name, "values": values, "ensure": ensure, "live": live }),
+        )
     }
 }
 
@@ -237,12 +290,22 @@ impl StateType for Sysctl {
                 value => value.before_change(&format!("read the parameter `{name}`"))?,
             };
             let value = value.map(|value| single_spaced(&value));
-            live.insert(name.clone(), value.map(|value| if is_in_force(declared, &value) { declared.clone() } else { value }));
+            live.insert(
+                name.clone(),
+                value.map(
+                    |value| if is_in_force(declared, &value) { declared.clone() } else { value },
+                ),
+            );
         }
         let path = path(&desired.name);
-        let overridden =
-            Reader::of(&path).zip(desired.text()).map(|(reader, text)| reader.overridden(&path, &text, &|_| true, read_text));
-        let found = if files[0].is_desired { None } else { read_text(&path)?.and_then(|text| desired.differing(&text)) };
+        let overridden = Reader::of(&path)
+            .zip(desired.text())
+            .map(|(reader, text)| reader.overridden(&path, &text, &|_| true, read_text));
+        let found = if files[0].is_desired {
+            None
+        } else {
+            read_text(&path)?.and_then(|text| desired.differing(&text))
+        };
         Ok(State { files, live, found, overridden: overridden.transpose()?.flatten() })
     }
 
@@ -250,19 +313,33 @@ impl StateType for Sysctl {
         let mut changes = owned_files::changes(&desired.file(), &state.files)?;
         owned_files::note_found(&mut changes, state.found.clone())?;
         for (name, value) in desired.live() {
-            if let Some(found) = state.live.get(name).filter(|found| found.as_ref() != Some(value)) {
+            if let Some(found) = state.live.get(name).filter(|found| found.as_ref() != Some(value))
+            {
                 let (before, after) = (found.clone().map(Value::from), Some(value.as_str().into()));
-                changes.push(Change::new(&format!("values.{name}"), before, after, "the running kernel has another value")?);
+                changes.push(Change::new(
+                    &format!("values.{name}"),
+                    before,
+                    after,
+                    "the running kernel has another value",
+                )?);
             }
         }
-        changes.extend(state.overridden.as_deref().map(|reason| Change::new("values", None, None, reason)).transpose()?);
+        changes.extend(
+            state
+                .overridden
+                .as_deref()
+                .map(|reason| Change::new("values", None, None, reason))
+                .transpose()?,
+        );
         Ok(changes)
     }
 
     fn obstacle(_desired: &Desired, state: &State) -> Option<String> {
         let missing = state.live.iter().find(|(_, value)| value.is_none());
         missing
-            .map(|(name, _)| format!("the kernel has no parameter `{name}`; its module may not be loaded"))
+            .map(|(name, _)| {
+                format!("the kernel has no parameter `{name}`; its module may not be loaded")
+            })
             .or_else(|| state.overridden.clone())
     }
 
@@ -273,13 +350,17 @@ impl StateType for Sysctl {
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         owned_files::apply(&desired.file(), &state.files, &mut progress)?;
-        let differs =
-            |(name, value): &(&String, &String)| state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value));
+        let differs = |(name, value): &(&String, &String)| {
+            state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value))
+        };
         let is_reset = desired.live().filter(differs).any(|(name, _)| resets_others(name));
-        for (name, value) in
-            desired.live().filter(|it| differs(it) || (is_reset && it.0.starts_with("net.") && state.live.contains_key(it.0)))
-        {
-            progress.whole(&format!("set the parameter `{name}`"), kernel::set_parameter(name, value))?;
+        for (name, value) in desired.live().filter(|it| {
+            differs(it) || (is_reset && it.0.starts_with("net.") && state.live.contains_key(it.0))
+        }) {
+            progress.whole(
+                &format!("set the parameter `{name}`"),
+                kernel::set_parameter(name, value),
+            )?;
         }
         for (name, value) in desired.live().filter(|(name, _)| is_action(name)) {
             match kernel::set_parameter(name, value) {
@@ -290,7 +371,11 @@ impl StateType for Sysctl {
         Ok(Outcome::changed())
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         owned_files::recover([&path(&desired.name)], operation)
     }
 }
@@ -307,8 +392,16 @@ mod tests {
     }
 
     fn names(state: &State) -> Vec<String> {
-        let desired = testing::compile::<Sysctl>(&sysctl(json!({ "vm.a": 1, "vm.b": " 2 \t3 " })), testing::any_digest).unwrap();
-        Sysctl::expected_changes(&desired, state).unwrap().into_iter().map(|change| change.attribute).collect()
+        let desired = testing::compile::<Sysctl>(
+            &sysctl(json!({ "vm.a": 1, "vm.b": " 2 \t3 " })),
+            testing::any_digest,
+        )
+        .unwrap();
+        Sysctl::expected_changes(&desired, state)
+            .unwrap()
+            .into_iter()
+            .map(|change| change.attribute)
+            .collect()
     }
 
     #[test]
@@ -320,25 +413,61 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Sysctl>();
-        for declaration in
-            [sysctl(json!({ "vm.a": true })), sysctl(json!({ "vm.a": "x" })).set("ensure", "absent").set("live", false)]
-        {
+        for declaration in [
+            sysctl(json!({ "vm.a": true })),
+            sysctl(json!({ "vm.a": "x" })).set("ensure", "absent").set("live", false),
+        ] {
             testing::agree::<Sysctl>(&declaration);
         }
-        for invalid in [json!({}), json!({ "a": 1 }), json!({ "a.b": "" }), json!({ "a.b": [1] }), json!({ "a b.c": 1 })] {
-            assert!(testing::compile::<Sysctl>(&sysctl(invalid.clone()), testing::any_digest).is_err(), "{invalid}");
+        for invalid in [
+            json!({}),
+            json!({ "a": 1 }),
+            json!({ "a.b": "" }),
+            json!({ "a.b": [1] }),
+            json!({ "a b.c": 1 }),
+        ] {
+            assert!(
+                testing::compile::<Sysctl>(&sysctl(invalid.clone()), testing::any_digest).is_err(),
+                "{invalid}"
+            );
         }
-        for name in ["-net.ipv4.ip_forward", "net/ipv4/./ip_forward", "net.ipv4./.ip_forward", "net..ipv4.ip_forward", ".net.a"] {
-            assert!(testing::compile::<Sysctl>(&sysctl(json!({ name: 1 })), testing::any_digest).is_err(), "{name}");
+        for name in [
+            "-net.ipv4.ip_forward",
+            "net/ipv4/./ip_forward",
+            "net.ipv4./.ip_forward",
+            "net..ipv4.ip_forward",
+            ".net.a",
+        ] {
+            assert!(
+                testing::compile::<Sysctl>(&sysctl(json!({ name: 1 })), testing::any_digest)
+                    .is_err(),
+                "{name}"
+            );
         }
     }
 
     #[test]
     fn file_and_kernel_are_compared() {
-        let live = |b: &str| BTreeMap::from([("vm.a".into(), Some("1".into())), ("vm.b".into(), Some(b.into()))]);
+        let live = |b: &str| {
+            BTreeMap::from([("vm.a".into(), Some("1".into())), ("vm.b".into(), Some(b.into()))])
+        };
         let file = |is_desired| vec![FoundFile { exists: true, is_desired }];
-        assert_eq!(names(&State { files: file(true), live: live("2 3"), found: None, overridden: None }), Vec::<String>::new());
-        assert_eq!(names(&State { files: file(true), live: live("0"), found: None, overridden: None }), ["values.vm.b"]);
-        assert_eq!(names(&State { files: file(false), live: BTreeMap::new(), found: None, overridden: None }), ["values"]);
+        assert_eq!(
+            names(&State { files: file(true), live: live("2 3"), found: None, overridden: None }),
+            Vec::<String>::new()
+        );
+        assert_eq!(
+            names(&State { files: file(true), live: live("0"), found: None, overridden: None }),
+            ["values.vm.b"]
+        );
+        assert_eq!(
+            names(&State {
+                files: file(false),
+                live: BTreeMap::new(),
+                found: None,
+                overridden: None
+            }),
+            ["values"]
+        );
     }
 }

@@ -7,8 +7,8 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
 use runtime_sdk::text_file::reveal;
 use runtime_sdk::{
-    AccountName, DefinitionResult, Diagnostic, Effect, FileName, FileText, Footprint, NodeResult, OwnedFile, Presence, Program,
-    Semantics, TestedState, path, readers,
+    AccountName, DefinitionResult, Diagnostic, Effect, FileName, FileText, Footprint, NodeResult,
+    OwnedFile, Presence, Program, Semantics, TestedState, path, readers,
 };
 use serde::{Deserialize, Serialize};
 
@@ -52,14 +52,19 @@ impl Job {
     }
 
     pub fn check(&self) -> Result<(), Diagnostic> {
-        let is_text = |text: &str| text.len() <= MAX_TEXT && !text.contains(|c: char| c.is_control() && c != '\t');
+        let is_text = |text: &str| {
+            text.len() <= MAX_TEXT && !text.contains(|c: char| c.is_control() && c != '\t')
+        };
         if self.schedule.trim().is_empty() || !is_text(&self.schedule) {
             return Err(Diagnostic::at("schedule", "`schedule` is empty, or has several lines"));
         }
-        let Some(program) = self.command.first() else { return Err(Diagnostic::at("command", "`command` is empty")) };
+        let Some(program) = self.command.first() else {
+            return Err(Diagnostic::at("command", "`command` is empty"));
+        };
         path::check(program).map_err(|error| error.at("command"))?;
         if !self.command.iter().all(|word| is_text(word)) {
-            return Err(Diagnostic::at("command", "`command` has a line break, or is too long").hint("put it into a script"));
+            return Err(Diagnostic::at("command", "`command` has a line break, or is too long")
+                .hint("put it into a script"));
         }
         if self.user.as_ref().is_some_and(|user| !user.is_valid()) {
             return Err(AccountName::refusal("user"));
@@ -68,7 +73,9 @@ impl Job {
             let reason = match name.as_str() {
                 "ExecStart" | "User" | "Environment" | "Type" => "is set by the timer itself",
                 "RemainAfterExit" => "would keep the timer from starting the command again",
-                _ if !name.starts_with(|c: char| c.is_ascii_uppercase()) || !name.chars().all(|c| c.is_ascii_alphanumeric()) => {
+                _ if !name.starts_with(|c: char| c.is_ascii_uppercase())
+                    || !name.chars().all(|c| c.is_ascii_alphanumeric()) =>
+                {
                     "is not the name of an option of systemd"
                 }
                 _ if !is_text(value) || value.trim_end().ends_with('\\') => "has several lines",
@@ -76,10 +83,18 @@ impl Job {
             };
             return Err(Diagnostic::at("service_options", format!("`{name}` {reason}")));
         }
-        if self.environment.iter().flatten().all(|(name, value)| is_variable_name(name) && is_text(value.as_str())) {
+        if self
+            .environment
+            .iter()
+            .flatten()
+            .all(|(name, value)| is_variable_name(name) && is_text(value.as_str()))
+        {
             return Ok(());
         }
-        Err(Diagnostic::at("environment", "`environment` has an invalid name, or a value with several lines"))
+        Err(Diagnostic::at(
+            "environment",
+            "`environment` has an invalid name, or a value with several lines",
+        ))
     }
 }
 
@@ -88,7 +103,8 @@ pub fn paths(FileName(name): &FileName) -> [String; 2] {
     ["service", "timer"].map(|kind| format!("/etc/systemd/system/{name}.{kind}"))
 }
 
-/// Returns the paths of the file with sensitive variables, of the service and of the timer. Each needs the one before it.
+/// Returns the paths of the file with sensitive variables, of the service and of the timer. Each
+/// needs the one before it.
 pub fn all_paths(name: &FileName) -> [String; 3] {
     let [service, timer] = paths(name);
     [format!("{timer}-environment"), service, timer]
@@ -100,7 +116,10 @@ pub fn installed_service(FileName(name): &FileName) -> String {
 }
 
 pub fn footprint(name: &FileName) -> Footprint {
-    let timer = Effect::unit(&format!("{}.timer", name.0), &["read", "enable", "disable", "restart", "stop"]);
+    let timer = Effect::unit(
+        &format!("{}.timer", name.0),
+        &["read", "enable", "disable", "restart", "stop"],
+    );
     let service = Effect::unit(&format!("{}.service", name.0), &["enable"]);
     let [path, _] = paths(name);
     readers::effects(&path, false)
@@ -130,7 +149,14 @@ impl Desired {
         revealed.iter().try_for_each(Job::check).map_err(unchanged)?;
         let service_text = job.map(|job| units::service(&self.name, job, &environment));
         Ok([
-            OwnedFile { mode: 0o600, ..OwnedFile::text(environment, "environment", revealed.as_ref().map(units::environment)) },
+            OwnedFile {
+                mode: 0o600,
+                ..OwnedFile::text(
+                    environment,
+                    "environment",
+                    revealed.as_ref().map(units::environment),
+                )
+            },
             OwnedFile::text(service, "command", service_text),
             OwnedFile::text(timer, "schedule", job.map(|job| units::timer(&self.name, job))),
         ])
@@ -145,14 +171,20 @@ impl Desired {
         let semantics = Semantics::new(footprint(&self.name), TIMEOUT);
         let capabilities = ["files.read", "files.write", "files.secrets", "systemd.read"];
         let semantics = capabilities.into_iter().fold(semantics, Semantics::capability);
-        let Some(job) = &self.job else { return Ok(semantics.capability("systemd.stop").capability("systemd.disable")) };
+        let Some(job) = &self.job else {
+            return Ok(semantics.capability("systemd.stop").capability("systemd.disable"));
+        };
         job.check()?;
         let capabilities = ["processes.query", "systemd.enable", "systemd.restart"];
         let user = job.user.as_ref().map(|_| "accounts.read");
         let semantics = capabilities.into_iter().chain(user).fold(semantics, Semantics::capability);
-        let checks = job.service_options.iter().flat_map(|_| [units::verify("--version"), units::verify(&paths(&self.name)[0])]);
+        let checks = job
+            .service_options
+            .iter()
+            .flat_map(|_| [units::verify("--version"), units::verify(&paths(&self.name)[0])]);
         let commands = [units::analyze(&job.schedule)].into_iter().chain(checks);
-        Ok(commands.fold(semantics, |semantics, command| semantics.program(Program::new(false, &command))))
+        Ok(commands
+            .fold(semantics, |semantics, command| semantics.program(Program::new(false, &command))))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {
@@ -179,14 +211,20 @@ mod tests {
     use crate::Timer;
 
     fn backup() -> Declaration {
-        Declaration::new().set("name", "backup").set("schedule", "daily").set("command", json!(["/usr/bin/backup", "--all"]))
+        Declaration::new()
+            .set("name", "backup")
+            .set("schedule", "daily")
+            .set("command", json!(["/usr/bin/backup", "--all"]))
     }
 
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Timer>();
         let absent = Declaration::new().set("name", "backup").set("ensure", "absent");
-        let all = backup().set("user", "web").set("environment", json!({ "A": "b" })).set("persistent", false);
+        let all = backup()
+            .set("user", "web")
+            .set("environment", json!({ "A": "b" }))
+            .set("persistent", false);
         for declaration in [backup(), all.set("random_delay", 60), absent] {
             testing::agree::<Timer>(&declaration);
         }

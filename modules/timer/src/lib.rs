@@ -14,9 +14,10 @@ use runtime_sdk::readers::Reader;
 use runtime_sdk::systemd::{self, ActiveState, FileState, JobResult};
 use runtime_sdk::text_file::{Lines, content, read_text};
 use runtime_sdk::{
-    AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, FileText,
-    Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters,
-    PlannedKind, PlannedObject, Presence, Progress, Semantics, StateType, TestedState, Validation, owned_files,
+    AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult,
+    Diagnostic, FileName, FileText, Footprint, FoundFile, HostCall as _, HostError,
+    InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, PlannedKind, PlannedObject,
+    Presence, Progress, Semantics, StateType, TestedState, Validation, owned_files,
 };
 use serde::Serialize;
 use units::ANALYZE;
@@ -31,17 +32,18 @@ pub struct Attributes {
     /// Name of the timer and of its service, without `.timer`.
     #[attribute(identity, exported)]
     pub name: FileName,
-    /// When the command runs, in the format of `OnCalendar` in systemd: `daily`, `Mon *-*-* 02:30` or
-    /// `*:0/15`.
+    /// When the command runs, in the format of `OnCalendar` in systemd: `daily`, `Mon *-*-* 02:30`
+    /// or `*:0/15`.
     pub schedule: Option<String>,
     /// Absolute path of the program, and its arguments.
     pub command: Option<Vec<String>>,
     /// User who runs the command. The default is `root`.
     pub user: Option<AccountName>,
-    /// Environment variables. Each value may be sensitive: all are then in a file that only root can read. None can have
-    /// a line break.
+    /// Environment variables. Each value may be sensitive: all are then in a file that only root
+    /// can read. None can have a line break.
     pub environment: Option<BTreeMap<String, FileText>>,
-    /// Further lines of the section `[Service]`, such as `{ Nice = "10", ProtectSystem = "strict" }`.
+    /// Further lines of the section `[Service]`, such as
+    /// `{ Nice = "10", ProtectSystem = "strict" }`.
     pub service_options: Option<BTreeMap<String, String>>,
     /// If true, a run that was missed while the machine was off is made up for after the boot.
     #[attribute(default = true)]
@@ -66,12 +68,37 @@ impl Definition for Timer {
         let systemd = |verb, reason| Capability::new("systemd", verb, "*", reason);
         vec![
             Capability::new("files", "read", "/etc/systemd/**", "to compare declared timers"),
-            Capability::new("files", "read", "/run/systemd/**", "to find drop-ins that override a timer"),
-            Capability::new("files", "read", "/usr/local/lib/systemd/system/**", "to find drop-ins that override a timer"),
-            Capability::new("files", "read", "/usr/lib/systemd/system/**", "to find services that a timer would hide"),
+            Capability::new(
+                "files",
+                "read",
+                "/run/systemd/**",
+                "to find drop-ins that override a timer",
+            ),
+            Capability::new(
+                "files",
+                "read",
+                "/usr/local/lib/systemd/system/**",
+                "to find drop-ins that override a timer",
+            ),
+            Capability::new(
+                "files",
+                "read",
+                "/usr/lib/systemd/system/**",
+                "to find services that a timer would hide",
+            ),
             Capability::new("files", "write", "/etc/systemd/system/*", "to write declared timers"),
-            Capability::new("processes", "query", ANALYZE, "to check schedules, and to show the next run"),
-            Capability::new("accounts", "read", "*", "to find missing users, for whom systemd starts nothing"),
+            Capability::new(
+                "processes",
+                "query",
+                ANALYZE,
+                "to check schedules, and to show the next run",
+            ),
+            Capability::new(
+                "accounts",
+                "read",
+                "*",
+                "to find missing users, for whom systemd starts nothing",
+            ),
             systemd("read", "to compare the state of timers"),
             systemd("enable", "to start timers at boot"),
             systemd("disable", "to remove timers"),
@@ -89,7 +116,12 @@ impl Definition for Timer {
         if Attributes::ensure(parameters)? == Presence::Absent {
             return Ok(Compiled::new(Desired { name, job: None }));
         }
-        let missing = |attribute| Diagnostic::at(attribute, format!("the timer needs `{attribute}`, or `ensure = \"absent\"`"));
+        let missing = |attribute| {
+            Diagnostic::at(
+                attribute,
+                format!("the timer needs `{attribute}`, or `ensure = \"absent\"`"),
+            )
+        };
         let job = Job {
             schedule: Attributes::schedule(parameters)?.ok_or_else(|| missing("schedule"))?,
             command: Attributes::command(parameters)?.ok_or_else(|| missing("command"))?,
@@ -147,10 +179,14 @@ impl LiveTimer {
             Err(HostError::Unsupported(_)) => Ok(None),
             status => {
                 let status = status.before_change(&format!("read the state of `{unit}`"))?;
-                let (enabled, active) =
-                    (status.file_state == Some(FileState::Enabled), status.active_state == ActiveState::Active);
-                let service = systemd::status(&desired.service()).before_change("read the state of the service")?;
-                let is_outdated = desired.job.is_some() && (status.need_daemon_reload || service.need_daemon_reload);
+                let (enabled, active) = (
+                    status.file_state == Some(FileState::Enabled),
+                    status.active_state == ActiveState::Active,
+                );
+                let service = systemd::status(&desired.service())
+                    .before_change("read the state of the service")?;
+                let is_outdated = desired.job.is_some()
+                    && (status.need_daemon_reload || service.need_daemon_reload);
                 Ok(Some(Self { enabled, active, is_outdated }))
             }
         }
@@ -165,7 +201,9 @@ fn next_run(job: &Job) -> NodeResult<Option<String>> {
     };
     if finished.status != Status::Exited(0) {
         let hint = "`systemd-analyze calendar` shows how systemd reads a schedule";
-        return Err(unchanged(Diagnostic::at("schedule", "systemd does not accept the schedule").hint(hint)));
+        return Err(unchanged(
+            Diagnostic::at("schedule", "systemd does not accept the schedule").hint(hint),
+        ));
     }
     let text = String::from_utf8_lossy(&finished.stdout);
     Ok(text.lines().find_map(|line| line.trim().strip_prefix("Next elapse: ")).map(str::to_owned))
@@ -174,18 +212,30 @@ fn next_run(job: &Job) -> NodeResult<Option<String>> {
 /// Returns a message if a drop-in changes the schedule, the command, its user or a declared option.
 fn overridden(files: &[OwnedFile]) -> NodeResult<Option<String>> {
     for OwnedFile { path: unit, content, .. } in files {
-        let (Some(reader), Some(Content::Inline(text))) = (Reader::of(unit), content) else { continue };
+        let (Some(reader), Some(Content::Inline(text))) = (Reader::of(unit), content) else {
+            continue;
+        };
         // Any such line changes the job: it adds a schedule or a command, or replaces the user.
         for path in reader.files(unit)?.into_iter().filter(|path| path != unit) {
-            let values = Dialect::Systemd.parse(&Lines::of(&read_text(&path)?.unwrap_or_default()).list).assignments;
-            if let Some(value) = values.iter().find(|value| matches!(value.name.as_str(), "OnCalendar" | "ExecStart" | "User")) {
+            let values = Dialect::Systemd
+                .parse(&Lines::of(&read_text(&path)?.unwrap_or_default()).list)
+                .assignments;
+            if let Some(value) = values
+                .iter()
+                .find(|value| matches!(value.name.as_str(), "OnCalendar" | "ExecStart" | "User"))
+            {
                 let (name, line) = (&value.name, value.lines.start + 1);
-                return Ok(Some(format!("systemd takes `{name}` from `{path}`, line {line}; change or remove that line")));
+                return Ok(Some(format!(
+                    "systemd takes `{name}` from `{path}`, line {line}; change or remove that line"
+                )));
             }
         }
-        if let Some(reason) =
-            reader.overridden(unit, &String::from_utf8_lossy(text), &|value| value.name != "Description", read_text)?
-        {
+        if let Some(reason) = reader.overridden(
+            unit,
+            &String::from_utf8_lossy(text),
+            &|value| value.name != "Description",
+            read_text,
+        )? {
             return Ok(Some(reason));
         }
     }
@@ -209,13 +259,18 @@ impl StateType for Timer {
         let installed = desired::installed_service(&desired.name);
         if desired.job.is_some() && read_text(&installed)?.is_some() {
             return Err(unchanged(
-                Diagnostic::at("name", format!("the timer would hide the service `{installed}`")).hint("choose another name"),
+                Diagnostic::at("name", format!("the timer would hide the service `{installed}`"))
+                    .hint("choose another name"),
             ));
         }
         let [service, _] = desired::paths(&desired.name);
-        if !files[2].exists && read_text(&service)?.is_some_and(|text| !text.starts_with(&units::service_header(&desired.name))) {
+        if !files[2].exists
+            && read_text(&service)?
+                .is_some_and(|text| !text.starts_with(&units::service_header(&desired.name)))
+        {
             return Err(unchanged(
-                Diagnostic::at("name", format!("`{service}` belongs to no timer")).hint("choose another name"),
+                Diagnostic::at("name", format!("`{service}` belongs to no timer"))
+                    .hint("choose another name"),
             ));
         }
         let next = match &desired.job {
@@ -226,35 +281,60 @@ impl StateType for Timer {
         let obstacle = user.map(AccountName::obstacle).transpose()?.flatten();
         let has_options = desired.job.as_ref().is_some_and(|job| job.service_options.is_some());
         let verifies = has_options && !files[1].is_desired && can_verify()?;
-        Ok(State { files, live: LiveTimer::read(desired)?, next, obstacle, overridden: overridden(&declared)?, verifies })
+        Ok(State {
+            files,
+            live: LiveTimer::read(desired)?,
+            next,
+            obstacle,
+            overridden: overridden(&declared)?,
+            verifies,
+        })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.files()?, &state.files)?;
         if let Some(next) = &state.next {
-            let is_rescheduled = state.files.last().is_some_and(|timer| timer.exists && !timer.is_desired);
+            let is_rescheduled =
+                state.files.last().is_some_and(|timer| timer.exists && !timer.is_desired);
             let next = if is_rescheduled {
                 format!("{next}, and at once if the new schedule was due since the last run")
             } else {
                 next.clone()
             };
-            changes.push(Change::new("next_run", None, Some(next.into()), "when the timer starts the command")?);
+            changes.push(Change::new(
+                "next_run",
+                None,
+                Some(next.into()),
+                "when the timer starts the command",
+            )?);
         }
         let should_run = desired.job.is_some();
-        if let Some(live) = state
-            .live
-            .as_ref()
-            .filter(|live| changes.is_empty() && ((live.active, live.enabled) != (should_run, should_run) || live.is_outdated))
-        {
+        if let Some(live) = state.live.as_ref().filter(|live| {
+            changes.is_empty()
+                && ((live.active, live.enabled) != (should_run, should_run) || live.is_outdated)
+        }) {
             let found = match (should_run, live.active) {
                 (false, _) => "the timer is still active",
-                (true, true) if live.enabled => "systemd has not read the changed files of the timer",
+                (true, true) if live.enabled => {
+                    "systemd has not read the changed files of the timer"
+                }
                 (true, true) => "the timer does not start at boot",
                 (true, false) => "the timer is not active",
             };
-            changes.push(Change::new("ensure", None, Some(serde_json::json!(desired.ensure())), found)?);
+            changes.push(Change::new(
+                "ensure",
+                None,
+                Some(serde_json::json!(desired.ensure())),
+                found,
+            )?);
         }
-        changes.extend(state.overridden.as_deref().map(|reason| Change::new("name", None, None, reason)).transpose()?);
+        changes.extend(
+            state
+                .overridden
+                .as_deref()
+                .map(|reason| Change::new("name", None, None, reason))
+                .transpose()?,
+        );
         Ok(changes)
     }
 
@@ -268,28 +348,39 @@ impl StateType for Timer {
 
     fn planned(desired: &Desired, _state: &State) -> Vec<PlannedObject> {
         let [environment, path, _] = desired::all_paths(&desired.name);
-        let service = |job| PlannedKind::File(Some(content(&units::service(&desired.name, job, &environment))));
-        let object =
-            |job| PlannedObject { path: path.clone().into(), kind: service(job), owner: None, group: None, mode: Some(0o644) };
+        let service = |job| {
+            PlannedKind::File(Some(content(&units::service(&desired.name, job, &environment))))
+        };
+        let object = |job| PlannedObject {
+            path: path.clone().into(),
+            kind: service(job),
+            owner: None,
+            group: None,
+            mode: Some(0o644),
+        };
         desired.job.iter().map(object).collect()
     }
 
     fn validation(desired: &Desired, state: &State) -> Option<Validation> {
         let [path, _] = desired::paths(&desired.name);
-        let command = [ANALYZE].into_iter().chain(units::VERIFY).map(str::to_owned).chain([path]).collect();
+        let command =
+            [ANALYZE].into_iter().chain(units::VERIFY).map(str::to_owned).chain([path]).collect();
         state.verifies.then(|| Validation { attribute: "service_options".into(), command })
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (timer, mut progress) = (desired.timer(), Progress::new());
         let is_live = state.live.is_some();
-        if desired.job.is_none() && state.live.as_ref().is_some_and(|live| live.active || live.enabled) {
+        if desired.job.is_none()
+            && state.live.as_ref().is_some_and(|live| live.active || live.enabled)
+        {
             finish(&mut progress, "stop the timer", systemd::stop(&timer))?;
             progress.stepwise("disable the timer", systemd::disable(&timer))?;
         }
         owned_files::apply(&desired.files()?, &state.files, &mut progress)?;
         if desired.job.is_some() && is_live {
-            // A service without an `[Install]` section cannot be enabled, but systemd reads its changed file.
+            // A service without an `[Install]` section cannot be enabled, but systemd reads its
+            // changed file.
             progress.stepwise("load the service", systemd::enable(&desired.service()))?;
             progress.stepwise("enable the timer", systemd::enable(&timer))?;
             finish(&mut progress, "start the timer", systemd::restart(&timer))?;
@@ -297,14 +388,24 @@ impl StateType for Timer {
         Ok(Outcome::changed())
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         owned_files::recover(&desired::all_paths(&desired.name), operation)
     }
 }
 
-fn finish(progress: &mut Progress, doing: &str, ended: Result<JobResult, HostError>) -> NodeResult<()> {
+fn finish(
+    progress: &mut Progress,
+    doing: &str,
+    ended: Result<JobResult, HostError>,
+) -> NodeResult<()> {
     match progress.stepwise(doing, ended)? {
         JobResult::Done => Ok(()),
-        ended => Err(progress.failed(Diagnostic::new(format!("cannot {doing}: the job of systemd ended with `{ended:?}`")))),
+        ended => Err(progress.failed(Diagnostic::new(format!(
+            "cannot {doing}: the job of systemd ended with `{ended:?}`"
+        )))),
     }
 }

@@ -13,7 +13,8 @@ pub fn analyze(schedule: &str) -> Command {
     Command::new(ANALYZE).argument("calendar").argument("--").argument(schedule)
 }
 
-/// Arguments with which the program fails for any value that systemd ignores. They need systemd 250.
+/// Arguments with which the program fails for any value that systemd ignores. They need systemd
+/// 250.
 pub const VERIFY: [&str; 3] = ["verify", "--man=no", "--recursive-errors=no"];
 
 pub fn verify(subject: &str) -> Command {
@@ -32,27 +33,44 @@ pub fn service(name: &FileName, job: &Job, environment_path: &str) -> String {
     if job.has_secret() {
         lines.push(format!("EnvironmentFile={environment_path}"));
     } else {
-        let variables = job.environment.iter().flatten().map(|(name, value)| format!("{name}={}", value.as_str()));
+        let variables = job
+            .environment
+            .iter()
+            .flatten()
+            .map(|(name, value)| format!("{name}={}", value.as_str()));
         lines.extend(variables.map(|variable| format!("Environment={}", quoted(&variable))));
     }
-    lines.extend(job.service_options.iter().flatten().map(|(name, value)| format!("{name}={value}")));
+    lines.extend(
+        job.service_options.iter().flatten().map(|(name, value)| format!("{name}={value}")),
+    );
     // systemd also replaces variables in a command.
-    let words: Vec<String> = job.command.iter().map(|word| quoted(word).replace('$', "$$")).collect();
+    let words: Vec<String> =
+        job.command.iter().map(|word| quoted(word).replace('$', "$$")).collect();
     lines.push(format!("ExecStart={}", words.join(" ")));
     text(&lines)
 }
 
 pub fn environment(job: &Job) -> String {
     let escaped = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"");
-    let variables = job.environment.iter().flatten().map(|(name, value)| format!("{name}=\"{}\"", escaped(value.as_str())));
+    let variables = job
+        .environment
+        .iter()
+        .flatten()
+        .map(|(name, value)| format!("{name}=\"{}\"", escaped(value.as_str())));
     text(&variables.collect::<Vec<_>>())
 }
 
 pub fn timer(FileName(name): &FileName, job: &Job) -> String {
-    let mut lines = vec!["[Unit]".to_owned(), format!("Description={name}"), String::new(), "[Timer]".to_owned()];
+    let mut lines = vec![
+        "[Unit]".to_owned(),
+        format!("Description={name}"),
+        String::new(),
+        "[Timer]".to_owned(),
+    ];
     lines.push(format!("OnCalendar={}", job.schedule));
     lines.push(format!("Persistent={}", job.persistent));
-    lines.extend((job.random_delay > 0).then(|| format!("RandomizedDelaySec={}", job.random_delay)));
+    lines
+        .extend((job.random_delay > 0).then(|| format!("RandomizedDelaySec={}", job.random_delay)));
     lines.extend([String::new(), "[Install]".to_owned(), "WantedBy=timers.target".to_owned()]);
     text(&lines)
 }
@@ -65,7 +83,11 @@ fn text(lines: &[String]) -> String {
 fn quoted(word: &str) -> String {
     let escaped = word.replace('\\', "\\\\").replace('"', "\\\"").replace('%', "%%");
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=,@+%$".contains(c);
-    if !word.is_empty() && escaped.chars().all(is_plain) { escaped } else { format!("\"{escaped}\"") }
+    if !word.is_empty() && escaped.chars().all(is_plain) {
+        escaped
+    } else {
+        format!("\"{escaped}\"")
+    }
 }
 
 #[cfg(test)]
@@ -90,6 +112,9 @@ mod tests {
         let expected = "[Unit]\nDescription=backup\n\n[Service]\nType=oneshot\nEnvironment=\"A=b c\"\n\
                         ExecStart=\"/opt/a b/run\" \"\" 100%% $$HOME \"\\\"x\\\\\"\n";
         assert_eq!(service(&name, &job, ""), expected);
-        assert!(timer(&name, &job).contains("OnCalendar=daily\nPersistent=true\nRandomizedDelaySec=60\n"));
+        assert!(
+            timer(&name, &job)
+                .contains("OnCalendar=daily\nPersistent=true\nRandomizedDelaySec=60\n")
+        );
     }
 }

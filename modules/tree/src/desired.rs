@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use runtime_sdk::readers::{self, Reader};
 use runtime_sdk::{
-    Asset, DefinitionResult, Diagnostic, Effect, FileText, Footprint, Mode, Presence, Principal, Semantics, TestedState,
-    ValidationProgram, archives, path,
+    Asset, DefinitionResult, Diagnostic, Effect, FileText, Footprint, Mode, Presence, Principal,
+    Semantics, TestedState, ValidationProgram, archives, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,8 @@ const MAX_FILES: usize = 1_000;
 #[serde(deny_unknown_fields)]
 pub struct Desired {
     pub path: String,
-    /// Text of each file, by its path in the directory. Without it and `source`, the files must not exist.
+    /// Text of each file, by its path in the directory. Without it and `source`, the files must not
+    /// exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files: Option<BTreeMap<String, FileText>>,
     /// The directory of the manifest, as a tar archive.
@@ -41,10 +42,22 @@ pub struct Desired {
 }
 
 pub fn footprint(path: &str, validate: Option<&ValidationProgram>) -> Footprint {
-    let footprint = Footprint::empty().effect(Effect::need_directory(path)).effect(Effect::fill_directory(path)).affects(path);
-    let is_within = |key: &[u8]| key.strip_prefix(path.as_bytes()).is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"));
-    let others = readers::effects(&example(path), validate.is_some()).into_iter().filter(|effect| !is_within(&effect.key));
-    validate.map(ValidationProgram::effect).into_iter().chain(others).fold(footprint, Footprint::effect)
+    let footprint = Footprint::empty()
+        .effect(Effect::need_directory(path))
+        .effect(Effect::fill_directory(path))
+        .affects(path);
+    let is_within = |key: &[u8]| {
+        key.strip_prefix(path.as_bytes())
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"))
+    };
+    let others = readers::effects(&example(path), validate.is_some())
+        .into_iter()
+        .filter(|effect| !is_within(&effect.key));
+    validate
+        .map(ValidationProgram::effect)
+        .into_iter()
+        .chain(others)
+        .fold(footprint, Footprint::effect)
 }
 
 /// Returns the path of a file in the directory, for which its reader is known if it has one.
@@ -60,8 +73,9 @@ fn example(directory: &str) -> String {
 impl Desired {
     /// Returns true if the footprint covers all that checking the file at `path` needs.
     fn can_ask_reader(&self, path: &str) -> bool {
-        let is_validated =
-            readers::validator(path).is_none() || readers::main_file(&self.path).is_some() || self.validate.is_some();
+        let is_validated = readers::validator(path).is_none()
+            || readers::main_file(&self.path).is_some()
+            || self.validate.is_some();
         is_validated && (Reader::of(path).is_none() || Reader::of(&example(&self.path)).is_some())
     }
 
@@ -70,9 +84,17 @@ impl Desired {
         if self.path == "/" {
             return Err(Diagnostic::at("path", "`path` cannot be `/`").into());
         }
-        let others = [("files", self.files.is_some()), ("mode", self.mode.is_some()), ("validate", self.validate.is_some())];
-        if let Some((name, _)) = others.into_iter().find(|(_, is_set)| *is_set && self.source.is_some()) {
-            return Err(Diagnostic::at(name, format!("`{name}` cannot be combined with `source`")).into());
+        let others = [
+            ("files", self.files.is_some()),
+            ("mode", self.mode.is_some()),
+            ("validate", self.validate.is_some()),
+        ];
+        if let Some((name, _)) =
+            others.into_iter().find(|(_, is_set)| *is_set && self.source.is_some())
+        {
+            return Err(
+                Diagnostic::at(name, format!("`{name}` cannot be combined with `source`")).into()
+            );
         }
         if self.source.is_some() && readers::has_judged_files(&self.path) {
             return Err(Diagnostic::at(
@@ -86,11 +108,10 @@ impl Desired {
             return Err(Diagnostic::at("keep", "`keep` has no effect without `purge`").into());
         }
         // A pattern that matches nothing would let `purge` remove what it is meant to spare.
-        if self
-            .keep
-            .iter()
-            .any(|pattern| pattern.contains(['?', '[', '{']) || path::check(&format!("/{}", pattern.replace('*', "a"))).is_err())
-        {
+        if self.keep.iter().any(|pattern| {
+            pattern.contains(['?', '[', '{'])
+                || path::check(&format!("/{}", pattern.replace('*', "a"))).is_err()
+        }) {
             return Err(Diagnostic::at("keep", "`keep` has a text that is no pattern for names in the directory")
                 .hint("write a relative path, in which `*` stands for any characters of a name, and `**` for any directories")
                 .into());
@@ -99,18 +120,32 @@ impl Desired {
         let is_name = |name: &&String| !name.is_empty() && path::check(&format!("/{name}")).is_ok();
         if names.len() > MAX_FILES {
             let message = format!("`files` has more than {MAX_FILES} files");
-            return Err(Diagnostic::at("files", message).hint("`archive` unpacks larger directories").into());
+            return Err(Diagnostic::at("files", message)
+                .hint("`archive` unpacks larger directories")
+                .into());
         }
         if let Some(name) = names.iter().find(|name| !is_name(name)) {
-            let message = format!("`files` has the name `{name}`, which is not a path in the directory");
-            return Err(Diagnostic::at("files", message).hint("write names such as `conf.d/site.conf`").into());
+            let message =
+                format!("`files` has the name `{name}`, which is not a path in the directory");
+            return Err(Diagnostic::at("files", message)
+                .hint("write names such as `conf.d/site.conf`")
+                .into());
         }
         if names.iter().any(|name| parents(name).any(|parent| names.contains(&parent.to_owned()))) {
-            return Err(Diagnostic::at("files", "`files` has the same name for a file and a directory").into());
+            return Err(Diagnostic::at(
+                "files",
+                "`files` has the same name for a file and a directory",
+            )
+            .into());
         }
         names.iter().try_for_each(|name| readers::check_name(&self.at(name), "files"))?;
-        if let Some(path) = names.iter().map(|name| self.at(name)).find(|path| !self.can_ask_reader(path)) {
-            let message = format!("a `tree` in `{}` cannot check that `{path}` is valid and takes effect", self.path);
+        if let Some(path) =
+            names.iter().map(|name| self.at(name)).find(|path| !self.can_ask_reader(path))
+        {
+            let message = format!(
+                "a `tree` in `{}` cannot check that `{path}` is valid and takes effect",
+                self.path
+            );
             let hint = "declare it with `file`, or with a `tree` for the directory of drop-ins that holds it";
             return Err(Diagnostic::at("files", message).hint(hint).into());
         }
@@ -123,7 +158,11 @@ impl Desired {
     }
 
     pub fn ensure(&self) -> Presence {
-        if self.files.is_some() || self.source.is_some() { Presence::Present } else { Presence::Absent }
+        if self.files.is_some() || self.source.is_some() {
+            Presence::Present
+        } else {
+            Presence::Absent
+        }
     }
 
     /// Returns the declared files.
@@ -138,7 +177,13 @@ impl Desired {
 
     /// Returns `source` for the host, with these ids.
     pub fn archive(&self, owner: Option<u32>, group: Option<u32>) -> Option<archives::Archive> {
-        Some(archives::Archive { asset: self.source.as_ref()?.name()?.to_owned(), strip: 0, include: Vec::new(), owner, group })
+        Some(archives::Archive {
+            asset: self.source.as_ref()?.name()?.to_owned(),
+            strip: 0,
+            include: Vec::new(),
+            owner,
+            group,
+        })
     }
 
     /// Returns true if `keep` names this file, or a directory above it.
@@ -159,16 +204,25 @@ impl Desired {
         self.check()?;
         let semantics = Semantics::new(footprint(&self.path, self.validate.as_ref()), TIMEOUT);
         let mut semantics = semantics.capability("files.read").capability("files.write");
-        if [&self.owner, &self.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_)))) {
+        if [&self.owner, &self.group]
+            .into_iter()
+            .any(|account| matches!(account, Some(Principal::Name(_))))
+        {
             semantics = semantics.capability("accounts.read");
         }
-        let semantics = semantics.file_attributes(self.owner.as_ref(), self.group.as_ref(), self.mode);
         let semantics =
-            self.archive(None, None).into_iter().fold(semantics, |semantics, archive| semantics.asset(&archive.asset));
+            semantics.file_attributes(self.owner.as_ref(), self.group.as_ref(), self.mode);
+        let semantics = self
+            .archive(None, None)
+            .into_iter()
+            .fold(semantics, |semantics, archive| semantics.asset(&archive.asset));
         let has_secret = self.texts().any(|(_, text)| text.is_sensitive());
         let semantics = if has_secret { semantics.capability("files.secrets") } else { semantics };
-        let known = readers::main_file(&self.path).and_then(|main| Some((readers::validator(main)?, main)));
-        let Some((program, judged)) = self.validate.clone().map(|own| (own, self.path.as_str())).or(known) else {
+        let known =
+            readers::main_file(&self.path).and_then(|main| Some((readers::validator(main)?, main)));
+        let Some((program, judged)) =
+            self.validate.clone().map(|own| (own, self.path.as_str())).or(known)
+        else {
             return Ok(semantics);
         };
         program.check("validate")?;
@@ -189,8 +243,12 @@ fn starts_with(names: &[&str], patterns: &[&str]) -> bool {
     match (names.split_first(), patterns.split_first()) {
         (_, None) => true,
         (None, _) => false,
-        (Some((_, rest)), Some((&"**", after))) => starts_with(names, after) || starts_with(rest, patterns),
-        (Some((name, rest)), Some((pattern, after))) => is_match(name, pattern) && starts_with(rest, after),
+        (Some((_, rest)), Some((&"**", after))) => {
+            starts_with(names, after) || starts_with(rest, patterns)
+        }
+        (Some((name, rest)), Some((pattern, after))) => {
+            is_match(name, pattern) && starts_with(rest, after)
+        }
     }
 }
 
@@ -198,7 +256,11 @@ fn is_match(name: &str, pattern: &str) -> bool {
     let Some((start, pattern)) = pattern.split_once('*') else { return name == pattern };
     let (middle, end) = pattern.rsplit_once('*').unwrap_or(("", pattern));
     let inner = name.strip_prefix(start).and_then(|name| name.strip_suffix(end));
-    inner.and_then(|inner| middle.split('*').try_fold(inner, |rest, piece| Some(rest.split_once(piece)?.1))).is_some()
+    inner
+        .and_then(|inner| {
+            middle.split('*').try_fold(inner, |rest, piece| Some(rest.split_once(piece)?.1))
+        })
+        .is_some()
 }
 
 /// Returns the directories above a file, nearest first.

@@ -1,4 +1,5 @@
-//! Resource type `tree`: a directory and its files, which come from a map of texts or from a directory beside the manifest.
+//! Resource type `tree`: a directory and its files, which come from a map of texts or from a
+//! directory beside the manifest.
 
 mod desired;
 mod state;
@@ -10,9 +11,10 @@ pub use desired::Desired;
 use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object, discard_staged};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
-    Action, Asset, AssetRef, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionError, DefinitionResult,
-    Diagnostic, Edge, FileText, Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Parameters,
-    PlannedKind, PlannedObject, Presence, Principal, Progress, ResourceId, Semantics, StateType, TestedState, Validation,
+    Action, Asset, AssetRef, Capability, Catalog, Change, Compiled, Context, Definition,
+    DefinitionError, DefinitionResult, Diagnostic, Edge, FileText, Footprint, HostCall as _,
+    InterruptedOperation, Mode, NodeResult, Outcome, Parameters, PlannedKind, PlannedObject,
+    Presence, Principal, Progress, ResourceId, Semantics, StateType, TestedState, Validation,
     ValidationProgram, archives, owned_files,
 };
 use state::State;
@@ -27,31 +29,35 @@ runtime_sdk::export_resource_type!(Tree);
 /// Attributes of a declaration. Each is read only on demand.
 #[derive(runtime_sdk::Attributes)]
 pub struct Attributes {
-    /// Absolute path of the directory. It is created if it does not exist, but its parent must exist.
+    /// Absolute path of the directory. It is created if it does not exist, but its parent must
+    /// exist.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
-    /// Text of each file, by its path in the directory. Each may be sensitive. A file that a run has created is removed once it
-    /// leaves `files` or `source`. One from `files` stays if somebody has changed it.
+    /// Text of each file, by its path in the directory. Each may be sensitive. A file that a run
+    /// has created is removed once it leaves `files` or `source`. One from `files` stays if
+    /// somebody has changed it.
     pub files: Option<BTreeMap<String, FileText>>,
-    /// Directory beneath the manifest's directory that is copied, with binary files, modes and inner links. Cannot be
-    /// combined with `files`, `mode` or `validate`.
+    /// Directory beneath the manifest's directory that is copied, with binary files, modes and
+    /// inner links. Cannot be combined with `files`, `mode` or `validate`.
     #[attribute(source)]
     pub source: Option<String>,
     /// If true, everything else in the directory is removed, except what other resources manage.
     #[attribute(identity, destructive, default = false)]
     pub purge: bool,
-    /// Patterns of names that `purge` spares, with everything in them: `*.log`, `cache`, `logs/*.gz`. A pattern without `/` holds
-    /// at any depth.
+    /// Patterns of names that `purge` spares, with everything in them: `*.log`, `cache`,
+    /// `logs/*.gz`. A pattern without `/` holds at any depth.
     #[attribute(default = Vec::<String>::new())]
     pub keep: Vec<String>,
     /// Owner of the files and of new directories: a user name or a numeric id.
     pub owner: Option<Principal>,
     /// Group of the files and of new directories: a name or a numeric id.
     pub group: Option<Principal>,
-    /// Permissions of the files, such as `0644`. If omitted, they stay. A new file then gets 0644, or 0600 if it is sensitive.
+    /// Permissions of the files, such as `0644`. If omitted, they stay. A new file then gets 0644,
+    /// or 0600 if it is sensitive.
     pub mode: Option<Mode>,
-    /// Program that must accept all changes together, before anything is written: its absolute path and its
-    /// arguments. `{}` stands for the path of the directory. Directories of sshd, sudo and apt have a default.
+    /// Program that must accept all changes together, before anything is written: its absolute path
+    /// and its arguments. `{}` stands for the path of the directory. Directories of sshd, sudo and
+    /// apt have a default.
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
     /// `absent` removes the files that runs have created. The directory itself stays.
@@ -69,22 +75,49 @@ impl Definition for Tree {
 
     fn capabilities() -> Vec<Capability> {
         vec![
-            Capability::new("files", "read", "/**", "to compare declared directories with the node"),
-            Capability::new("files", "write", "/**", "to create, change and remove files in declared directories"),
-            Capability::new("processes", "query", "*", "to run the program in `validate` on a private copy of the node"),
-            Capability::new("accounts", "read", "*", "to look up the numeric ids of owners and groups"),
+            Capability::new(
+                "files",
+                "read",
+                "/**",
+                "to compare declared directories with the node",
+            ),
+            Capability::new(
+                "files",
+                "write",
+                "/**",
+                "to create, change and remove files in declared directories",
+            ),
+            Capability::new(
+                "processes",
+                "query",
+                "*",
+                "to run the program in `validate` on a private copy of the node",
+            ),
+            Capability::new(
+                "accounts",
+                "read",
+                "*",
+                "to look up the numeric ids of owners and groups",
+            ),
         ]
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(desired::footprint(&Attributes::path(parameters)?.0, Attributes::validate(parameters)?.as_ref()))
+        Ok(desired::footprint(
+            &Attributes::path(parameters)?.0,
+            Attributes::validate(parameters)?.as_ref(),
+        ))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let (files, ensure) = (Attributes::files(parameters)?, Attributes::ensure(parameters)?);
         let source = Attributes::source(parameters)?.filter(|_| ensure == Presence::Present);
         if ensure == Presence::Present && files.is_none() && source.is_none() {
-            return Err(Diagnostic::at("files", "the directory needs `files`, `source` or `ensure = \"absent\"`").into());
+            return Err(Diagnostic::at(
+                "files",
+                "the directory needs `files`, `source` or `ensure = \"absent\"`",
+            )
+            .into());
         }
         let desired = Desired {
             path: Attributes::path(parameters)?.0,
@@ -99,9 +132,9 @@ impl Definition for Tree {
         };
         desired.check()?;
         match source {
-            Some(url) if url.contains("://") => {
-                Err(Diagnostic::at("source", "`source` is a URL").hint("`archive` unpacks downloads").into())
-            }
+            Some(url) if url.contains("://") => Err(Diagnostic::at("source", "`source` is a URL")
+                .hint("`archive` unpacks downloads")
+                .into()),
             Some(directory) => Compiled::new(desired).source_file("source", directory, None),
             None => Ok(Compiled::new(desired)),
         }
@@ -109,7 +142,11 @@ impl Definition for Tree {
 
     fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
         let source = desired.source.as_mut().filter(|_| slot == "source");
-        source.ok_or_else(|| DefinitionError::Other(format!("no asset was requested for the slot `{slot}`")))?.assign(asset);
+        source
+            .ok_or_else(|| {
+                DefinitionError::Other(format!("no asset was requested for the slot `{slot}`"))
+            })?
+            .assign(asset);
         Ok(())
     }
 
@@ -121,7 +158,11 @@ impl Definition for Tree {
         desired.test_view()
     }
 
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         Ok(catalog.edges_of_directory(id))
     }
 }
@@ -146,26 +187,42 @@ impl StateType for Tree {
                 _ => None,
             };
             let text = state.texts.get(name).filter(|_| attributes.is_none());
-            let change = Change::new(&format!("files.{name}"), None, attributes.map(Into::into), *why)?;
-            Ok(text.into_iter().fold(change, |change, text| change.content(desired.at(name).into_bytes(), content(text))))
+            let change =
+                Change::new(&format!("files.{name}"), None, attributes.map(Into::into), *why)?;
+            Ok(text.into_iter().fold(change, |change, text| {
+                change.content(desired.at(name).into_bytes(), content(text))
+            }))
         });
         let removed = state.obsolete.iter().take(MAX_NAMED);
-        let removed = removed.map(|name| Change::new(&format!("files.{name}"), None, Some("absent".into()), "not declared"));
-        let (written, obsolete) = (state.differing.len().saturating_sub(limit), state.obsolete.len().saturating_sub(MAX_NAMED));
+        let removed = removed.map(|name| {
+            Change::new(&format!("files.{name}"), None, Some("absent".into()), "not declared")
+        });
+        let (written, obsolete) = (
+            state.differing.len().saturating_sub(limit),
+            state.obsolete.len().saturating_sub(MAX_NAMED),
+        );
         // With the checksum, a saved plan covers the files that it does not name.
-        let checksum = BuildHasherDefault::<DefaultHasher>::new().hash_one((&state.differing, &state.obsolete));
-        let more = format!("{written} more to write, {obsolete} more to remove (list {checksum:016x})");
-        let more = (written + obsolete > 0).then(|| Change::new("files", None, Some(more.into()), "too many to name"));
-        let overridden = state.overridden.as_deref().map(|reason| Change::new("path", None, None, reason));
+        let checksum = BuildHasherDefault::<DefaultHasher>::new()
+            .hash_one((&state.differing, &state.obsolete));
+        let more =
+            format!("{written} more to write, {obsolete} more to remove (list {checksum:016x})");
+        let more = (written + obsolete > 0)
+            .then(|| Change::new("files", None, Some(more.into()), "too many to name"));
+        let overridden =
+            state.overridden.as_deref().map(|reason| Change::new("path", None, None, reason));
         let is_new = !state.exists && desired.ensure() == Presence::Present;
-        let new = is_new.then(|| Change::new("ensure", None, Some("present".into()), "the directory does not exist"));
+        let new = is_new.then(|| {
+            Change::new("ensure", None, Some("present".into()), "the directory does not exist")
+        });
         new.into_iter().chain(differing).chain(removed).chain(more).chain(overridden).collect()
     }
 
     /// A change of its own files may remove the reason.
     fn obstacle(desired: &Desired, state: &State) -> Option<String> {
         let mut changing = state.differing.iter().map(|(name, _)| name).chain(&state.obsolete);
-        state.overridden.clone().filter(|reason| !changing.any(|name| reason.contains(&format!("`{}`", desired.at(name)))))
+        state.overridden.clone().filter(|reason| {
+            !changing.any(|name| reason.contains(&format!("`{}`", desired.at(name))))
+        })
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
@@ -185,17 +242,27 @@ impl StateType for Tree {
             group: state.group,
             mode,
         };
-        let top = (!state.exists).then(|| object(desired.path.clone(), PlannedKind::Directory, None));
-        let directories = desired.directories().into_iter().map(|name| object(desired.at(name), PlannedKind::Directory, None));
+        let top =
+            (!state.exists).then(|| object(desired.path.clone(), PlannedKind::Directory, None));
+        let directories = desired
+            .directories()
+            .into_iter()
+            .map(|name| object(desired.at(name), PlannedKind::Directory, None));
         let mode = desired.mode.map(Mode::bits);
-        let files = state.texts.iter().map(|(name, text)| object(desired.at(name), PlannedKind::File(Some(content(text))), mode));
+        let files = state.texts.iter().map(|(name, text)| {
+            object(desired.at(name), PlannedKind::File(Some(content(text))), mode)
+        });
         let removed = state.obsolete.iter().filter(|name| !name.ends_with('/'));
         let removed = removed.map(|name| object(desired.at(name), PlannedKind::Absent, None));
         top.into_iter().chain(directories).chain(files).chain(removed).collect()
     }
 
     fn validation(desired: &Desired, state: &State) -> Option<Validation> {
-        desired.validate.as_ref().map(|program| program.validation(&desired.path)).or_else(|| state.validation.clone())
+        desired
+            .validate
+            .as_ref()
+            .map(|program| program.validation(&desired.path))
+            .or_else(|| state.validation.clone())
     }
 
     /// Writes new files before it removes others.
@@ -206,23 +273,36 @@ impl StateType for Tree {
         if desired.files.is_some() {
             let inner = desired.directories().into_iter().map(|name| desired.at(name));
             for path in [desired.path.clone()].into_iter().chain(inner) {
-                owned_files::make_directory(&path, FileAttributes { owner, group, mode: None }, &mut progress)?;
+                owned_files::make_directory(
+                    &path,
+                    FileAttributes { owner, group, mode: None },
+                    &mut progress,
+                )?;
             }
         }
         if let Some(archive) = desired.archive(owner, group) {
-            let members: Vec<String> = state.differing.iter().map(|(name, _)| name.clone()).collect();
-            progress
-                .whole("copy the directory", archives::unpack(desired.path.as_bytes(), &archive, &members, &state.obsolete))?;
+            let members: Vec<String> =
+                state.differing.iter().map(|(name, _)| name.clone()).collect();
+            progress.whole(
+                "copy the directory",
+                archives::unpack(desired.path.as_bytes(), &archive, &members, &state.obsolete),
+            )?;
             return Ok(Outcome::changed());
         }
         for (name, text) in &state.texts {
-            let is_sensitive = desired.texts().any(|(declared, text)| declared == name && text.is_sensitive());
+            let is_sensitive =
+                desired.texts().any(|(declared, text)| declared == name && text.is_sensitive());
             let is_new = state.differing.contains(&(name.clone(), state::MISSING));
-            let mode = desired.mode.map(Mode::bits).or(is_new.then_some(if is_sensitive { 0o600 } else { 0o644 }));
+            let mode = desired.mode.map(Mode::bits).or(is_new.then_some(if is_sensitive {
+                0o600
+            } else {
+                0o644
+            }));
             let attributes = FileAttributes { owner, group, mode };
             let path = desired.at(name);
             let object = open(&path, &mut progress)?;
-            let staged = progress.harmless(&format!("write `{path}`"), object.stage(&content(text), attributes))?;
+            let staged = progress
+                .harmless(&format!("write `{path}`"), object.stage(&content(text), attributes))?;
             progress.whole(&format!("replace `{path}`"), staged.commit())?;
         }
         for name in &state.obsolete {
@@ -237,9 +317,14 @@ impl StateType for Tree {
         after.adopted.clone_from(&before.adopted);
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         if desired.source.is_some() {
-            let discarded = archives::discard_staged(desired.path.as_bytes(), &operation.staging_name);
+            let discarded =
+                archives::discard_staged(desired.path.as_bytes(), &operation.staging_name);
             return discarded.before_change("remove the files of the interrupted run");
         }
         desired.texts().try_for_each(|(name, _)| {
@@ -270,13 +355,23 @@ mod tests {
     fn definition_functions_agree() {
         testing::check_description::<Tree>();
         let absent = Declaration::new().set("path", "/etc/nginx/sites").set("ensure", "absent");
-        let all = sites(json!({ "a/b": "x" })).set("purge", true).set("owner", "web").set("group", 7).set("mode", "0600");
+        let all = sites(json!({ "a/b": "x" }))
+            .set("purge", true)
+            .set("owner", "web")
+            .set("group", 7)
+            .set("mode", "0600");
         let all = all.set("validate", json!(["/usr/sbin/nginx", "-t"]));
         for declaration in [sites(json!({})), all, absent] {
             testing::agree::<Tree>(&declaration);
         }
         let unnamed = Declaration::new().set("path", "/etc/nginx/sites");
-        let names = [json!({ "../a": "" }), json!({ "": "" }), json!({ "/a": "" }), json!({ "a": "", "a/b": "" })].map(sites);
+        let names = [
+            json!({ "../a": "" }),
+            json!({ "": "" }),
+            json!({ "/a": "" }),
+            json!({ "a": "", "a/b": "" }),
+        ]
+        .map(sites);
         for invalid in names.into_iter().chain([sites(json!({})).set("path", "/"), unnamed]) {
             assert!(testing::compile::<Tree>(&invalid, testing::any_digest).is_err());
         }
@@ -284,7 +379,9 @@ mod tests {
 
     #[test]
     fn directories_precede_their_contents() {
-        let desired = testing::compile::<Tree>(&sites(json!({ "a/b/c": "", "d": "" })), testing::any_digest).unwrap();
+        let desired =
+            testing::compile::<Tree>(&sites(json!({ "a/b/c": "", "d": "" })), testing::any_digest)
+                .unwrap();
         assert_eq!(desired.directories().into_iter().collect::<Vec<_>>(), ["a", "a/b"]);
     }
 }

@@ -7,7 +7,8 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::readers::{self, Reader};
 use runtime_sdk::text_file::{observe, read_text, reveal};
 use runtime_sdk::{
-    Context, Diagnostic, HostCall as _, HostError, NodeResult, Presence, Principal, Validation, archives, json, log,
+    Context, Diagnostic, HostCall as _, HostError, NodeResult, Presence, Principal, Validation,
+    archives, json, log,
 };
 use serde::{Deserialize, Serialize};
 
@@ -73,43 +74,67 @@ pub struct CopiedMembers {
 }
 
 pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
-    let owner = desired.owner.as_ref().map_or(Ok(None), |owner| Principal::look_up_user(owner, "owner"))?;
-    let group = desired.group.as_ref().map_or(Ok(None), |group| Principal::look_up_group(group, "group"))?;
+    let owner =
+        desired.owner.as_ref().map_or(Ok(None), |owner| Principal::look_up_user(owner, "owner"))?;
+    let group = desired
+        .group
+        .as_ref()
+        .map_or(Ok(None), |group| Principal::look_up_group(group, "group"))?;
     let top = observe(&desired.path)?;
     if top.as_ref().is_some_and(|top| top.kind != Kind::Directory) {
-        return Err(unchanged(Diagnostic::at("path", format!("`{}` is not a directory", desired.path))));
+        return Err(unchanged(Diagnostic::at(
+            "path",
+            format!("`{}` is not a directory", desired.path),
+        )));
     }
     let recorded = of_last_run(desired, context);
     let is_known = recorded.is_some();
     let Record { own, adopted, copied } = recorded.unwrap_or_default();
     // A rule of sudo goes once it is no longer declared, whoever has added or changed it.
     let gives_access = desired.path == "/etc/sudoers.d";
-    let mut found: Vec<String> = own.iter().filter(|name| gives_access || !adopted.contains(*name)).cloned().collect();
+    let mut found: Vec<String> =
+        own.iter().filter(|name| gives_access || !adopted.contains(*name)).cloned().collect();
     let mut state = State { exists: top.is_some(), is_known, owner, group, ..State::default() };
-    let mut declared: BTreeSet<String> = desired.directories().into_iter().map(|name| format!("{name}/")).collect();
+    let mut declared: BTreeSet<String> =
+        desired.directories().into_iter().map(|name| format!("{name}/")).collect();
     if let Some(archive) = desired.archive(owner, group) {
         let compared = archives::compare(desired.path.as_bytes(), &archive, &found);
         // A resource that is no longer declared has no source to compare with.
-        if let (Err(HostError::Denied(_)), Some(CopiedMembers { members, fingerprint })) = (&compared, copied) {
-            let observed = archives::observe(desired.path.as_bytes(), &members).before_change("look at the copied files")?;
-            state.differing.extend((observed.fingerprint != fingerprint).then(|| ("*".to_owned(), "it differs")));
+        if let (Err(HostError::Denied(_)), Some(CopiedMembers { members, fingerprint })) =
+            (&compared, copied)
+        {
+            let observed = archives::observe(desired.path.as_bytes(), &members)
+                .before_change("look at the copied files")?;
+            state.differing.extend(
+                (observed.fingerprint != fingerprint).then(|| ("*".to_owned(), "it differs")),
+            );
             return Ok(state);
         }
         let compared = compared.before_change("compare the directory")?;
-        state.copied = Some(CopiedMembers { members: compared.members.clone(), fingerprint: compared.fingerprint });
+        state.copied = Some(CopiedMembers {
+            members: compared.members.clone(),
+            fingerprint: compared.fingerprint,
+        });
         state.differing.extend(compared.changed.into_iter().map(|name| (name, "it differs")));
-        state.differing.extend(compared.missing.into_iter().filter(|name| name != "./").map(|name| (name, MISSING)));
+        state.differing.extend(
+            compared.missing.into_iter().filter(|name| name != "./").map(|name| (name, MISSING)),
+        );
         declared.extend(compared.members);
     }
     let revealed = reveal(desired)?;
     for (name, text) in revealed.as_ref().unwrap_or(desired).texts() {
         declared.insert(name.clone());
         let path = desired.at(name);
-        let is_asked = |reader: &Reader| state.overridden.is_none() && !reader.has_defaults_in(&path);
+        let is_asked =
+            |reader: &Reader| state.overridden.is_none() && !reader.has_defaults_in(&path);
         if let Some(reader) = Reader::of(&path).filter(is_asked) {
             state.overridden = reader.overridden(&path, text.as_str(), &|_| true, read_text)?;
         }
-        if let Some(why) = if state.exists { difference(desired, &state, name, text.as_str())? } else { Some(MISSING) } {
+        if let Some(why) = if state.exists {
+            difference(desired, &state, name, text.as_str())?
+        } else {
+            Some(MISSING)
+        } {
             state.differing.push((name.clone(), why));
             state.texts.insert(name.clone(), text.as_str().to_owned());
         }
@@ -121,8 +146,11 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     if !state.exists {
         return Ok(state);
     }
-    let missing: BTreeSet<&String> = state.differing.iter().filter(|(_, why)| *why == MISSING).map(|(name, _)| name).collect();
-    let is_adopted = |name: &&String| adopted.contains(*name) || !(own.contains(*name) || missing.contains(name));
+    let missing: BTreeSet<&String> =
+        state.differing.iter().filter(|(_, why)| *why == MISSING).map(|(name, _)| name).collect();
+    let is_adopted = |name: &&String| {
+        adopted.contains(*name) || !(own.contains(*name) || missing.contains(name))
+    };
     state.adopted = state.own.iter().filter(is_adopted).cloned().collect();
     if desired.purge && desired.ensure() == Presence::Present {
         found.clear();
@@ -134,12 +162,16 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         .as_ref()
         .and_then(|prior| json::parse::<Desired>(&prior.inputs).ok())
         .filter(|_| !desired.purge && !gives_access);
-    for (name, text) in earlier.iter().flat_map(Desired::texts).filter(|(_, text)| !text.is_sensitive()) {
+    for (name, text) in
+        earlier.iter().flat_map(Desired::texts).filter(|(_, text)| !text.is_sensitive())
+    {
         if desired.files.is_some()
             && found.contains(name)
             && read_text(&desired.at(name))?.is_some_and(|found| found != text.as_str())
         {
-            log::warning(&format!("`{name}` is no longer declared, and stays because somebody has changed it"));
+            log::warning(&format!(
+                "`{name}` is no longer declared, and stays because somebody has changed it"
+            ));
             found.retain(|other| other != name);
         }
     }
@@ -163,10 +195,17 @@ pub const OTHER_OWNER: &str = "the owner or group differs";
 pub const OTHER_MODE: &str = "the mode differs";
 
 /// Returns the reason why a file differs.
-fn difference(desired: &Desired, state: &State, name: &str, text: &str) -> NodeResult<Option<&'static str>> {
+fn difference(
+    desired: &Desired,
+    state: &State,
+    name: &str,
+    text: &str,
+) -> NodeResult<Option<&'static str>> {
     let path = desired.at(name);
     let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-    let Some(found) = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))? else {
+    let Some(found) =
+        object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?
+    else {
         return Ok(Some(MISSING));
     };
     let has_text = || -> NodeResult<bool> {
@@ -178,15 +217,24 @@ fn difference(desired: &Desired, state: &State, name: &str, text: &str) -> NodeR
     Ok(match found.kind {
         Kind::File if !has_text()? => Some("the content differs"),
         Kind::File if !has_owner || !has_group => Some(OTHER_OWNER),
-        Kind::File if desired.mode.is_some_and(|mode| mode.bits() != found.mode) => Some(OTHER_MODE),
+        Kind::File if desired.mode.is_some_and(|mode| mode.bits() != found.mode) => {
+            Some(OTHER_MODE)
+        }
         Kind::File => None,
-        Kind::Directory => return Err(unchanged(Diagnostic::at("files", format!("`{path}` is a directory")))),
+        Kind::Directory => {
+            return Err(unchanged(Diagnostic::at("files", format!("`{path}` is a directory"))));
+        }
         _ => Some("it is not a regular file"),
     })
 }
 
 /// Adds everything in the directory `above`.
-fn add_found(desired: &Desired, above: &str, depth: usize, found: &mut Vec<String>) -> NodeResult<()> {
+fn add_found(
+    desired: &Desired,
+    above: &str,
+    depth: usize,
+    found: &mut Vec<String>,
+) -> NodeResult<()> {
     let path = desired.at(above);
     let path = path.trim_end_matches('/');
     if depth > MAX_DEPTH {
@@ -195,7 +243,10 @@ fn add_found(desired: &Desired, above: &str, depth: usize, found: &mut Vec<Strin
     let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
     for name in object.read_directory().before_change(&format!("read the names in `{path}`"))? {
         let Ok(name) = String::from_utf8(name) else {
-            return Err(unchanged(Diagnostic::at("purge", format!("`{path}` has a file whose name is not UTF-8"))));
+            return Err(unchanged(Diagnostic::at(
+                "purge",
+                format!("`{path}` has a file whose name is not UTF-8"),
+            )));
         };
         let name = format!("{above}{name}");
         match observe(&desired.at(&name))? {
@@ -211,9 +262,11 @@ fn add_found(desired: &Desired, above: &str, depth: usize, found: &mut Vec<Strin
     Ok(())
 }
 
-/// Returns those of the undeclared files and directories that exist, and that neither `keep` nor another resource names.
+/// Returns those of the undeclared files and directories that exist, and that neither `keep` nor
+/// another resource names.
 fn obsolete(desired: &Desired, undeclared: Vec<String>) -> NodeResult<Vec<String>> {
-    let (spared, candidates): (Vec<String>, Vec<String>) = undeclared.into_iter().partition(|name| desired.keeps(name));
+    let (spared, candidates): (Vec<String>, Vec<String>) =
+        undeclared.into_iter().partition(|name| desired.keeps(name));
     if candidates.is_empty() {
         return Ok(candidates);
     }
@@ -223,9 +276,17 @@ fn obsolete(desired: &Desired, undeclared: Vec<String>) -> NodeResult<Vec<String
         observed => observed.before_change("look at other files in the directory")?,
     };
     let missing: BTreeSet<String> = observed.missing.into_iter().collect();
-    let obsolete: Vec<String> = candidates.into_iter().filter(|name| !missing.contains(name)).collect();
+    let obsolete: Vec<String> =
+        candidates.into_iter().filter(|name| !missing.contains(name)).collect();
     // A directory stays if one of its files does.
-    let needed_directories: BTreeSet<&str> =
-        missing.iter().chain(&spared).flat_map(|name| parents(name.trim_end_matches('/'))).collect();
-    Ok(obsolete.iter().filter(|name| !needed_directories.contains(name.trim_end_matches('/'))).cloned().collect())
+    let needed_directories: BTreeSet<&str> = missing
+        .iter()
+        .chain(&spared)
+        .flat_map(|name| parents(name.trim_end_matches('/')))
+        .collect();
+    Ok(obsolete
+        .iter()
+        .filter(|name| !needed_directories.contains(name.trim_end_matches('/')))
+        .cloned()
+        .collect())
 }

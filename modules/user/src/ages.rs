@@ -43,9 +43,16 @@ impl Ages {
 
     /// Returns an error if no day is left on which the user can change the password.
     pub fn refusal(&self) -> Option<Diagnostic> {
-        let is_empty = self.minimum.zip(self.maximum).is_some_and(|(minimum, maximum)| minimum > maximum);
-        let error = Diagnostic::at("password_min_age", "`password_min_age` is greater than `password_max_age`");
-        is_empty.then(|| error.hint("use a smaller `password_min_age`, or the user can never change the password"))
+        let is_empty =
+            self.minimum.zip(self.maximum).is_some_and(|(minimum, maximum)| minimum > maximum);
+        let error = Diagnostic::at(
+            "password_min_age",
+            "`password_min_age` is greater than `password_max_age`",
+        );
+        is_empty.then(|| {
+            error
+                .hint("use a smaller `password_min_age`, or the user can never change the password")
+        })
     }
 }
 

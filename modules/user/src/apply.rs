@@ -18,7 +18,9 @@ use crate::state::{self, ObservedUser, State};
 pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     let now = state::read(desired)?;
     if !now.matches_except_groups(checked) {
-        return Err(unchanged(Diagnostic::at("name", "the user changed after the check").hint("apply again")));
+        return Err(unchanged(
+            Diagnostic::at("name", "the user changed after the check").hint("apply again"),
+        ));
     }
     let checked = &now;
     let mut progress = Progress::new();
@@ -35,7 +37,12 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
 
 /// Removes the account first. The host refuses this while the user has processes, which then still
 /// have their home directory.
-fn remove(desired: &Desired, checked: &State, is_there: bool, progress: &mut Progress) -> NodeResult<()> {
+fn remove(
+    desired: &Desired,
+    checked: &State,
+    is_there: bool,
+    progress: &mut Progress,
+) -> NodeResult<()> {
     if is_there {
         progress.whole("remove the user", accounts::delete_user(&desired.name.0))?;
     }
@@ -62,24 +69,34 @@ fn new_user(desired: &Desired, checked: &State) -> NewUser {
     }
 }
 
-fn change(desired: &Desired, checked: &State, found: &ObservedUser, progress: &mut Progress) -> NodeResult<()> {
+fn change(
+    desired: &Desired,
+    checked: &State,
+    found: &ObservedUser,
+    progress: &mut Progress,
+) -> NodeResult<()> {
     let change = user_change(desired, checked, found);
     if !is_empty(&change) {
         progress.whole("change the user", accounts::change_user(&desired.name.0, &change))?;
     }
-    let Some(home) = desired.managed_home().filter(|_| checked.has_home == Some(false)) else { return Ok(()) };
+    let Some(home) = desired.managed_home().filter(|_| checked.has_home == Some(false)) else {
+        return Ok(());
+    };
     // The ids may have just changed.
     let now = progress.harmless("read the user", accounts::read_user(&desired.name.0))?;
     match now {
         Some(user) => home::make(home, user.id, user.group, progress),
-        None => Err(progress.failed(Diagnostic::at("name", "another process removed the user during the change"))),
+        None => Err(progress
+            .failed(Diagnostic::at("name", "another process removed the user during the change"))),
     }
 }
 
 /// Returns only the attributes that differ.
 fn user_change(desired: &Desired, checked: &State, found: &ObservedUser) -> UserChange {
     let (join, leave) = membership(desired, Some(found));
-    let other = |declared: Option<&String>, found: &str| declared.filter(|declared| *declared != found).cloned();
+    let other = |declared: Option<&String>, found: &str| {
+        declared.filter(|declared| *declared != found).cloned()
+    };
     let login = checked.login;
     UserChange {
         id: desired.uid.map(|uid| uid.0).filter(|uid| *uid != found.uid),
@@ -89,9 +106,14 @@ fn user_change(desired: &Desired, checked: &State, found: &ObservedUser) -> User
         comment: other(desired.comment.as_ref(), &found.comment),
         home: other(desired.home.as_ref().map(|home| &home.0), &found.home),
         shell: other(desired.shell.as_ref().map(|shell| &shell.0), &found.shell),
-        expires: desired.expires.filter(|declared| login.is_none_or(|login| login.expires != *declared)).map(host_expiry),
+        expires: desired
+            .expires
+            .filter(|declared| login.is_none_or(|login| login.expires != *declared))
+            .map(host_expiry),
         ages: Some(desired.password_ages)
-            .filter(|declared| !login.is_some_and(|login| declared.are_met_by(&login.password_ages)))
+            .filter(|declared| {
+                !login.is_some_and(|login| declared.are_met_by(&login.password_ages))
+            })
             .unwrap_or_default()
             .into(),
         password: desired
@@ -100,17 +122,31 @@ fn user_change(desired: &Desired, checked: &State, found: &ObservedUser) -> User
             .filter(|_| checked.has_password != Some(true))
             .and_then(Asset::name)
             .map(str::to_owned),
-        locked: desired
-            .locked
-            .filter(|locked| checked.has_password == Some(false) || login.is_none_or(|login| !login.has_lock(*locked))),
+        locked: desired.locked.filter(|locked| {
+            checked.has_password == Some(false)
+                || login.is_none_or(|login| !login.has_lock(*locked))
+        }),
     }
 }
 
 fn is_empty(change: &UserChange) -> bool {
-    let UserChange { id, group, join, leave, comment, home, shell, expires, ages, password, locked } = change;
+    let UserChange {
+        id,
+        group,
+        join,
+        leave,
+        comment,
+        home,
+        shell,
+        expires,
+        ages,
+        password,
+        locked,
+    } = change;
     let ids = id.is_none() && group.is_none() && join.is_empty() && leave.is_empty();
     let texts = comment.is_none() && home.is_none() && shell.is_none();
-    let login = expires.is_none() && password.is_none() && locked.is_none() && Ages::from(*ages).is_empty();
+    let login =
+        expires.is_none() && password.is_none() && locked.is_none() && Ages::from(*ages).is_empty();
     ids && texts && login
 }
 
@@ -145,11 +181,20 @@ mod tests {
             locked: Some(true),
             ..desired(Presence::Present)
         };
-        let login =
-            Some(LoginState { locked: true, expires: Expiry::Day(1), password_ages: Ages::default(), has_lock_mark: true });
+        let login = Some(LoginState {
+            locked: true,
+            expires: Expiry::Day(1),
+            password_ages: Ages::default(),
+            has_lock_mark: true,
+        });
         let change = user_change(&declared, &State { login, ..state(Some(found())) }, &found());
         assert_eq!(
-            (change.id, change.group.as_deref(), change.comment.as_deref(), change.shell.as_deref()),
+            (
+                change.id,
+                change.group.as_deref(),
+                change.comment.as_deref(),
+                change.shell.as_deref()
+            ),
             (None, None, None, None)
         );
         assert_eq!((change.join, change.leave), (vec!["new".to_owned()], Vec::new()));
@@ -164,12 +209,23 @@ mod tests {
     fn new_hash_includes_lock_state() {
         let mut hash = Asset::pending();
         hash.assign("secret:user.web/password_hash".into());
-        let declared = Desired { locked: Some(false), password_hash: Some(hash), ..desired(Presence::Present) };
-        let login =
-            Some(LoginState { locked: false, expires: Expiry::Never, password_ages: Ages::default(), has_lock_mark: false });
+        let declared = Desired {
+            locked: Some(false),
+            password_hash: Some(hash),
+            ..desired(Presence::Present)
+        };
+        let login = Some(LoginState {
+            locked: false,
+            expires: Expiry::Never,
+            password_ages: Ages::default(),
+            has_lock_mark: false,
+        });
         let checked = State { login, has_password: Some(false), ..state(Some(found())) };
         let change = user_change(&declared, &checked, &found());
-        assert_eq!((change.password.as_deref(), change.locked), (Some("secret:user.web/password_hash"), Some(false)));
+        assert_eq!(
+            (change.password.as_deref(), change.locked),
+            (Some("secret:user.web/password_hash"), Some(false))
+        );
         let same = user_change(&declared, &State { has_password: Some(true), ..checked }, &found());
         assert!(is_empty(&same));
     }

@@ -22,8 +22,8 @@ pub struct Attributes {
     #[attribute(exported)]
     pub uid: Option<AccountId>,
     /// Primary group: a name or a numeric id. The group must exist or be declared. If omitted, a
-    /// new user gets the group with the user's own name, which is created if it is missing. If it changes, files
-    /// in the home directory get the new group.
+    /// new user gets the group with the user's own name, which is created if it is missing. If it
+    /// changes, files in the home directory get the new group.
     #[attribute(alias = "gid", identity, exported)]
     pub group: Option<PrimaryGroup>,
     /// Names of the supplementary groups of the user.
@@ -52,10 +52,12 @@ pub struct Attributes {
     pub shell: Option<Shell>,
     /// First day on which the account cannot be used, as `2030-06-30`, or `never`.
     pub expires: Option<Expiry>,
-    /// If true, no password is accepted. SSH keys still work if sshd uses PAM: to block them as well, let the
-    /// account expire with `expires`. False removes the lock, and an account without a password still accepts none.
+    /// If true, no password is accepted. SSH keys still work if sshd uses PAM: to block them as
+    /// well, let the account expire with `expires`. False removes the lock, and an account without
+    /// a password still accepts none.
     pub locked: Option<bool>,
-    /// Password hash in the format of crypt(5) (`$6$…`, `$y$…`). Without `locked`, a locked password stays locked.
+    /// Password hash in the format of crypt(5) (`$6$…`, `$y$…`). Without `locked`, a locked
+    /// password stays locked.
     pub password_hash: Option<Sensitive<PasswordHash>>,
     /// Days before the user can change a new password again.
     pub password_min_age: Option<u32>,

@@ -34,8 +34,11 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     };
     match &state.user {
         Some(found) if !found.local && !changes.is_empty() => Err(unchanged(
-            Diagnostic::at("name", "the user exists only in a directory service, so it cannot be changed on this node")
-                .hint("change it in the directory service, or use another name"),
+            Diagnostic::at(
+                "name",
+                "the user exists only in a directory service, so it cannot be changed on this node",
+            )
+            .hint("change it in the directory service, or use another name"),
         )),
         _ => Ok(changes),
     }
@@ -50,7 +53,10 @@ fn protect_root(desired: &Desired) -> NodeResult<()> {
         (Presence::Present, None) => return Ok(()),
     };
     let message = format!("the user `{}` has the id 0, so it cannot be {what}", desired.name.0);
-    Err(unchanged(Diagnostic::at(attribute, message).hint(format!("remove `{attribute}`, or use another user"))))
+    Err(unchanged(
+        Diagnostic::at(attribute, message)
+            .hint(format!("remove `{attribute}`, or use another user")),
+    ))
 }
 
 fn absent(desired: &Desired, state: &State, is_there: bool) -> NodeResult<Vec<Change>> {
@@ -94,13 +100,22 @@ fn ensure(desired: &Desired, reason: &str) -> NodeResult<Change> {
 }
 
 /// Returns each managed attribute that differs from `found`, or all of them for a new user.
-fn differences(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> NodeResult<Vec<Change>> {
+fn differences(
+    desired: &Desired,
+    state: &State,
+    found: Option<&ObservedUser>,
+) -> NodeResult<Vec<Change>> {
     let mut changes = vec![
         plain("uid", desired.uid.map(|uid| uid.0), found.map(|found| found.uid), "the id differs")?,
         primary(desired.group.as_ref(), found)?,
         own_group(desired, state)?,
         groups(desired, found)?,
-        plain("comment", desired.comment.as_deref(), found.map(|found| found.comment.as_str()), "the comment differs")?,
+        plain(
+            "comment",
+            desired.comment.as_deref(),
+            found.map(|found| found.comment.as_str()),
+            "the comment differs",
+        )?,
         plain(
             "home",
             desired.home.as_ref().map(|home| home.0.as_str()),
@@ -118,8 +133,10 @@ fn differences(desired: &Desired, state: &State, found: Option<&ObservedUser>) -
         locked(desired, state, found)?,
         password(desired, state, found)?,
     ];
-    let ages = state.login.filter(|_| found.is_some()).map(|login| login.password_ages.attributes());
-    for (index, (attribute, declared)) in desired.password_ages.attributes().into_iter().enumerate() {
+    let ages =
+        state.login.filter(|_| found.is_some()).map(|login| login.password_ages.attributes());
+    for (index, (attribute, declared)) in desired.password_ages.attributes().into_iter().enumerate()
+    {
         let own = ages.and_then(|ages| ages[index].1);
         changes.push(plain(attribute, declared, own, "the number of days differs")?);
     }
@@ -142,7 +159,10 @@ fn plain<T: PartialEq + Into<Value>>(
 }
 
 /// Compares the primary group by id or by name, as it is declared.
-fn primary(declared: Option<&PrimaryGroup>, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
+fn primary(
+    declared: Option<&PrimaryGroup>,
+    found: Option<&ObservedUser>,
+) -> NodeResult<Option<Change>> {
     let Some(declared) = declared else { return Ok(None) };
     if found.is_some_and(|found| found.is_in(declared)) {
         return Ok(None);
@@ -151,25 +171,36 @@ fn primary(declared: Option<&PrimaryGroup>, found: Option<&ObservedUser>) -> Nod
         (PrimaryGroup::Name(_), Some(name)) => json!(name),
         _ => json!(found.gid),
     });
-    let reason = if found.is_some() { "the primary group differs; files in the home directory get it too" } else { NEW };
+    let reason = if found.is_some() {
+        "the primary group differs; files in the home directory get it too"
+    } else {
+        NEW
+    };
     Change::new("group", before, Some(json!(declared)), reason).map(Some)
 }
 
 /// Reports an existing group with the name of a new user, since it becomes the primary group.
 fn own_group(desired: &Desired, state: &State) -> NodeResult<Option<Change>> {
     let reason = "the group already exists and becomes the primary group";
-    state.has_own_group.then(|| Change::new("group", None, Some(json!(desired.name)), reason)).transpose()
+    state
+        .has_own_group
+        .then(|| Change::new("group", None, Some(json!(desired.name)), reason))
+        .transpose()
 }
 
 /// Returns the groups to join and the groups to leave. Groups from a directory service cannot be
 /// left here.
 pub fn membership(desired: &Desired, found: Option<&ObservedUser>) -> (Vec<String>, Vec<String>) {
     let Some(declared) = &desired.groups else { return Default::default() };
-    let (local, directory) = found.map(|found| (&found.groups[..], &found.directory_groups[..])).unwrap_or_default();
+    let (local, directory) =
+        found.map(|found| (&found.groups[..], &found.directory_groups[..])).unwrap_or_default();
     let is_in = |group: &String| local.contains(group) || directory.contains(group);
-    let join = declared.iter().map(|group| &group.0).filter(|group| !is_in(group)).cloned().collect();
-    let is_left =
-        |group: &&String| desired.membership == Membership::Exact && !declared.iter().any(|declared| declared.0 == **group);
+    let join =
+        declared.iter().map(|group| &group.0).filter(|group| !is_in(group)).cloned().collect();
+    let is_left = |group: &&String| {
+        desired.membership == Membership::Exact
+            && !declared.iter().any(|declared| declared.0 == **group)
+    };
     (join, local.iter().filter(is_left).cloned().collect())
 }
 
@@ -196,8 +227,15 @@ fn groups(desired: &Desired, found: Option<&ObservedUser>) -> NodeResult<Option<
 pub fn remaining_groups_warning(desired: &Desired, found: Option<&ObservedUser>) -> Option<String> {
     let declared = desired.groups.as_ref().filter(|_| desired.membership == Membership::Exact)?;
     let is_declared = |group: &String| declared.iter().any(|declared| declared.0 == *group);
-    let remaining: Vec<&str> = found?.directory_groups.iter().filter(|group| !is_declared(group)).map(String::as_str).collect();
-    (!remaining.is_empty()).then(|| format!("memberships from a directory service remain: `{}`", remaining.join("`, `")))
+    let remaining: Vec<&str> = found?
+        .directory_groups
+        .iter()
+        .filter(|group| !is_declared(group))
+        .map(String::as_str)
+        .collect();
+    (!remaining.is_empty()).then(|| {
+        format!("memberships from a directory service remain: `{}`", remaining.join("`, `"))
+    })
 }
 
 fn sorted<'g>(groups: impl Iterator<Item = &'g String>) -> Vec<String> {
@@ -206,25 +244,38 @@ fn sorted<'g>(groups: impl Iterator<Item = &'g String>) -> Vec<String> {
 
 fn missing_home(state: &State) -> NodeResult<Option<Change>> {
     match state.has_home {
-        Some(false) => {
-            Change::new("manage_home", Some(json!(false)), Some(json!(true)), "the home directory does not exist").map(Some)
-        }
+        Some(false) => Change::new(
+            "manage_home",
+            Some(json!(false)),
+            Some(json!(true)),
+            "the home directory does not exist",
+        )
+        .map(Some),
         _ => Ok(None),
     }
 }
 
-fn expires(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
+fn expires(
+    desired: &Desired,
+    state: &State,
+    found: Option<&ObservedUser>,
+) -> NodeResult<Option<Change>> {
     let own = state.login.map(|login| login.expires).filter(|_| found.is_some());
     match desired.expires {
         Some(declared) if own != Some(declared) => {
             let reason = if found.is_some() { "the expiry date differs" } else { NEW };
-            Change::new("expires", own.map(|own| json!(own)), Some(json!(declared)), reason).map(Some)
+            Change::new("expires", own.map(|own| json!(own)), Some(json!(declared)), reason)
+                .map(Some)
         }
         _ => Ok(None),
     }
 }
 
-fn locked(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
+fn locked(
+    desired: &Desired,
+    state: &State,
+    found: Option<&ObservedUser>,
+) -> NodeResult<Option<Change>> {
     let Some(declared) = desired.locked else { return Ok(None) };
     let own = state.login.filter(|_| found.is_some());
     if own.is_some_and(|login| login.has_lock(declared)) {
@@ -235,11 +286,16 @@ fn locked(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> Nod
         (true, true) => "the account accepts a password",
         (true, false) => "the account is locked",
     };
-    Change::new("locked", own.map(|login| json!(login.locked)), Some(json!(declared)), reason).map(Some)
+    Change::new("locked", own.map(|login| json!(login.locked)), Some(json!(declared)), reason)
+        .map(Some)
 }
 
 /// Compares the password hash. The change shows neither the old nor the new hash.
-fn password(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
+fn password(
+    desired: &Desired,
+    state: &State,
+    found: Option<&ObservedUser>,
+) -> NodeResult<Option<Change>> {
     if desired.password_hash.is_none() || state.has_password == Some(true) {
         return Ok(None);
     }
@@ -258,7 +314,11 @@ mod tests {
     use crate::testing::{desired, found, names as account_names, state};
 
     fn reasons(desired: &Desired, state: &State) -> Vec<(String, String)> {
-        changes(desired, state).unwrap().into_iter().map(|change| (change.attribute, change.reason)).collect()
+        changes(desired, state)
+            .unwrap()
+            .into_iter()
+            .map(|change| (change.attribute, change.reason))
+            .collect()
     }
 
     fn attributes(desired: &Desired, state: &State) -> Vec<String> {
@@ -266,21 +326,32 @@ mod tests {
     }
 
     fn login(locked: bool, has_lock_mark: bool) -> Option<LoginState> {
-        Some(LoginState { locked, expires: Expiry::Never, password_ages: Ages::default(), has_lock_mark })
+        Some(LoginState {
+            locked,
+            expires: Expiry::Never,
+            password_ages: Ages::default(),
+            has_lock_mark,
+        })
     }
 
     #[test]
     fn root_is_never_removed_or_renumbered() {
         let root = state(Some(ObservedUser { uid: 0, ..found() }));
         let renumbered = Desired { uid: Some(AccountId(7)), ..desired(Presence::Present) };
-        for (declared, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "uid")] {
-            let LifecycleError::Failed(failure) = changes(declared, &root).unwrap_err() else { panic!("{attribute}") };
+        for (declared, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "uid")]
+        {
+            let LifecycleError::Failed(failure) = changes(declared, &root).unwrap_err() else {
+                panic!("{attribute}")
+            };
             assert_eq!(
                 (failure.diagnostic.attribute.as_deref(), failure.effect_class),
                 (Some(attribute), EffectClass::BeforeChange)
             );
         }
-        let other_shell = Desired { shell: Some(crate::home::Shell("/bin/false".into())), ..desired(Presence::Present) };
+        let other_shell = Desired {
+            shell: Some(crate::home::Shell("/bin/false".into())),
+            ..desired(Presence::Present)
+        };
         assert_eq!(attributes(&other_shell, &root), ["shell"], "whatever else may be changed");
     }
 
@@ -306,35 +377,61 @@ mod tests {
             ..desired(Presence::Present)
         };
         let nothing = State { has_home: Some(false), ..state(None) };
-        let expected =
-            ["ensure", "uid", "group", "groups", "comment", "home", "shell", "manage_home", "expires", "locked", "password_hash"];
+        let expected = [
+            "ensure",
+            "uid",
+            "group",
+            "groups",
+            "comment",
+            "home",
+            "shell",
+            "manage_home",
+            "expires",
+            "locked",
+            "password_hash",
+        ];
         assert_eq!(attributes(&declared, &nothing), expected);
         let password = changes(&declared, &nothing).unwrap().pop().unwrap();
-        assert_eq!((password.before, password.after), (None, None), "a change must not show a hash");
+        assert_eq!(
+            (password.before, password.after),
+            (None, None),
+            "a change must not show a hash"
+        );
     }
 
     #[test]
     fn groups_are_compared_by_membership() {
-        let with =
-            |membership, groups: &[&str]| Desired { membership, groups: account_names(groups), ..desired(Presence::Present) };
+        let with = |membership, groups: &[&str]| Desired {
+            membership,
+            groups: account_names(groups),
+            ..desired(Presence::Present)
+        };
         let own = state(Some(found()));
         assert_eq!(reasons(&with(Membership::Minimum, &["adm"]), &own), []);
         assert_eq!(reasons(&with(Membership::Minimum, &[]), &own), []);
-        let reason = |membership, groups: &[&str]| reasons(&with(membership, groups), &own).remove(0).1;
+        let reason =
+            |membership, groups: &[&str]| reasons(&with(membership, groups), &own).remove(0).1;
         assert_eq!(reason(Membership::Minimum, &["new"]), "1 missing");
         assert_eq!(reason(Membership::Exact, &["adm"]), "1 not declared");
         assert_eq!(reason(Membership::Exact, &["new"]), "1 missing, 2 not declared");
         assert_eq!(reasons(&with(Membership::Exact, &["adm", "ssl"]), &own), []);
         let change = changes(&with(Membership::Minimum, &["new"]), &own).unwrap().remove(0);
         assert_eq!(change.after.as_deref(), Some(r#"["adm","new","ssl"]"#), "what it will be in");
-        assert_eq!(membership(&with(Membership::Exact, &["new"]), Some(&found())).1, ["adm", "ssl"]);
+        assert_eq!(
+            membership(&with(Membership::Exact, &["new"]), Some(&found())).1,
+            ["adm", "ssl"]
+        );
     }
 
     #[test]
     fn ldap_groups_are_kept_and_reported() {
-        let exact =
-            Desired { membership: Membership::Exact, groups: account_names(&["adm", "ssl"]), ..desired(Presence::Present) };
-        let mut own = state(Some(ObservedUser { directory_groups: vec!["staff".into()], ..found() }));
+        let exact = Desired {
+            membership: Membership::Exact,
+            groups: account_names(&["adm", "ssl"]),
+            ..desired(Presence::Present)
+        };
+        let mut own =
+            state(Some(ObservedUser { directory_groups: vec!["staff".into()], ..found() }));
         let warning = "memberships from a directory service remain: `staff`";
         assert_eq!(reasons(&exact, &own), []);
         assert_eq!(remaining_groups_warning(&exact, own.user.as_ref()).as_deref(), Some(warning));
@@ -349,15 +446,24 @@ mod tests {
 
     #[test]
     fn existing_own_group_becomes_primary() {
-        let change = changes(&desired(Presence::Present), &State { has_own_group: true, ..state(None) }).unwrap().remove(1);
-        assert_eq!((change.attribute.as_str(), change.after.as_deref()), ("group", Some(r#""web""#)));
+        let change =
+            changes(&desired(Presence::Present), &State { has_own_group: true, ..state(None) })
+                .unwrap()
+                .remove(1);
+        assert_eq!(
+            (change.attribute.as_str(), change.after.as_deref()),
+            ("group", Some(r#""web""#))
+        );
         assert_eq!(change.reason, "the group already exists and becomes the primary group");
     }
 
     #[test]
     fn foreign_home_is_never_removed() {
-        let declared =
-            Desired { home: Some(crate::home::Home("/srv/app".into())), manage_home: true, ..desired(Presence::Absent) };
+        let declared = Desired {
+            home: Some(crate::home::Home("/srv/app".into())),
+            manage_home: true,
+            ..desired(Presence::Absent)
+        };
         let refusal = |users: &[&str], home_is_foreign| {
             let home_users = users.iter().map(|user| (*user).to_owned()).collect();
             let state = State { has_home: Some(true), home_is_foreign, home_users, ..state(None) };
@@ -366,7 +472,10 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        assert_eq!(refusal(&["third"], false), "`/srv/app` cannot be removed: it belongs to `third` or contains their home");
+        assert_eq!(
+            refusal(&["third"], false),
+            "`/srv/app` cannot be removed: it belongs to `third` or contains their home"
+        );
         assert_eq!(
             refusal(&[], true),
             "`/srv/app` cannot be removed: the account has another home directory, or does not own this one"
@@ -389,21 +498,34 @@ mod tests {
         let with = |login| State { login, ..state(Some(found())) };
         assert_eq!(reasons(&unlocked, &with(login(false, false))), []);
         assert_eq!(reasons(&unlocked, &with(login(true, false))), []);
-        assert_eq!(reasons(&unlocked, &with(login(true, true))), [("locked".into(), "the account is locked".into())]);
+        assert_eq!(
+            reasons(&unlocked, &with(login(true, true))),
+            [("locked".into(), "the account is locked".into())]
+        );
         let with_hash = Desired { password_hash: Some(Asset::pending()), ..unlocked };
         assert_eq!(attributes(&with_hash, &with(login(true, true))), ["locked", "password_hash"]);
     }
 
     #[test]
     fn leftover_home_is_removed() {
-        let gone = Desired { home: Some(crate::home::Home("/h".into())), manage_home: true, ..desired(Presence::Absent) };
+        let gone = Desired {
+            home: Some(crate::home::Home("/h".into())),
+            manage_home: true,
+            ..desired(Presence::Absent)
+        };
         let left = State { has_home: Some(true), ..state(None) };
         let goes = "exists; it is removed with all its contents";
         assert_eq!(reasons(&gone, &left), [("home".into(), goes.into())]);
-        assert_eq!(attributes(&gone, &State { has_home: Some(true), ..state(Some(found())) }), ["ensure", "home"]);
+        assert_eq!(
+            attributes(&gone, &State { has_home: Some(true), ..state(Some(found())) }),
+            ["ensure", "home"]
+        );
         assert_eq!(reasons(&gone, &State { has_home: Some(false), ..state(None) }), []);
         let foreign = State { home_is_foreign: true, ..left };
-        assert!(changes(&gone, &foreign).is_err(), "somebody else's is not touched, whatever is declared");
+        assert!(
+            changes(&gone, &foreign).is_err(),
+            "somebody else's is not touched, whatever is declared"
+        );
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Compiles attributes to the desired state.
 
 use runtime_sdk::{
-    AccountName, Asset, AssetRef, AssetSource, Compiled, DefinitionError, DefinitionResult, Ensure as _, Footprint, Parameters,
-    Presence, TestedState,
+    AccountName, Asset, AssetRef, AssetSource, Compiled, DefinitionError, DefinitionResult,
+    Ensure as _, Footprint, Parameters, Presence, TestedState,
 };
 use serde_json::json;
 
@@ -62,7 +62,10 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     if ensure == Presence::Absent {
         // Their values do not matter. The two excluded attributes have defaults, which mean the
         // same as omitting them.
-        for name in validate::MEANINGLESS.into_iter().filter(|name| !matches!(*name, "membership" | "system")) {
+        for name in validate::MEANINGLESS
+            .into_iter()
+            .filter(|name| !matches!(*name, "membership" | "system"))
+        {
             if parameters.has(name)? {
                 return Err(validate::meaningless_attribute(name).into());
             }
@@ -93,7 +96,11 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     };
     validate::check(&desired)?;
     let compiled = Compiled::new(desired);
-    Ok(if has_password { compiled.asset(PASSWORD, AssetSource::Parameter(PASSWORD.into()), PASSWORD) } else { compiled })
+    Ok(if has_password {
+        compiled.asset(PASSWORD, AssetSource::Parameter(PASSWORD.into()), PASSWORD)
+    } else {
+        compiled
+    })
 }
 
 /// Stores the name of the password hash.
@@ -147,11 +154,14 @@ mod tests {
     }
 
     fn desired(declaration: &Declaration) -> String {
-        json::canonical(&testing::compile::<User>(declaration, testing::any_digest).unwrap()).unwrap()
+        json::canonical(&testing::compile::<User>(declaration, testing::any_digest).unwrap())
+            .unwrap()
     }
 
     fn refusal(declaration: &Declaration) -> Diagnostic {
-        match testing::compile::<User>(declaration, testing::any_digest).expect_err("the declaration is refused") {
+        match testing::compile::<User>(declaration, testing::any_digest)
+            .expect_err("the declaration is refused")
+        {
             DefinitionError::Invalid(diagnostic) => diagnostic,
             other => panic!("{other:?}"),
         }
@@ -193,7 +203,14 @@ mod tests {
         let absent = user().set("ensure", "absent");
         let with_home = absent.clone().set("home", "/home/web").set("manage_home", true);
         let by_id = user().set("gid", 100).set("groups", json!([])).set("expires", "never");
-        for declaration in [user(), whole(), absent, with_home, by_id, user().sensitive("password_hash", "$6$a$0123456789")] {
+        for declaration in [
+            user(),
+            whole(),
+            absent,
+            with_home,
+            by_id,
+            user().sensitive("password_hash", "$6$a$0123456789"),
+        ] {
             testing::agree::<User>(&declaration);
         }
     }
@@ -206,9 +223,18 @@ mod tests {
 
     #[test]
     fn footprint_depends_only_on_identity() {
-        let footprint = |declaration: Declaration| testing::footprint::<User>(&declaration).unwrap();
-        let deferred = user().deferred("uid").deferred("comment").deferred("shell").deferred("locked").deferred("password_hash");
-        assert_eq!(footprint(deferred).effects, [Effect::user("web", &["read", "create", "modify"])]);
+        let footprint =
+            |declaration: Declaration| testing::footprint::<User>(&declaration).unwrap();
+        let deferred = user()
+            .deferred("uid")
+            .deferred("comment")
+            .deferred("shell")
+            .deferred("locked")
+            .deferred("password_hash");
+        assert_eq!(
+            footprint(deferred).effects,
+            [Effect::user("web", &["read", "create", "modify"])]
+        );
         let all = footprint(whole());
         let expected = [
             Effect::user("web", &["read", "create", "modify"]),
@@ -218,11 +244,20 @@ mod tests {
             Effect::need_directory("/srv/web"),
         ];
         assert_eq!(all.effects, expected);
-        let claims: Vec<_> = all.claims.iter().map(|claim| (claim.key.as_slice(), claim.qualifier.as_str())).collect();
+        let claims: Vec<_> = all
+            .claims
+            .iter()
+            .map(|claim| (claim.key.as_slice(), claim.qualifier.as_str()))
+            .collect();
         assert_eq!(claims, [(&b"adm"[..], "member:web"), (b"ssl", "member:web")]);
         assert_eq!(all.affected_paths, [b"/srv/web".to_vec()]);
-        let gone = footprint(user().set("ensure", "absent").set("home", "/srv/web").set("manage_home", true));
-        assert_eq!(gone.effects[1..], [Effect::write_path("/srv/web"), Effect::write_path("/srv/web/**")]);
+        let gone = footprint(
+            user().set("ensure", "absent").set("home", "/srv/web").set("manage_home", true),
+        );
+        assert_eq!(
+            gone.effects[1..],
+            [Effect::write_path("/srv/web"), Effect::write_path("/srv/web/**")]
+        );
     }
 
     #[test]

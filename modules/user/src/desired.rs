@@ -35,7 +35,11 @@ impl Identity<'_> {
             Presence::Absent => &["read", "delete"],
         };
         let mut footprint = Footprint::empty().effect(Effect::user(&self.name.0, actions));
-        let joined = self.group.map(PrimaryGroup::text).into_iter().chain(self.groups.iter().map(|group| group.0.clone()));
+        let joined = self
+            .group
+            .map(PrimaryGroup::text)
+            .into_iter()
+            .chain(self.groups.iter().map(|group| group.0.clone()));
         footprint.effects.extend(joined.map(|group| Effect::group(&group, &["join"])));
         let membership = |group: &AccountName| Claim {
             domain: "group".into(),
@@ -47,9 +51,9 @@ impl Identity<'_> {
         let footprint = footprint.affects(home.as_str());
         match self.ensure {
             Presence::Present => footprint.effect(Effect::need_directory(home)),
-            Presence::Absent => {
-                footprint.effect(Effect::write_path(home.as_str())).effect(Effect::write_path(format!("{home}/**")))
-            }
+            Presence::Absent => footprint
+                .effect(Effect::write_path(home.as_str()))
+                .effect(Effect::write_path(format!("{home}/**"))),
         }
     }
 }

@@ -25,7 +25,8 @@ impl Expiry {
         if text == "never" {
             return Some(Self::Never);
         }
-        let is_plain = text.len() == 10 && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+        let is_plain =
+            text.len() == 10 && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
         let mut parts = text.splitn(3, '-').filter(|_| is_plain);
         let mut next = || parts.next()?.parse::<u32>().ok();
         let day = days(next()?, next()?, next()?)?;
@@ -118,7 +119,11 @@ mod tests {
             assert_eq!(Expiry::Day(day).to_string(), text);
         }
         assert_eq!(Expiry::parse("never"), Some(Expiry::Never));
-        assert_eq!(Expiry::Day(u32::MAX).to_string(), "day 4294967295", "what somebody else put there");
+        assert_eq!(
+            Expiry::Day(u32::MAX).to_string(),
+            "day 4294967295",
+            "what somebody else put there"
+        );
     }
 
     #[test]
@@ -131,7 +136,17 @@ mod tests {
 
     #[test]
     fn parse_rejects_invalid_dates() {
-        let texts = ["", "0", "2030-02-29", "2030-13-01", "2030-00-01", "2030-01-32", "2030-1-1", "1969-12-31", "10000-01-01"];
+        let texts = [
+            "",
+            "0",
+            "2030-02-29",
+            "2030-13-01",
+            "2030-00-01",
+            "2030-01-32",
+            "2030-1-1",
+            "1969-12-31",
+            "10000-01-01",
+        ];
         for text in texts.into_iter().chain(["2030/01/01", "+030-01-01", "Never", "2030-01-01 "]) {
             assert_eq!(Expiry::parse(text), None, "{text}");
         }

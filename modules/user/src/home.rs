@@ -3,7 +3,10 @@
 
 use runtime_sdk::files::{self, Attributes, Detail, Kind};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{AttributeType, Diagnostic, HostCall as _, InterruptedOperation, NodeResult, Progress, Type, Value};
+use runtime_sdk::{
+    AttributeType, Diagnostic, HostCall as _, InterruptedOperation, NodeResult, Progress, Type,
+    Value,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::Desired;
@@ -67,7 +70,9 @@ pub fn owner(home: &str, removed: bool) -> NodeResult<Option<u32>> {
     match observed {
         None => Ok(None),
         Some(observed) if observed.kind == Kind::Directory => Ok(Some(observed.owner)),
-        Some(_) => Err(unchanged(Diagnostic::at("home", "`home` exists, but is not a directory").hint("move it away"))),
+        Some(_) => Err(unchanged(
+            Diagnostic::at("home", "`home` exists, but is not a directory").hint("move it away"),
+        )),
     }
 }
 
@@ -108,7 +113,16 @@ mod tests {
         for good in ["/", "/home/web", "/srv/with space"] {
             assert!(is_path(good), "{good}");
         }
-        for bad in ["", "home", "/home/", "/home//web", "/home/../etc", "/a:b", "/a\nb", &format!("/{}", "a".repeat(255))] {
+        for bad in [
+            "",
+            "home",
+            "/home/",
+            "/home//web",
+            "/home/../etc",
+            "/a:b",
+            "/a\nb",
+            &format!("/{}", "a".repeat(255)),
+        ] {
             assert!(!is_path(bad), "{bad}");
         }
     }

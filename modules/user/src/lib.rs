@@ -35,8 +35,9 @@ mod testing;
 
 pub use desired::Desired;
 use runtime_sdk::{
-    Action, AssetRef, Capability, Catalog, Change, Compiled, Conflict, Context, Definition, DefinitionResult, Edge, Footprint,
-    InterruptedOperation, NodeResult, Outcome, Parameters, Presence, ResourceId, Safety, Semantics, StateType, TestedState, log,
+    Action, AssetRef, Capability, Catalog, Change, Compiled, Conflict, Context, Definition,
+    DefinitionResult, Edge, Footprint, InterruptedOperation, NodeResult, Outcome, Parameters,
+    Presence, ResourceId, Safety, Semantics, StateType, TestedState, log,
 };
 pub use state::State;
 
@@ -76,7 +77,11 @@ impl Definition for User {
         compile::test_view(desired)
     }
 
-    fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        _desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         order::edges(id, catalog)
     }
 }
@@ -119,7 +124,11 @@ impl StateType for User {
     /// Cleans up after an interrupted operation. The account tools change their files completely or
     /// not at all, and a home directory is created by one rename. So the resource can safely be
     /// checked and applied again.
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         home::recover(desired, operation)
     }
 }

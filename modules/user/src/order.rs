@@ -3,7 +3,9 @@
 //! Only the effects of a group are known here: a present group may be created, an absent one may
 //! only be deleted.
 
-use runtime_sdk::{Catalog, DefinitionError, DefinitionResult, Diagnostic, Edge, Effect, Peer, ResourceId};
+use runtime_sdk::{
+    Catalog, DefinitionError, DefinitionResult, Diagnostic, Edge, Effect, Peer, ResourceId,
+};
 
 /// Reason for ordering a user after its groups.
 const AFTER_GROUPS: &str = "a user is applied after its groups";
@@ -16,13 +18,24 @@ const OWN_GROUP: &str = "removing a user can also remove the group with the same
 
 /// Returns the order of one user relative to the declared groups.
 pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-    let own = catalog.find(id).ok_or_else(|| DefinitionError::Other(format!("the catalog does not contain `{id}`")))?;
+    let own = catalog
+        .find(id)
+        .ok_or_else(|| DefinitionError::Other(format!("the catalog does not contain `{id}`")))?;
     let homes = own.affected_paths.clone();
-    let own = UserEffects::of(&own).ok_or_else(|| DefinitionError::Other(format!("`{id}` has no effect on a user")))?;
+    let own = UserEffects::of(&own)
+        .ok_or_else(|| DefinitionError::Other(format!("`{id}` has no effect on a user")))?;
     let edges = catalog.of_type("group").into_iter().map(|group| own.edge(id, &group));
-    let is_home = |peer: &Peer| peer.id.type_name == "file" && peer.affected_paths.iter().any(|path| homes.contains(path));
-    let files = homes.iter().filter(|_| !own.is_removed).flat_map(|home| catalog.within(home)).filter(is_home);
-    let files = files.map(|file| Edge::after(&file.id, id, "a user creates its home").way_out("remove `manage_home`"));
+    let is_home = |peer: &Peer| {
+        peer.id.type_name == "file" && peer.affected_paths.iter().any(|path| homes.contains(path))
+    };
+    let files = homes
+        .iter()
+        .filter(|_| !own.is_removed)
+        .flat_map(|home| catalog.within(home))
+        .filter(is_home);
+    let files = files.map(|file| {
+        Edge::after(&file.id, id, "a user creates its home").way_out("remove `manage_home`")
+    });
     Ok(edges.collect::<DefinitionResult<Vec<_>>>()?.into_iter().flatten().chain(files).collect())
 }
 
@@ -40,22 +53,32 @@ struct UserEffects {
 impl UserEffects {
     fn of(peer: &Peer) -> Option<Self> {
         let user = peer.effects.iter().find(|effect| effect.domain == "user")?;
-        let joins: Vec<Vec<u8>> =
-            peer.effects.iter().filter(|effect| effect.domain == "group").map(|effect| effect.key.clone()).collect();
-        let is_membership = |group: &Vec<u8>| peer.claims.iter().any(|claim| claim.domain == "group" && claim.key == *group);
+        let joins: Vec<Vec<u8>> = peer
+            .effects
+            .iter()
+            .filter(|effect| effect.domain == "group")
+            .map(|effect| effect.key.clone())
+            .collect();
+        let is_membership = |group: &Vec<u8>| {
+            peer.claims.iter().any(|claim| claim.domain == "group" && claim.key == *group)
+        };
         let has_primary = joins.iter().any(|group| !is_membership(group));
         Some(Self { name: user.key.clone(), is_removed: does(user, "delete"), joins, has_primary })
     }
 
     fn edge(&self, id: &ResourceId, peer: &Peer) -> DefinitionResult<Option<Edge>> {
-        let managed = |effect: &&Effect| effect.domain == "group" && (does(effect, "create") || does(effect, "delete"));
+        let managed = |effect: &&Effect| {
+            effect.domain == "group" && (does(effect, "create") || does(effect, "delete"))
+        };
         let Some(group) = peer.effects.iter().find(managed) else { return Ok(None) };
         let goes_away = does(group, "delete");
         let is_joined = self.joins.contains(&group.key);
         let is_own = group.key == self.name && !self.has_primary;
         match (self.is_removed, goes_away) {
             (true, true) => Ok(Some(Edge::after(&peer.id, id, BEFORE_GROUPS))),
-            (true, false) if group.key == self.name => Ok(Some(Edge::after(&peer.id, id, OWN_GROUP))),
+            (true, false) if group.key == self.name => {
+                Ok(Some(Edge::after(&peer.id, id, OWN_GROUP)))
+            }
             (true, false) => Ok(None),
             (false, true) if is_joined => Err(joins_absent(&peer.id).into()),
             (false, false) if is_joined => Ok(Some(Edge::after(id, &peer.id, AFTER_GROUPS))),
@@ -76,7 +99,9 @@ fn joins_absent(group: &ResourceId) -> Diagnostic {
 }
 
 fn own_name(group: &ResourceId) -> Diagnostic {
-    let message = format!("the primary group defaults to the group with the user's name, which `{group}` declares absent");
+    let message = format!(
+        "the primary group defaults to the group with the user's name, which `{group}` declares absent"
+    );
     Diagnostic::at("group", message).hint("set another primary group in `group`")
 }
 
@@ -93,7 +118,8 @@ mod tests {
     }
 
     fn group(address: &str, name: &str, ensure: &str) -> Peer {
-        let actions: &[&str] = if ensure == "absent" { &["delete", "read"] } else { &["create", "modify", "read"] };
+        let actions: &[&str] =
+            if ensure == "absent" { &["delete", "read"] } else { &["create", "modify", "read"] };
         foreign(address, Vec::new(), vec![Effect::group(name, actions)], Vec::new())
     }
 
@@ -101,9 +127,14 @@ mod tests {
     fn orders(declaration: &Declaration, groups: &[Peer]) -> Result<Vec<String>, String> {
         let peers = groups
             .iter()
-            .fold(Peers::new().add_deferred::<User>("web", declaration), |peers, group| peers.add_peer(group.clone()));
+            .fold(Peers::new().add_deferred::<User>("web", declaration), |peers, group| {
+                peers.add_peer(group.clone())
+            });
         match peers.relationships::<User>("web") {
-            Ok(edges) => Ok(edges.iter().map(|edge| format!("{} < {}", edge.prerequisite, edge.dependent)).collect()),
+            Ok(edges) => Ok(edges
+                .iter()
+                .map(|edge| format!("{} < {}", edge.prerequisite, edge.dependent))
+                .collect()),
             Err(DefinitionError::Invalid(diagnostic)) => Err(diagnostic.message),
             Err(other) => panic!("{other:?}"),
         }
@@ -111,17 +142,26 @@ mod tests {
 
     #[test]
     fn user_follows_its_groups() {
-        let groups =
-            [group("group.w", "web", "present"), group("group.a", "adm", "present"), group("group.o", "other", "present")];
+        let groups = [
+            group("group.w", "web", "present"),
+            group("group.a", "adm", "present"),
+            group("group.o", "other", "present"),
+        ];
         let declaration = user().set("group", "web").set("groups", json!(["adm"])).deferred("uid");
-        assert_eq!(orders(&declaration, &groups).unwrap(), ["group.a < user.web", "group.w < user.web"]);
+        assert_eq!(
+            orders(&declaration, &groups).unwrap(),
+            ["group.a < user.web", "group.w < user.web"]
+        );
     }
 
     #[test]
     fn removed_user_precedes_removed_groups() {
         let gone = user().set("ensure", "absent");
-        let groups =
-            [group("group.a", "adm", "absent"), group("group.w", "web", "present"), group("group.o", "other", "present")];
+        let groups = [
+            group("group.a", "adm", "absent"),
+            group("group.w", "web", "present"),
+            group("group.o", "other", "present"),
+        ];
         assert_eq!(orders(&gone, &groups).unwrap(), ["user.web < group.a", "user.web < group.w"]);
     }
 
@@ -135,14 +175,25 @@ mod tests {
         let own = [group("group.w", "web", "absent")];
         let message = "the primary group defaults to the group with the user's name, which `group.w` declares absent";
         assert_eq!(orders(&user(), &own).unwrap_err(), message);
-        assert_eq!(orders(&user().set("group", 100), &own).unwrap(), [""; 0], "another primary group");
+        assert_eq!(
+            orders(&user().set("group", 100), &own).unwrap(),
+            [""; 0],
+            "another primary group"
+        );
     }
 
     #[test]
     fn user_follows_group_of_same_name() {
         let own = [group("group.w", "web", "present")];
         assert_eq!(orders(&user(), &own).unwrap(), ["group.w < user.web"]);
-        assert_eq!(orders(&user().set("groups", json!(["adm"])), &own).unwrap(), ["group.w < user.web"]);
-        assert_eq!(orders(&user().set("group", 100), &own).unwrap(), [""; 0], "another primary group");
+        assert_eq!(
+            orders(&user().set("groups", json!(["adm"])), &own).unwrap(),
+            ["group.w < user.web"]
+        );
+        assert_eq!(
+            orders(&user().set("group", 100), &own).unwrap(),
+            [""; 0],
+            "another primary group"
+        );
     }
 }

@@ -28,7 +28,9 @@ impl AttributeType for PrimaryGroup {
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
         let group = match RawPrimaryGroup::from_value(attribute, value)? {
             RawPrimaryGroup::Number(number) => u32::try_from(number).ok().map(Self::Id),
-            RawPrimaryGroup::Text(text) if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) => {
+            RawPrimaryGroup::Text(text)
+                if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) =>
+            {
                 text.parse().ok().map(Self::Id)
             }
             RawPrimaryGroup::Text(text) => Some(Self::Name(AccountName(text))),
@@ -48,8 +50,11 @@ impl PrimaryGroup {
 
     /// Returns the error for an invalid group.
     pub fn refusal(attribute: &str) -> Diagnostic {
-        Diagnostic::at(attribute, format!("`{attribute}` is neither the name nor the numeric id of a group"))
-            .hint("an id is from 0 to 4294967294; a name begins with a letter or `_`")
+        Diagnostic::at(
+            attribute,
+            format!("`{attribute}` is neither the name nor the numeric id of a group"),
+        )
+        .hint("an id is from 0 to 4294967294; a name begins with a letter or `_`")
     }
 
     /// Returns the group as host calls and effects name it.
@@ -73,7 +78,14 @@ mod tests {
         assert_eq!(parse(json!("web")), Some(PrimaryGroup::Name(AccountName("web".into()))));
         assert_eq!(parse(json!("007")), Some(PrimaryGroup::Id(7)));
         assert_eq!(parse(json!(0)), Some(PrimaryGroup::Id(0)));
-        for bad in [json!(-1), json!(4_294_967_295_u32), json!("a:b"), json!(""), json!("4294967295"), json!("1a")] {
+        for bad in [
+            json!(-1),
+            json!(4_294_967_295_u32),
+            json!("a:b"),
+            json!(""),
+            json!("4294967295"),
+            json!("1a"),
+        ] {
             assert_eq!(parse(bad.clone()), None, "{bad}");
         }
     }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use runtime_sdk::{Conflict, HostCall as _, NodeResult, Presence, ResourceId, Safety, accounts, log};
+use runtime_sdk::{
+    Conflict, HostCall as _, NodeResult, Presence, ResourceId, Safety, accounts, log,
+};
 use serde::Serialize;
 
 use crate::ages::Ages;
@@ -67,7 +69,8 @@ pub struct LoginState {
 }
 
 impl LoginState {
-    /// Returns true if the account fits this value of `locked`. One without a password and without a lock fits both.
+    /// Returns true if the account fits this value of `locked`. One without a password and without
+    /// a lock fits both.
     pub fn has_lock(self, locked: bool) -> bool {
         if locked { self.locked } else { !self.has_lock_mark }
     }
@@ -75,8 +78,28 @@ impl LoginState {
 
 impl From<accounts::User> for ObservedUser {
     fn from(user: accounts::User) -> Self {
-        let accounts::User { id, group, group_name, groups, directory_groups, comment, home, shell, local } = user;
-        Self { uid: id, gid: group, group: group_name, groups, directory_groups, comment, home, shell, local }
+        let accounts::User {
+            id,
+            group,
+            group_name,
+            groups,
+            directory_groups,
+            comment,
+            home,
+            shell,
+            local,
+        } = user;
+        Self {
+            uid: id,
+            gid: group,
+            group: group_name,
+            groups,
+            directory_groups,
+            comment,
+            home,
+            shell,
+            local,
+        }
     }
 }
 
@@ -104,14 +127,20 @@ impl State {
 /// Reads the managed parts of the account.
 pub fn read(desired: &Desired) -> NodeResult<State> {
     let user = find(desired)?;
-    let manages_login = desired.locked.is_some() || desired.expires.is_some() || !desired.password_ages.is_empty();
+    let manages_login =
+        desired.locked.is_some() || desired.expires.is_some() || !desired.password_ages.is_empty();
     let login = match user.is_some() && manages_login {
-        true => accounts::read_login(&desired.name.0).before_change("read the login settings of the user")?.map(login_state),
+        true => accounts::read_login(&desired.name.0)
+            .before_change("read the login settings of the user")?
+            .map(login_state),
         false => None,
     };
     let hash = desired.password_hash.as_ref().and_then(|hash| hash.name());
     let has_password = match hash.filter(|_| user.is_some()) {
-        Some(hash) => Some(accounts::password_matches(&desired.name.0, hash).before_change("compare the password hash")?),
+        Some(hash) => Some(
+            accounts::password_matches(&desired.name.0, hash)
+                .before_change("compare the password hash")?,
+        ),
         None => None,
     };
     let removed = desired.ensure == Presence::Absent;
@@ -122,12 +151,17 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
         has_home: owner.map(|owner| owner.is_some()),
         home_is_foreign: false,
         home_users: Vec::new(),
-        has_own_group: !removed && user.is_none() && desired.group.is_none() && has_group(&desired.name.0)?,
+        has_own_group: !removed
+            && user.is_none()
+            && desired.group.is_none()
+            && has_group(&desired.name.0)?,
         user,
     };
     if let (true, Some(Some(owner)), Some(home)) = (removed, owner, desired.managed_home()) {
-        state.home_is_foreign = state.user.as_ref().is_some_and(|user| (user.uid, user.home.as_str()) != (owner, home));
-        state.home_users = accounts::users_of_directory(home, owner).before_change("find the users of the home directory")?;
+        state.home_is_foreign =
+            state.user.as_ref().is_some_and(|user| (user.uid, user.home.as_str()) != (owner, home));
+        state.home_users = accounts::users_of_directory(home, owner)
+            .before_change("find the users of the home directory")?;
         state.home_users.retain(|user| *user != desired.name.0);
     }
     // That may be intended, as for the root of a chroot.
@@ -143,7 +177,9 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
 }
 
 fn has_group(name: &str) -> NodeResult<bool> {
-    Ok(accounts::find_group(name).before_change("look up the group with the user's name")?.is_some())
+    Ok(accounts::find_group(name)
+        .before_change("look up the group with the user's name")?
+        .is_some())
 }
 
 /// Looks up the user on the node.
@@ -168,7 +204,8 @@ pub fn safety(desired: &Desired) -> NodeResult<Safety> {
         return Ok(safety);
     }
     let Some(found) = find(desired)? else { return Ok(safety) };
-    let stays = desired.uid.is_none_or(|uid| uid.0 == found.uid) && desired.group.as_ref().is_none_or(|group| found.is_in(group));
+    let stays = desired.uid.is_none_or(|uid| uid.0 == found.uid)
+        && desired.group.as_ref().is_none_or(|group| found.is_in(group));
     if !stays && home::is_path(&found.home) {
         safety.affected_paths.push(found.home.into_bytes());
     }
@@ -177,7 +214,8 @@ pub fn safety(desired: &Desired) -> NodeResult<Safety> {
 
 /// Finds users that would share one id, either the declared one or the one on this node.
 pub fn conflicts(group: &[(ResourceId, Desired)]) -> NodeResult<Vec<Conflict>> {
-    let present: Vec<_> = group.iter().filter(|(_, desired)| desired.ensure == Presence::Present).collect();
+    let present: Vec<_> =
+        group.iter().filter(|(_, desired)| desired.ensure == Presence::Present).collect();
     if present.iter().all(|(_, desired)| desired.uid.is_none()) {
         return Ok(Vec::new());
     }
@@ -192,6 +230,9 @@ pub fn conflicts(group: &[(ResourceId, Desired)]) -> NodeResult<Vec<Conflict>> {
         }
     }
     let shared = by_id.into_iter().filter(|(_, resources)| resources.len() > 1);
-    let conflict = |(uid, resources)| Conflict { resources, message: format!("more than one user has the id {uid}") };
+    let conflict = |(uid, resources)| Conflict {
+        resources,
+        message: format!("more than one user has the id {uid}"),
+    };
     Ok(shared.map(conflict).collect())
 }

@@ -43,13 +43,15 @@ pub fn meaningless_attribute(name: &str) -> Diagnostic {
 
 /// Returns the error for `membership` without `groups`.
 pub fn membership_without_groups() -> Diagnostic {
-    Diagnostic::at("membership", "`membership` has no effect without `groups`").hint("set `groups`, or remove `membership`")
+    Diagnostic::at("membership", "`membership` has no effect without `groups`")
+        .hint("set `groups`, or remove `membership`")
 }
 
 /// Checks a complete desired state and returns its semantics.
 pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     check(desired)?;
-    let mut semantics = Semantics::new(desired.identity().footprint(), TIMEOUT).capability("accounts.read");
+    let mut semantics =
+        Semantics::new(desired.identity().footprint(), TIMEOUT).capability("accounts.read");
     for right in rights(desired) {
         semantics = semantics.capability(right);
     }
@@ -83,9 +85,17 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
     let errors = [
         (!desired.name.is_valid()).then(|| AccountName::refusal("name")),
         desired.uid.filter(|uid| !uid.is_valid()).map(|_| AccountId::refusal("uid")),
-        desired.group.as_ref().filter(|group| !group.is_valid()).map(|_| PrimaryGroup::refusal("group")),
+        desired
+            .group
+            .as_ref()
+            .filter(|group| !group.is_valid())
+            .map(|_| PrimaryGroup::refusal("group")),
         desired.groups.as_deref().and_then(wrong_groups),
-        desired.groups.as_ref().zip(desired.group.as_ref()).and_then(|(groups, primary)| primary_among(groups, primary)),
+        desired
+            .groups
+            .as_ref()
+            .zip(desired.group.as_ref())
+            .and_then(|(groups, primary)| primary_among(groups, primary)),
         desired.comment.as_deref().filter(|comment| !is_comment(comment)).map(|_| no_comment()),
         desired.home.as_ref().filter(|home| !is_path(&home.0)).map(|_| home::no_path("home")),
         desired.shell.as_ref().filter(|shell| !is_path(&shell.0)).map(|_| home::no_path("shell")),
@@ -133,9 +143,12 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
     match (ensure, meaningless) {
         (Presence::Absent, Some((name, _))) => return Err(meaningless_attribute(name).into()),
         (Presence::Absent, None) if desired.home.is_some() && !desired.manage_home => {
-            return Err(Diagnostic::at("home", "`home` has no effect when `ensure` is `absent` and `manage_home` is false")
-                .hint("remove `home`, or set `manage_home = true` to remove the directory")
-                .into());
+            return Err(Diagnostic::at(
+                "home",
+                "`home` has no effect when `ensure` is `absent` and `manage_home` is false",
+            )
+            .hint("remove `home`, or set `manage_home = true` to remove the directory")
+            .into());
         }
         (Presence::Present, _) if *membership == Membership::Exact && groups.is_none() => {
             return Err(membership_without_groups().into());
@@ -158,13 +171,17 @@ fn wrong_groups(groups: &[AccountName]) -> Option<Diagnostic> {
         return Some(AccountName::refusal("groups"));
     }
     let is_sorted = groups.windows(2).all(|pair| pair[0] < pair[1]);
-    (!is_sorted).then(|| Diagnostic::at("groups", "`groups` is not sorted, or contains a duplicate"))
+    (!is_sorted)
+        .then(|| Diagnostic::at("groups", "`groups` is not sorted, or contains a duplicate"))
 }
 
 fn primary_among(groups: &[AccountName], primary: &PrimaryGroup) -> Option<Diagnostic> {
     let is_among = matches!(primary, PrimaryGroup::Name(name) if groups.contains(name));
     let message = "`groups` contains the primary group";
-    is_among.then(|| Diagnostic::at("groups", message).hint("remove it from `groups`: `group` already makes the user a member"))
+    is_among.then(|| {
+        Diagnostic::at("groups", message)
+            .hint("remove it from `groups`: `group` already makes the user a member")
+    })
 }
 
 fn is_comment(comment: &str) -> bool {
@@ -184,8 +201,9 @@ mod tests {
     use crate::User;
 
     fn validate(fields: &str) -> Option<Semantics> {
-        let text =
-            format!(r#"{{"ensure":"present","manage_home":false,"membership":"minimum","name":"web","system":false{fields}}}"#);
+        let text = format!(
+            r#"{{"ensure":"present","manage_home":false,"membership":"minimum","name":"web","system":false{fields}}}"#
+        );
         // Parsed without the check for canonical order, which is up to the host. The test is about
         // values.
         let desired: Desired = serde_json::from_str(&text).ok()?;
@@ -194,9 +212,22 @@ mod tests {
 
     #[test]
     fn capabilities_follow_from_attributes() {
-        assert_eq!(validate("").unwrap().capabilities, ["accounts.read", "accounts.create", "accounts.modify"]);
-        assert!(validate(r#","groups":["adm"]"#).unwrap().capabilities.contains(&"accounts.join".to_owned()));
-        assert!(!validate(r#","groups":[]"#).unwrap().capabilities.contains(&"accounts.join".to_owned()));
+        assert_eq!(
+            validate("").unwrap().capabilities,
+            ["accounts.read", "accounts.create", "accounts.modify"]
+        );
+        assert!(
+            validate(r#","groups":["adm"]"#)
+                .unwrap()
+                .capabilities
+                .contains(&"accounts.join".to_owned())
+        );
+        assert!(
+            !validate(r#","groups":[]"#)
+                .unwrap()
+                .capabilities
+                .contains(&"accounts.join".to_owned())
+        );
         let hash = r#","password_hash":"secret:user.web/password_hash""#;
         assert_eq!(validate(hash).unwrap().assets, ["secret:user.web/password_hash"]);
     }
@@ -225,6 +256,9 @@ mod tests {
         for fields in invalid {
             assert_eq!(validate(fields), None, "{fields}");
         }
-        assert!(json::parse_canonical::<Desired>(r#"{"ensure":"present","name":"web"}"#).is_err(), "a field is missing");
+        assert!(
+            json::parse_canonical::<Desired>(r#"{"ensure":"present","name":"web"}"#).is_err(),
+            "a field is missing"
+        );
     }
 }

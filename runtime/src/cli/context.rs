@@ -3,7 +3,10 @@
 //!
 //! [`Environment`] is read once. Everything else depends only on it and on the arguments, so tests
 //! of the defaults do not touch the process.
-#![allow(clippy::disallowed_methods, reason = "the environment is read here, so that nothing else reads it")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the environment is read here, so that nothing else reads it"
+)]
 
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal as _};
@@ -54,7 +57,9 @@ impl Environment {
     /// Reads the environment of this process.
     pub fn read() -> Self {
         // The XDG specification requires that relative paths in these variables are ignored.
-        let directory = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+        let directory = |name: &str| {
+            std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute())
+        };
         Self {
             is_root: is_root(),
             home: directory(if cfg!(windows) { "USERPROFILE" } else { "HOME" }),
@@ -139,7 +144,10 @@ impl OutputOptions {
 ///
 /// # Errors
 /// If the output is one of the inputs, or the current directory no longer exists.
-pub fn compile_request(args: &CompileArgs, environment: &Environment) -> Result<CompileRequest, CliError> {
+pub fn compile_request(
+    args: &CompileArgs,
+    environment: &Environment,
+) -> Result<CompileRequest, CliError> {
     refuse_overwriting_input(args)?;
     let request = inputs_request(&args.manifest, &args.options.inputs, environment)?;
     Ok(CompileRequest { output: args.output.clone(), ..for_target(request, &args.options) })
@@ -148,9 +156,15 @@ pub fn compile_request(args: &CompileArgs, environment: &Environment) -> Result<
 /// Refuses an output path that is also an input.
 fn refuse_overwriting_input(args: &CompileArgs) -> Result<(), CliError> {
     let Ok(output) = args.output.canonicalize() else { return Ok(()) };
-    let CompileOptions { inputs: InputOptions { variable_files, hosts, modules, .. }, target, .. } = &args.options;
-    let read =
-        [&args.manifest].into_iter().chain(variable_files).chain(hosts).chain(target).chain(modules.iter().map(|(_, path)| path));
+    let CompileOptions {
+        inputs: InputOptions { variable_files, hosts, modules, .. }, target, ..
+    } = &args.options;
+    let read = [&args.manifest]
+        .into_iter()
+        .chain(variable_files)
+        .chain(hosts)
+        .chain(target)
+        .chain(modules.iter().map(|(_, path)| path));
     for path in read {
         if path.canonicalize().is_ok_and(|path| path == output) {
             let display_path = line(&path.display().to_string());
@@ -184,13 +198,16 @@ fn for_target(request: CompileRequest, options: &CompileOptions) -> CompileReque
 ///
 /// # Errors
 /// If the current directory no longer exists.
-pub fn run_inputs_request(run: &RunArgs, environment: &Environment) -> Result<CompileRequest, CliError> {
+pub fn run_inputs_request(
+    run: &RunArgs,
+    environment: &Environment,
+) -> Result<CompileRequest, CliError> {
     let request = inputs_request(&run.subject, &run.inputs, environment)?;
     Ok(CompileRequest { cache: run.node.cache_dir.clone().or(request.cache), ..request })
 }
 
-/// Returns true if `path` names a manifest: an `.hcl` file, or a directory of them. Anything else is a
-/// bundle.
+/// Returns true if `path` names a manifest: an `.hcl` file, or a directory of them. Anything else
+/// is a bundle.
 pub fn is_manifest(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "hcl") || path.is_dir()
 }
@@ -198,13 +215,22 @@ pub fn is_manifest(path: &Path) -> bool {
 /// Returns the error for a bundle with options that apply only to manifests.
 pub fn unused_inputs(bundle: &Path) -> CliError {
     CliError::Usage {
-        message: format!("options for manifests cannot be used with the bundle `{}`", line(&bundle.display().to_string())),
-        hint: "remove options such as `--var` and `--module`, or name a manifest that ends in `.hcl`".to_owned(),
+        message: format!(
+            "options for manifests cannot be used with the bundle `{}`",
+            line(&bundle.display().to_string())
+        ),
+        hint:
+            "remove options such as `--var` and `--module`, or name a manifest that ends in `.hcl`"
+                .to_owned(),
     }
 }
 
 /// Returns the request for `manifest`, with a bundle beside it.
-fn inputs_request(manifest: &Path, inputs: &InputOptions, environment: &Environment) -> Result<CompileRequest, CliError> {
+fn inputs_request(
+    manifest: &Path,
+    inputs: &InputOptions,
+    environment: &Environment,
+) -> Result<CompileRequest, CliError> {
     Ok(CompileRequest {
         builtins: crate::builtins::ALL,
         manifest: manifest.to_owned(),
@@ -247,7 +273,9 @@ mod tests {
     #[test]
     fn colour_option_overrides_terminal() {
         let terminal = Environment { stdout_colour: true, stderr_is_terminal: true, ..user() };
-        let options = |color| OutputOptions::new(&GlobalOptions { color, ..GlobalOptions::default() }, &terminal);
+        let options = |color| {
+            OutputOptions::new(&GlobalOptions { color, ..GlobalOptions::default() }, &terminal)
+        };
         assert!(options(Color::Auto).stdout_colour && !options(Color::Auto).stderr_colour);
         assert!(options(Color::Always).stderr_colour);
         assert!(!options(Color::Never).stdout_colour);

@@ -75,7 +75,9 @@ impl From<NodeError> for CliError {
     fn from(error: NodeError) -> Self {
         use runtime_node::NodeError::Compile;
         match error {
-            Compile(error) => error.downcast().map_or_else(|other| Self::Node(Compile(other)), |error| Self::Controller(*error)),
+            Compile(error) => error
+                .downcast()
+                .map_or_else(|other| Self::Node(Compile(other)), |error| Self::Controller(*error)),
             error => Self::Node(error),
         }
     }
@@ -92,7 +94,11 @@ impl CliError {
                 Self::Node(error) => matches!(error, NodeError::Bundle(_)),
                 _ => false,
             };
-            if is_of_bundle { Self::Bundle { path: path.to_owned(), source: Box::new(error) } } else { error }
+            if is_of_bundle {
+                Self::Bundle { path: path.to_owned(), source: Box::new(error) }
+            } else {
+                error
+            }
         }
     }
 
@@ -103,8 +109,14 @@ impl CliError {
             Self::Node(error) => error.kind().into(),
             Self::Bundle { source, .. } => source.exit(),
             Self::Usage { .. } | Self::UnknownFact { .. } => Exit::Usage,
-            Self::Remote(RemoteError::OtherAudience { .. } | RemoteError::SecretOfOthers(_)) => Exit::Refused,
-            Self::Read { .. } | Self::Write { .. } | Self::Output(_) | Self::Password(_) | Self::Remote(_) => Exit::Io,
+            Self::Remote(RemoteError::OtherAudience { .. } | RemoteError::SecretOfOthers(_)) => {
+                Exit::Refused
+            }
+            Self::Read { .. }
+            | Self::Write { .. }
+            | Self::Output(_)
+            | Self::Password(_)
+            | Self::Remote(_) => Exit::Io,
             Self::Declined => Exit::Refused,
             Self::TooLarge { .. } => Exit::BadData,
             Self::Scaffold(error) => error.exit(),
@@ -125,7 +137,11 @@ impl CliError {
             Self::Build(error) => error.hint(),
             Self::Declined => Some("`--yes` skips the question".to_owned()),
             Self::Password(_) => Some("run the command in a terminal".to_owned()),
-            Self::Read { .. } | Self::Write { .. } | Self::Output(_) | Self::TooLarge { .. } | Self::Remote(_) => None,
+            Self::Read { .. }
+            | Self::Write { .. }
+            | Self::Output(_)
+            | Self::TooLarge { .. }
+            | Self::Remote(_) => None,
         }
     }
 }

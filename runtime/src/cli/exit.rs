@@ -62,7 +62,10 @@ impl Exit {
 
     /// Returns the exit code of another run of this program.
     pub fn of_status(status: ExitStatus) -> Self {
-        Self::ALL.into_iter().find(|exit| Some(i32::from(exit.code())) == status.code()).unwrap_or(Self::Failed)
+        Self::ALL
+            .into_iter()
+            .find(|exit| Some(i32::from(exit.code())) == status.code())
+            .unwrap_or(Self::Failed)
     }
 
     /// Returns the name in JSON records.
@@ -88,19 +91,27 @@ impl Exit {
     pub fn meaning(self) -> &'static str {
         match self {
             Self::Done => "the command succeeded",
-            Self::Failed => "a resource failed or was refused, a rule of `module check` failed, or the command failed",
-            Self::Changed => "only with `--detailed-exitcode`: the run succeeded, and something changed or would change",
+            Self::Failed => {
+                "a resource failed or was refused, a rule of `module check` failed, or the command failed"
+            }
+            Self::Changed => {
+                "only with `--detailed-exitcode`: the run succeeded, and something changed or would change"
+            }
             Self::NotConverged => {
                 "nothing failed, but a resource has no provider, is blocked, cannot be planned or is kept, a release is held back, \
                  or a rule could not be tested"
             }
-            Self::Refused => "the run was refused before it changed anything (policy, claims, secrets or target facts)",
+            Self::Refused => {
+                "the run was refused before it changed anything (policy, claims, secrets or target facts)"
+            }
             Self::Unresolved => "an interrupted change is not recovered yet: see `runtime recover`",
             Self::Usage => "the command line is invalid",
             Self::BadData => "a manifest, bundle, component or policy is invalid",
             Self::Io => "a file could not be read or written",
             Self::Locked => "another run is active",
-            Self::HungUp => "SIGHUP ended the run early: the resources in progress finished, and no others started",
+            Self::HungUp => {
+                "SIGHUP ended the run early: the resources in progress finished, and no others started"
+            }
             Self::Interrupted => "SIGINT (Ctrl-C) ended the run early, like SIGHUP",
             Self::Terminated => "SIGTERM ended the run early, like SIGHUP",
         }
@@ -115,7 +126,9 @@ impl Exit {
         if counts.failed + counts.refused > 0 {
             return Self::Failed;
         }
-        if counts.unmet + counts.no_provider + counts.cannot_plan + counts.not_reached + counts.kept > 0 {
+        if counts.unmet + counts.no_provider + counts.cannot_plan + counts.not_reached + counts.kept
+            > 0
+        {
             return Self::NotConverged;
         }
         if detailed && counts.changed + counts.would_change > 0 {
@@ -153,7 +166,10 @@ mod tests {
     use super::*;
 
     fn exit(outcomes: &[Outcome], detailed: bool) -> u8 {
-        let resources = outcomes.iter().map(|outcome| samples::resource("file.x", *outcome, Action::Update)).collect();
+        let resources = outcomes
+            .iter()
+            .map(|outcome| samples::resource("file.x", *outcome, Action::Update))
+            .collect();
         Exit::of_report(&samples::report(resources), detailed).code()
     }
 
@@ -175,9 +191,14 @@ mod tests {
 
     #[test]
     fn codes_and_names_are_unique() {
-        let codes: std::collections::BTreeSet<u8> = Exit::ALL.iter().map(|exit| exit.code()).collect();
-        let words: std::collections::BTreeSet<&str> = Exit::ALL.iter().map(|exit| exit.as_str()).collect();
-        assert_eq!(codes.into_iter().collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5, 64, 65, 74, 75, 129, 130, 143]);
+        let codes: std::collections::BTreeSet<u8> =
+            Exit::ALL.iter().map(|exit| exit.code()).collect();
+        let words: std::collections::BTreeSet<&str> =
+            Exit::ALL.iter().map(|exit| exit.as_str()).collect();
+        assert_eq!(
+            codes.into_iter().collect::<Vec<_>>(),
+            [0, 1, 2, 3, 4, 5, 64, 65, 74, 75, 129, 130, 143]
+        );
         assert_eq!(words.len(), 13);
     }
 }

@@ -1,8 +1,8 @@
 //! Command line interface: parses arguments, runs commands and writes their output.
 //!
 //! [`args`] defines the arguments, and [`context`] combines them with the environment. A file in
-//! `commands/` then calls the crates that do the work. [`output`] writes the answer, and [`exit`] defines
-//! the exit codes. Nothing else in the library prints, exits or reads the environment.
+//! `commands/` then calls the crates that do the work. [`output`] writes the answer, and [`exit`]
+//! defines the exit codes. Nothing else in the library prints, exits or reads the environment.
 
 pub mod args;
 
@@ -47,19 +47,26 @@ pub fn main(arguments: &[OsString]) -> Exit {
         .and_then(|matches| CommandLine::from_arg_matches(&matches));
     match parsed {
         Ok(parsed) => run(&parsed, &environment),
-        Err(message) => output::usage(&message, OutputOptions::new(&global_options_of(arguments), &environment)),
+        Err(message) => {
+            output::usage(&message, OutputOptions::new(&global_options_of(arguments), &environment))
+        }
     }
 }
 
 fn run(arguments: &CommandLine, environment: &Environment) -> Exit {
     let options = OutputOptions::new(&arguments.everywhere, environment);
     let output = CommandOutput::of_process(options);
-    let result = trace::start(options, environment).and_then(|()| commands::run(&arguments.command, environment, &output));
+    let result = trace::start(options, environment)
+        .and_then(|()| commands::run(&arguments.command, environment, &output));
     output.finish(arguments.command.name(), result)
 }
 
 /// Returns the options for reporting arguments that cannot be parsed.
 fn global_options_of(arguments: &[OsString]) -> GlobalOptions {
-    let json = arguments.iter().skip(1).take_while(|argument| *argument != "--").any(|argument| argument == "--json");
+    let json = arguments
+        .iter()
+        .skip(1)
+        .take_while(|argument| *argument != "--")
+        .any(|argument| argument == "--json");
     GlobalOptions { json, ..GlobalOptions::default() }
 }

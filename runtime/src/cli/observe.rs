@@ -7,7 +7,11 @@ use super::context::OutputOptions;
 
 /// Returns a progress bar, which is hidden if stderr is no terminal or the output is JSON.
 pub(super) fn bar(options: OutputOptions) -> ProgressBar {
-    let target = if options.progress && !options.json { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
+    let target = if options.progress && !options.json {
+        ProgressDrawTarget::stderr()
+    } else {
+        ProgressDrawTarget::hidden()
+    };
     ProgressBar::with_draw_target(None, target)
 }
 
@@ -63,6 +67,9 @@ mod tests {
     #[test]
     fn progress_bar_is_hidden_for_json() {
         assert!(bar(OutputOptions::default()).is_hidden());
-        assert!(bar(OutputOptions { progress: true, json: true, ..OutputOptions::default() }).is_hidden());
+        assert!(
+            bar(OutputOptions { progress: true, json: true, ..OutputOptions::default() })
+                .is_hidden()
+        );
     }
 }

@@ -66,8 +66,15 @@ impl CommandOutput {
         Self::new(options, Box::new(stdout), Box::new(stderr))
     }
 
-    fn new(options: OutputOptions, stdout: Box<dyn Write + Send>, stderr: Box<dyn Write + Send>) -> Self {
-        Self { options, streams: Mutex::new(OutputStreams { stdout, stderr, next_sequence: 0, failed: None }) }
+    fn new(
+        options: OutputOptions,
+        stdout: Box<dyn Write + Send>,
+        stderr: Box<dyn Write + Send>,
+    ) -> Self {
+        Self {
+            options,
+            streams: Mutex::new(OutputStreams { stdout, stderr, next_sequence: 0, failed: None }),
+        }
     }
 
     pub fn options(&self) -> OutputOptions {
@@ -101,7 +108,9 @@ impl CommandOutput {
         });
         match self.with_streams(|streams| streams.failed.take()) {
             // A closed pipe is not an error: a reader such as `head` has seen enough.
-            Some(error) if error.kind() != io::ErrorKind::BrokenPipe => self.report_stdout_error(exit, error),
+            Some(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+                self.report_stdout_error(exit, error)
+            }
             _ => exit,
         }
     }
@@ -109,7 +118,9 @@ impl CommandOutput {
     /// Reports an error of stdout on stderr. Returns its exit code only if the command succeeded.
     fn report_stdout_error(&self, exit: Exit, error: io::Error) -> Exit {
         let error = CliError::Output(error);
-        self.with_streams(|streams| streams.stderr_text(&printer::render(&error, &palette(self.options.stderr_colour))));
+        self.with_streams(|streams| {
+            streams.stderr_text(&printer::render(&error, &palette(self.options.stderr_colour)))
+        });
         if matches!(exit, Exit::Done | Exit::Changed) { error.exit() } else { exit }
     }
 
@@ -157,12 +168,21 @@ impl OutputStreams {
     fn error_record(&mut self, command: &str, exit: Exit, fields: Json) {
         self.record(
             "error",
-            &[("command", json!(command)), ("exit", json!(exit.code())), ("outcome", json!(exit.as_str())), ("error", fields)],
+            &[
+                ("command", json!(command)),
+                ("exit", json!(exit.code())),
+                ("outcome", json!(exit.as_str())),
+                ("error", fields),
+            ],
         );
     }
 
     fn record(&mut self, kind: &str, fields: &[(&str, Json)]) {
-        let mut line = format!(r#"{{"record":{},"version":{RECORD_VERSION},"seq":{}"#, json!(kind), self.next_sequence);
+        let mut line = format!(
+            r#"{{"record":{},"version":{RECORD_VERSION},"seq":{}"#,
+            json!(kind),
+            self.next_sequence
+        );
         for (name, value) in fields {
             line += &format!(",{}:{value}", json!(name));
         }
@@ -173,7 +193,8 @@ impl OutputStreams {
 
     fn stdout_text(&mut self, text: &str) {
         if self.failed.is_none() {
-            self.failed = self.stdout.write_all(text.as_bytes()).and_then(|()| self.stdout.flush()).err();
+            self.failed =
+                self.stdout.write_all(text.as_bytes()).and_then(|()| self.stdout.flush()).err();
         }
     }
 
@@ -187,8 +208,12 @@ impl OutputStreams {
 /// but terminals interpret some of them. They never occur outside of strings, so the JSON stays
 /// valid.
 fn ascii_controls(line: &str) -> String {
-    let escaped = |c: char| c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect::<String>();
-    line.chars().map(|c| if needs_escape(c) && c != '\n' { escaped(c) } else { c.to_string() }).collect()
+    let escaped = |c: char| {
+        c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect::<String>()
+    };
+    line.chars()
+        .map(|c| if needs_escape(c) && c != '\n' { escaped(c) } else { c.to_string() })
+        .collect()
 }
 
 /// Writes a message that clap returned instead of arguments. Help and version are data, and
@@ -224,7 +249,11 @@ pub fn usage(message: &clap::Error, options: OutputOptions) -> Exit {
 
 /// Returns the error on one line, without the usage text that follows it.
 fn first_paragraph(text: &str) -> String {
-    let lines = text.trim_start_matches("error: ").lines().map(str::trim).take_while(|line| !line.is_empty());
+    let lines = text
+        .trim_start_matches("error: ")
+        .lines()
+        .map(str::trim)
+        .take_while(|line| !line.is_empty());
     lines.collect::<Vec<_>>().join(" ")
 }
 

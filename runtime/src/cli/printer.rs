@@ -23,13 +23,26 @@ pub fn render(error: &CliError, palette: &Palette) -> String {
         Exit::Refused => "refused:",
         _ => "error:",
     };
-    let mut lines = paragraph(&format!("{}{heading}{:#}", palette.error, palette.error), &error.to_string(), "  ");
+    let mut lines = paragraph(
+        &format!("{}{heading}{:#}", palette.error, palette.error),
+        &error.to_string(),
+        "  ",
+    );
     for problem in problems(error) {
         lines.extend(paragraph(" ", &problem.to_string(), "    "));
-        lines.extend(problem.hint.iter().flat_map(|hint| paragraph(&hint_label("    ", palette), hint, "      ")));
+        lines.extend(
+            problem
+                .hint
+                .iter()
+                .flat_map(|hint| paragraph(&hint_label("    ", palette), hint, "      ")),
+        );
     }
     for cause in causes(error) {
-        lines.extend(paragraph(&format!("  {}caused by:{:#}", palette.strong, palette.strong), &cause.to_string(), "    "));
+        lines.extend(paragraph(
+            &format!("  {}caused by:{:#}", palette.strong, palette.strong),
+            &cause.to_string(),
+            "    ",
+        ));
     }
     if let Some(hint) = error.hint() {
         lines.extend(paragraph(&hint_label("", palette), &hint, "  "));
@@ -42,7 +55,8 @@ pub fn render(error: &CliError, palette: &Palette) -> String {
 fn manifest(diagnostics: &Diagnostics, palette: &Palette) -> String {
     let styled = |line: String| {
         let headings = [("error:", palette.error), ("warning:", palette.warning)];
-        let found = headings.iter().find_map(|(word, style)| Some((word, style, line.strip_prefix(word)?)));
+        let found =
+            headings.iter().find_map(|(word, style)| Some((word, style, line.strip_prefix(word)?)));
         match found {
             Some((word, style, rest)) => format!("{style}{word}{style:#}{rest}"),
             None => line,
@@ -58,7 +72,8 @@ pub fn fields(error: &CliError) -> Json {
         return json!({ "message": "the manifest is invalid", "causes": [], "hint": null, "diagnostics": list });
     }
     let causes: Vec<String> = causes(error).map(ToString::to_string).collect();
-    let mut fields = json!({ "message": error.to_string(), "causes": causes, "hint": error.hint() });
+    let mut fields =
+        json!({ "message": error.to_string(), "causes": causes, "hint": error.hint() });
     let problems = problems(error);
     if !problems.is_empty() {
         fields["problems"] = problems.iter().map(problem_fields).collect();
@@ -124,7 +139,10 @@ mod tests {
         error: cannot read `a.wasm`
           caused by: entity not found
         ");
-        let usage = CliError::Usage { message: "it cannot be\nboth".to_owned(), hint: "choose one".to_owned() };
+        let usage = CliError::Usage {
+            message: "it cannot be\nboth".to_owned(),
+            hint: "choose one".to_owned(),
+        };
         assert_snapshot!(render(&usage, &Palette::plain()), @r"
         usage error: it cannot be
           both
@@ -141,7 +159,10 @@ mod tests {
     #[test]
     fn colours_leave_text_unchanged() {
         let text = render(&read_error("a\u{1b}[2J"), &Palette::coloured());
-        assert_eq!(anstream::adapter::strip_str(&text).to_string(), render(&read_error("a\u{1b}[2J"), &Palette::plain()));
+        assert_eq!(
+            anstream::adapter::strip_str(&text).to_string(),
+            render(&read_error("a\u{1b}[2J"), &Palette::plain())
+        );
         assert!(text.starts_with('\u{1b}'));
     }
 }

@@ -15,9 +15,10 @@ pub(super) fn can_ask(environment: &Environment, output: &CommandOutput) -> bool
 
 /// Returns true if the plan deletes or replaces something.
 pub(super) fn destroys(plan: &Report) -> bool {
-    plan.resources
-        .iter()
-        .any(|resource| resource.outcome == Outcome::WouldChange && matches!(resource.action, Action::Delete | Action::Replace))
+    plan.resources.iter().any(|resource| {
+        resource.outcome == Outcome::WouldChange
+            && matches!(resource.action, Action::Delete | Action::Replace)
+    })
 }
 
 /// Shows `plan`, and waits for the answer to `question`.
@@ -27,7 +28,8 @@ pub(super) fn destroys(plan: &Report) -> bool {
 pub(super) fn ask(plan: &str, question: &str) -> Result<(), CliError> {
     // The lock keeps the questions about several hosts apart.
     let (mut stderr, mut answer) = (std::io::stderr().lock(), String::new());
-    let asked = write!(stderr, "{plan}\n{question} [y/N] ").and_then(|()| std::io::stdin().read_line(&mut answer));
+    let asked = write!(stderr, "{plan}\n{question} [y/N] ")
+        .and_then(|()| std::io::stdin().read_line(&mut answer));
     let is_yes = asked.is_ok() && ["y", "yes"].contains(&answer.trim().to_lowercase().as_str());
     if is_yes { Ok(()) } else { Err(CliError::Declined) }
 }

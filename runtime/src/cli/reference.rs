@@ -58,7 +58,8 @@ pub fn commands() -> String {
         for section in &help.sections {
             let mut own_entries = String::new();
             for entry in &section.entries {
-                let count = helps.iter().filter(|other| other.has_entry(section.title(), entry)).count();
+                let count =
+                    helps.iter().filter(|other| other.has_entry(section.title(), entry)).count();
                 match long_option(entry) {
                     Some(_) if count == helps.len() => common_options.add(GLOBAL_OPTIONS, entry),
                     Some(option) if count >= MIN_COMMANDS_OF_COMMON_OPTION => {
@@ -78,7 +79,12 @@ pub fn commands() -> String {
             text.push_str("\nCommon options:\n\n");
         }
         for (title, options) in &references.0 {
-            let _ = writeln!(text, "- [{title}](#{}): {}", title.to_lowercase().replace(' ', "-"), options.join(", "));
+            let _ = writeln!(
+                text,
+                "- [{title}](#{}): {}",
+                title.to_lowercase().replace(' ', "-"),
+                options.join(", ")
+            );
         }
     }
     text.push_str("\n## Common options\n");
@@ -131,7 +137,9 @@ impl CommandHelp {
 /// Returns the help of `command`, and of all commands below it that are not hidden.
 fn collect_helps(name: &str, command: &clap::Command) -> Vec<CommandHelp> {
     let mut helps = vec![CommandHelp::new(name, command)];
-    for child in command.get_subcommands().filter(|child| !child.is_hide_set() && child.get_name() != "help") {
+    for child in
+        command.get_subcommands().filter(|child| !child.is_hide_set() && child.get_name() != "help")
+    {
         helps.extend(collect_helps(&format!("{name} {}", child.get_name()), child));
     }
     helps
@@ -139,7 +147,10 @@ fn collect_helps(name: &str, command: &clap::Command) -> Vec<CommandHelp> {
 
 /// Returns `--yes` for the entry of `-y, --yes`, and `None` for an entry that is no option.
 fn long_option(entry: &str) -> Option<&str> {
-    entry.split_whitespace().take_while(|word| word.starts_with('-')).find(|word| word.starts_with("--"))
+    entry
+        .split_whitespace()
+        .take_while(|word| word.starts_with('-'))
+        .find(|word| word.starts_with("--"))
 }
 
 /// Renders docs/reference/exit-codes.md: the table of exit codes.

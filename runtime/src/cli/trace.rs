@@ -33,13 +33,18 @@ pub(super) fn start(options: OutputOptions, environment: &Environment) -> Result
     };
     // The report already has the messages of modules.
     let targets = TARGETS.into_iter().filter(|target| *target != "guest" || format.is_some());
-    let log = tracing_subscriber::registry().with(Targets::new().with_targets(targets.map(|target| (target, level))));
+    let log = tracing_subscriber::registry()
+        .with(Targets::new().with_targets(targets.map(|target| (target, level))));
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     // Fails if a log was started before, as in tests that share a process. The first log remains.
     let _ = match format.as_deref() {
-        Some("json") => log.with(lines.json().flatten_event(true).with_current_span(false)).try_init(),
+        Some("json") => {
+            log.with(lines.json().flatten_event(true).with_current_span(false)).try_init()
+        }
         Some(_) => log.with(lines.with_ansi(options.stderr_colour)).try_init(),
-        None => log.with(lines.with_ansi(options.stderr_colour).with_timer(uptime()).with_target(false)).try_init(),
+        None => log
+            .with(lines.with_ansi(options.stderr_colour).with_timer(uptime()).with_target(false))
+            .try_init(),
     };
     Ok(())
 }

@@ -15,7 +15,8 @@ use super::documents::Documents;
 use super::outline::DeclaredName;
 
 /// Types of variables.
-const TYPES: [&str; 9] = ["string", "number", "integer", "bool", "any", "list", "map", "object", "optional"];
+const TYPES: [&str; 9] =
+    ["string", "number", "integer", "bool", "any", "list", "map", "object", "optional"];
 
 /// Names that the manifests around a position declare.
 pub(super) struct CompletionNames<'d> {
@@ -30,12 +31,20 @@ impl CompletionNames<'_> {
     fn of_role(&self, name: &str, kind: &str) -> Vec<String> {
         let role = self.outline.iter().find(|item| item.is("role", name));
         let items = role.map(|role| self.documents.outline_of_role(role)).unwrap_or_default();
-        items.into_iter().filter(|item| item.reference[0] == kind).map(|DeclaredName { reference: [_, name], .. }| name).collect()
+        items
+            .into_iter()
+            .filter(|item| item.reference[0] == kind)
+            .map(|DeclaredName { reference: [_, name], .. }| name)
+            .collect()
     }
 }
 
 /// Returns what can be typed at a position.
-pub(super) fn items(cursor: &Cursor<'_>, names: &CompletionNames<'_>, drafts: &mut DraftChecker) -> Vec<CompletionItem> {
+pub(super) fn items(
+    cursor: &Cursor<'_>,
+    names: &CompletionNames<'_>,
+    drafts: &mut DraftChecker,
+) -> Vec<CompletionItem> {
     match &cursor.position {
         CursorPosition::Comment => Vec::new(),
         CursorPosition::Label(header) => labels(header, drafts),
@@ -44,11 +53,25 @@ pub(super) fn items(cursor: &Cursor<'_>, names: &CompletionNames<'_>, drafts: &m
         CursorPosition::Value(_) if !cursor.path.is_empty() => members(&cursor.path, names, drafts),
         CursorPosition::Value(attribute) => {
             let own = values(&cursor.blocks, attribute, drafts);
-            let declared = names.outline.iter().map(|item| item.reference[0].as_str()).filter(|kind| *kind != "output");
-            let first: BTreeSet<&str> = declared.chain(["facts"]).chain((!cursor.blocks.is_empty()).then_some("each")).collect();
-            let references = first.into_iter().map(|name| item(name, CompletionItemKind::VARIABLE, "", ""));
-            let functions = functions::all()
-                .map(|function| item(function.name, CompletionItemKind::FUNCTION, &function.signature(), function.doc));
+            let declared = names
+                .outline
+                .iter()
+                .map(|item| item.reference[0].as_str())
+                .filter(|kind| *kind != "output");
+            let first: BTreeSet<&str> = declared
+                .chain(["facts"])
+                .chain((!cursor.blocks.is_empty()).then_some("each"))
+                .collect();
+            let references =
+                first.into_iter().map(|name| item(name, CompletionItemKind::VARIABLE, "", ""));
+            let functions = functions::all().map(|function| {
+                item(
+                    function.name,
+                    CompletionItemKind::FUNCTION,
+                    &function.signature(),
+                    function.doc,
+                )
+            });
             own.into_iter().chain(references).chain(functions).collect()
         }
     }
@@ -71,12 +94,22 @@ fn labels(header: &BlockHeader<'_>, drafts: &DraftChecker) -> Vec<CompletionItem
         return Vec::new();
     }
     let names: BTreeSet<&str> = drafts.modules().collect();
-    let is_provider = |name: &str| names.iter().any(|other| name.strip_prefix(other).is_some_and(|rest| rest.starts_with('_')));
-    names.iter().filter(|name| !is_provider(name)).map(|name| item(name, CompletionItemKind::CLASS, "", "")).collect()
+    let is_provider = |name: &str| {
+        names.iter().any(|other| name.strip_prefix(other).is_some_and(|rest| rest.starts_with('_')))
+    };
+    names
+        .iter()
+        .filter(|name| !is_provider(name))
+        .map(|name| item(name, CompletionItemKind::CLASS, "", ""))
+        .collect()
 }
 
 /// Returns the attributes and blocks of the innermost block.
-fn names_of_block(blocks: &[BlockHeader<'_>], names: &CompletionNames<'_>, drafts: &mut DraftChecker) -> Vec<CompletionItem> {
+fn names_of_block(
+    blocks: &[BlockHeader<'_>],
+    names: &CompletionNames<'_>,
+    drafts: &mut DraftChecker,
+) -> Vec<CompletionItem> {
     let plain = |name: &str| item(name, CompletionItemKind::KEYWORD, "", "");
     let innermost = blocks.last().map_or("", |block| block.name);
     if names.is_test {
@@ -84,7 +117,11 @@ fn names_of_block(blocks: &[BlockHeader<'_>], names: &CompletionNames<'_>, draft
     }
     if let [BlockHeader { name: "role", labels }] = blocks {
         let variables = labels.first().map(|role| names.of_role(role, "var")).unwrap_or_default();
-        return [SOURCE, FOR_EACH, "meta"].into_iter().chain(variables.iter().map(String::as_str)).map(plain).collect();
+        return [SOURCE, FOR_EACH, "meta"]
+            .into_iter()
+            .chain(variables.iter().map(String::as_str))
+            .map(plain)
+            .collect();
     }
     if let Some(names) = names_in(innermost) {
         return names.map(plain).collect();
@@ -92,7 +129,12 @@ fn names_of_block(blocks: &[BlockHeader<'_>], names: &CompletionNames<'_>, draft
     let Some((description, block)) = described(blocks, drafts) else { return Vec::new() };
     let attributes = description.attributes_of(block).iter().map(|attribute| CompletionItem {
         insert_text: Some(format!("{} = ", attribute.name)),
-        ..item(&attribute.name, CompletionItemKind::FIELD, &attribute.attribute_type.to_string(), &attribute.doc)
+        ..item(
+            &attribute.name,
+            CompletionItemKind::FIELD,
+            &attribute.attribute_type.to_string(),
+            &attribute.doc,
+        )
     });
     let inner = description
         .blocks
@@ -109,28 +151,45 @@ pub(super) fn described<'d, 'b>(
     drafts: &'d mut DraftChecker,
 ) -> Option<(&'d Description, Option<&'b str>)> {
     let (resource, inner) = blocks.split_first()?;
-    let labelled = resource.labels.first().filter(|_| ["resource", "configuration"].contains(&resource.name));
+    let labelled =
+        resource.labels.first().filter(|_| ["resource", "configuration"].contains(&resource.name));
     let type_name = if resource.name == "query" { resource.name } else { labelled? };
     Some((drafts.describe(type_name)?, inner.first().map(|block| block.name)))
 }
 
 /// Returns the attribute of a resource type whose value is at a position.
-pub(super) fn attribute<'d>(blocks: &[BlockHeader<'_>], name: &str, drafts: &'d mut DraftChecker) -> Option<&'d Attribute> {
+pub(super) fn attribute<'d>(
+    blocks: &[BlockHeader<'_>],
+    name: &str,
+    drafts: &'d mut DraftChecker,
+) -> Option<&'d Attribute> {
     let (description, block) = described(blocks, drafts)?;
     runtime_model::description::find_attribute(description.attributes_of(block), name)
 }
 
 /// Returns the values of an attribute with a fixed list.
-fn values(blocks: &[BlockHeader<'_>], name: &str, drafts: &mut DraftChecker) -> Vec<CompletionItem> {
+fn values(
+    blocks: &[BlockHeader<'_>],
+    name: &str,
+    drafts: &mut DraftChecker,
+) -> Vec<CompletionItem> {
     let plain = |word: &str| item(word, CompletionItemKind::ENUM_MEMBER, "", "");
     match (blocks.last().map(|block| block.name), name) {
         (Some("variable"), "type") => return TYPES.into_iter().map(plain).collect(),
-        (Some("manifest" | "meta"), "removed") => return ["keep", "delete"].into_iter().map(plain).collect(),
+        (Some("manifest" | "meta"), "removed") => {
+            return ["keep", "delete"].into_iter().map(plain).collect();
+        }
         _ => {}
     }
-    let ensure = described(blocks, drafts).and_then(|(description, _)| description.ensure.clone()).filter(|_| name == "ensure");
+    let ensure = described(blocks, drafts)
+        .and_then(|(description, _)| description.ensure.clone())
+        .filter(|_| name == "ensure");
     if let Some(ensure) = ensure {
-        return ensure.values.iter().map(|(value, doc)| item(value, CompletionItemKind::ENUM_MEMBER, "", doc)).collect();
+        return ensure
+            .values
+            .iter()
+            .map(|(value, doc)| item(value, CompletionItemKind::ENUM_MEMBER, "", doc))
+            .collect();
     }
     match attribute(blocks, name, drafts).map(|attribute| &attribute.attribute_type) {
         Some(AttributeType::Boolean) => ["true", "false"].into_iter().map(plain).collect(),
@@ -140,13 +199,20 @@ fn values(blocks: &[BlockHeader<'_>], name: &str, drafts: &mut DraftChecker) -> 
 }
 
 /// Returns the names that can follow `path` and a dot.
-fn members(path: &[&str], names: &CompletionNames<'_>, drafts: &mut DraftChecker) -> Vec<CompletionItem> {
+fn members(
+    path: &[&str],
+    names: &CompletionNames<'_>,
+    drafts: &mut DraftChecker,
+) -> Vec<CompletionItem> {
     let plain = |name: &str| item(name, CompletionItemKind::VARIABLE, "", "");
     match path {
         ["each"] => ["key", "value"].into_iter().map(plain).collect(),
         ["facts", path @ ..] => {
             let facts = manifest_tests::sample_facts();
-            let members = path.iter().try_fold(&facts, |facts, name| facts.get(name)).and_then(Json::as_object);
+            let members = path
+                .iter()
+                .try_fold(&facts, |facts, name| facts.get(name))
+                .and_then(Json::as_object);
             members.into_iter().flat_map(|members| members.keys()).map(|name| plain(name)).collect()
         }
         ["role", role] => names.of_role(role, "output").iter().map(|name| plain(name)).collect(),
@@ -157,9 +223,13 @@ fn members(path: &[&str], names: &CompletionNames<'_>, drafts: &mut DraftChecker
         [type_name, _] => {
             let Some(description) = drafts.describe(type_name) else { return Vec::new() };
             let attributes = description.attributes.iter().filter(|attribute| attribute.exported);
-            let attributes =
-                attributes.map(|it| item(&it.name, CompletionItemKind::FIELD, &it.attribute_type.to_string(), &it.doc));
-            let outputs = description.outputs.iter().map(|it| item(&it.name, CompletionItemKind::FIELD, "output", &it.doc));
+            let attributes = attributes.map(|it| {
+                item(&it.name, CompletionItemKind::FIELD, &it.attribute_type.to_string(), &it.doc)
+            });
+            let outputs = description
+                .outputs
+                .iter()
+                .map(|it| item(&it.name, CompletionItemKind::FIELD, "output", &it.doc));
             attributes.chain(outputs).collect()
         }
         _ => Vec::new(),

@@ -39,32 +39,50 @@ impl<'t> Cursor<'t> {
     pub(super) fn at(before: &'t str) -> Self {
         let mut tokens = tokens(before);
         let is_at_end = |token: &Token<'_>| token.start + token.text.len() == before.len();
-        let last = tokens.pop_if(|token| is_at_end(token) && !matches!(token.kind, TokenKind::NewLine | TokenKind::Symbol));
+        let last = tokens.pop_if(|token| {
+            is_at_end(token) && !matches!(token.kind, TokenKind::NewLine | TokenKind::Symbol)
+        });
         let (blocks, line) = open_blocks(&tokens);
-        let attribute = line.first().filter(|_| line.iter().any(|token| token.text == "=")).map(|token| unquoted(token.text));
-        let own = |position, word| Self { blocks: blocks.clone(), position, word, path: path(&tokens) };
+        let attribute = line
+            .first()
+            .filter(|_| line.iter().any(|token| token.text == "="))
+            .map(|token| unquoted(token.text));
+        let own =
+            |position, word| Self { blocks: blocks.clone(), position, word, path: path(&tokens) };
         let position = match attribute {
             Some(attribute) => CursorPosition::Value(attribute),
             None if line.is_empty() => CursorPosition::Name,
             None => CursorPosition::Label(header(&line)),
         };
         match last {
-            Some(Token { kind: TokenKind::LineComment | TokenKind::BlockComment, .. }) => own(CursorPosition::Comment, ""),
-            Some(Token { kind: TokenKind::Text | TokenKind::Heredoc, text, .. }) => match (template(text), position) {
-                (Some(inner), _) => {
-                    let Self { word, path, .. } = Self::at(inner);
-                    Self { blocks, position: CursorPosition::Value(attribute.unwrap_or_default()), word, path }
+            Some(Token { kind: TokenKind::LineComment | TokenKind::BlockComment, .. }) => {
+                own(CursorPosition::Comment, "")
+            }
+            Some(Token { kind: TokenKind::Text | TokenKind::Heredoc, text, .. }) => {
+                match (template(text), position) {
+                    (Some(inner), _) => {
+                        let Self { word, path, .. } = Self::at(inner);
+                        Self {
+                            blocks,
+                            position: CursorPosition::Value(attribute.unwrap_or_default()),
+                            word,
+                            path,
+                        }
+                    }
+                    (None, CursorPosition::Value(attribute)) => {
+                        own(CursorPosition::Text(attribute), unquoted(text))
+                    }
+                    (None, position) => own(position, unquoted(text)),
                 }
-                (None, CursorPosition::Value(attribute)) => own(CursorPosition::Text(attribute), unquoted(text)),
-                (None, position) => own(position, unquoted(text)),
-            },
+            }
             Some(Token { text, .. }) => own(position, text),
             None => own(position, ""),
         }
     }
 }
 
-/// Returns the blocks that are open after `tokens`, and the tokens of the last line in the innermost one.
+/// Returns the blocks that are open after `tokens`, and the tokens of the last line in the
+/// innermost one.
 fn open_blocks<'t>(tokens: &[Token<'t>]) -> (Vec<BlockHeader<'t>>, Vec<Token<'t>>) {
     // The lines around each open bracket. `true` if it belongs to a block.
     let mut open: Vec<(Vec<Token<'t>>, bool)> = Vec::new();
@@ -85,9 +103,15 @@ fn open_blocks<'t>(tokens: &[Token<'t>]) -> (Vec<BlockHeader<'t>>, Vec<Token<'t>
             line.push(*token);
         }
     }
-    let blocks = open.iter().filter(|(_, is_block)| *is_block).map(|(line, _)| header(line)).collect();
+    let blocks =
+        open.iter().filter(|(_, is_block)| *is_block).map(|(line, _)| header(line)).collect();
     // In a value, the line is that of its attribute.
-    let outer = open.iter().rev().take_while(|(_, is_block)| !is_block).last().map(|(line, _)| line.clone());
+    let outer = open
+        .iter()
+        .rev()
+        .take_while(|(_, is_block)| !is_block)
+        .last()
+        .map(|(line, _)| line.clone());
     (blocks, outer.unwrap_or(line))
 }
 
@@ -109,9 +133,10 @@ fn path<'t>(tokens: &[Token<'t>]) -> Vec<&'t str> {
     {
         // Leave out an index, such as `["www"]`.
         let before = match before {
-            [.., end] if end.text == "]" => {
-                before.iter().rposition(|token| token.text == "[").map_or(before, |start| &before[..start])
-            }
+            [.., end] if end.text == "]" => before
+                .iter()
+                .rposition(|token| token.text == "[")
+                .map_or(before, |start| &before[..start]),
             before => before,
         };
         let [before @ .., name] = before else { break };
@@ -137,8 +162,10 @@ mod tests {
 
     fn at(text: &str) -> String {
         let Cursor { blocks, position, word, path } = Cursor::at(text);
-        let blocks: Vec<String> =
-            blocks.iter().map(|block| [&[block.name], block.labels.as_slice()].concat().join(" ")).collect();
+        let blocks: Vec<String> = blocks
+            .iter()
+            .map(|block| [&[block.name], block.labels.as_slice()].concat().join(" "))
+            .collect();
         format!("[{}] {position:?} {} `{word}`", blocks.join(", "), path.join("."))
     }
 

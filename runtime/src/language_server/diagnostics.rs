@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use lsp_server::Notification;
 use lsp_types::notification::{Notification as _, PublishDiagnostics};
-use lsp_types::{Diagnostic as LspDiagnostic, DiagnosticSeverity as LspSeverity, Position, PublishDiagnosticsParams, Range};
+use lsp_types::{
+    Diagnostic as LspDiagnostic, DiagnosticSeverity as LspSeverity, Position,
+    PublishDiagnosticsParams, Range,
+};
 use runtime_controller::{DraftChecker, manifest, manifest_tests};
 use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics};
 use runtime_language::parse;
@@ -15,15 +18,23 @@ use runtime_model::expression::SourceSpan;
 
 use super::documents::{Documents, manifest_of, uri_of};
 
-/// Checks a file. Returns the messages for the editor: one for each file with errors, and for each that no
-/// longer has any.
-pub(super) fn of(path: &Path, documents: &mut Documents, drafts: &DraftChecker) -> Vec<Notification> {
+/// Checks a file. Returns the messages for the editor: one for each file with errors, and for each
+/// that no longer has any.
+pub(super) fn of(
+    path: &Path,
+    documents: &mut Documents,
+    drafts: &DraftChecker,
+) -> Vec<Notification> {
     let manifest = manifest_of(path);
-    let directory = if manifest == path { path.parent().unwrap_or(path).to_owned() } else { manifest.clone() };
+    let directory =
+        if manifest == path { path.parent().unwrap_or(path).to_owned() } else { manifest.clone() };
     let mut by_file: BTreeMap<PathBuf, Vec<LspDiagnostic>> = BTreeMap::new();
     if documents.open().contains_key(path) {
         for error in check(path, &manifest, documents, drafts).list {
-            let file = error.span.as_ref().map_or_else(|| path.to_owned(), |span| directory.join(&*span.file));
+            let file = error
+                .span
+                .as_ref()
+                .map_or_else(|| path.to_owned(), |span| directory.join(&*span.file));
             let text = documents.text(&file).unwrap_or_default();
             by_file.entry(file).or_default().push(to_lsp(&error, &text));
         }
@@ -35,7 +46,8 @@ pub(super) fn of(path: &Path, documents: &mut Documents, drafts: &DraftChecker) 
         by_file.entry(file).or_default();
     }
     let message = |(file, diagnostics): (PathBuf, Vec<LspDiagnostic>)| {
-        let parameters = PublishDiagnosticsParams { uri: uri_of(&file)?, diagnostics, version: None };
+        let parameters =
+            PublishDiagnosticsParams { uri: uri_of(&file)?, diagnostics, version: None };
         Some(Notification::new(PublishDiagnostics::METHOD.to_owned(), parameters))
     };
     by_file.into_iter().filter_map(message).collect()
@@ -45,8 +57,16 @@ pub(super) fn of(path: &Path, documents: &mut Documents, drafts: &DraftChecker) 
 const OF_POLICY: [&str; 6] = ["module", "secret", "provider", "health", "builtins", "deny"];
 
 /// Returns the errors in a file. The kind of the file follows from its name and content.
-fn check(path: &Path, manifest: &Path, documents: &Documents, drafts: &DraftChecker) -> Diagnostics {
-    let (name, text) = (path.file_name().unwrap_or_default().to_string_lossy(), documents.text(path).unwrap_or_default());
+fn check(
+    path: &Path,
+    manifest: &Path,
+    documents: &Documents,
+    drafts: &DraftChecker,
+) -> Diagnostics {
+    let (name, text) = (
+        path.file_name().unwrap_or_default().to_string_lossy(),
+        documents.text(path).unwrap_or_default(),
+    );
     if name.ends_with(".test.hcl") {
         return manifest_tests::read(&name, text).err().unwrap_or_default();
     }
@@ -64,8 +84,10 @@ fn check(path: &Path, manifest: &Path, documents: &Documents, drafts: &DraftChec
     }
     let check = |manifest: &Path| {
         let checked = drafts.check(manifest, documents.open());
-        checked
-            .unwrap_or_else(|error| Diagnostics { list: vec![Diagnostic::general(error.to_string())], ..Diagnostics::default() })
+        checked.unwrap_or_else(|error| Diagnostics {
+            list: vec![Diagnostic::general(error.to_string())],
+            ..Diagnostics::default()
+        })
     };
     let errors = check(manifest);
     // The file may be a part of the manifest in its directory.
@@ -80,17 +102,26 @@ fn to_lsp(error: &Diagnostic, text: &str) -> LspDiagnostic {
         DiagnosticSeverity::Error => LspSeverity::ERROR,
         DiagnosticSeverity::Warning => LspSeverity::WARNING,
     };
-    let label = Some(&error.label).filter(|label| !label.is_empty()).map(|label| format!(": {label}"));
+    let label =
+        Some(&error.label).filter(|label| !label.is_empty()).map(|label| format!(": {label}"));
     let more = error.hint.iter().chain(&error.notes).map(|line| format!("\n{line}"));
     let message = error.summary.clone() + &label.unwrap_or_default() + &more.collect::<String>();
     let range = error.span.as_ref().map(|span| range(span, text)).unwrap_or_default();
-    LspDiagnostic { range, severity: Some(severity), source: Some("runtime".to_owned()), message, ..LspDiagnostic::default() }
+    LspDiagnostic {
+        range,
+        severity: Some(severity),
+        source: Some("runtime".to_owned()),
+        message,
+        ..LspDiagnostic::default()
+    }
 }
 
 /// Returns the range of a span, whose columns are characters.
 fn range(span: &SourceSpan, text: &str) -> Range {
     let line = text.lines().nth(span.line.saturating_sub(1) as usize).unwrap_or_default();
-    let units = |characters: u32| line.chars().take(characters as usize).map(char::len_utf16).sum::<usize>();
+    let units = |characters: u32| {
+        line.chars().take(characters as usize).map(char::len_utf16).sum::<usize>()
+    };
     let at = |characters| Position {
         line: span.line.saturating_sub(1),
         character: u32::try_from(units(characters)).unwrap_or_default(),

@@ -20,7 +20,8 @@ const MAIN: &str = "main.hcl";
 const MAX_LINES: usize = 12;
 
 /// Characters that an address contains as they are.
-const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const PLAIN: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 #[derive(Default)]
 pub(super) struct Documents {
@@ -50,7 +51,8 @@ impl Documents {
 
     /// Returns everything that a manifest declares, in all of its files.
     pub(super) fn outline(&self, path: &Path) -> Vec<DeclaredName> {
-        let items = |path: PathBuf| self.text(&path).map(|text| outline(&path, &text)).unwrap_or_default();
+        let items =
+            |path: PathBuf| self.text(&path).map(|text| outline(&path, &text)).unwrap_or_default();
         files_of(path).into_iter().flat_map(items).collect()
     }
 
@@ -69,24 +71,31 @@ impl Documents {
         let text = self.text(&item.path)?;
         let start = text.get(..item.start)?.rfind('\n').map_or(0, |newline| newline + 1);
         let indent = text[start..].len() - text[start..].trim_start().len();
-        let is_inside = |line: &&str| line.trim().is_empty() || line.len() - line.trim_start().len() > indent;
+        let is_inside =
+            |line: &&str| line.trim().is_empty() || line.len() - line.trim_start().len() > indent;
         let mut lines = text[start..].lines();
         let first = lines.next()?;
         let inner: Vec<&str> = lines.by_ref().take_while(is_inside).take(MAX_LINES).collect();
-        let end = if first.trim_end().ends_with('{') && inner.len() < MAX_LINES { "\n}" } else { "" };
-        let inner: String = inner.iter().filter(|_| !end.is_empty()).map(|line| format!("\n{line}")).collect();
+        let end =
+            if first.trim_end().ends_with('{') && inner.len() < MAX_LINES { "\n}" } else { "" };
+        let inner: String =
+            inner.iter().filter(|_| !end.is_empty()).map(|line| format!("\n{line}")).collect();
         Some(format!("{}{inner}{end}", first.trim_start()))
     }
 
     /// Returns the position of a declared name.
     pub(super) fn location(&self, item: &DeclaredName) -> Option<Location> {
         let text = self.text(&item.path)?;
-        let range = Range { start: position(&text, item.start), end: position(&text, item.start + item.length) };
+        let range = Range {
+            start: position(&text, item.start),
+            end: position(&text, item.start + item.length),
+        };
         Some(Location { uri: uri_of(&item.path)?, range })
     }
 }
 
-/// Returns the manifest that contains a file: its directory if it has a `main.hcl`, or else the file.
+/// Returns the manifest that contains a file: its directory if it has a `main.hcl`, or else the
+/// file.
 pub(super) fn manifest_of(path: &Path) -> PathBuf {
     match path.parent().filter(|directory| directory.join(MAIN).is_file()) {
         Some(directory) => directory.to_owned(),
@@ -99,7 +108,8 @@ fn files_of(path: &Path) -> Vec<PathBuf> {
     if manifest == path {
         return vec![manifest];
     }
-    let entries = std::fs::read_dir(manifest).into_iter().flatten().flatten().map(|entry| entry.path());
+    let entries =
+        std::fs::read_dir(manifest).into_iter().flatten().flatten().map(|entry| entry.path());
     let is_part = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "hcl");
     entries.filter(is_part).collect()
 }
@@ -139,7 +149,10 @@ pub(super) fn position(text: &str, offset: usize) -> Position {
     let before = &text[..text.floor_char_boundary(offset)];
     let start = before.rfind('\n').map_or(0, |newline| newline + 1);
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-    Position { line: number(before.matches('\n').count()), character: number(before[start..].encode_utf16().count()) }
+    Position {
+        line: number(before.matches('\n').count()),
+        character: number(before[start..].encode_utf16().count()),
+    }
 }
 
 /// Returns the range of a whole text.
@@ -154,7 +167,9 @@ mod tests {
     #[test]
     fn columns_count_utf16_units() {
         let text = "a\r\nx😀y\n";
-        for (line, character, expected) in [(0, 0, 0), (0, 9, 1), (1, 1, 4), (1, 3, 8), (1, 4, 9), (7, 0, text.len())] {
+        for (line, character, expected) in
+            [(0, 0, 0), (0, 9, 1), (1, 1, 4), (1, 3, 8), (1, 4, 9), (7, 0, text.len())]
+        {
             assert_eq!(offset(text, Position { line, character }), expected, "{line}:{character}");
         }
         assert_eq!(position(text, 8), Position { line: 1, character: 3 });

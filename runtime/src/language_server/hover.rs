@@ -7,23 +7,31 @@ use runtime_language::functions;
 use super::completion::{attribute, described};
 use super::cursor::{BlockHeader, Cursor, CursorPosition};
 
-/// Returns the documentation of the word at a position. `after` is the text after the word, and `declaration`
-/// that of the item which the word refers to.
-pub(super) fn hover(cursor: &Cursor<'_>, after: &str, declaration: Option<String>, drafts: &mut DraftChecker) -> Option<Hover> {
+/// Returns the documentation of the word at a position. `after` is the text after the word, and
+/// `declaration` that of the item which the word refers to.
+pub(super) fn hover(
+    cursor: &Cursor<'_>,
+    after: &str,
+    declaration: Option<String>,
+    drafts: &mut DraftChecker,
+) -> Option<Hover> {
     let word = cursor.word;
     let text = match &cursor.position {
-        _ if declaration.is_some() && cursor.path.len() < 2 => format!("```hcl\n{}\n```", declaration?),
+        _ if declaration.is_some() && cursor.path.len() < 2 => {
+            format!("```hcl\n{}\n```", declaration?)
+        }
         CursorPosition::Name => match attribute(&cursor.blocks, word, drafts) {
-            Some(attribute) => format!("`{}`: {}\n\n{}", attribute.name, attribute.attribute_type, attribute.doc),
+            Some(attribute) => {
+                format!("`{}`: {}\n\n{}", attribute.name, attribute.attribute_type, attribute.doc)
+            }
             None => described(&cursor.blocks, drafts)?.0.block(word)?.doc.clone(),
         },
         CursorPosition::Label(BlockHeader { name: "resource", labels }) if labels.is_empty() => {
             drafts.describe(word)?.summary.clone()
         }
         CursorPosition::Value(_) => match cursor.path.as_slice() {
-            [] if after.trim_start().starts_with('(') => {
-                functions::find(word).map(|function| format!("`{}`\n\n{}", function.signature(), function.doc))?
-            }
+            [] if after.trim_start().starts_with('(') => functions::find(word)
+                .map(|function| format!("`{}`\n\n{}", function.signature(), function.doc))?,
             [type_name, _] => {
                 let description = drafts.describe(type_name)?;
                 let attribute = description.attribute(word).map(|attribute| &attribute.doc);

@@ -32,7 +32,8 @@ impl DeclaredName {
 
 /// Returns everything that a text declares.
 pub(super) fn outline(path: &Path, text: &str) -> Vec<DeclaredName> {
-    let (mut items, mut depth, mut line, mut block) = (Vec::new(), 0_usize, Vec::<Token<'_>>::new(), "");
+    let (mut items, mut depth, mut line, mut block) =
+        (Vec::new(), 0_usize, Vec::<Token<'_>>::new(), "");
     let item = |kind: &str, name: &Token<'_>| DeclaredName {
         reference: [kind.to_owned(), unquoted(name.text).to_owned()],
         path: path.to_owned(),
@@ -45,7 +46,9 @@ pub(super) fn outline(path: &Path, text: &str) -> Vec<DeclaredName> {
             (0, [kind, labels @ ..], "{") => {
                 block = kind.text;
                 match (block, labels) {
-                    ("resource", [type_name, name]) => items.push(item(unquoted(type_name.text), name)),
+                    ("resource", [type_name, name]) => {
+                        items.push(item(unquoted(type_name.text), name))
+                    }
                     ("variable", [name]) => items.push(item("var", name)),
                     ("role" | "output" | "query", [name]) => items.push(item(block, name)),
                     _ => {}

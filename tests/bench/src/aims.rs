@@ -26,16 +26,36 @@ enum Metric {
 const AIMS: [Aim; 9] = [
     aim("10,000 files, nothing to do", ("files-10k", "plan", "stat"), Metric::Ratio, 1.0),
     aim("the same, all files read", ("files-10k", "plan --full", "stat"), Metric::Ratio, 2.0),
-    aim("`apply site.hcl` of 10,000 files, nothing to do", ("files-10k", "apply site.hcl", "stat"), Metric::Ratio, 3.0),
+    aim(
+        "`apply site.hcl` of 10,000 files, nothing to do",
+        ("files-10k", "apply site.hcl", "stat"),
+        Metric::Ratio,
+        3.0,
+    ),
     aim(
         "the same, with a secret and a cron job",
         ("files-10k", "apply site.hcl, with a secret and a cron job", "stat"),
         Metric::Ratio,
         3.0,
     ),
-    aim("1,000 mixed resources, nothing to do", ("mixed", "plan", "native queries, once for each type"), Metric::Ratio, 1.5),
-    aim("first apply of 10,000 files", ("files-10k", "apply, all new", "write"), Metric::Ratio, 1.2),
-    aim("the same, processor time", ("files-10k", "apply, all new", "write"), Metric::ProcessorRatio, 3.0),
+    aim(
+        "1,000 mixed resources, nothing to do",
+        ("mixed", "plan", "native queries, once for each type"),
+        Metric::Ratio,
+        1.5,
+    ),
+    aim(
+        "first apply of 10,000 files",
+        ("files-10k", "apply, all new", "write"),
+        Metric::Ratio,
+        1.2,
+    ),
+    aim(
+        "the same, processor time",
+        ("files-10k", "apply, all new", "write"),
+        Metric::ProcessorRatio,
+        3.0,
+    ),
     aim("compile 10,000 files", ("files-10k", "compile", "read"), Metric::Seconds, 1.5),
     aim("the same, memory", ("files-10k", "compile", "read"), Metric::PeakMib, 100.0),
 ];
@@ -68,11 +88,13 @@ impl Metric {
     }
 }
 
-/// Returns the aims of the measured benches: what is measured, the limit, the result, and if it is reached.
+/// Returns the aims of the measured benches: what is measured, the limit, the result, and if it is
+/// reached.
 pub(crate) fn results(figures: &[Figure]) -> Vec<[String; 4]> {
     let result = |aim: &Aim| {
         let matches_aim = |figure: &&Figure| {
-            (figure.bench, figure.run.as_str()) == (aim.bench, aim.run) && figure.native.starts_with(aim.native)
+            (figure.bench, figure.run.as_str()) == (aim.bench, aim.run)
+                && figure.native.starts_with(aim.native)
         };
         let value = aim.metric.of(figures.iter().find(matches_aim)?);
         let is_reached = if value <= aim.limit { "yes" } else { "no" };
@@ -100,7 +122,10 @@ mod tests {
             native: native.into(),
             pairs: vec![(cost(wall), cost(10))],
         };
-        let figures = [figure("plan", "stat, read, hash each", 15), figure("plan --full", "stat, read, hash each", 15)];
+        let figures = [
+            figure("plan", "stat, read, hash each", 15),
+            figure("plan --full", "stat, read, hash each", 15),
+        ];
         let rows: Vec<String> = results(&figures).iter().map(|row| row.join(" | ")).collect();
         assert_eq!(
             rows,

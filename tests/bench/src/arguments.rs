@@ -23,7 +23,8 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     pub(crate) fn parse(words: &[&str]) -> Result<Self, String> {
-        let (mut runtime, mut scratch, mut rounds, mut busy, mut benches) = (None, None, ROUNDS, false, Vec::new());
+        let (mut runtime, mut scratch, mut rounds, mut busy, mut benches) =
+            (None, None, ROUNDS, false, Vec::new());
         let mut words = words.iter().copied();
         while let Some(word) = words.next() {
             let mut value = || words.next().ok_or_else(|| format!("`{word}` needs a value"));
@@ -31,24 +32,38 @@ impl Arguments {
                 "--runtime" => runtime = Some(PathBuf::from(value()?)),
                 "--scratch" => scratch = Some(PathBuf::from(value()?)),
                 "--rounds" => {
-                    rounds =
-                        value()?.parse::<usize>().ok().filter(|rounds| *rounds > 0).ok_or("`--rounds` is a number above 0")?
+                    rounds = value()?
+                        .parse::<usize>()
+                        .ok()
+                        .filter(|rounds| *rounds > 0)
+                        .ok_or("`--rounds` is a number above 0")?
                 }
                 "--busy" => busy = true,
-                name => benches.push(Bench::from_name(name).ok_or_else(|| format!("there is no bench `{name}`"))?),
+                name => benches.push(
+                    Bench::from_name(name).ok_or_else(|| format!("there is no bench `{name}`"))?,
+                ),
             }
         }
         if benches.is_empty() {
             benches = Bench::ALL.to_vec();
         }
         let runtime = runtime.ok_or("`--runtime` is missing")?;
-        Ok(Self { runtime, scratch: scratch.ok_or("`--scratch` is missing")?, rounds, busy, benches })
+        Ok(Self {
+            runtime,
+            scratch: scratch.ok_or("`--scratch` is missing")?,
+            rounds,
+            busy,
+            benches,
+        })
     }
 }
 
 /// Returns the help text.
 pub(crate) fn usage() -> String {
-    let benches: String = Bench::ALL.iter().map(|bench| format!("\n  {:<9} {}", bench.name(), bench.description())).collect();
+    let benches: String = Bench::ALL
+        .iter()
+        .map(|bench| format!("\n  {:<9} {}", bench.name(), bench.description()))
+        .collect();
     format!(
         "Usage: bench --runtime PROGRAM --scratch DIR [--rounds N] [--busy] [NAME…]\n\n\
          `cargo xtask bench` passes the first two. Prints the results as Markdown.\n\n\
@@ -63,7 +78,9 @@ mod tests {
 
     #[test]
     fn arguments_select_known_benches() {
-        let parse = |more: &[&str]| Arguments::parse(&[&["--runtime", "/r", "--scratch", "/s"], more].concat());
+        let parse = |more: &[&str]| {
+            Arguments::parse(&[&["--runtime", "/r", "--scratch", "/s"], more].concat())
+        };
         let all = parse(&[]).unwrap();
         assert_eq!((all.benches.len(), all.rounds, all.busy), (Bench::ALL.len(), ROUNDS, false));
         let one = parse(&["mixed", "--rounds", "3", "--busy"]).unwrap();

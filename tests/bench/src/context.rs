@@ -15,7 +15,13 @@ pub(crate) struct BenchContext {
 
 impl BenchContext {
     pub(crate) fn new(arguments: &Arguments) -> Result<Self, Failure> {
-        let absolute = |path: &Path| std::path::absolute(path).map_err(|error| format!("{}: {error}", path.display()));
-        Ok(Self { runtime: absolute(&arguments.runtime)?, scratch: absolute(&arguments.scratch)?, rounds: arguments.rounds })
+        let absolute = |path: &Path| {
+            std::path::absolute(path).map_err(|error| format!("{}: {error}", path.display()))
+        };
+        Ok(Self {
+            runtime: absolute(&arguments.runtime)?,
+            scratch: absolute(&arguments.scratch)?,
+            rounds: arguments.rounds,
+        })
     }
 }

@@ -24,7 +24,12 @@ pub(crate) struct Spread {
 
 impl Figure {
     /// Compares each of the first `runs` tasks with each of the remaining ones.
-    pub(crate) fn all(bench: &'static str, tasks: &[TimedTask], runs: usize, rounds: &Rounds) -> Vec<Self> {
+    pub(crate) fn all(
+        bench: &'static str,
+        tasks: &[TimedTask],
+        runs: usize,
+        rounds: &Rounds,
+    ) -> Vec<Self> {
         let (subjects, natives) = tasks.split_at(runs);
         let pair = |run: usize, native: usize| Self {
             bench,
@@ -49,12 +54,16 @@ impl Figure {
     }
 
     fn of_pairs(&self, pick: fn(&Cost) -> u64) -> Spread {
-        Spread::of(self.pairs.iter().map(|(run, native)| pick(run) as f64 / pick(native).max(1) as f64))
+        Spread::of(
+            self.pairs.iter().map(|(run, native)| pick(run) as f64 / pick(native).max(1) as f64),
+        )
     }
 
     /// Returns the milliseconds of the run and of the native task.
     pub(crate) fn milliseconds(&self) -> (Spread, Spread) {
-        let of = |pick: fn(&(Cost, Cost)) -> Cost| Spread::of(self.pairs.iter().map(|pair| pick(pair).wall_ns as f64 / 1e6));
+        let of = |pick: fn(&(Cost, Cost)) -> Cost| {
+            Spread::of(self.pairs.iter().map(|pair| pick(pair).wall_ns as f64 / 1e6))
+        };
         (of(|pair| pair.0), of(|pair| pair.1))
     }
 
@@ -70,7 +79,11 @@ impl Spread {
         values.sort_by(f64::total_cmp);
         let at = |place: usize| values.get(place).copied().unwrap_or(f64::NAN);
         let (count, middle) = (values.len(), values.len() / 2);
-        let median = if count % 2 == 1 { at(middle) } else { f64::midpoint(at(middle.saturating_sub(1)), at(middle)) };
+        let median = if count % 2 == 1 {
+            at(middle)
+        } else {
+            f64::midpoint(at(middle.saturating_sub(1)), at(middle))
+        };
         Self { min: at(0), median, max: at(count.saturating_sub(1)) }
     }
 }
@@ -82,13 +95,17 @@ mod tests {
 
     #[test]
     fn ratios_are_computed_per_round() {
-        let tasks: Vec<TimedTask> =
-            ["plan", "apply", "once", "each"].map(|name| TimedTask::new(name, Task::All(Vec::new()))).to_vec();
+        let tasks: Vec<TimedTask> = ["plan", "apply", "once", "each"]
+            .map(|name| TimedTask::new(name, Task::All(Vec::new())))
+            .to_vec();
         let cost = |wall_ns: u64| Cost { wall_ns, cpu_ns: 2 * wall_ns, peak_kib: 1024 * wall_ns };
-        let rounds: Rounds =
-            [[10, 20, 5, 1], [40, 20, 10, 1], [30, 20, 10, 1]].iter().map(|round| round.map(cost).to_vec()).collect();
+        let rounds: Rounds = [[10, 20, 5, 1], [40, 20, 10, 1], [30, 20, 10, 1]]
+            .iter()
+            .map(|round| round.map(cost).to_vec())
+            .collect();
         let figures = Figure::all("x", &tasks, 2, &rounds);
-        let names: Vec<String> = figures.iter().map(|figure| format!("{}/{}", figure.run, figure.native)).collect();
+        let names: Vec<String> =
+            figures.iter().map(|figure| format!("{}/{}", figure.run, figure.native)).collect();
         assert_eq!(names, ["plan/once", "plan/each", "apply/once", "apply/each"]);
         assert_eq!(figures[0].ratio(), Spread { min: 2.0, median: 3.0, max: 4.0 });
         assert_eq!(figures[0].cpu_ratio(), figures[0].ratio());
@@ -98,6 +115,9 @@ mod tests {
 
     #[test]
     fn median_of_even_count_is_averaged() {
-        assert_eq!(Spread::of([4.0, 1.0, 2.0, 3.0].into_iter()), Spread { min: 1.0, median: 2.5, max: 4.0 });
+        assert_eq!(
+            Spread::of([4.0, 1.0, 2.0, 3.0].into_iter()),
+            Spread { min: 1.0, median: 2.5, max: 4.0 }
+        );
     }
 }

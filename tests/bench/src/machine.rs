@@ -27,10 +27,16 @@ impl BenchMachine {
     /// Creates the machine. Its own tools install the packages and start the services.
     pub(crate) fn create(runtime: &Path) -> Result<Self, Failure> {
         eprintln!("bench: making a machine with {COUNT} packages and {COUNT} services");
-        let executable = std::env::current_exe().map_err(|error| format!("our own program cannot be found: {error}"))?;
-        let machine = Setup::new(System::Debian).with_program(runtime).with_program(executable).boot();
-        let program = runtime.file_name().map(|name| name.to_string_lossy().into_owned()).ok_or("the program has no name")?;
-        let packages: Vec<(String, &str)> = packages(COUNT).into_iter().map(|name| (name, "1.0")).collect();
+        let executable = std::env::current_exe()
+            .map_err(|error| format!("our own program cannot be found: {error}"))?;
+        let machine =
+            Setup::new(System::Debian).with_program(runtime).with_program(executable).boot();
+        let program = runtime
+            .file_name()
+            .map(|name| name.to_string_lossy().into_owned())
+            .ok_or("the program has no name")?;
+        let packages: Vec<(String, &str)> =
+            packages(COUNT).into_iter().map(|name| (name, "1.0")).collect();
         repositories::stock(&machine, Manager::Apt, &packages);
         machine.shell("dpkg --force-unsafe-io -i /srv/repository/apt/*.deb > /dev/null");
         for service in services(COUNT) {
@@ -49,13 +55,20 @@ impl BenchMachine {
     /// Compiles and applies a manifest once. Returns the commands that plan and apply it from then
     /// on.
     pub(crate) fn converge(&self, name: &str, manifest: &str) -> ConvergedCommands {
-        let (source, bundle, state) =
-            (format!("{DIRECTORY}/{name}.hcl"), format!("{DIRECTORY}/{name}.wasm.tar"), format!("{DIRECTORY}/{name}.state"));
+        let (source, bundle, state) = (
+            format!("{DIRECTORY}/{name}.hcl"),
+            format!("{DIRECTORY}/{name}.wasm.tar"),
+            format!("{DIRECTORY}/{name}.state"),
+        );
         self.machine.write(&source, manifest);
         let _ = self.machine.run(&[&self.program, "compile", &source, "-o", &bundle]).success();
-        let _ = self.machine.run(&[&self.program, "apply", &bundle, "--state-dir", &state]).success();
-        let command =
-            |name: &str| [&self.program, name, &bundle, "--state-dir", &state, "--detailed-exitcode"].map(str::to_owned).to_vec();
+        let _ =
+            self.machine.run(&[&self.program, "apply", &bundle, "--state-dir", &state]).success();
+        let command = |name: &str| {
+            [&self.program, name, &bundle, "--state-dir", &state, "--detailed-exitcode"]
+                .map(str::to_owned)
+                .to_vec()
+        };
         ConvergedCommands { plan: command("plan"), apply: command("apply") }
     }
 
@@ -66,27 +79,38 @@ impl BenchMachine {
 
     /// Counts the package manager programs that a command runs, from its `-vv` log.
     pub(crate) fn count_package_programs(&self, command: &[String]) -> String {
-        let verbose_command: Vec<&str> = command.iter().map(String::as_str).chain(["-vv"]).collect();
+        let verbose_command: Vec<&str> =
+            command.iter().map(String::as_str).chain(["-vv"]).collect();
         let finished = self.machine.run(&verbose_command).success();
         let mut counts = std::collections::BTreeMap::<&str, usize>::new();
-        for line in finished.stderr.lines().filter(|line| line.contains("a package manager's program ended")) {
+        for line in finished
+            .stderr
+            .lines()
+            .filter(|line| line.contains("a package manager's program ended"))
+        {
             let program = line.split("program=\"").nth(1).and_then(|rest| rest.split('"').next());
             *counts.entry(program.unwrap_or("unknown")).or_default() += 1;
         }
-        let counts: Vec<String> = counts.into_iter().map(|(program, count)| format!("{program} × {count}")).collect();
+        let counts: Vec<String> =
+            counts.into_iter().map(|(program, count)| format!("{program} × {count}")).collect();
         if counts.is_empty() { "none".to_owned() } else { counts.join(", ") }
     }
 
     /// Measures a job inside the machine.
     pub(crate) fn measure(&self, job: &Job) -> Result<Rounds, Failure> {
         let job = serde_json::to_vec(job).map_err(|error| error.to_string())?;
-        let executable = std::env::current_exe().map_err(|error| format!("our own program cannot be found: {error}"))?;
-        let name = executable.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let executable = std::env::current_exe()
+            .map_err(|error| format!("our own program cannot be found: {error}"))?;
+        let name = executable
+            .file_name()
+            .map(|name| name.to_string_lossy().into_owned())
+            .unwrap_or_default();
         let finished = self.machine.run_with_input(&[&name, "measure"], &job);
         if finished.code != Some(0) {
             return Err(finished.stderr.trim().to_owned());
         }
-        serde_json::from_str(&finished.stdout).map_err(|error| format!("the machine gave no times: {error}"))
+        serde_json::from_str(&finished.stdout)
+            .map_err(|error| format!("the machine gave no times: {error}"))
     }
 }
 

@@ -61,7 +61,8 @@ fn run(arguments: &Arguments) -> Result<(), Failure> {
     if !arguments.busy {
         conditions::require_idle()?;
     }
-    let mut results = BenchResults { figures: Vec::new(), notes: vec![conditions::describe(&context)?] };
+    let mut results =
+        BenchResults { figures: Vec::new(), notes: vec![conditions::describe(&context)?] };
     let outcome = arguments.benches.iter().try_for_each(|bench| {
         eprintln!("bench: {}: {}", bench.name(), bench.description());
         results.extend(bench.run(&context)?);

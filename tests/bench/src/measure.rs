@@ -1,8 +1,8 @@
 //! Measures tasks in rounds. Each round runs every task once, so a disturbance affects all tasks
 //! alike.
 //!
-//! A copy of this program measures a job where its tasks run: on this computer, or inside a machine.
-//! The time to enter the machine is not included.
+//! A copy of this program measures a job where its tasks run: on this computer, or inside a
+//! machine. The time to enter the machine is not included.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -40,9 +40,14 @@ impl TimedTask {
         self.setup.iter().try_for_each(|task| task.perform().map(drop))?;
         let start = (Instant::now(), ProcessTime::now());
         let usage = self.task.perform()?;
-        let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
+        let nanoseconds =
+            |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         let (wall, own) = (start.0.elapsed(), start.1.elapsed());
-        Ok(Cost { wall_ns: nanoseconds(wall), cpu_ns: nanoseconds(own + usage.cpu), peak_kib: usage.peak_kib })
+        Ok(Cost {
+            wall_ns: nanoseconds(wall),
+            cpu_ns: nanoseconds(own + usage.cpu),
+            peak_kib: usage.peak_kib,
+        })
     }
 }
 
@@ -74,12 +79,13 @@ impl Job {
         (0..self.rounds).map(|round| self.round(round)).collect()
     }
 
-    /// Runs all rounds in a new process. Linux reports at least the peak memory of a parent as that of its
-    /// child, and earlier benches have raised the peak of this process.
+    /// Runs all rounds in a new process. Linux reports at least the peak memory of a parent as that
+    /// of its child, and earlier benches have raised the peak of this process.
     pub(crate) fn measure_in_new_process(&self) -> Result<Rounds, Failure> {
         let measure = || -> std::io::Result<Rounds> {
             let mut command = Command::new(std::env::current_exe()?);
-            let mut child = command.arg("measure").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+            let mut child =
+                command.arg("measure").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
             child.stdin.take().expect("it is piped").write_all(&serde_json::to_vec(self)?)?;
             let output = child.wait_with_output()?;
             if !output.status.success() {
@@ -95,7 +101,9 @@ impl Job {
         let mut costs = vec![Cost::default(); count];
         for turn in 0..count {
             let index = (turn + number) % count;
-            costs[index] = self.tasks[index].cost().map_err(|failure| format!("{}: {failure}", self.tasks[index].name))?;
+            costs[index] = self.tasks[index]
+                .cost()
+                .map_err(|failure| format!("{}: {failure}", self.tasks[index].name))?;
         }
         Ok(costs)
     }
@@ -104,7 +112,8 @@ impl Job {
 /// Reads a job from standard input, and writes the measured costs to standard output. Both are
 /// JSON.
 pub(crate) fn from_standard_input() -> Result<(), Failure> {
-    let job: Job = serde_json::from_reader(std::io::stdin().lock()).map_err(|error| format!("no job: {error}"))?;
+    let job: Job = serde_json::from_reader(std::io::stdin().lock())
+        .map_err(|error| format!("no job: {error}"))?;
     let rounds = serde_json::to_vec(&job.measure()?).map_err(|error| error.to_string())?;
     std::io::stdout().lock().write_all(&rounds).map_err(|error| error.to_string())
 }
@@ -117,17 +126,27 @@ mod tests {
     fn every_round_measures_every_task() {
         let job = Job {
             rounds: 3,
-            tasks: vec![TimedTask::new("fast", Task::run(["true"])), TimedTask::new("slow", Task::run(["sleep", "0.05"]))],
+            tasks: vec![
+                TimedTask::new("fast", Task::run(["true"])),
+                TimedTask::new("slow", Task::run(["sleep", "0.05"])),
+            ],
         };
         let rounds = job.measure().unwrap();
         assert_eq!(rounds.len(), 3);
-        assert!(rounds.iter().flatten().all(|cost| cost.cpu_ns > 0 && cost.peak_kib > 100), "{rounds:?}");
-        assert!(rounds.iter().all(|round| round.len() == 2 && round[1].wall_ns >= 50_000_000), "{rounds:?}");
+        assert!(
+            rounds.iter().flatten().all(|cost| cost.cpu_ns > 0 && cost.peak_kib > 100),
+            "{rounds:?}"
+        );
+        assert!(
+            rounds.iter().all(|round| round.len() == 2 && round[1].wall_ns >= 50_000_000),
+            "{rounds:?}"
+        );
     }
 
     #[test]
     fn setup_tasks_are_untimed() {
-        let slow = TimedTask::new("one", Task::All(Vec::new())).with_setup(Task::run(["sleep", "0.05"]));
+        let slow =
+            TimedTask::new("one", Task::All(Vec::new())).with_setup(Task::run(["sleep", "0.05"]));
         assert!(Job { rounds: 1, tasks: vec![slow] }.measure().unwrap()[0][0].wall_ns < 50_000_000);
         let broken = Job { rounds: 1, tasks: vec![TimedTask::new("two", Task::run(["false"]))] };
         assert!(broken.measure().unwrap_err().starts_with("two: `false` ended"));

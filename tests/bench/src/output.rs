@@ -5,7 +5,8 @@ use crate::figure::Figure;
 
 const AIM_COLUMNS: [&str; 4] = ["aim", "at most", "measured", "reached"];
 
-const FIGURE_COLUMNS: [&str; 8] = ["bench", "run", "ms", "native task", "ms", "ratio", "CPU", "peak, MiB"];
+const FIGURE_COLUMNS: [&str; 8] =
+    ["bench", "run", "ms", "native task", "ms", "ratio", "CPU", "peak, MiB"];
 
 #[derive(Debug, Default)]
 pub(crate) struct BenchResults {
@@ -30,7 +31,8 @@ impl BenchResults {
 }
 
 fn figure_row(figure: &Figure) -> [String; 8] {
-    let milliseconds = |value: f64| if value < 100.0 { format!("{value:.1}") } else { format!("{value:.0}") };
+    let milliseconds =
+        |value: f64| if value < 100.0 { format!("{value:.1}") } else { format!("{value:.0}") };
     let ((run, native), ratio) = (figure.milliseconds(), figure.ratio());
     [
         format!("`{}`", figure.bench),
@@ -44,8 +46,12 @@ fn figure_row(figure: &Figure) -> [String; 8] {
     ]
 }
 
-fn table<const N: usize>(columns: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
-    let rows: String = rows.into_iter().map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
+fn table<const N: usize>(
+    columns: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
+    let rows: String =
+        rows.into_iter().map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
     format!("| {} |\n|{}\n{rows}", columns.join(" | "), "---|".repeat(N))
 }
 
@@ -58,7 +64,8 @@ mod tests {
     fn markdown_has_notes_aims_and_figures() {
         let cost = |wall_ns| Cost { wall_ns, cpu_ns: wall_ns, peak_kib: 2048 };
         let pairs = vec![(cost(190_000_000), cost(95_000_000))];
-        let figure = Figure { bench: "files-10k", run: "plan".into(), native: "stat".into(), pairs };
+        let figure =
+            Figure { bench: "files-10k", run: "plan".into(), native: "stat".into(), pairs };
         let expected = "\
 - a note
 
@@ -70,6 +77,9 @@ mod tests {
 |---|---|---|---|---|---|---|---|
 | `files-10k` | plan | 190 | stat | 95.0 | 2.00 (2.00–2.00) | 2.00 | 2 |
 ";
-        assert_eq!(BenchResults { figures: vec![figure], notes: vec!["a note".into()] }.to_markdown(), expected);
+        assert_eq!(
+            BenchResults { figures: vec![figure], notes: vec!["a note".into()] }.to_markdown(),
+            expected
+        );
     }
 }

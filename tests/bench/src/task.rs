@@ -46,7 +46,10 @@ impl Task {
 
     /// Returns a task that runs a program once for each name.
     pub(crate) fn run_each(command: &[&str], names: &[String]) -> Self {
-        Self::RunEach { command: command.iter().copied().map(str::to_owned).collect(), names: names.to_vec() }
+        Self::RunEach {
+            command: command.iter().copied().map(str::to_owned).collect(),
+            names: names.to_vec(),
+        }
     }
 
     /// Performs the task. Returns the resource usage of its programs.
@@ -54,12 +57,18 @@ impl Task {
         let done = |done: Result<(), Failure>| done.map(|()| ResourceUsage::default());
         match self {
             Task::Run { command, exit_code } => run(command, None, *exit_code),
-            Task::RunEach { command, names } => names.iter().map(|name| run(command, Some(name), 0)).sum(),
-            Task::Read { paths } => done(paths.iter().try_for_each(|path| read(path).map_err(error_at(path)))),
-            Task::Pack { paths, into } => done(pack(paths, into).map_err(error_at(into))),
-            Task::Write { files } => {
-                done(files.iter().try_for_each(|(path, content)| write(path, content).map_err(error_at(path))))
+            Task::RunEach { command, names } => {
+                names.iter().map(|name| run(command, Some(name), 0)).sum()
             }
+            Task::Read { paths } => {
+                done(paths.iter().try_for_each(|path| read(path).map_err(error_at(path))))
+            }
+            Task::Pack { paths, into } => done(pack(paths, into).map_err(error_at(into))),
+            Task::Write { files } => done(
+                files
+                    .iter()
+                    .try_for_each(|(path, content)| write(path, content).map_err(error_at(path))),
+            ),
             Task::Empty { directory } => done(empty(directory).map_err(error_at(directory))),
             Task::All(tasks) => tasks.iter().map(Task::perform).sum(),
         }
@@ -77,7 +86,10 @@ pub(crate) struct ResourceUsage {
 
 impl Sum for ResourceUsage {
     fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
-        all.fold(Self::default(), |sum, one| Self { cpu: sum.cpu + one.cpu, peak_kib: sum.peak_kib.max(one.peak_kib) })
+        all.fold(Self::default(), |sum, one| Self {
+            cpu: sum.cpu + one.cpu,
+            peak_kib: sum.peak_kib.max(one.peak_kib),
+        })
     }
 }
 
@@ -85,7 +97,11 @@ fn error_at(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
     move |error| format!("{}: {error}", path.display())
 }
 
-fn run(command: &[String], last_argument: Option<&String>, exit_code: i32) -> Result<ResourceUsage, Failure> {
+fn run(
+    command: &[String],
+    last_argument: Option<&String>,
+    exit_code: i32,
+) -> Result<ResourceUsage, Failure> {
     let (program, arguments) = command.split_first().ok_or("a command without a program")?;
     let (output, exit) = run_to_end(Command::new(program).args(arguments).args(last_argument))
         .map_err(|error| format!("`{program}` cannot be run: {error}"))?;
@@ -96,13 +112,19 @@ fn run(command: &[String], last_argument: Option<&String>, exit_code: i32) -> Re
     let last_lines: Vec<&str> = output.lines().rev().take(40).collect();
     let output = last_lines.into_iter().rev().collect::<Vec<_>>().join("\n");
     let first_words: Vec<&str> = command.iter().take(6).map(String::as_str).collect();
-    Err(format!("`{}` ended with {}, not {exit_code}:\n{}", first_words.join(" "), exit.status, output.trim()))
+    Err(format!(
+        "`{}` ended with {}, not {exit_code}:\n{}",
+        first_words.join(" "),
+        exit.status,
+        output.trim()
+    ))
 }
 
 /// Runs a program. Returns its output and its resource usage.
 fn run_to_end(command: &mut Command) -> std::io::Result<(String, ResUse)> {
     let (mut reader, writer) = std::io::pipe()?;
-    let program = command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer).spawn()?;
+    let program =
+        command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer).spawn()?;
     // Closes the write ends in `command`, which would keep the pipe open.
     command.stdout(Stdio::null()).stderr(Stdio::null());
     let mut output = Vec::new();
@@ -147,7 +169,10 @@ fn write(path: &Path, content: &str) -> std::io::Result<()> {
 }
 
 /// Writes a file under a temporary name, syncs it and renames it.
-fn write_atomically(path: &Path, content: impl FnOnce(&mut BufWriter<File>) -> std::io::Result<()>) -> std::io::Result<()> {
+fn write_atomically(
+    path: &Path,
+    content: impl FnOnce(&mut BufWriter<File>) -> std::io::Result<()>,
+) -> std::io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     let mut file = BufWriter::with_capacity(64 << 10, File::create(&name)?);
@@ -173,7 +198,8 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         let directory = scratch.path().join("files");
         Task::Empty { directory: directory.clone() }.perform().unwrap();
-        let files = vec![(directory.join("a"), "one".to_owned()), (directory.join("b"), "two".to_owned())];
+        let files =
+            vec![(directory.join("a"), "one".to_owned()), (directory.join("b"), "two".to_owned())];
         let paths: Vec<PathBuf> = files.iter().map(|(path, _)| path.clone()).collect();
         let into = directory.join("packed");
         let all = Task::All(vec![
@@ -194,11 +220,21 @@ mod tests {
 
     #[test]
     fn run_checks_exit_code() {
-        let code = |exit_code| Task::Run { command: ["sh", "-c", "echo text; exit 2"].map(str::to_owned).to_vec(), exit_code };
-        assert!(code(2).perform().is_ok_and(|usage| usage.peak_kib > 100), "peak memory must be reported");
+        let code = |exit_code| Task::Run {
+            command: ["sh", "-c", "echo text; exit 2"].map(str::to_owned).to_vec(),
+            exit_code,
+        };
+        assert!(
+            code(2).perform().is_ok_and(|usage| usage.peak_kib > 100),
+            "peak memory must be reported"
+        );
         assert!(code(0).perform().unwrap_err().ends_with("not 0:\ntext"));
         let each = |names: &[&str]| {
-            Task::run_each(&["test", "-n"], &names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()).perform()
+            Task::run_each(
+                &["test", "-n"],
+                &names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>(),
+            )
+            .perform()
         };
         assert!(each(&["a", "b"]).is_ok());
         assert!(each(&["a", ""]).is_err());

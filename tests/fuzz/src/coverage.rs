@@ -42,7 +42,9 @@ impl Coverage {
     /// Evaluates the counters after an input. Returns true if the input reached something new.
     pub(crate) fn take(&mut self) -> bool {
         let mut is_new = false;
-        for (chunk, known_buckets) in counters().chunks(CHUNK).zip(self.known_buckets.chunks_mut(CHUNK)) {
+        for (chunk, known_buckets) in
+            counters().chunks(CHUNK).zip(self.known_buckets.chunks_mut(CHUNK))
+        {
             // Nearly all counters are zero. Comparing whole chunks avoids a loop that would cost
             // more than most inputs.
             if *chunk != [0; CHUNK][..chunk.len()] {

@@ -49,7 +49,9 @@ fn main() -> ExitCode {
         ["work", name, "--seconds", seconds, "--seed", seed, "--directory", directory] => {
             task(name, seconds, seed, directory).and_then(|task| work::run(&task))
         }
-        ["replay", name, files @ ..] if !files.is_empty() => find(name).and_then(|target| work::replay(&target, files)),
+        ["replay", name, files @ ..] if !files.is_empty() => {
+            find(name).and_then(|target| work::replay(&target, files))
+        }
         _ => {
             eprintln!("{USAGE}");
             return ExitCode::from(64);
@@ -86,7 +88,8 @@ fn task(name: &str, seconds: &str, seed: &str, directory: &str) -> Result<FuzzTa
 }
 
 fn find(name: &str) -> Result<Target, String> {
-    let found = targets::all().into_iter().chain(targets::faulty::all()).find(|target| target.name == name);
+    let found =
+        targets::all().into_iter().chain(targets::faulty::all()).find(|target| target.name == name);
     found.ok_or_else(|| {
         let known: Vec<&str> = targets::all().iter().map(|target| target.name).collect();
         format!("there is no target `{name}`: there are {}", known.join(", "))

@@ -68,7 +68,8 @@ impl Mutator<'_> {
                 insert(input, word, random);
             }
             7 => {
-                let word = random.pick(self.words).map_or(Vec::new(), |word| word.as_bytes().to_vec());
+                let word =
+                    random.pick(self.words).map_or(Vec::new(), |word| word.as_bytes().to_vec());
                 let at = range(input, random);
                 input.splice(at, word);
             }
@@ -114,7 +115,9 @@ fn insert(input: &mut Vec<u8>, part: &[u8], random: &mut Random) {
 /// Replaces a number with another one.
 fn number(input: &mut Vec<u8>, random: &mut Random) {
     let from = random.below(input.len());
-    let Some(start) = input[from..].iter().position(u8::is_ascii_digit).map(|at| from + at) else { return };
+    let Some(start) = input[from..].iter().position(u8::is_ascii_digit).map(|at| from + at) else {
+        return;
+    };
     let length = input[start..].iter().take_while(|byte| byte.is_ascii_digit()).count();
     if let Some(number) = random.pick(&NUMBERS) {
         input.splice(start..start + length, number.bytes());
@@ -150,7 +153,8 @@ mod tests {
             let mut random = Random::new(seed);
             let mut input = b"resource \"a\" \"b\" {\n  c = 12\n}\n".to_vec();
             for _ in 0..200 {
-                Mutator { random: &mut random, words: &["${", "}"], other: b"other" }.change(&mut input);
+                Mutator { random: &mut random, words: &["${", "}"], other: b"other" }
+                    .change(&mut input);
                 assert!(input.len() <= MAX_INPUT);
             }
             input

@@ -16,10 +16,22 @@ const SMALLER: Duration = Duration::from_secs(20);
 pub(crate) fn run(task: &FuzzTask) -> Result<(), String> {
     let seconds = task.time.as_secs().to_string();
     let (seed, directory) = (task.seed.to_string(), task.directory.display().to_string());
-    std::fs::create_dir_all(&task.directory).map_err(|error| format!("`{directory}` cannot be made: {error}"))?;
+    std::fs::create_dir_all(&task.directory)
+        .map_err(|error| format!("`{directory}` cannot be made: {error}"))?;
     let note = note_in(&task.directory, &task.target);
-    let status =
-        ourselves(&["work", task.target.name, "--seconds", &seconds, "--seed", &seed, "--directory", &directory], false)?;
+    let status = ourselves(
+        &[
+            "work",
+            task.target.name,
+            "--seconds",
+            &seconds,
+            "--seed",
+            &seed,
+            "--directory",
+            &directory,
+        ],
+        false,
+    )?;
     let input = std::fs::read(&note).unwrap_or_default();
     let _ = std::fs::remove_file(&note);
     if status.success() {
@@ -48,7 +60,8 @@ fn found(task: &FuzzTask, file: &Path) -> String {
 fn keep(task: &FuzzTask, input: &[u8]) -> Result<PathBuf, String> {
     let digest = hex::encode(&Sha256::digest(input)[..6]);
     let path = task.directory.join(format!("{}-{digest}", task.target.name));
-    std::fs::write(&path, input).map_err(|error| format!("`{}` cannot be written: {error}", path.display()))?;
+    std::fs::write(&path, input)
+        .map_err(|error| format!("`{}` cannot be written: {error}", path.display()))?;
     Ok(path)
 }
 
@@ -60,7 +73,8 @@ struct Minimizer<'t> {
 
 impl Minimizer<'_> {
     fn of(&self, mut input: Vec<u8>) -> Vec<u8> {
-        let (mut part, until) = (input.len().div_ceil(2), Instant::now() + SMALLER.min(self.task.time));
+        let (mut part, until) =
+            (input.len().div_ceil(2), Instant::now() + SMALLER.min(self.task.time));
         while part > 0 {
             let mut at = 0;
             while at < input.len() && Instant::now() < until {
@@ -82,14 +96,16 @@ impl Minimizer<'_> {
         let scratch = self.scratch.display().to_string();
         let written = std::fs::write(&self.scratch, input);
         written.is_ok()
-            && ourselves(&["replay", self.task.target.name, &scratch], true).is_ok_and(|status| status.code().is_none())
+            && ourselves(&["replay", self.task.target.name, &scratch], true)
+                .is_ok_and(|status| status.code().is_none())
     }
 }
 
 /// Runs this program with other arguments, and returns its exit status. `quiet` discards its
 /// output.
 fn ourselves(arguments: &[&str], quiet: bool) -> Result<ExitStatus, String> {
-    let program = std::env::current_exe().map_err(|error| format!("our own program cannot be found: {error}"))?;
+    let program = std::env::current_exe()
+        .map_err(|error| format!("our own program cannot be found: {error}"))?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null());
     if quiet {

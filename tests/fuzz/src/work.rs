@@ -27,8 +27,15 @@ pub(crate) fn note_in(directory: &Path, target: &Target) -> PathBuf {
 /// Runs the target until the time is up. Every failure of the target ends the process.
 pub(crate) fn run(task: &FuzzTask) -> Result<(), String> {
     let path = note_in(&task.directory, &task.target);
-    let note = File::create(&path).map_err(|error| format!("`{}` cannot be made: {error}", path.display()))?;
-    let mut work = FuzzLoop { target: &task.target, note, coverage: Coverage::new(), corpus: Vec::new(), tried: 0 };
+    let note = File::create(&path)
+        .map_err(|error| format!("`{}` cannot be made: {error}", path.display()))?;
+    let mut work = FuzzLoop {
+        target: &task.target,
+        note,
+        coverage: Coverage::new(),
+        corpus: Vec::new(),
+        tried: 0,
+    };
     begin(&task.target);
     for seed in (task.target.seeds)().into_iter().chain(seeds::saved_cases(task.target.name)) {
         work.attempt(&seed, true)?;
@@ -55,7 +62,8 @@ pub(crate) fn run(task: &FuzzTask) -> Result<(), String> {
 pub(crate) fn replay(target: &Target, files: &[&str]) -> Result<(), String> {
     begin(target);
     for file in files {
-        let input = std::fs::read(file).map_err(|error| format!("`{file}` cannot be read: {error}"))?;
+        let input =
+            std::fs::read(file).map_err(|error| format!("`{file}` cannot be read: {error}"))?;
         attempt(target, &input);
         println!("{}: `{file}` is nothing to it", target.name);
     }
@@ -73,7 +81,8 @@ struct FuzzLoop<'t> {
 
 impl FuzzLoop<'_> {
     fn attempt(&mut self, input: &[u8], is_seed: bool) -> Result<(), String> {
-        let noted = self.note.write_all_at(input, 0).and_then(|()| self.note.set_len(input.len() as u64));
+        let noted =
+            self.note.write_all_at(input, 0).and_then(|()| self.note.set_len(input.len() as u64));
         noted.map_err(|error| format!("an input cannot be noted: {error}"))?;
         let began = Instant::now();
         Coverage::begin();

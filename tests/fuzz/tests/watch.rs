@@ -1,6 +1,9 @@
 //! The fuzzer finds, reports and reduces inputs that end a target. It reports nothing for a sound
 //! target.
-#![allow(clippy::disallowed_methods, reason = "runs the program and looks at the files that it makes")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "runs the program and looks at the files that it makes"
+)]
 
 use std::path::Path;
 use std::process::Command;
@@ -8,9 +11,15 @@ use std::process::Command;
 /// Runs a target. Returns true if it succeeded, and its output.
 fn run(target: &str, seconds: &str, directory: &Path) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_fuzz"));
-    command.args(["run", target, "--seconds", seconds, "--seed", "1", "--directory"]).arg(directory);
+    command
+        .args(["run", target, "--seconds", seconds, "--seed", "1", "--directory"])
+        .arg(directory);
     let output = command.output().unwrap();
-    (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr))
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&output.stdout).into_owned()
+            + &String::from_utf8_lossy(&output.stderr),
+    )
 }
 
 /// Runs a faulty target. Returns the input that it kept, and its output.
@@ -18,9 +27,13 @@ fn finding(target: &str) -> (Vec<u8>, String) {
     let directory = tempfile::tempdir().unwrap();
     let (succeeded, stderr) = run(target, "10", directory.path());
     assert!(!succeeded, "{stderr}");
-    let findings: Vec<_> = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let findings: Vec<_> =
+        std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(findings.len(), 1, "{findings:?}");
-    assert!(stderr.contains(&format!("`{target}` was ended by the input in {}", findings[0].display())), "{stderr}");
+    assert!(
+        stderr.contains(&format!("`{target}` was ended by the input in {}", findings[0].display())),
+        "{stderr}"
+    );
     assert!(stderr.contains(&format!("tests/fuzz/cases/{target}/")), "{stderr}");
     (std::fs::read(&findings[0]).unwrap(), stderr)
 }

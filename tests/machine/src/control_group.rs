@@ -27,11 +27,16 @@ impl ControlGroup {
     pub(crate) fn new() -> Self {
         let top = top();
         sweep(&top);
-        let name = format!("{PREFIX}{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
+        let name =
+            format!("{PREFIX}{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let path = top.join(&name);
         // Programs that a test starts run in `commands.scope`, which process 1 does not manage.
-        fs::create_dir_all(path.join("commands.scope"))
-            .unwrap_or_else(|error| panic!("cannot make the control group {}: {error}: these tests need root", path.display()));
+        fs::create_dir_all(path.join("commands.scope")).unwrap_or_else(|error| {
+            panic!(
+                "cannot make the control group {}: {error}: these tests need root",
+                path.display()
+            )
+        });
         Self { path, name }
     }
 
@@ -80,7 +85,8 @@ fn top() -> PathBuf {
 }
 
 fn is_populated(group: &Path) -> bool {
-    fs::read_to_string(group.join("cgroup.events")).is_ok_and(|events| events.lines().any(|line| line == "populated 1"))
+    fs::read_to_string(group.join("cgroup.events"))
+        .is_ok_and(|events| events.lines().any(|line| line == "populated 1"))
 }
 
 /// Removes groups that have no process and whose test process has ended.
@@ -88,7 +94,9 @@ fn sweep(top: &Path) {
     for entry in fs::read_dir(top).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         let owner = name.strip_prefix(PREFIX).and_then(|rest| rest.split('-').next());
-        if owner.is_some_and(|pid| !Path::new("/proc").join(pid).exists()) && !is_populated(&entry.path()) {
+        if owner.is_some_and(|pid| !Path::new("/proc").join(pid).exists())
+            && !is_populated(&entry.path())
+        {
             remove(&entry.path());
         }
     }

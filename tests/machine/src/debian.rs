@@ -92,7 +92,8 @@ pub const USUAL: [&str; 60] = [
     "zip",
 ];
 
-/// Further packages of that repository. Some conflict with others, so each is downloaded separately.
+/// Further packages of that repository. Some conflict with others, so each is downloaded
+/// separately.
 const OFFERED: &[&str] = &[
     "exim4-daemon-light",
     "libnss-extrausers",
@@ -116,16 +117,26 @@ const DOWNLOAD: &str = "\
     mv \"$1\"/var/cache/apt/archives/*.deb \"$1$SERVERS\"; \
     env --unset=APT_CONFIG chroot \"$1\" sh -ec \"cd $SERVERS; apt-ftparchive packages . > Packages\"";
 
-const NEEDS: &str =
-    "tests on real machines need `mmdebstrap` and Debian's archive (`cargo xtask setup --all` installs the program)";
+const NEEDS: &str = "tests on real machines need `mmdebstrap` and Debian's archive (`cargo xtask setup --all` installs the program)";
 
 pub(crate) fn make(directory: &Path) {
     let parent = directory.parent().expect("a root has a parent directory");
     let include = format!("--include={}", PACKAGES.join(","));
     // The root need not survive a power failure, because an interrupted build starts again.
-    let hook = format!("--customize-hook=SERVERS={SERVERS}; OFFERED='{} {}'; {DOWNLOAD}", USUAL.join(" "), OFFERED.join(" "));
-    let arguments =
-        ["--quiet", "--variant=minbase", "--dpkgopt=force-unsafe-io", "--format=directory", &include, &hook, "bookworm"];
+    let hook = format!(
+        "--customize-hook=SERVERS={SERVERS}; OFFERED='{} {}'; {DOWNLOAD}",
+        USUAL.join(" "),
+        OFFERED.join(" ")
+    );
+    let arguments = [
+        "--quiet",
+        "--variant=minbase",
+        "--dpkgopt=force-unsafe-io",
+        "--format=directory",
+        &include,
+        &hook,
+        "bookworm",
+    ];
     let target = directory.to_str().expect("the cache has a name in UTF-8");
     run("mmdebstrap", arguments.iter().copied().chain([target]), parent, NEEDS);
     configure(directory);
@@ -140,10 +151,15 @@ fn configure(root: &Path) {
     }
     // The machine has no console, and a failed unit would change the system state to `degraded`.
     fs::create_dir_all(root.join("etc/systemd/system")).expect("a directory can be made");
-    symlink("/dev/null", root.join("etc/systemd/system/console-getty.service")).expect("a link can be made");
+    symlink("/dev/null", root.join("etc/systemd/system/console-getty.service"))
+        .expect("a link can be made");
     // These tools need settings that their own distributions provide, but Debian's packages do
     // not.
-    write(root, "etc/dnf/dnf.conf", "[main]\nreposdir=/etc/yum.repos.d\nmodule_platform_id=platform:x\nreleasever=1\n");
+    write(
+        root,
+        "etc/dnf/dnf.conf",
+        "[main]\nreposdir=/etc/yum.repos.d\nmodule_platform_id=platform:x\nreleasever=1\n",
+    );
     write(root, "root/.rpmmacros", "%_dbpath /var/lib/rpm\n");
     for name in ["etc/yum.repos.d", "var/lib/pacman"] {
         fs::create_dir_all(root.join(name)).expect("a directory can be made");

@@ -11,7 +11,10 @@
 //! explanation. It is never skipped.
 //!
 //! [`swapper`] needs no machine. It is here because tests of several crates use it.
-#![allow(clippy::disallowed_methods, reason = "a test kit: it makes directories and runs programs, never on a node")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a test kit: it makes directories and runs programs, never on a node"
+)]
 
 pub use control_group::ControlGroup;
 pub use machine::{Machine, Setup};

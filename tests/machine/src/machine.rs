@@ -47,7 +47,8 @@ impl Setup {
         self
     }
 
-    /// Lays a directory of this computer over the machine's root. The machine sees its files, and never changes them.
+    /// Lays a directory of this computer over the machine's root. The machine sees its files, and
+    /// never changes them.
     #[must_use]
     pub fn with_layer(mut self, directory: PathBuf) -> Self {
         self.layers.push(directory);
@@ -105,7 +106,8 @@ impl Machine {
 
     fn start(setup: &Setup, init: &str) -> Self {
         let (root, group) = (setup.system.root(), ControlGroup::new());
-        let lower = std::env::join_paths(setup.layers.iter().chain([&root])).expect("no layer has `:` in its path");
+        let lower = std::env::join_paths(setup.layers.iter().chain([&root]))
+            .expect("no layer has `:` in its path");
         let mut outer = Command::new("sh")
             .args(["-c", START])
             .env_clear()
@@ -135,10 +137,18 @@ impl Machine {
     #[track_caller]
     fn panic_with_stderr(mut self) -> ! {
         drop(self.life.take());
-        let stderr =
-            self.outer.stderr.take().map(BufReader::new).into_iter().flat_map(|reader| reader.lines().map_while(Result::ok));
+        let stderr = self
+            .outer
+            .stderr
+            .take()
+            .map(BufReader::new)
+            .into_iter()
+            .flat_map(|reader| reader.lines().map_while(Result::ok));
         let stderr: Vec<String> = stderr.collect();
-        panic!("a machine cannot be started; these tests need root, `unshare` and overlay file systems:\n{}", stderr.join("\n"))
+        panic!(
+            "a machine cannot be started; these tests need root, `unshare` and overlay file systems:\n{}",
+            stderr.join("\n")
+        )
     }
 
     fn wait_for_systemd(&self) {
@@ -157,7 +167,8 @@ impl Machine {
     /// machine.
     pub fn is_running(&self) -> bool {
         let status = fs::read_to_string(format!("/proc/{}/status", self.first)).unwrap_or_default();
-        status.lines().any(|line| line.starts_with("NSpid:")) && !status.lines().any(|line| line.starts_with("State:\tZ"))
+        status.lines().any(|line| line.starts_with("NSpid:"))
+            && !status.lines().any(|line| line.starts_with("State:\tZ"))
     }
 
     /// Returns the ID that process 1 of the machine has on this computer.
@@ -248,10 +259,19 @@ impl Machine {
     /// If it cannot be copied.
     #[track_caller]
     pub fn copy_in(&self, from: &Path, directory: &str) {
-        let (parent, name) = (from.parent().expect("it has a name"), from.file_name().expect("it has a name"));
-        let packed = Command::new("tar").arg("-C").arg(parent).arg("-cf").arg("-").arg(name).output().expect("`tar` can be run");
+        let (parent, name) =
+            (from.parent().expect("it has a name"), from.file_name().expect("it has a name"));
+        let packed = Command::new("tar")
+            .arg("-C")
+            .arg(parent)
+            .arg("-cf")
+            .arg("-")
+            .arg(name)
+            .output()
+            .expect("`tar` can be run");
         assert!(packed.status.success(), "{}", String::from_utf8_lossy(&packed.stderr));
-        let _ = self.run_with_input(&["tar", "-C", directory, "-xf", "-"], &packed.stdout).success();
+        let _ =
+            self.run_with_input(&["tar", "-C", directory, "-xf", "-"], &packed.stdout).success();
     }
 
     /// Returns the text of a file.
@@ -285,9 +305,16 @@ impl Drop for Machine {
 /// Returns one line for each program that `start.sh` mounts in `/run/machine/bin`.
 fn binds(programs: &[PathBuf]) -> String {
     let lines = programs.iter().map(|program| {
-        let program = program.canonicalize().unwrap_or_else(|error| panic!("no program {}: {error}", program.display()));
-        let name = program.file_name().expect("a program has a name").to_string_lossy().into_owned();
-        assert!(!program.to_string_lossy().contains(char::is_whitespace), "{} has a blank in its name", program.display());
+        let program = program
+            .canonicalize()
+            .unwrap_or_else(|error| panic!("no program {}: {error}", program.display()));
+        let name =
+            program.file_name().expect("a program has a name").to_string_lossy().into_owned();
+        assert!(
+            !program.to_string_lossy().contains(char::is_whitespace),
+            "{} has a blank in its name",
+            program.display()
+        );
         format!("{} {name}\n", program.display())
     });
     lines.collect()

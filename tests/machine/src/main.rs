@@ -1,4 +1,5 @@
-//! Creates the roots of all machines. `cargo xtask test` runs this while the tests compile, so that no test waits for it.
+//! Creates the roots of all machines. `cargo xtask test` runs this while the tests compile, so that
+//! no test waits for it.
 
 use test_machine::System;
 

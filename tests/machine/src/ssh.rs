@@ -6,14 +6,20 @@ use std::path::Path;
 use crate::program::run;
 use crate::{Machine, Setup, System, repositories};
 
-/// Starts a machine for each name, and writes the file `config` for `ssh -F` into `directory`. The machines
-/// also have the addresses 10.0.0.5, 10.0.0.6 and so on. Only `admin` can log in, and may use `sudo`.
+/// Starts a machine for each name, and writes the file `config` for `ssh -F` into `directory`. The
+/// machines also have the addresses 10.0.0.5, 10.0.0.6 and so on. Only `admin` can log in, and may
+/// use `sudo`.
 ///
 /// # Panics
 /// If a machine cannot be set up.
 pub fn hosts(directory: &Path, names: &[&str], start: impl Fn(Setup) -> Machine) -> Vec<Machine> {
     let at = |name: &str| directory.join(name);
-    run("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", "key"], directory, "hosts need the client of OpenSSH");
+    run(
+        "ssh-keygen",
+        ["-q", "-t", "ed25519", "-N", "", "-f", "key"],
+        directory,
+        "hosts need the client of OpenSSH",
+    );
     let key = std::fs::read_to_string(at("key.pub")).unwrap();
     let mut config = String::new();
     let machines = names.iter().zip(5..).map(|(name, number)| {

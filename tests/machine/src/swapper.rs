@@ -1,8 +1,8 @@
 //! A process that keeps swapping directories with symbolic links, while a test works on the files
 //! in them.
 //!
-//! It runs the executable of the test again, for a single test that only calls [`swap_if_requested`].
-//! It dies with its parent process.
+//! It runs the executable of the test again, for a single test that only calls
+//! [`swap_if_requested`]. It dies with its parent process.
 
 use std::env;
 use std::path::Path;
@@ -25,7 +25,10 @@ impl Swapper {
     /// If the process cannot be started.
     pub fn start(directory: &Path, test: &str) -> Self {
         let mut command = Command::new(env::current_exe().expect("a test has an executable"));
-        command.args(["--exact", test, "--nocapture"]).env(DIRECTORY, directory).stdout(Stdio::null());
+        command
+            .args(["--exact", test, "--nocapture"])
+            .env(DIRECTORY, directory)
+            .stdout(Stdio::null());
         Self(command.spawn().expect("the test can be started again"))
     }
 }
@@ -52,7 +55,8 @@ pub fn swap_if_requested() {
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW;
     let real = rustix::fs::open(at("a"), flags, Mode::empty()).expect("`a` is a directory");
     loop {
-        rustix::fs::renameat_with(CWD, at("a"), CWD, at("swap"), RenameFlags::EXCHANGE).expect("`a` and `swap` are there");
+        rustix::fs::renameat_with(CWD, at("a"), CWD, at("swap"), RenameFlags::EXCHANGE)
+            .expect("`a` and `swap` are there");
         // `deep` or `out` may be missing for a moment, because the code under test may remove it.
         let _ = rustix::fs::renameat_with(&real, "deep", &real, "out", RenameFlags::EXCHANGE);
     }

@@ -25,12 +25,14 @@ impl System {
     /// If the root cannot be created.
     pub fn root(self) -> PathBuf {
         let directory = cache();
-        fs::create_dir_all(&directory).unwrap_or_else(|error| panic!("cannot make {}: {error}", directory.display()));
+        fs::create_dir_all(&directory)
+            .unwrap_or_else(|error| panic!("cannot make {}: {error}", directory.display()));
         let root = directory.join(self.name());
         if root.is_dir() {
             return root;
         }
-        let lock = File::create(directory.join(format!("{}.lock", self.name()))).expect("a lock file can be made");
+        let lock = File::create(directory.join(format!("{}.lock", self.name())))
+            .expect("a lock file can be made");
         lock.lock().expect("a file can be locked");
         if !root.is_dir() {
             let partial = directory.join(format!("{}.partial", self.name()));
@@ -62,19 +64,24 @@ impl System {
 /// Returns an empty directory. Each machine mounts its files there, in its own mount namespace.
 pub(crate) fn mount_point() -> PathBuf {
     let directory = cache().join("mount");
-    fs::create_dir_all(&directory).unwrap_or_else(|error| panic!("cannot make {}: {error}", directory.display()));
+    fs::create_dir_all(&directory)
+        .unwrap_or_else(|error| panic!("cannot make {}: {error}", directory.display()));
     directory
 }
 
 fn cache() -> PathBuf {
-    let path_from_env = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let cache = path_from_env("XDG_CACHE_HOME").or_else(|| path_from_env("HOME").map(|home| home.join(".cache")));
+    let path_from_env =
+        |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let cache = path_from_env("XDG_CACHE_HOME")
+        .or_else(|| path_from_env("HOME").map(|home| home.join(".cache")));
     cache.expect("`HOME` or `XDG_CACHE_HOME` names a directory").join("runtime-tests")
 }
 
 /// Writes a file in a new root, and creates its parent directories.
 pub(crate) fn write(root: &Path, path: &str, content: &str) {
     let path = root.join(path);
-    fs::create_dir_all(path.parent().expect("a file has a directory")).expect("a directory can be made");
-    fs::write(&path, content).unwrap_or_else(|error| panic!("cannot write {}: {error}", path.display()));
+    fs::create_dir_all(path.parent().expect("a file has a directory"))
+        .expect("a directory can be made");
+    fs::write(&path, content)
+        .unwrap_or_else(|error| panic!("cannot write {}: {error}", path.display()));
 }

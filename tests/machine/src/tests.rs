@@ -39,9 +39,18 @@ fn debian_machine_is_isolated() {
 #[test]
 fn debian_has_four_package_managers() {
     let machine = Machine::enter(System::Debian);
-    for program in
-        ["apt-get", "dpkg-deb", "apt-ftparchive", "dnf", "rpmbuild", "createrepo_c", "zypper", "pacman", "repo-add", "useradd"]
-    {
+    for program in [
+        "apt-get",
+        "dpkg-deb",
+        "apt-ftparchive",
+        "dnf",
+        "rpmbuild",
+        "createrepo_c",
+        "zypper",
+        "pacman",
+        "repo-add",
+        "useradd",
+    ] {
         assert_ne!(machine.shell(&format!("command -v {program}")), "", "{program}");
     }
 }
@@ -83,12 +92,18 @@ fn machine_runs_programs_and_reaps_orphans() {
 fn booted_machine_runs_systemd() {
     let before = computer();
     let machine = Machine::boot();
-    assert_eq!(machine.shell("cat /proc/1/comm; systemctl is-system-running"), "systemd\nrunning\n");
+    assert_eq!(
+        machine.shell("cat /proc/1/comm; systemctl is-system-running"),
+        "systemd\nrunning\n"
+    );
     let unit = "[Service]\nExecStart=/bin/sleep infinity\n";
     machine.write("/etc/systemd/system/demo.service", unit);
     machine.shell("systemctl daemon-reload; systemctl start demo");
     assert_eq!(machine.shell("systemctl show -p ActiveState demo"), "ActiveState=active\n");
-    assert!(machine.path("/run/dbus/system_bus_socket").exists(), "the machine's bus must be reachable from the host");
+    assert!(
+        machine.path("/run/dbus/system_bus_socket").exists(),
+        "the machine's bus must be reachable from the host"
+    );
     drop(machine);
     assert_eq!(computer(), before, "the machine must not change the host");
 }
@@ -110,7 +125,9 @@ fn reboot_ends_only_one_machine() {
 fn alpine_has_apk_and_openrc() {
     let machine = Setup::new(System::Alpine).with_program("/usr/bin/env").enter();
     assert!(machine.shell("apk --version").starts_with("apk-tools 3."));
-    machine.shell("mkdir -p /run/openrc && touch /run/openrc/softlevel && rc-status --all > /dev/null");
+    machine.shell(
+        "mkdir -p /run/openrc && touch /run/openrc/softlevel && rc-status --all > /dev/null",
+    );
     assert!(machine.shell("/run/machine/bin/env").contains("HOME=/root\n"));
     assert!(!Path::new("/").join("run/openrc/softlevel").exists());
 }

@@ -20,12 +20,16 @@ fn waiting() -> Catalog {
         ("path".to_owned(), literal("/srv/it")),
         ("content".to_owned(), expression(json!(["fact", "site.hcl:1:1+1", "hostname"]))),
     ]);
-    let state = CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![vhost] };
+    let state =
+        CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![vhost] };
     let id = "all_types.it".parse().unwrap();
     let footprint = on_large_stack(|| module.footprint(&id, Rc::new(FootprintAttributes)).unwrap());
     let component = ComponentDigest::of(guests::ALL_TYPES);
     Catalog {
-        modules: BTreeMap::from([("all_types".parse().unwrap(), Named { component, schema_version: 1 })]),
+        modules: BTreeMap::from([(
+            "all_types".parse().unwrap(),
+            Named { component, schema_version: 1 },
+        )]),
         resources: vec![Resource {
             id,
             source: SourcePosition { file: "site.hcl".into(), line: 1, column: 1 },
@@ -55,7 +59,8 @@ impl Parameters for FootprintAttributes {
     }
 
     fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
-        let child = || ChildBlock { label: Some("www".into()), parameters: Rc::new(FootprintAttributes) };
+        let child =
+            || ChildBlock { label: Some("www".into()), parameters: Rc::new(FootprintAttributes) };
         Ok((block == "vhost").then(child).into_iter().collect())
     }
 }
@@ -67,15 +72,23 @@ fn expression(json: Json) -> Expression {
 fn policy() -> Policy {
     let digest = ComponentDigest::of(guests::ALL_TYPES);
     let files = "files {\n read = [\"/srv/**\"]\n write = [\"/srv/**\"]\n }";
-    runtime_policy::parse(&format!("module \"all_types\" {{\n digest = \"{digest}\"\n {files}\n}}"), builtins::ALL).unwrap()
+    runtime_policy::parse(
+        &format!("module \"all_types\" {{\n digest = \"{digest}\"\n {files}\n}}"),
+        builtins::ALL,
+    )
+    .unwrap()
 }
 
 #[track_caller]
 fn admission_error(change: impl FnOnce(&mut Vec<DeferredBlock>)) -> String {
     let mut catalog = waiting();
-    let CatalogState::Deferred { blocks, .. } = &mut catalog.resources[0].state else { panic!("it waits") };
+    let CatalogState::Deferred { blocks, .. } = &mut catalog.resources[0].state else {
+        panic!("it waits")
+    };
     change(blocks);
-    let error = admit_with(&catalog, guests::ALL_TYPES, &policy()).err().expect("admission must detect the tampering");
+    let error = admit_with(&catalog, guests::ALL_TYPES, &policy())
+        .err()
+        .expect("admission must detect the tampering");
     assert!(!error.is_refusal());
     error.to_string()
 }
@@ -93,12 +106,18 @@ fn admit_rejects_unknown_block_attributes() {
         let value = blocks[0].attributes["root"].clone();
         blocks[0].attributes.insert("content".into(), value);
     });
-    assert_eq!(attribute, "invalid `vhost.content` of `all_types.it` in the catalog: unknown attribute");
+    assert_eq!(
+        attribute,
+        "invalid `vhost.content` of `all_types.it` in the catalog: unknown attribute"
+    );
     let meaningless = admission_error(|blocks| {
         let unbound = expression(json!(["iterator", "site.hcl:1:1+1", "x"]));
         blocks[0].attributes.insert("page".into(), unbound);
     });
-    assert!(meaningless.contains("`vhost.page`") && meaningless.contains("`x` is not defined"), "{meaningless}");
+    assert!(
+        meaningless.contains("`vhost.page`") && meaningless.contains("`x` is not defined"),
+        "{meaningless}"
+    );
 }
 
 #[test]
@@ -114,10 +133,13 @@ fn admit_checks_block_count_and_labels() {
     assert!(labelled.ends_with("missing or unexpected label"), "{labelled}");
     let doubled = admission_error(|blocks| blocks.push(block("vhost", Some("www"))));
     assert_eq!(doubled, "invalid `vhost` of `all_types.it` in the catalog: duplicate block");
-    let second = admission_error(|blocks| blocks.extend([block("retry", None), block("retry", None)]));
+    let second =
+        admission_error(|blocks| blocks.extend([block("retry", None), block("retry", None)]));
     assert_eq!(second, "invalid `retry` of `all_types.it` in the catalog: duplicate block");
     let mut repeated = waiting();
-    let CatalogState::Deferred { blocks, .. } = &mut repeated.resources[0].state else { panic!("it waits") };
+    let CatalogState::Deferred { blocks, .. } = &mut repeated.resources[0].state else {
+        panic!("it waits")
+    };
     blocks.extend([block("rule", None), block("rule", None)]);
     admit_with(&repeated, guests::ALL_TYPES, &policy()).unwrap();
 }

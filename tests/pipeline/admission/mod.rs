@@ -11,12 +11,15 @@ use host_access::Grant;
 use host_functions::facts::Facts;
 use runtime::builtins;
 use runtime_bundle::{Bundle, catalog, write};
-use runtime_engine::declaration::providers::{NodeIdentity, ProviderPreference, candidates_of, select};
+use runtime_engine::declaration::providers::{
+    NodeIdentity, ProviderPreference, candidates_of, select,
+};
 use runtime_engine::{ChildBlock, Engine, ParameterError, Parameters, on_large_stack};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
-    CATALOG_VERSION, Catalog, CatalogModule as Named, CatalogState, Edge, EdgeReason, LANGUAGE_VERSION, Resource, SourcePosition,
+    CATALOG_VERSION, Catalog, CatalogModule as Named, CatalogState, Edge, EdgeReason,
+    LANGUAGE_VERSION, Resource, SourcePosition,
 };
 use runtime_model::digest::{AssetDigest, ComponentDigest};
 use runtime_model::ids::{ResourceId, TypeName};
@@ -54,7 +57,8 @@ fn directory(name: &str, path: &str) -> Resource {
     let module = ENGINE.load(file_component()).unwrap();
     let id = format!("file.{name}").parse().unwrap();
     let (desired, validated) = on_large_stack(|| {
-        let attributes = FakeAttributes(BTreeMap::from([("path", json!(path)), ("ensure", json!("directory"))]));
+        let attributes =
+            FakeAttributes(BTreeMap::from([("path", json!(path)), ("ensure", json!("directory"))]));
         let compiled = module.compile(&id, Rc::new(attributes)).unwrap();
         let validated = module.validate(&compiled.desired).unwrap();
         (compiled.desired, validated)
@@ -70,7 +74,10 @@ fn directory(name: &str, path: &str) -> Resource {
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
-        state: CatalogState::Compiled { desired: CanonicalJson::new(&desired).unwrap(), semantics: validated.semantics },
+        state: CatalogState::Compiled {
+            desired: CanonicalJson::new(&desired).unwrap(),
+            semantics: validated.semantics,
+        },
         providers: None,
         removed: Default::default(),
         is_removal: false,
@@ -97,12 +104,21 @@ fn sample() -> Catalog {
     }
 }
 
-fn admit_with(catalog: &Catalog, component: &[u8], policy: &Policy) -> Result<AdmittedBundle, AdmissionError> {
+fn admit_with(
+    catalog: &Catalog,
+    component: &[u8],
+    policy: &Policy,
+) -> Result<AdmittedBundle, AdmissionError> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.wasm.tar");
     let components = [(ComponentDigest::of(component), component)];
     write(&path, &catalog::encode(catalog).unwrap(), &components, &[], None).unwrap();
-    admit(Bundle::open(&path).unwrap(), policy, &ENGINE, &Facts::from_json(json!({ "os": { "id": "debian" } })))
+    admit(
+        Bundle::open(&path).unwrap(),
+        policy,
+        &ENGINE,
+        &Facts::from_json(json!({ "os": { "id": "debian" } })),
+    )
 }
 
 fn admission_error(change: impl FnOnce(&mut Catalog)) -> AdmissionError {
@@ -116,7 +132,8 @@ fn admission_error(change: impl FnOnce(&mut Catalog)) -> AdmissionError {
 
 #[test]
 fn admit_accepts_matching_catalog() {
-    let admitted = admit_with(&sample(), file_component(), &Policy::without_file(builtins::ALL)).unwrap();
+    let admitted =
+        admit_with(&sample(), file_component(), &Policy::without_file(builtins::ALL)).unwrap();
     let module = &admitted.modules[&"file".parse().unwrap()];
     assert_eq!(*module.grant, Grant::requested(true));
     assert!(!module.requested.is_empty());
@@ -147,7 +164,10 @@ fn admit_rejects_changed_catalog() {
     ];
     for (what, change) in changes {
         let error = admission_error(change);
-        assert_eq!(error.to_string(), format!("the catalog and the module disagree on the {what} of `file.two`"));
+        assert_eq!(
+            error.to_string(),
+            format!("the catalog and the module disagree on the {what} of `file.two`")
+        );
         assert!(!error.is_refusal());
     }
 }
@@ -158,34 +178,67 @@ fn admit_rejects_unnamed_assets() {
     let content = b"hello";
     let digest = AssetDigest::of(content);
     catalog.assets.insert(digest, runtime_model::catalog::CatalogAsset { size: 5 });
-    let CatalogState::Compiled { semantics, .. } = &mut catalog.resources[0].state else { panic!("it is compiled") };
+    let CatalogState::Compiled { semantics, .. } = &mut catalog.resources[0].state else {
+        panic!("it is compiled")
+    };
     semantics.assets = vec![AssetRef::Plain(digest)];
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.wasm.tar");
     let component = file_component();
-    let asset = runtime_bundle::BundleAsset { digest, size: 5, content: runtime_bundle::AssetContent::Bytes(content.to_vec()) };
-    write(&path, &catalog::encode(&catalog).unwrap(), &[(ComponentDigest::of(component), component)], &[asset], None).unwrap();
-    let error = admit(Bundle::open(&path).unwrap(), &Policy::without_file(builtins::ALL), &ENGINE, &Facts::from_json(json!({})))
-        .err()
-        .unwrap();
-    assert_eq!(error.to_string(), "the catalog and the module disagree on the assets of `file.one`");
+    let asset = runtime_bundle::BundleAsset {
+        digest,
+        size: 5,
+        content: runtime_bundle::AssetContent::Bytes(content.to_vec()),
+    };
+    write(
+        &path,
+        &catalog::encode(&catalog).unwrap(),
+        &[(ComponentDigest::of(component), component)],
+        &[asset],
+        None,
+    )
+    .unwrap();
+    let error = admit(
+        Bundle::open(&path).unwrap(),
+        &Policy::without_file(builtins::ALL),
+        &ENGINE,
+        &Facts::from_json(json!({})),
+    )
+    .err()
+    .unwrap();
+    assert_eq!(
+        error.to_string(),
+        "the catalog and the module disagree on the assets of `file.one`"
+    );
 }
 
 #[test]
 fn admit_rejects_invalid_desired_state() {
     let error = admission_error(|catalog| {
-        let CatalogState::Compiled { desired, .. } = &mut catalog.resources[0].state else { panic!("it is compiled") };
+        let CatalogState::Compiled { desired, .. } = &mut catalog.resources[0].state else {
+            panic!("it is compiled")
+        };
         *desired = CanonicalJson::new(&json!({ "nonsense": true })).unwrap();
     });
-    assert!(matches!(&error, AdmissionError::Definition { resource, .. } if resource.to_string() == "file.one"), "{error:?}");
+    assert!(
+        matches!(&error, AdmissionError::Definition { resource, .. } if resource.to_string() == "file.one"),
+        "{error:?}"
+    );
 }
 
 #[test]
 fn admit_rejects_invented_edge() {
     let source = SourcePosition { file: "site.hcl".into(), line: 7, column: 3 };
-    let (prerequisite, dependent): (ResourceId, ResourceId) = ("file.one".parse().unwrap(), "file.two".parse().unwrap());
-    let edge = |reason| Edge { prerequisite: prerequisite.clone(), dependent: dependent.clone(), reason, source: source.clone() };
-    let error = admission_error(|catalog| catalog.edges.push(edge(EdgeReason::Derived("because".into()))));
+    let (prerequisite, dependent): (ResourceId, ResourceId) =
+        ("file.one".parse().unwrap(), "file.two".parse().unwrap());
+    let edge = |reason| Edge {
+        prerequisite: prerequisite.clone(),
+        dependent: dependent.clone(),
+        reason,
+        source: source.clone(),
+    };
+    let error =
+        admission_error(|catalog| catalog.edges.push(edge(EdgeReason::Derived("because".into()))));
     insta::assert_snapshot!(error, @"the catalog orders `file.one` before `file.two`, but no module does: because (site.hcl:7:3)");
     let mut declared = sample();
     declared.edges.push(edge(EdgeReason::Require));
@@ -197,7 +250,9 @@ fn admit_rejects_subscriber_without_refresh() {
     for reason in [EdgeReason::Subscribe, EdgeReason::Notify] {
         let (prerequisite, dependent) = ("file.one".parse().unwrap(), "file.two".parse().unwrap());
         let source = SourcePosition { file: "site.hcl".into(), line: 7, column: 3 };
-        let error = admission_error(|catalog| catalog.edges.push(Edge { prerequisite, dependent, reason, source }));
+        let error = admission_error(|catalog| {
+            catalog.edges.push(Edge { prerequisite, dependent, reason, source })
+        });
         insta::allow_duplicates! {
             insta::assert_snapshot!(error, @"the catalog refreshes `file.two` after `file.one`, but `file.two` does not support refreshes");
         }
@@ -211,10 +266,19 @@ fn admit_rejects_subscriber_without_refresh() {
 fn deferring(expression: &str) -> Catalog {
     let mut catalog = sample();
     let literal = |text: &str| format!(r#"["literal","site.hcl:9:3+1","{text}"]"#);
-    let attributes = [("ensure", literal("directory")), ("path", literal("/srv/two")), ("mode", expression.to_owned())];
-    let attributes = attributes.into_iter().map(|(name, json)| (name.to_owned(), serde_json::from_str(&json).unwrap()));
-    catalog.resources[1].state =
-        CatalogState::Deferred { attributes: attributes.collect(), sources: BTreeMap::new(), blocks: Vec::new() };
+    let attributes = [
+        ("ensure", literal("directory")),
+        ("path", literal("/srv/two")),
+        ("mode", expression.to_owned()),
+    ];
+    let attributes = attributes
+        .into_iter()
+        .map(|(name, json)| (name.to_owned(), serde_json::from_str(&json).unwrap()));
+    catalog.resources[1].state = CatalogState::Deferred {
+        attributes: attributes.collect(),
+        sources: BTreeMap::new(),
+        blocks: Vec::new(),
+    };
     let source = SourcePosition { file: "site.hcl".into(), line: 9, column: 3 };
     let (prerequisite, dependent) = ("file.one".parse().unwrap(), "file.two".parse().unwrap());
     catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Reference, source });
@@ -223,7 +287,9 @@ fn deferring(expression: &str) -> Catalog {
 
 #[test]
 fn admit_requires_edge_for_reads() {
-    let admitted = |catalog: &Catalog| admit_with(catalog, file_component(), &Policy::without_file(builtins::ALL));
+    let admitted = |catalog: &Catalog| {
+        admit_with(catalog, file_component(), &Policy::without_file(builtins::ALL))
+    };
     let read = |name: &str| format!(r#"["export","site.hcl:9:9+1","file.one","{name}"]"#);
     admitted(&deferring(&read("mode"))).unwrap();
     let mut unordered = deferring(&read("mode"));
@@ -233,13 +299,19 @@ fn admit_requires_edge_for_reads() {
     assert_eq!(error.hint().as_deref(), Some("compile the manifest again"));
     for name in ["content", "nothing"] {
         let error = admitted(&deferring(&read(name))).err().unwrap().to_string();
-        assert!(error.contains("`mode` of `file.two`") && error.contains("neither an export nor an output"), "{error}");
+        assert!(
+            error.contains("`mode` of `file.two`")
+                && error.contains("neither an export nor an output"),
+            "{error}"
+        );
     }
 }
 
 #[test]
 fn admit_rejects_other_schema_version() {
-    let error = admission_error(|catalog| catalog.modules.values_mut().for_each(|module| module.schema_version = 7));
+    let error = admission_error(|catalog| {
+        catalog.modules.values_mut().for_each(|module| module.schema_version = 7)
+    });
     assert!(matches!(error, AdmissionError::OtherModule { .. }), "{error:?}");
     assert!(!error.is_refusal());
 }
@@ -272,7 +344,8 @@ fn policy_is_checked_before_loading() {
 #[test]
 fn admit_rejects_renamed_component() {
     let catalog = renamed("thing", file_component());
-    let error = admit_with(&catalog, file_component(), &Policy::without_file(builtins::ALL)).err().unwrap();
+    let error =
+        admit_with(&catalog, file_component(), &Policy::without_file(builtins::ALL)).err().unwrap();
     let hint = error.hint().unwrap();
     let allowing = runtime_policy::parse(hint.split_once('\n').unwrap().1, builtins::ALL).unwrap();
     let error = admit_with(&catalog, file_component(), &allowing).err().unwrap();
@@ -281,7 +354,9 @@ fn admit_rejects_renamed_component() {
 
 #[test]
 fn admit_rejects_reserved_name() {
-    let error = admit_with(&renamed("file", JUNK), JUNK, &Policy::without_file(builtins::ALL)).err().unwrap();
+    let error = admit_with(&renamed("file", JUNK), JUNK, &Policy::without_file(builtins::ALL))
+        .err()
+        .unwrap();
     assert!(error.is_refusal());
     assert!(error.hint().unwrap().contains("builtins {"), "{error}");
 }
@@ -294,14 +369,22 @@ fn admit_rejects_path_outside_grant() {
     )
     .unwrap();
     let error = admit_with(&sample(), file_component(), &narrow).err().unwrap();
-    assert_eq!(error.to_string(), "`file` requires permission to write `/srv/two`, which the policy does not grant");
+    assert_eq!(
+        error.to_string(),
+        "`file` requires permission to write `/srv/two`, which the policy does not grant"
+    );
     assert!(error.is_refusal());
 }
 
 #[test]
 fn admit_rejects_different_facts() {
-    let error = admission_error(|catalog| drop(catalog.target_facts.insert("os.id".into(), json!("fedora"))));
-    assert!(matches!(&error, AdmissionError::TargetFacts(differences) if differences.len() == 1), "{error:?}");
+    let error = admission_error(|catalog| {
+        drop(catalog.target_facts.insert("os.id".into(), json!("fedora")))
+    });
+    assert!(
+        matches!(&error, AdmissionError::TargetFacts(differences) if differences.len() == 1),
+        "{error:?}"
+    );
     assert!(error.is_refusal());
     let mut catalog = sample();
     catalog.target_facts.insert("os.id".into(), json!("debian"));
@@ -323,8 +406,9 @@ fn unused_rows_are_noted() {
 
 #[test]
 fn builtin_modules_respect_policy() {
-    let count =
-        |builtins: &BuiltinModules| builtins.modules.len() + builtins.providers.values().map(BTreeMap::len).sum::<usize>();
+    let count = |builtins: &BuiltinModules| {
+        builtins.modules.len() + builtins.providers.values().map(BTreeMap::len).sum::<usize>()
+    };
     let modules = builtin_modules(&Policy::without_file(builtins::ALL), &ENGINE).unwrap();
     assert_eq!(count(&modules), builtins::ALL.0.len());
     let denied = runtime_policy::parse("deny { modules = [\"file\"] }", builtins::ALL).unwrap();
@@ -336,11 +420,16 @@ fn builtin_modules_respect_policy() {
 fn distributions_select_native_package_provider() {
     let builtins = builtin_modules(&Policy::without_file(builtins::ALL), &ENGINE).unwrap();
     let type_name: TypeName = "package".parse().unwrap();
-    let described = builtins.providers[&type_name].values().map(|admitted| admitted.provider.description());
+    let described =
+        builtins.providers[&type_name].values().map(|admitted| admitted.provider.description());
     let candidates = candidates_of(described);
-    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/support/os-release");
-    let names = std::fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let mut names: Vec<_> = names.filter(|name| !name.ends_with(".json") && !name.ends_with(".md")).collect();
+    let directory =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/support/os-release");
+    let names = std::fs::read_dir(&directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<_> =
+        names.filter(|name| !name.ends_with(".json") && !name.ends_with(".md")).collect();
     names.sort();
     let mut selections = Vec::new();
     for name in names {
@@ -348,9 +437,16 @@ fn distributions_select_native_package_provider() {
         std::fs::create_dir_all(root.path().join("etc")).unwrap();
         std::fs::copy(directory.join(&name), root.path().join("etc/os-release")).unwrap();
         let node = host_functions::Node::open(root.path(), &[]).unwrap();
-        let selected =
-            select(&type_name, &candidates, &NodeIdentity::new(|path| node.facts().get(path)), &ProviderPreference::default());
-        selections.push(format!("{name}: {}", selected.map_or_else(|error| error.to_string(), |name| name.to_string())));
+        let selected = select(
+            &type_name,
+            &candidates,
+            &NodeIdentity::new(|path| node.facts().get(path)),
+            &ProviderPreference::default(),
+        );
+        selections.push(format!(
+            "{name}: {}",
+            selected.map_or_else(|error| error.to_string(), |name| name.to_string())
+        ));
     }
     insta::assert_snapshot!(selections.join("\n"), @r"
     almalinux-9: dnf

@@ -11,7 +11,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Tools of the shadow suite to copy.
-const TOOLS: [&str; 9] = ["useradd", "usermod", "userdel", "groupadd", "groupmod", "groupdel", "gpasswd", "chpasswd", "chage"];
+const TOOLS: [&str; 9] = [
+    "useradd", "usermod", "userdel", "groupadd", "groupmod", "groupdel", "gpasswd", "chpasswd",
+    "chage",
+];
 
 /// Directories that may contain the tools.
 const DIRECTORIES: [&str; 2] = ["/usr/sbin", "/usr/bin"];
@@ -27,8 +30,13 @@ const LOGIN_DEFS: &str = "UID_MIN 1000\nUID_MAX 60000\nSYS_UID_MIN 100\nSYS_UID_
 pub fn install(root: &Path) {
     let mut files = BTreeSet::new();
     for tool in TOOLS {
-        let found = DIRECTORIES.iter().map(|directory| Path::new(directory).join(tool)).find(|path| path.exists());
-        let path = found.unwrap_or_else(|| panic!("this test needs `{tool}`: install the package `passwd` (shadow)"));
+        let found = DIRECTORIES
+            .iter()
+            .map(|directory| Path::new(directory).join(tool))
+            .find(|path| path.exists());
+        let path = found.unwrap_or_else(|| {
+            panic!("this test needs `{tool}`: install the package `passwd` (shadow)")
+        });
         files.extend(libraries(&path));
         files.insert(path);
     }
@@ -38,9 +46,13 @@ pub fn install(root: &Path) {
     write(root, "/etc/login.defs", LOGIN_DEFS, 0o644);
     write(root, "/etc/default/useradd", "CREATE_MAIL_SPOOL=no\n", 0o644);
     write(root, "/etc/skel/.profile", "# from the skeleton\n", 0o644);
-    for (from, to, end) in [("passwd", "shadow", ":*:19000:0:99999:7:::\n"), ("group", "gshadow", ":*::\n")] {
-        let names = fs::read_to_string(root.join("etc").join(from)).expect("the root has account files");
-        let lines = names.lines().filter_map(|line| Some(format!("{}{end}", line.split_once(':')?.0)));
+    for (from, to, end) in
+        [("passwd", "shadow", ":*:19000:0:99999:7:::\n"), ("group", "gshadow", ":*::\n")]
+    {
+        let names =
+            fs::read_to_string(root.join("etc").join(from)).expect("the root has account files");
+        let lines =
+            names.lines().filter_map(|line| Some(format!("{}{end}", line.split_once(':')?.0)));
         write(root, &format!("/etc/{to}"), &lines.collect::<String>(), 0o600);
     }
 }
@@ -58,12 +70,14 @@ fn beneath(root: &Path, path: &Path) -> PathBuf {
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to.parent().expect("it has a directory")).expect("a directory can be made");
-    fs::copy(from, to).unwrap_or_else(|error| panic!("{} cannot be copied: {error}", from.display()));
+    fs::copy(from, to)
+        .unwrap_or_else(|error| panic!("{} cannot be copied: {error}", from.display()));
 }
 
 fn write(root: &Path, path: &str, content: &str, mode: u32) {
     let path = beneath(root, Path::new(path));
-    fs::create_dir_all(path.parent().expect("it has a directory")).expect("a directory can be made");
+    fs::create_dir_all(path.parent().expect("it has a directory"))
+        .expect("a directory can be made");
     fs::write(&path, content).expect("a file can be written");
     fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("a mode can be set");
 }

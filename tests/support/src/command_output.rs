@@ -37,7 +37,8 @@ const REPLACEMENTS: &[(&str, &str)] = &[
 
 /// [`REPLACEMENTS`], compiled. Classes of Unicode would slow each test down.
 static PATTERNS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
-    let compile = |pattern| RegexBuilder::new(pattern).unicode(false).build().expect("the pattern is valid");
+    let compile =
+        |pattern| RegexBuilder::new(pattern).unicode(false).build().expect("the pattern is valid");
     REPLACEMENTS.iter().map(|&(pattern, text)| (compile(pattern), text)).collect()
 });
 
@@ -46,9 +47,15 @@ impl CommandOutput {
     pub fn new(output: &Output, home: &str) -> Self {
         let text = |bytes: &[u8]| {
             let text = String::from_utf8_lossy(bytes).replace(home, "$TEST");
-            PATTERNS.iter().fold(text, |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
+            PATTERNS
+                .iter()
+                .fold(text, |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
         };
-        Self { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
+        Self {
+            code: output.status.code(),
+            stdout: text(&output.stdout),
+            stderr: text(&output.stderr),
+        }
     }
 
     /// Checks that the command exited with 0.
@@ -104,7 +111,14 @@ mod tests {
     #[test]
     fn variable_parts_are_replaced() {
         let long = "ab".repeat(32);
-        let text = output(&format!("/tmp/abc/x sha256:{long} {} {} 12 KiB 2025-01-01T00:00:00.5Z", &long[..32], &long[..12]), 0);
+        let text = output(
+            &format!(
+                "/tmp/abc/x sha256:{long} {} {} 12 KiB 2025-01-01T00:00:00.5Z",
+                &long[..32],
+                &long[..12]
+            ),
+            0,
+        );
         assert_eq!(
             text.to_string(),
             "exit 0\n--- stdout\n$TEST/x sha256:[digest] [run] [short] [size] [time]\n--- stderr\nwords\n"

@@ -43,7 +43,8 @@ pub fn hostile_shelf(behaviour: &str) -> Vec<u8> {
 /// Returns `component` with `word` in its slot, which starts with `mark` and is `room` bytes long.
 fn marked(component: &[u8], mark: &[u8], room: usize, word: &str) -> Vec<u8> {
     let mut bytes = component.to_vec();
-    let mut found = bytes.windows(mark.len()).enumerate().filter(|(_, part)| *part == mark).map(|(at, _)| at);
+    let mut found =
+        bytes.windows(mark.len()).enumerate().filter(|(_, part)| *part == mark).map(|(at, _)| at);
     let (at, other) = (found.next().expect("the component has a place for the word"), found.next());
     assert_eq!(other, None, "the component has two places for the word");
     let place = &mut bytes[at + mark.len()..at + room];
@@ -82,7 +83,8 @@ fn with_section(binary: &[u8], kind: u8, make: &mut dyn FnMut(&[u8]) -> Vec<u8>)
     while let [id, after @ ..] = rest {
         let (size, after) = read_leb(after);
         (rewritten, rest) = after.split_at(size);
-        let section = if *id == kind && !is_replaced { make(rewritten) } else { rewritten.to_vec() };
+        let section =
+            if *id == kind && !is_replaced { make(rewritten) } else { rewritten.to_vec() };
         is_replaced |= *id == kind;
         out.push(*id);
         out.extend(leb(u32::try_from(section.len()).expect("a section is not that large")));
@@ -107,7 +109,8 @@ fn leb(mut number: u32) -> Vec<u8> {
 /// Decodes the LEB128 number at the start of `bytes`. Returns it with the remaining bytes.
 fn read_leb(bytes: &[u8]) -> (usize, &[u8]) {
     let length = bytes.iter().position(|byte| byte & 0x80 == 0).expect("a number ends") + 1;
-    let number = bytes[..length].iter().rev().fold(0, |number, byte| number << 7 | usize::from(byte & 0x7f));
+    let number =
+        bytes[..length].iter().rev().fold(0, |number, byte| number << 7 | usize::from(byte & 0x7f));
     (number, &bytes[length..])
 }
 
@@ -128,7 +131,8 @@ pub const REFRESHABLE: &[u8] = named("refreshable");
 /// A guest whose objects have ids and are replaced.
 pub const VOLUME: &[u8] = named("volume");
 
-/// A guest that looks objects up by their id, and has required attributes and a sensitive credential.
+/// A guest that looks objects up by their id, and has required attributes and a sensitive
+/// credential.
 pub const BUCKET: &[u8] = named("bucket");
 
 /// A provider for `package` that attempts more than its permissions allow.

@@ -58,11 +58,16 @@ impl Reply {
     /// Returns the body with an `ETag`. Honours the requested range if `If-Range` matches the tag.
     pub fn ranged(body: &[u8], tag: &str, request: &RecordedRequest) -> Self {
         let tag = format!("\"{tag}\"");
-        let from = request.range.as_deref().and_then(|range| range.strip_prefix("bytes=")?.strip_suffix('-')?.parse().ok());
+        let from = request
+            .range
+            .as_deref()
+            .and_then(|range| range.strip_prefix("bytes=")?.strip_suffix('-')?.parse().ok());
         match from {
             Some(from) if request.if_range.as_ref() == Some(&tag) && from < body.len() => {
-                Self { status: 206, ..Self::body(&body[from..]) }
-                    .header("Content-Range", &format!("bytes {from}-{}/{}", body.len() - 1, body.len()))
+                Self { status: 206, ..Self::body(&body[from..]) }.header(
+                    "Content-Range",
+                    &format!("bytes {from}-{}/{}", body.len() - 1, body.len()),
+                )
             }
             _ => Self::body(body),
         }
@@ -112,19 +117,22 @@ impl Server {
     /// If no port is free, or if the certificate cannot be created.
     pub fn start(answer: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static) -> Self {
         let names = ["localhost", "127.0.0.1", "files.test"].map(str::to_owned);
-        let certified_key = rcgen::generate_simple_self_signed(names).expect("a certificate can be made");
+        let certified_key =
+            rcgen::generate_simple_self_signed(names).expect("a certificate can be made");
         let key = PrivateKeyDer::Pkcs8(certified_key.signing_key.serialize_der().into());
-        let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .expect("the provider has the default versions")
-            .with_no_client_auth()
-            .with_single_cert(vec![certified_key.cert.der().clone()], key)
-            .expect("certificate and key belong together");
+        let config =
+            ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+                .with_safe_default_protocol_versions()
+                .expect("the provider has the default versions")
+                .with_no_client_auth()
+                .with_single_cert(vec![certified_key.cert.der().clone()], key)
+                .expect("certificate and key belong together");
         let (listener, port) = listen();
         let requests = Arc::new(Mutex::new(Vec::new()));
         let (config, answer, log) = (Arc::new(config), Arc::new(answer), Arc::clone(&requests));
         each_connection(listener, move |stream| {
-            let (config, answer, log) = (Arc::clone(&config), Arc::clone(&answer), Arc::clone(&log));
+            let (config, answer, log) =
+                (Arc::clone(&config), Arc::clone(&answer), Arc::clone(&log));
             // A client that disconnects is not an error of the server.
             let _ = serve(stream, config, answer.as_ref(), &log);
         });
@@ -211,7 +219,9 @@ fn serve(
     let head = head(&mut stream)?;
     let header = |name: &str| {
         let mut lines = head.lines().filter_map(|line| line.split_once(':'));
-        lines.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim().to_owned())
+        lines
+            .find(|(found, _)| found.eq_ignore_ascii_case(name))
+            .map(|(_, value)| value.trim().to_owned())
     };
     let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
     let request = {

@@ -39,7 +39,8 @@ impl Directory {
     }
 }
 
-const OS_RELEASE: &str = "ID=testos\nID_LIKE=debian\nVERSION_ID=\"12\"\nPRETTY_NAME=\"Test OS 12\"\n";
+const OS_RELEASE: &str =
+    "ID=testos\nID_LIKE=debian\nVERSION_ID=\"12\"\nPRETTY_NAME=\"Test OS 12\"\n";
 
 impl Default for InProcessNode {
     fn default() -> Self {
@@ -53,7 +54,10 @@ impl InProcessNode {
     /// # Panics
     /// If its directories cannot be created.
     pub fn new() -> Self {
-        let directory = tempfile::Builder::new().prefix("runtime-node-").tempdir().expect("a temporary directory can be made");
+        let directory = tempfile::Builder::new()
+            .prefix("runtime-node-")
+            .tempdir()
+            .expect("a temporary directory can be made");
         let node = Self { directory: Directory::Own(directory), modules: Vec::new(), policy: None };
         for name in ["root/etc", "root/srv", "site", "scratch"] {
             fs::create_dir_all(node.path(name)).expect("a directory can be made");
@@ -68,7 +72,11 @@ impl InProcessNode {
     /// Opens the node that another process created in `directory`. Dropping this value does not
     /// delete it.
     pub fn shared(directory: &Path) -> Self {
-        Self { directory: Directory::Shared(directory.to_owned()), modules: Vec::new(), policy: None }
+        Self {
+            directory: Directory::Shared(directory.to_owned()),
+            modules: Vec::new(),
+            policy: None,
+        }
     }
 
     /// Adds the component `bytes`, like `--module NAME=…`.
@@ -88,8 +96,11 @@ impl InProcessNode {
     /// If no such module was added.
     #[must_use]
     pub fn allowing(mut self, name: &str) -> Self {
-        let (_, path) =
-            self.modules.iter().find(|(module_name, _)| module_name == name).expect("the module was added to the node");
+        let (_, path) = self
+            .modules
+            .iter()
+            .find(|(module_name, _)| module_name == name)
+            .expect("the module was added to the node");
         let digest = ComponentDigest::of(&fs::read(path).expect("it was written there"));
         let files = "files {\n    read  = [\"/**\"]\n    write = [\"/**\"]\n    code = true\n  }";
         let row = format!("module \"{name}\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n");
@@ -97,7 +108,8 @@ impl InProcessNode {
         self
     }
 
-    /// Replaces the rows of the node's policy. Built-in types keep all permissions that no row restricts.
+    /// Replaces the rows of the node's policy. Built-in types keep all permissions that no row
+    /// restricts.
     ///
     /// # Panics
     /// If the policy cannot be written.
@@ -145,7 +157,8 @@ impl InProcessNode {
     /// If the file cannot be written.
     #[track_caller]
     pub fn write(&self, name: &str, content: impl AsRef<[u8]>) {
-        fs::write(self.path(name), content).unwrap_or_else(|error| panic!("cannot write `{name}`: {error}"));
+        fs::write(self.path(name), content)
+            .unwrap_or_else(|error| panic!("cannot write `{name}`: {error}"));
     }
 
     /// Returns the text of a file on the node.
@@ -154,7 +167,8 @@ impl InProcessNode {
     /// If the file cannot be read.
     #[track_caller]
     pub fn read(&self, path: &str) -> String {
-        fs::read_to_string(self.rooted(path)).unwrap_or_else(|error| panic!("cannot read `{path}`: {error}"))
+        fs::read_to_string(self.rooted(path))
+            .unwrap_or_else(|error| panic!("cannot read `{path}`: {error}"))
     }
 
     /// Returns the tree below the node's root, with inodes and times. Every write changes it.
@@ -176,7 +190,11 @@ impl InProcessNode {
     }
 
     /// Compiles `manifest` as `NAME.hcl` to `NAME.wasm.tar`.
-    pub fn try_compile(&self, name: &str, manifest: &str) -> Result<CompileSummary, ControllerError> {
+    pub fn try_compile(
+        &self,
+        name: &str,
+        manifest: &str,
+    ) -> Result<CompileSummary, ControllerError> {
         self.write(&format!("site/{name}.hcl"), manifest);
         runtime_controller::compile(&self.compile_request(name), Arc::new(NoProgress))
     }
@@ -273,11 +291,24 @@ impl InProcessNode {
     /// If the run returns an error, or if root, state or scratch directory changed.
     #[track_caller]
     pub fn noop(&self, name: &str) -> Report {
-        let before = (self.exact(), Tree::exact(&self.path("state")), Tree::exact(&self.path("scratch")).paths().count());
-        let report = self.try_noop(name).unwrap_or_else(|error| panic!("{}", error_message(&error)));
+        let before = (
+            self.exact(),
+            Tree::exact(&self.path("state")),
+            Tree::exact(&self.path("scratch")).paths().count(),
+        );
+        let report =
+            self.try_noop(name).unwrap_or_else(|error| panic!("{}", error_message(&error)));
         assert_eq!(self.exact(), before.0, "noop changes nothing on the node");
-        assert_eq!(Tree::exact(&self.path("state")), before.1, "noop changes nothing in the state directory");
-        assert_eq!(Tree::exact(&self.path("scratch")).paths().count(), before.2, "noop leaves nothing behind");
+        assert_eq!(
+            Tree::exact(&self.path("state")),
+            before.1,
+            "noop changes nothing in the state directory"
+        );
+        assert_eq!(
+            Tree::exact(&self.path("scratch")).paths().count(),
+            before.2,
+            "noop leaves nothing behind"
+        );
         self.check_traces(name, &report);
         report
     }
@@ -285,11 +316,17 @@ impl InProcessNode {
     /// Checks that a plan gives the same report without the traces of earlier checks.
     #[track_caller]
     fn check_traces(&self, name: &str, report: &Report) {
-        let (traces, aside) = (self.path(&format!("state/traces-{}", report.owner)), self.path("traces"));
+        let (traces, aside) =
+            (self.path(&format!("state/traces-{}", report.owner)), self.path("traces"));
         if fs::rename(&traces, &aside).is_ok() {
-            let without = self.try_noop(name).unwrap_or_else(|error| panic!("{}", error_message(&error)));
+            let without =
+                self.try_noop(name).unwrap_or_else(|error| panic!("{}", error_message(&error)));
             fs::rename(&aside, &traces).expect("it was there before");
-            assert_eq!(unmeasured(report), unmeasured(&without), "traces change nothing in a report");
+            assert_eq!(
+                unmeasured(report),
+                unmeasured(&without),
+                "traces change nothing in a report"
+            );
         }
     }
 }
@@ -356,7 +393,8 @@ pub fn of<'r>(report: &'r Report, id: &str) -> &'r ResourceReport {
 
 /// Returns the reports of all resources without durations and used memory.
 fn unmeasured(report: &Report) -> Report {
-    let mut report = Report { started: String::new(), ended: String::new(), files_read: 0, ..report.clone() };
+    let mut report =
+        Report { started: String::new(), ended: String::new(), files_read: 0, ..report.clone() };
     for resource in &mut report.resources {
         resource.duration_us = 0;
         resource.limits.iter_mut().for_each(|limits| limits.memory_used_bytes = 0);
@@ -366,7 +404,11 @@ fn unmeasured(report: &Report) -> Report {
 
 /// Returns the outcome of each resource in catalog order, such as `file.a changed`.
 pub fn outcomes(report: &Report) -> Vec<String> {
-    report.resources.iter().map(|resource| format!("{} {}", resource.id, resource.outcome.as_str())).collect()
+    report
+        .resources
+        .iter()
+        .map(|resource| format!("{} {}", resource.id, resource.outcome.as_str()))
+        .collect()
 }
 
 /// Checks that every resource has this outcome.

@@ -60,8 +60,11 @@ impl Ledger {
                 fs::copy(&from, copy.path().join(name)).expect("the state can be copied");
             }
         }
-        let database = Connection::open(copy.path().join("state.db")).expect("the state can be opened");
-        let check: String = database.query_row("PRAGMA integrity_check", [], |row| row.get(0)).expect("it can be checked");
+        let database =
+            Connection::open(copy.path().join("state.db")).expect("the state can be opened");
+        let check: String = database
+            .query_row("PRAGMA integrity_check", [], |row| row.get(0))
+            .expect("it can be checked");
         assert_eq!(check, "ok", "the database must pass its integrity check");
         Self {
             intents: intents(&database),
@@ -77,7 +80,8 @@ impl Ledger {
     /// If the statement fails.
     #[track_caller]
     pub fn edit(directory: &Path, statement: &str) {
-        let database = Connection::open(directory.join("state.db")).expect("the state can be opened");
+        let database =
+            Connection::open(directory.join("state.db")).expect("the state can be opened");
         database.execute_batch(statement).expect("the statement is valid");
     }
 
@@ -93,7 +97,8 @@ impl Ledger {
     #[track_caller]
     pub fn assert_settled(&self) {
         for intent in &self.intents {
-            let settlements = intent.events.iter().filter(|event| SETTLED.contains(&event.as_str())).count();
+            let settlements =
+                intent.events.iter().filter(|event| SETTLED.contains(&event.as_str())).count();
             let begun = intent.events.iter().filter(|event| *event == "intended").count();
             assert_eq!((begun, settlements), (1, 1), "{intent:?}");
             assert_eq!(intent.events.last(), Some(&intent.status), "{intent:?}");
@@ -108,13 +113,19 @@ impl Ledger {
 }
 
 fn intents(database: &Connection) -> Vec<Intent> {
-    let mut statement = database.prepare("SELECT intent, resource, status FROM intents ORDER BY intent").unwrap();
+    let mut statement =
+        database.prepare("SELECT intent, resource, status FROM intents ORDER BY intent").unwrap();
     let rows = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?))).unwrap();
     let rows: Vec<(i64, String, String)> = rows.collect::<Result<_, _>>().unwrap();
-    let mut events = database.prepare("SELECT event FROM events WHERE intent = ?1 ORDER BY sequence").unwrap();
+    let mut events =
+        database.prepare("SELECT event FROM events WHERE intent = ?1 ORDER BY sequence").unwrap();
     let mut intents = Vec::new();
     for (intent, resource, status) in rows {
-        let events = events.query_map([intent], |row| row.get(0)).unwrap().collect::<Result<_, _>>().unwrap();
+        let events = events
+            .query_map([intent], |row| row.get(0))
+            .unwrap()
+            .collect::<Result<_, _>>()
+            .unwrap();
         intents.push(Intent { intent, resource, status, events });
     }
     intents
@@ -131,7 +142,11 @@ fn claims(database: &Connection) -> Vec<RecordedClaim> {
     let mut statement = database.prepare("SELECT key, owner, resource FROM claims").unwrap();
     let held = statement.query_map([], |row| {
         let key: Vec<u8> = row.get(0)?;
-        Ok(RecordedClaim { key: String::from_utf8_lossy(&key).into_owned(), owner: row.get(1)?, resource: row.get(2)? })
+        Ok(RecordedClaim {
+            key: String::from_utf8_lossy(&key).into_owned(),
+            owner: row.get(1)?,
+            resource: row.get(2)?,
+        })
     });
     let mut claims: Vec<RecordedClaim> = held.unwrap().collect::<Result<_, _>>().unwrap();
     claims.sort();

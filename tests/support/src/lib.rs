@@ -4,7 +4,10 @@
 //! [`TestNode`] runs the program as a command. [`InProcessNode`] runs the pipeline in the test
 //! process. [`machine`] provides whole machines to run the program in.
 
-#![allow(clippy::disallowed_methods, reason = "the test kit makes directories, files and processes for tests")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the test kit makes directories, files and processes for tests"
+)]
 
 pub use command_output::CommandOutput;
 pub use in_process_node::InProcessNode;

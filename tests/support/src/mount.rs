@@ -12,7 +12,11 @@ impl Mount {
     /// # Panics
     /// If the mount fails. It needs root.
     pub fn bind(source: &Path, target: &Path) -> Self {
-        let status = Command::new("mount").arg("--bind").args([source, target]).status().expect("`mount` can be started");
+        let status = Command::new("mount")
+            .arg("--bind")
+            .args([source, target])
+            .status()
+            .expect("`mount` can be started");
         assert!(status.success(), "this test mounts something: run it as root");
         Self(target.to_owned())
     }
@@ -22,7 +26,10 @@ impl Mount {
     /// # Panics
     /// If the mount fails. It needs root and `bindfs`.
     pub fn fuse(directory: &Path) -> Self {
-        let status = Command::new("bindfs").args([directory, directory]).status().expect("`bindfs` is installed");
+        let status = Command::new("bindfs")
+            .args([directory, directory])
+            .status()
+            .expect("`bindfs` is installed");
         assert!(status.success(), "this test needs root and /dev/fuse");
         Self(directory.to_owned())
     }

@@ -15,14 +15,18 @@ use serde_json::Value as Json;
 pub fn tamper(from: &Path, to: &Path, change: impl FnOnce(&mut Json)) {
     let bundle = Bundle::open(from).unwrap_or_else(|error| panic!("{error:?}"));
     let before: Json =
-        serde_json::from_slice(&bundle.catalog_bytes().expect("the bundle can be read")).expect("a catalog is JSON");
+        serde_json::from_slice(&bundle.catalog_bytes().expect("the bundle can be read"))
+            .expect("a catalog is JSON");
     let mut catalog = before.clone();
     change(&mut catalog);
     assert_ne!(before, catalog, "the change must change something");
     let components: Vec<_> = bundle.components().collect();
+    let components: Vec<_> = components
+        .into_iter()
+        .map(|digest| (digest, bundle.component(digest).expect("it is in the bundle")))
+        .collect();
     let components: Vec<_> =
-        components.into_iter().map(|digest| (digest, bundle.component(digest).expect("it is in the bundle"))).collect();
-    let components: Vec<_> = components.iter().map(|(digest, bytes)| (*digest, bytes.as_slice())).collect();
+        components.iter().map(|(digest, bytes)| (*digest, bytes.as_slice())).collect();
     let asset = |(digest, size)| {
         let mut bytes = Vec::new();
         let mut reader = bundle.asset_reader(digest).expect("it is in the bundle");
@@ -32,5 +36,6 @@ pub fn tamper(from: &Path, to: &Path, change: impl FnOnce(&mut Json)) {
     let assets: Vec<BundleAsset> = bundle.assets().map(asset).collect();
     // The keys are sorted and need no escapes, so this is canonical JSON.
     let text = serde_json::to_vec(&catalog).expect("it is JSON");
-    runtime_bundle::write(to, &text, &components, &assets, None).unwrap_or_else(|error| panic!("{error:?}"));
+    runtime_bundle::write(to, &text, &components, &assets, None)
+        .unwrap_or_else(|error| panic!("{error:?}"));
 }

@@ -7,7 +7,8 @@ use std::process::Command;
 use crate::CommandOutput;
 
 /// Commands that accept `--root` and `--state-dir`.
-const NODE_COMMANDS: &[&str] = &["plan", "apply", "accept", "recover", "history", "show", "why", "release", "undo"];
+const NODE_COMMANDS: &[&str] =
+    &["plan", "apply", "accept", "recover", "history", "show", "why", "release", "undo"];
 
 /// A working directory for commands, with a scratch root (`root`), a state directory (`state`) and
 /// a home directory (`home`).
@@ -27,7 +28,10 @@ impl TestNode {
     /// # Panics
     /// If its directories cannot be created.
     pub fn new(program: impl Into<PathBuf>) -> Self {
-        let directory = tempfile::Builder::new().prefix("runtime-test-").tempdir().expect("a temporary directory can be made");
+        let directory = tempfile::Builder::new()
+            .prefix("runtime-test-")
+            .tempdir()
+            .expect("a temporary directory can be made");
         let node = Self { program: program.into(), directory };
         for name in ["root/etc", "home"] {
             fs::create_dir_all(node.path(name)).expect("a directory can be made");
@@ -62,7 +66,8 @@ impl TestNode {
     #[track_caller]
     pub fn write(&self, name: &str, content: impl AsRef<[u8]>) {
         let path = self.path(name);
-        fs::create_dir_all(path.parent().unwrap_or(Path::new("/"))).expect("a directory can be made");
+        fs::create_dir_all(path.parent().unwrap_or(Path::new("/")))
+            .expect("a directory can be made");
         fs::write(path, content).expect("a file can be written");
     }
 
@@ -72,7 +77,8 @@ impl TestNode {
     /// If the file cannot be read.
     #[track_caller]
     pub fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.path(name)).unwrap_or_else(|error| panic!("cannot read `{name}`: {error}"))
+        fs::read_to_string(self.path(name))
+            .unwrap_or_else(|error| panic!("cannot read `{name}`: {error}"))
     }
 
     /// Runs the program in the working directory. Adds `--root` and `--state-dir` to commands that

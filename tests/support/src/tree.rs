@@ -65,7 +65,8 @@ impl Tree {
     #[track_caller]
     fn add(&mut self, directory: &Path, name: PathBuf, exact: bool) {
         let path = directory.join(&name);
-        let metadata = fs::symlink_metadata(&path).unwrap_or_else(|error| panic!("cannot look at {}: {error}", path.display()));
+        let metadata = fs::symlink_metadata(&path)
+            .unwrap_or_else(|error| panic!("cannot look at {}: {error}", path.display()));
         let trace = exact.then(|| InodeStamp {
             inode: metadata.ino(),
             links: metadata.nlink(),
@@ -73,11 +74,16 @@ impl Tree {
             changed: (metadata.ctime(), metadata.ctime_nsec()),
         });
         let owner = (metadata.uid(), metadata.gid());
-        let entry = Entry { mode: metadata.mode(), owner, content: content(&path, &metadata), trace };
+        let entry =
+            Entry { mode: metadata.mode(), owner, content: content(&path, &metadata), trace };
         self.entries.insert(name.clone(), entry);
         if metadata.is_dir() {
             for child in fs::read_dir(&path).expect("a directory can be listed") {
-                self.add(directory, name.join(child.expect("a directory can be listed").file_name()), exact);
+                self.add(
+                    directory,
+                    name.join(child.expect("a directory can be listed").file_name()),
+                    exact,
+                );
             }
         }
     }
@@ -89,7 +95,9 @@ impl Tree {
 
     /// Returns the staged files of runs. A finished run leaves none.
     pub fn staged(&self) -> Vec<&Path> {
-        let is_staged = |path: &&Path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(".runtime-"));
+        let is_staged = |path: &&Path| {
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(".runtime-"))
+        };
         self.paths().filter(is_staged).collect()
     }
 
@@ -110,7 +118,8 @@ fn content(path: &Path, metadata: &fs::Metadata) -> String {
     if !metadata.is_file() {
         return String::new();
     }
-    let bytes = fs::read(path).unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()));
+    let bytes =
+        fs::read(path).unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()));
     hex::encode(Sha256::digest(bytes))
 }
 

@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{ArgumentsPattern, Domain, HostInterface, NamePattern, ProgramInputs};
 
 /// Names under which the kernel has the same parameter.
-const PARAMETER_ALIASES: [[&str; 2]; 2] =
-    [["net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding"], ["net.nf_conntrack_max", "net.netfilter.nf_conntrack_max"]];
+const PARAMETER_ALIASES: [[&str; 2]; 2] = [
+    ["net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding"],
+    ["net.nf_conntrack_max", "net.netfilter.nf_conntrack_max"],
+];
 
-/// Objects that a module may act on, and the allowed actions. The default only allows reading public state.
+/// Objects that a module may act on, and the allowed actions. The default only allows reading
+/// public state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObjectGrant {
     /// Interfaces whose requested rights are all granted.
@@ -38,7 +41,9 @@ pub struct ObjectRow {
 
 /// Returns the files that these command lines run. A query runs its program, but reads its
 /// arguments: `nginx -t -c FILE` tests a file that the module writes.
-pub fn files_run(commands: &BTreeMap<&'static str, Vec<ArgumentsPattern>>) -> impl Iterator<Item = NamePattern> {
+pub fn files_run(
+    commands: &BTreeMap<&'static str, Vec<ArgumentsPattern>>,
+) -> impl Iterator<Item = NamePattern> {
     let run = commands.get("run").into_iter().flatten().flat_map(ArgumentsPattern::files);
     let others = commands.iter().filter(|(verb, _)| **verb != "run").flat_map(|(_, lines)| lines);
     run.chain(others.map(|line| line.program().clone()))
@@ -52,11 +57,13 @@ impl ObjectGrant {
 
     /// Returns the pattern in `deny` that matches `name`.
     pub fn denies(&self, domain: Domain, name: &str) -> Option<&NamePattern> {
-        let aliases = PARAMETER_ALIASES.iter().filter(|names| domain == Domain::Parameter && names.contains(&name)).flatten();
-        self.deny
-            .get(&domain)?
+        let aliases = PARAMETER_ALIASES
             .iter()
-            .find(|pattern| pattern.matches(name) || aliases.clone().any(|alias| pattern.matches(alias)))
+            .filter(|names| domain == Domain::Parameter && names.contains(&name))
+            .flatten();
+        self.deny.get(&domain)?.iter().find(|pattern| {
+            pattern.matches(name) || aliases.clone().any(|alias| pattern.matches(alias))
+        })
     }
 
     /// Returns true if `verb` is granted on the object `name`. For programs use
@@ -70,9 +77,13 @@ impl ObjectGrant {
             false => pattern.matches(name),
         };
         let has_verb = |row: &ObjectRow| verb == "read" || row.verbs.contains(verb);
-        let row = |row: &ObjectRow| row.domain == domain && has_verb(row) && row.names.iter().any(matches);
+        let row = |row: &ObjectRow| {
+            row.domain == domain && has_verb(row) && row.names.iter().any(matches)
+        };
         let interface = domain.interface();
-        (verb == "read" && interface.is_public()) || self.everything.contains(&interface) || self.rows.iter().any(row)
+        (verb == "read" && interface.is_public())
+            || self.everything.contains(&interface)
+            || self.rows.iter().any(row)
     }
 
     /// Returns true if policy grants `verb` (`query`, `run` or `connect`) for this command line,
@@ -86,7 +97,12 @@ impl ObjectGrant {
     ///
     /// # Errors
     /// Returns the input that is missing, or `None` if the command line itself is not granted.
-    pub fn check_command(&self, verb: &str, arguments: &[Option<&str>], inputs: &ProgramInputs) -> Result<(), Option<String>> {
+    pub fn check_command(
+        &self,
+        verb: &str,
+        arguments: &[Option<&str>],
+        inputs: &ProgramInputs,
+    ) -> Result<(), Option<String>> {
         let program = arguments.first().copied().flatten().unwrap_or_default();
         if self.denies(Domain::Process, program).is_some() {
             return Err(None);
@@ -95,7 +111,13 @@ impl ObjectGrant {
             return Ok(());
         }
         let mut missing = None;
-        for pattern in self.commands.get(verb).into_iter().flatten().filter(|pattern| pattern.matches(arguments)) {
+        for pattern in self
+            .commands
+            .get(verb)
+            .into_iter()
+            .flatten()
+            .filter(|pattern| pattern.matches(arguments))
+        {
             match pattern.inputs().missing(inputs) {
                 None => return Ok(()),
                 input => missing = input,

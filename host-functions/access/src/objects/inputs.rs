@@ -7,7 +7,8 @@ use super::{MAX_NAME, NamePattern};
 use crate::path_pattern::PathPattern;
 
 /// Directories that `PATH` may have without a grant.
-const PROGRAMS: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+const PROGRAMS: [&str; 6] =
+    ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
 /// Variables that make some program load code or read other settings. In policy, only their full
 /// names match them.
@@ -77,7 +78,8 @@ pub struct InputGrant {
     pub environment: Vec<NamePattern>,
     /// Working directories.
     pub directories: Vec<PathPattern>,
-    /// All users that the program may run as. If empty, only the user of the run, which `root` names otherwise.
+    /// All users that the program may run as. If empty, only the user of the run, which `root`
+    /// names otherwise.
     pub users: Vec<NamePattern>,
     /// Names of groups that the program may run as.
     pub groups: Vec<NamePattern>,
@@ -107,22 +109,32 @@ impl EnvironmentVariable {
             "COLUMNS" => value.bytes().all(|byte| byte.is_ascii_digit()),
             "TZ" => consists_of(value, "_+-/") && !value.starts_with('/'),
             "LANGUAGE" => consists_of(value, "_.@+-:"),
-            name => matches(&["LANG", "LC_*", "TERM", "NO_COLOR"], name) && consists_of(value, "_.@+-"),
+            name => {
+                matches(&["LANG", "LC_*", "TERM", "NO_COLOR"], name) && consists_of(value, "_.@+-")
+            }
         }
     }
 
     /// Returns the narrowest entry of `environment` in policy that allows the variable.
     pub fn pattern(&self) -> String {
-        let value = self.value.as_deref().map(|value| NamePattern::exactly(value).replace(char::is_control, "*"));
+        let value = self
+            .value
+            .as_deref()
+            .map(|value| NamePattern::exactly(value).replace(char::is_control, "*"));
         let value = value.filter(|value| self.name.len() + value.len() < MAX_NAME);
         format!("{}={}", NamePattern::exactly(&self.name), value.as_deref().unwrap_or("*"))
     }
 
     fn is_allowed_by(&self, pattern: &NamePattern) -> bool {
-        let is_named =
-            |names: &NamePattern| names.as_str() == self.name || (!matches(&LOADERS, &self.name) && names.matches(&self.name));
+        let is_named = |names: &NamePattern| {
+            names.as_str() == self.name
+                || (!matches(&LOADERS, &self.name) && names.matches(&self.name))
+        };
         match (pattern.split_assignment(), &self.value) {
-            (None, value) => is_named(pattern) && value.as_ref().is_some_and(|value| consists_of(value, "_.@+-/:,")),
+            (None, value) => {
+                is_named(pattern)
+                    && value.as_ref().is_some_and(|value| consists_of(value, "_.@+-/:,"))
+            }
             (Some((names, values)), Some(value)) => is_named(&names) && values.matches(value),
             (Some((names, values)), None) => is_named(&names) && values.as_str() == "*",
         }
@@ -137,8 +149,12 @@ fn consists_of(value: &str, signs: &str) -> bool {
 impl InputGrant {
     /// Returns the first input that is not allowed, in words.
     pub(crate) fn missing(&self, inputs: &ProgramInputs) -> Option<String> {
-        let is_allowed = |variable: &&EnvironmentVariable| self.environment.iter().any(|pattern| variable.is_allowed_by(pattern));
-        if let Some(EnvironmentVariable { name, .. }) = inputs.environment.iter().find(|variable| !is_allowed(variable)) {
+        let is_allowed = |variable: &&EnvironmentVariable| {
+            self.environment.iter().any(|pattern| variable.is_allowed_by(pattern))
+        };
+        if let Some(EnvironmentVariable { name, .. }) =
+            inputs.environment.iter().find(|variable| !is_allowed(variable))
+        {
             return Some(format!("this value of the environment variable `{name}`"));
         }
         if let Some(path) = &inputs.directory
@@ -147,13 +163,17 @@ impl InputGrant {
             return Some(format!("the directory `{path}`"));
         }
         let is_listed = |patterns: &[NamePattern], name: &str, id: Option<u32>| {
-            patterns.iter().any(|pattern| pattern.matches(name) || id.is_some_and(|id| pattern.as_str() == id.to_string()))
+            patterns.iter().any(|pattern| {
+                pattern.matches(name) || id.is_some_and(|id| pattern.as_str() == id.to_string())
+            })
         };
         let user = inputs.user.as_deref().or((!self.users.is_empty()).then_some("root"));
         if let Some(user) = user.filter(|user| !is_listed(&self.users, user, inputs.ids[0])) {
             return Some(format!("the user `{user}`"));
         }
-        if let Some(group) = inputs.group.as_ref().filter(|group| !is_listed(&self.groups, group, inputs.ids[1])) {
+        if let Some(group) =
+            inputs.group.as_ref().filter(|group| !is_listed(&self.groups, group, inputs.ids[1]))
+        {
             return Some(format!("the group `{group}`"));
         }
         if inputs.open_umask && !self.open_umask {
@@ -203,15 +223,27 @@ mod tests {
             ("TZ", "Europe/Berlin", "../../etc/shadow"),
             ("TERM", "xterm-256color", "$(id)"),
         ] {
-            assert!(is_harmless(name, good) && !is_harmless(name, bad) && !variable(name, None).is_harmless(), "{name}");
+            assert!(
+                is_harmless(name, good)
+                    && !is_harmless(name, bad)
+                    && !variable(name, None).is_harmless(),
+                "{name}"
+            );
         }
     }
 
     #[test]
     fn other_values_need_a_pattern() {
         for value in [Some("a[$(id)]"), Some("a b\n*"), Some("="), None] {
-            assert!(!allows("MODE", "MODE", value) && !allows("MODE=a", "MODE", value), "{value:?}");
-            assert!(allows("MODE=*", "MODE", value) && allows(&variable("MODE", value).pattern(), "MODE", value), "{value:?}");
+            assert!(
+                !allows("MODE", "MODE", value) && !allows("MODE=a", "MODE", value),
+                "{value:?}"
+            );
+            assert!(
+                allows("MODE=*", "MODE", value)
+                    && allows(&variable("MODE", value).pattern(), "MODE", value),
+                "{value:?}"
+            );
         }
     }
 
@@ -223,19 +255,38 @@ mod tests {
         };
         let as_root = ProgramInputs::default();
         assert_eq!(grant(&["mallory"]).missing(&as_root).as_deref(), Some("the user `root`"));
-        assert_eq!((grant(&[]).missing(&as_root), grant(&["mallory", "root"]).missing(&as_root)), (None, None));
-        let by_id = ProgramInputs { user: Some("mallory".into()), ids: [Some(1000), None], ..ProgramInputs::default() };
+        assert_eq!(
+            (grant(&[]).missing(&as_root), grant(&["mallory", "root"]).missing(&as_root)),
+            (None, None)
+        );
+        let by_id = ProgramInputs {
+            user: Some("mallory".into()),
+            ids: [Some(1000), None],
+            ..ProgramInputs::default()
+        };
         assert_eq!(grant(&["1000"]).missing(&by_id), None);
     }
 
     #[test]
     fn each_input_needs_grant() {
         let inputs = [
-            (ProgramInputs { directory: Some("/srv/app".into()), ..ProgramInputs::default() }, "the directory `/srv/app`"),
-            (ProgramInputs { user: Some("postgres".into()), ..ProgramInputs::default() }, "the user `postgres`"),
-            (ProgramInputs { group: Some("adm".into()), ..ProgramInputs::default() }, "the group `adm`"),
+            (
+                ProgramInputs { directory: Some("/srv/app".into()), ..ProgramInputs::default() },
+                "the directory `/srv/app`",
+            ),
+            (
+                ProgramInputs { user: Some("postgres".into()), ..ProgramInputs::default() },
+                "the user `postgres`",
+            ),
+            (
+                ProgramInputs { group: Some("adm".into()), ..ProgramInputs::default() },
+                "the group `adm`",
+            ),
             (ProgramInputs { stdin: true, ..ProgramInputs::default() }, "standard input"),
-            (ProgramInputs { open_umask: true, ..ProgramInputs::default() }, "a umask that lets everybody write"),
+            (
+                ProgramInputs { open_umask: true, ..ProgramInputs::default() },
+                "a umask that lets everybody write",
+            ),
         ];
         let everything = InputGrant {
             environment: Vec::new(),

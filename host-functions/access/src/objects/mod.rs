@@ -1,5 +1,5 @@
-//! Objects of the node other than files: packages, units, accounts, programs, kernel parameters, and
-//! firewall tables.
+//! Objects of the node other than files: packages, units, accounts, programs, kernel parameters,
+//! and firewall tables.
 //!
 //! This module defines the kinds of objects, their verbs, and their names in policy and effects.
 //! `policy::permit` checks every call on such an object against effects, requested capabilities
@@ -66,10 +66,21 @@ impl HostInterface {
     /// Returns the verbs that apply to objects of this interface.
     pub const fn verbs(self) -> &'static [&'static str] {
         match self {
-            HostInterface::Packages => &["read", "install", "upgrade", "downgrade", "remove", "purge", "hold", "unhold"],
-            HostInterface::Systemd => {
-                &["read", "start", "stop", "restart", "reload", "reset-failed", "enable", "disable", "mask", "unmask"]
+            HostInterface::Packages => {
+                &["read", "install", "upgrade", "downgrade", "remove", "purge", "hold", "unhold"]
             }
+            HostInterface::Systemd => &[
+                "read",
+                "start",
+                "stop",
+                "restart",
+                "reload",
+                "reset-failed",
+                "enable",
+                "disable",
+                "mask",
+                "unmask",
+            ],
             HostInterface::Accounts => &["read", "create", "modify", "delete", JOIN],
             HostInterface::Processes => &["query", "run", CONNECT],
             HostInterface::Kernel => &["read", "write"],
@@ -86,7 +97,8 @@ impl HostInterface {
         }
     }
 
-    /// Returns true if any process can read the state of its objects, so that `read` needs no grant.
+    /// Returns true if any process can read the state of its objects, so that `read` needs no
+    /// grant.
     pub const fn is_public(self) -> bool {
         matches!(self, HostInterface::Packages | HostInterface::Systemd | HostInterface::Accounts)
     }
@@ -118,8 +130,15 @@ pub enum Domain {
 
 impl Domain {
     /// All domains.
-    pub const ALL: [Domain; 7] =
-        [Domain::Package, Domain::Unit, Domain::User, Domain::Group, Domain::Process, Domain::Parameter, Domain::Firewall];
+    pub const ALL: [Domain; 7] = [
+        Domain::Package,
+        Domain::Unit,
+        Domain::User,
+        Domain::Group,
+        Domain::Process,
+        Domain::Parameter,
+        Domain::Firewall,
+    ];
 
     /// Returns the name used in effects and claims.
     pub const fn as_str(self) -> &'static str {
@@ -179,12 +198,14 @@ impl Domain {
 }
 
 /// Kernel parameters whose value is a program that the kernel runs as root.
-const RUN_BY_KERNEL: [&str; 4] = ["kernel.core_pattern", "kernel.modprobe", "kernel.hotplug", "kernel.poweroff_cmd"];
+const RUN_BY_KERNEL: [&str; 4] =
+    ["kernel.core_pattern", "kernel.modprobe", "kernel.hotplug", "kernel.poweroff_cmd"];
 
-/// Returns true if a pattern with `*` must not match the object, because changing it lets others run
-/// programs as root.
+/// Returns true if a pattern with `*` must not match the object, because changing it lets others
+/// run programs as root.
 pub(crate) fn needs_exact_pattern(domain: Domain, name: &str) -> bool {
-    domain == Domain::Parameter && (RUN_BY_KERNEL.contains(&name) || name.starts_with("fs.binfmt_misc."))
+    domain == Domain::Parameter
+        && (RUN_BY_KERNEL.contains(&name) || name.starts_with("fs.binfmt_misc."))
 }
 
 /// Key of an effect on any program.
@@ -224,7 +245,11 @@ mod tests {
                 assert_eq!(interface.verb(verb), Some(*verb));
             }
         }
-        assert_eq!((Domain::parse("path"), HostInterface::parse("files")), (None, None), "files have their own");
+        assert_eq!(
+            (Domain::parse("path"), HostInterface::parse("files")),
+            (None, None),
+            "files have their own"
+        );
     }
 
     #[test]

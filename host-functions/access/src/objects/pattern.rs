@@ -182,13 +182,15 @@ impl ArgumentsPattern {
         &self.elements[0]
     }
 
-    /// Returns the patterns of all files that may be run: the program, and what its arguments and working
-    /// directories name. Each of those may be a script, or a directory of scripts.
+    /// Returns the patterns of all files that may be run: the program, and what its arguments and
+    /// working directories name. Each of those may be a script, or a directory of scripts.
     pub fn files(&self) -> impl Iterator<Item = NamePattern> {
         let arguments = self.elements[1..].iter().flat_map(|element| words(element.as_str()));
         let directories = self.inputs.directories.iter().map(PathPattern::as_str);
-        let paths = arguments.chain(directories).filter(|path| path.starts_with('/') && *path != "/");
-        let paths = paths.flat_map(|path| [path.to_owned(), format!("{}/*", path.trim_end_matches('/'))]);
+        let paths =
+            arguments.chain(directories).filter(|path| path.starts_with('/') && *path != "/");
+        let paths =
+            paths.flat_map(|path| [path.to_owned(), format!("{}/*", path.trim_end_matches('/'))]);
         std::iter::once(self.program().clone()).chain(paths.map(NamePattern))
     }
 
@@ -200,7 +202,11 @@ impl ArgumentsPattern {
     /// Returns true if a command line matches: the program, then its arguments. `None` is a
     /// sensitive value, which only `*` and `**` match.
     pub fn matches(&self, arguments: &[Option<&str>]) -> bool {
-        let enough = if self.rest { arguments.len() >= self.elements.len() } else { arguments.len() == self.elements.len() };
+        let enough = if self.rest {
+            arguments.len() >= self.elements.len()
+        } else {
+            arguments.len() == self.elements.len()
+        };
         let fits = |(element, argument): (&NamePattern, &Option<&str>)| match argument {
             Some(text) => element.matches(text),
             None => element.as_str() == "*",
@@ -214,11 +220,13 @@ impl ArgumentsPattern {
     }
 }
 
-/// Returns the texts that a program may take for paths: the argument itself, its words as a shell splits them, and the
-/// values of options such as `--file=PATH` and `-fPATH`.
+/// Returns the texts that a program may take for paths: the argument itself, its words as a shell
+/// splits them, and the values of options such as `--file=PATH` and `-fPATH`.
 pub fn words(argument: &str) -> impl Iterator<Item = &str> {
     let words = argument.split(|c: char| c.is_whitespace() || "=,:;&|<>()\"'`@".contains(c));
-    let words = words.map(|word| word.find('/').filter(|_| word.starts_with('-')).map_or(word, |slash| &word[slash..]));
+    let words = words.map(|word| {
+        word.find('/').filter(|_| word.starts_with('-')).map_or(word, |slash| &word[slash..])
+    });
     std::iter::once(argument).chain(words.filter(move |word| !word.is_empty() && *word != argument))
 }
 
@@ -232,7 +240,11 @@ mod tests {
 
     #[test]
     fn star_is_only_wildcard_in_names() {
-        assert!(name("nginx").matches("nginx") && !name("nginx").matches("nginx-full") && !name("nginx").matches("n"));
+        assert!(
+            name("nginx").matches("nginx")
+                && !name("nginx").matches("nginx-full")
+                && !name("nginx").matches("n")
+        );
         assert!(name("nginx*").matches("nginx") && name("nginx*").matches("nginx-full"));
         assert!(name("*-dev").matches("x-dev") && !name("*-dev").matches("x-dev2"));
         assert!(name("a*b*c").matches("axbxc") && !name("a*b*c").matches("axcxb"));
@@ -255,7 +267,11 @@ mod tests {
         assert!(!pattern.matches(&[Some("/usr/sbin/nginx")]));
         assert!(!pattern.matches(&[Some("/usr/sbin/nginx"), Some("-t"), Some("-c")]));
         let open = ArgumentsPattern::parse(["/usr/sbin/nginx", "**"]).unwrap();
-        assert!(open.is_open() && open.matches(&[Some("/usr/sbin/nginx")]) && open.matches(&[Some("/usr/sbin/nginx"), None]));
+        assert!(
+            open.is_open()
+                && open.matches(&[Some("/usr/sbin/nginx")])
+                && open.matches(&[Some("/usr/sbin/nginx"), None])
+        );
         assert!(!open.matches(&[Some("/bin/sh"), Some("-c")]));
         let any = ArgumentsPattern::parse(["**"]).unwrap();
         assert!(any.matches(&[Some("/bin/true")]) && any.is_open());
@@ -268,7 +284,11 @@ mod tests {
             pattern.files().skip(1).map(|file| file.to_string()).collect::<Vec<_>>()
         };
         for argument in ["/srv/job", "--file=/srv/job", "-f/srv/job", "cd / && /srv/job"] {
-            assert_eq!(files(&["/bin/sh", "-e", argument, "**"]), ["/srv/job", "/srv/job/*"], "{argument}");
+            assert_eq!(
+                files(&["/bin/sh", "-e", argument, "**"]),
+                ["/srv/job", "/srv/job/*"],
+                "{argument}"
+            );
         }
     }
 
@@ -276,7 +296,11 @@ mod tests {
     fn sensitive_argument_matches_only_star() {
         let pattern = ArgumentsPattern::parse(["/bin/login", "-p*"]).unwrap();
         assert!(!pattern.matches(&[Some("/bin/login"), None]));
-        assert!(ArgumentsPattern::parse(["/bin/login", "*"]).unwrap().matches(&[Some("/bin/login"), None]));
+        assert!(
+            ArgumentsPattern::parse(["/bin/login", "*"])
+                .unwrap()
+                .matches(&[Some("/bin/login"), None])
+        );
     }
 
     #[test]

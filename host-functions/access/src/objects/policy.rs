@@ -35,7 +35,10 @@ pub(crate) fn permit_granted(
     if let Some(pattern) = objects.denies(domain, name) {
         return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
     }
-    if domain.interface() == HostInterface::Accounts && verb == "read" && !context.permissions.grant.accounts {
+    if domain.interface() == HostInterface::Accounts
+        && verb == "read"
+        && !context.permissions.grant.accounts
+    {
         return Err(DenialRule::InterfaceNotGranted { interface: "accounts" });
     }
     if objects.grants(domain, verb, name) {
@@ -62,8 +65,14 @@ pub(crate) fn permit_command(
     }
     // Foreign modules must not run what they write, even if `**` allows the argument.
     let files = &context.permissions.grant.files;
-    let script = arguments.iter().skip(1).flatten().flat_map(|argument| words(argument)).chain(inputs.directory.as_deref());
-    let script = script.filter(|_| verb == "run").find(|word| names_written_file(files, inputs, word));
+    let script = arguments
+        .iter()
+        .skip(1)
+        .flatten()
+        .flat_map(|argument| words(argument))
+        .chain(inputs.directory.as_deref());
+    let script =
+        script.filter(|_| verb == "run").find(|word| names_written_file(files, inputs, word));
     let checked = match script.filter(|_| !context.permissions.grant.builtin) {
         Some(script) => Err(Some(format!("the file `{script}`, which the module may write"))),
         None => objects.check_command(verb, arguments, inputs),
@@ -74,9 +83,11 @@ pub(crate) fn permit_command(
     })
 }
 
-/// Returns true if `word` is the path of a file that the module may write, or of a directory with such a file.
+/// Returns true if `word` is the path of a file that the module may write, or of a directory with
+/// such a file.
 fn names_written_file(files: &FileGrant, inputs: &ProgramInputs, word: &str) -> bool {
-    let path = lexical_target(inputs.directory.as_deref().unwrap_or("/").as_bytes(), word.as_bytes());
+    let path =
+        lexical_target(inputs.directory.as_deref().unwrap_or("/").as_bytes(), word.as_bytes());
     // Any word could be the relative name of a directory, so only absolute ones count.
     files.may_write(&path, word.starts_with('/'))
 }
@@ -96,9 +107,18 @@ pub(crate) fn permit_maintenance(
     }
 }
 
-fn check_effects(context: &AuthorizationContext<'_>, domain: Domain, verb: &'static str, name: &str) -> Result<(), DenialRule> {
+fn check_effects(
+    context: &AuthorizationContext<'_>,
+    domain: Domain,
+    verb: &'static str,
+    name: &str,
+) -> Result<(), DenialRule> {
     let permits = |effect: &PermittedEffect| effect.permits_object(domain, verb, name);
-    if context.permissions.effects.iter().any(permits) { Ok(()) } else { Err(DenialRule::ObjectEffects { domain, verb }) }
+    if context.permissions.effects.iter().any(permits) {
+        Ok(())
+    } else {
+        Err(DenialRule::ObjectEffects { domain, verb })
+    }
 }
 
 fn check_requested(

@@ -26,7 +26,9 @@ pub(super) fn steps(job: &AccountChange<'_>) -> Result<Vec<ToolCommand>, HostCal
 }
 
 fn unsupported(what: &str) -> HostCallError {
-    HostCallError::Unsupported(format!("busybox cannot {what}: install the package `shadow` on this node"))
+    HostCallError::Unsupported(format!(
+        "busybox cannot {what}: install the package `shadow` on this node"
+    ))
 }
 
 fn create_user(name: &str, user: &NewUser) -> Result<Vec<ToolCommand>, HostCallError> {
@@ -52,16 +54,23 @@ fn create_user(name: &str, user: &NewUser) -> Result<Vec<ToolCommand>, HostCallE
         arguments.extend(value.into_iter().flat_map(|value| [option.to_owned(), value]));
     }
     arguments.push(name.to_owned());
-    let own_group = user.group.is_none().then(|| ToolCommand::new("addgroup", own_group(name, user)));
+    let own_group =
+        user.group.is_none().then(|| ToolCommand::new("addgroup", own_group(name, user)));
     // Unlike `useradd`, `adduser` creates no directories above the home.
-    let parent = user.home.as_deref().filter(|_| user.make_home).and_then(|home| home.rsplit_once('/'));
+    let parent =
+        user.home.as_deref().filter(|_| user.make_home).and_then(|home| home.rsplit_once('/'));
     let parent = parent
         .filter(|(parent, _)| !matches!(*parent, "" | "/home"))
         .map(|(parent, _)| ToolCommand::new("mkdir", ["-p", parent]));
-    let mut steps: Vec<ToolCommand> =
-        parent.into_iter().chain(own_group).chain([ToolCommand::new("adduser", arguments)]).collect();
+    let mut steps: Vec<ToolCommand> = parent
+        .into_iter()
+        .chain(own_group)
+        .chain([ToolCommand::new("adduser", arguments)])
+        .collect();
     steps.extend(user.groups.iter().map(|group| ToolCommand::new("addgroup", [name, group])));
-    steps.extend((user.password.is_some() || !user.locked).then(|| ToolCommand::password(name, user.locked)));
+    steps.extend(
+        (user.password.is_some() || !user.locked).then(|| ToolCommand::password(name, user.locked)),
+    );
     Ok(steps)
 }
 
@@ -70,8 +79,24 @@ fn own_group(name: &str, user: &NewUser) -> Vec<String> {
     system.into_iter().chain([name.to_owned()]).collect()
 }
 
-fn change_user(name: &str, change: &UserChange, login: Login) -> Result<Vec<ToolCommand>, HostCallError> {
-    let UserChange { id, group, join, leave, comment, home, shell, expires, ages, password, locked } = change;
+fn change_user(
+    name: &str,
+    change: &UserChange,
+    login: Login,
+) -> Result<Vec<ToolCommand>, HostCallError> {
+    let UserChange {
+        id,
+        group,
+        join,
+        leave,
+        comment,
+        home,
+        shell,
+        expires,
+        ages,
+        password,
+        locked,
+    } = change;
     let impossible = [
         (id.is_some(), "change the id of a user"),
         (group.is_some(), "change the primary group of a user"),
@@ -84,7 +109,8 @@ fn change_user(name: &str, change: &UserChange, login: Login) -> Result<Vec<Tool
     if let Some((_, what)) = impossible.iter().find(|(is_requested, _)| *is_requested) {
         return Err(unsupported(what));
     }
-    let mut steps: Vec<ToolCommand> = join.iter().map(|group| ToolCommand::new("addgroup", [name, group])).collect();
+    let mut steps: Vec<ToolCommand> =
+        join.iter().map(|group| ToolCommand::new("addgroup", [name, group])).collect();
     steps.extend(leave.iter().map(|group| ToolCommand::new("delgroup", [name, group])));
     if password.is_some() {
         let stays_locked = login.locked && login.password == Password::Hash;
@@ -102,10 +128,17 @@ fn create_group(name: &str, group: &NewGroup) -> Vec<ToolCommand> {
     arguments.extend(group.id.into_iter().flat_map(|id| ["-g".to_owned(), id.to_string()]));
     arguments.push(name.to_owned());
     let create = ToolCommand::new("addgroup", arguments);
-    [create].into_iter().chain(group.members.iter().map(|member| ToolCommand::new("addgroup", [member, name]))).collect()
+    [create]
+        .into_iter()
+        .chain(group.members.iter().map(|member| ToolCommand::new("addgroup", [member, name])))
+        .collect()
 }
 
-fn change_group(name: &str, change: &GroupChange, now: &Group) -> Result<Vec<ToolCommand>, HostCallError> {
+fn change_group(
+    name: &str,
+    change: &GroupChange,
+    now: &Group,
+) -> Result<Vec<ToolCommand>, HostCallError> {
     if change.id.is_some() {
         return Err(unsupported("change the id of a group"));
     }
@@ -126,8 +159,13 @@ mod tests {
         steps(job).map(|steps| steps.iter().map(line).collect())
     }
 
-    const UNLOCKED: Login =
-        Login { password: Password::Hash, locked: false, has_lock_mark: false, expires: None, ages: PasswordAges::EMPTY };
+    const UNLOCKED: Login = Login {
+        password: Password::Hash,
+        locked: false,
+        has_lock_mark: false,
+        expires: None,
+        ages: PasswordAges::EMPTY,
+    };
 
     fn now() -> User {
         User {
@@ -147,7 +185,10 @@ mod tests {
     fn create_user_sets_primary_group() {
         let system = NewUser { system: true, id: Some(7), ..NewUser::default() };
         let expected = ["addgroup -S web", "adduser -D -S -H -u 7 -G web web", "chpasswd -e"];
-        assert_eq!(lines(&AccountChange::CreateUser { name: "web", user: &system }).unwrap(), expected);
+        assert_eq!(
+            lines(&AccountChange::CreateUser { name: "web", user: &system }).unwrap(),
+            expected
+        );
         let user = NewUser {
             group: Some("www".into()),
             groups: vec!["adm".into()],
@@ -157,15 +198,26 @@ mod tests {
             ..NewUser::default()
         };
         let expected = ["adduser -D -h /h -G www web", "addgroup web adm", "chpasswd -e"];
-        assert_eq!(lines(&AccountChange::CreateUser { name: "web", user: &user }).unwrap(), expected);
+        assert_eq!(
+            lines(&AccountChange::CreateUser { name: "web", user: &user }).unwrap(),
+            expected
+        );
     }
 
     #[test]
     fn unsupported_change_names_required_package() {
         let change = UserChange { shell: Some("/bin/sh".into()), ..UserChange::default() };
-        let job = AccountChange::ChangeUser { name: "web", change: &change, now: &now(), login: UNLOCKED };
+        let job = AccountChange::ChangeUser {
+            name: "web",
+            change: &change,
+            now: &now(),
+            login: UNLOCKED,
+        };
         let error = lines(&job).unwrap_err().to_string();
-        assert_eq!(error, "busybox cannot change the shell of a user: install the package `shadow` on this node");
+        assert_eq!(
+            error,
+            "busybox cannot change the shell of a user: install the package `shadow` on this node"
+        );
         let change = GroupChange { id: Some(7), members: None };
         let now = Group { id: 1, members: Vec::new(), hidden_members: Vec::new(), local: true };
         assert!(matches!(
@@ -178,13 +230,32 @@ mod tests {
 
     #[test]
     fn members_are_changed_one_by_one() {
-        let now_group = Group { id: 1, members: vec!["a".into(), "b".into()], hidden_members: Vec::new(), local: true };
+        let now_group = Group {
+            id: 1,
+            members: vec!["a".into(), "b".into()],
+            hidden_members: Vec::new(),
+            local: true,
+        };
         let change = GroupChange { id: None, members: Some(vec!["b".into(), "c".into()]) };
         let expected = ["addgroup c web", "delgroup a web"];
-        assert_eq!(lines(&AccountChange::ChangeGroup { name: "web", change: &change, now: &now_group }).unwrap(), expected);
-        let change = UserChange { join: vec!["x".into()], leave: vec!["y".into()], locked: Some(true), ..UserChange::default() };
+        assert_eq!(
+            lines(&AccountChange::ChangeGroup { name: "web", change: &change, now: &now_group })
+                .unwrap(),
+            expected
+        );
+        let change = UserChange {
+            join: vec!["x".into()],
+            leave: vec!["y".into()],
+            locked: Some(true),
+            ..UserChange::default()
+        };
         let expected = ["addgroup web x", "delgroup web y", "passwd -l web"];
-        let job = AccountChange::ChangeUser { name: "web", change: &change, now: &now(), login: UNLOCKED };
+        let job = AccountChange::ChangeUser {
+            name: "web",
+            change: &change,
+            now: &now(),
+            login: UNLOCKED,
+        };
         assert_eq!(lines(&job).unwrap(), expected);
     }
 }

@@ -1,8 +1,8 @@
 //! Runs the node's own account tools.
 //!
-//! One function for each family of tools turns a change into a list of [`ToolCommand`]s, and [`run`] runs
-//! them. Text from a guest cannot become an option. Names are checked earlier, and every other
-//! text follows the option that takes it.
+//! One function for each family of tools turns a change into a list of [`ToolCommand`]s, and
+//! [`run`] runs them. Text from a guest cannot become an option. Names are checked earlier, and
+//! every other text follows the option that takes it.
 
 mod busybox;
 mod run;
@@ -40,7 +40,8 @@ pub(super) struct ToolCommand {
     password: Option<PasswordLine>,
 }
 
-/// Password field that no password matches. With the `!` of the tools, an sshd without PAM would refuse keys too.
+/// Password field that no password matches. With the `!` of the tools, an sshd without PAM would
+/// refuse keys too.
 const NO_PASSWORD: &str = "*";
 
 /// Line that sets the password hash of a user. A locked one gets a `!` before the hash.
@@ -55,7 +56,8 @@ impl ToolCommand {
         Self { tool, arguments: arguments.into_iter().map(Into::into).collect(), password: None }
     }
 
-    /// Creates a step that sets the password of `name`. The runner adds the hash, or [`NO_PASSWORD`].
+    /// Creates a step that sets the password of `name`. The runner adds the hash, or
+    /// [`NO_PASSWORD`].
     fn password(name: &str, locked: bool) -> Self {
         let line = PasswordLine { name: name.to_owned(), locked };
         Self { tool: "chpasswd", arguments: vec!["-e".to_owned()], password: Some(line) }
@@ -114,6 +116,7 @@ fn family(root: &Root) -> Result<ToolFamily, HostCallError> {
         return Ok(ToolFamily::Busybox);
     }
     Err(HostCallError::Unsupported(
-        "changing accounts requires `useradd` or busybox's `adduser`, and this node has neither".to_owned(),
+        "changing accounts requires `useradd` or busybox's `adduser`, and this node has neither"
+            .to_owned(),
     ))
 }

@@ -53,7 +53,9 @@ pub(super) fn step(
     deadline: Instant,
 ) -> Result<(), HostCallError> {
     let input = step.password.as_ref().map(|line| {
-        let mut input = Zeroizing::new(format!("{}:{}", line.name, if line.locked { "!" } else { "" }).into_bytes());
+        let mut input = Zeroizing::new(
+            format!("{}:{}", line.name, if line.locked { "!" } else { "" }).into_bytes(),
+        );
         input.extend(hash.map_or(NO_PASSWORD.as_bytes(), |hash| hash.as_slice()));
         input.push(b'\n');
         input
@@ -62,8 +64,9 @@ pub(super) fn step(
         ToolFamily::Shadow => (step.tool, None),
         ToolFamily::Busybox => ("busybox", Some(step.tool)),
     };
-    let path =
-        find(root, program)?.ok_or_else(|| HostCallError::Unsupported(format!("`{program}` is not installed on this node")))?;
+    let path = find(root, program)?.ok_or_else(|| {
+        HostCallError::Unsupported(format!("`{program}` is not installed on this node"))
+    })?;
     let mut command = command(root, &path)?;
     command.args(applet).args(&step.arguments);
     let finished = run(command, step.tool, input.as_ref().map(|input| input.as_slice()), deadline)?;
@@ -96,7 +99,8 @@ fn command(root: &Root, path: &str) -> Result<Command, HostCallError> {
     if !root.is_system() {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let directory = rustix::fs::openat(root.fd(), ".", flags, Mode::empty());
-        let directory = directory.map_err(|errno| HostCallError::system(errno, "opening the root of the node"))?;
+        let directory = directory
+            .map_err(|errno| HostCallError::system(errno, "opening the root of the node"))?;
         enter(&mut command, directory);
     }
     Ok(command)
@@ -120,14 +124,26 @@ struct AccountToolOutput {
     stderr: Vec<u8>,
 }
 
-fn run(mut command: Command, tool: &str, input: Option<&[u8]>, deadline: Instant) -> Result<AccountToolOutput, HostCallError> {
+fn run(
+    mut command: Command,
+    tool: &str,
+    input: Option<&[u8]>,
+    deadline: Instant,
+) -> Result<AccountToolOutput, HostCallError> {
     let failed = |error: std::io::Error| match error.raw_os_error() {
-        Some(errno) => HostCallError::system(rustix::io::Errno::from_raw_os_error(errno), &format!("running `{tool}`")),
+        Some(errno) => HostCallError::system(
+            rustix::io::Errno::from_raw_os_error(errno),
+            &format!("running `{tool}`"),
+        ),
         None => HostCallError::Other(format!("running `{tool}`: {}", error.kind())),
     };
     // The tool writes to files in memory. A background process that it leaves behind would keep a
     // pipe open, and reading the pipe would wait for that process.
-    let output = |name| rustix::fs::memfd_create(name, MemfdFlags::CLOEXEC).map(File::from).map_err(|errno| failed(errno.into()));
+    let output = |name| {
+        rustix::fs::memfd_create(name, MemfdFlags::CLOEXEC)
+            .map(File::from)
+            .map_err(|errno| failed(errno.into()))
+    };
     let (stdout, stderr) = (output("stdout")?, output("stderr")?);
     command.stdout(stdout.try_clone().map_err(failed)?).stderr(stderr.try_clone().map_err(failed)?);
     command.stdin(if input.is_some() { Stdio::piped() } else { Stdio::null() });
@@ -137,13 +153,19 @@ fn run(mut command: Command, tool: &str, input: Option<&[u8]>, deadline: Instant
         // read it reports its own error.
         let _ = stdin.write_all(input);
     }
-    let Some(status) = system_tool::wait_until(&mut child, deadline, POLL_INTERVAL, || ()).map_err(failed)? else {
+    let Some(status) =
+        system_tool::wait_until(&mut child, deadline, POLL_INTERVAL, || ()).map_err(failed)?
+    else {
         system_tool::signal_group(&child, Signal::KILL);
         child.wait().map_err(failed)?;
         return Err(HostCallError::Deadline);
     };
     let read = |file: &File, limit| read_head(file, limit).map_err(failed);
-    Ok(AccountToolOutput { status, stdout: read(&stdout, MAX_STDOUT)?, stderr: read(&stderr, MAX_STDERR)? })
+    Ok(AccountToolOutput {
+        status,
+        stdout: read(&stdout, MAX_STDOUT)?,
+        stderr: read(&stderr, MAX_STDERR)?,
+    })
 }
 
 /// Returns at most `limit` bytes from the beginning of a file.
@@ -161,14 +183,15 @@ impl AccountToolOutput {
     fn failure(&self, step: &ToolCommand) -> HostCallError {
         let text = match (self.status.code(), self.status.signal()) {
             (Some(code), _) => format!("`{}` exited with code {code}", step.tool),
-            (None, signal) => format!("`{}` was killed by signal {}", step.tool, signal.unwrap_or_default()),
+            (None, signal) => {
+                format!("`{}` was killed by signal {}", step.tool, signal.unwrap_or_default())
+            }
         };
         // The output could quote the password.
         let text = if step.password.is_some() { text } else { with_output(&text, &self.stderr) };
         match (step.tool, self.status.code()) {
-            ("useradd" | "usermod" | "groupadd" | "groupmod", Some(2 | 3 | 4 | 6 | 9)) | ("groupdel", Some(8)) => {
-                HostCallError::InvalidArgument(text)
-            }
+            ("useradd" | "usermod" | "groupadd" | "groupmod", Some(2 | 3 | 4 | 6 | 9))
+            | ("groupdel", Some(8)) => HostCallError::InvalidArgument(text),
             ("usermod" | "userdel", Some(8)) => HostCallError::Busy(text),
             _ => HostCallError::Other(text),
         }
@@ -192,9 +215,14 @@ mod tests {
 
     #[test]
     fn tool_gets_clean_environment_and_input() {
-        let finished = run(shell("read line; env >&2; echo \"$line\" >&2"), "sh", Some(b"hello\n"), soon()).unwrap();
+        let finished =
+            run(shell("read line; env >&2; echo \"$line\" >&2"), "sh", Some(b"hello\n"), soon())
+                .unwrap();
         let stderr = String::from_utf8(finished.stderr).unwrap();
-        let mut lines: Vec<&str> = stderr.lines().filter(|line| !line.starts_with("_=") && !line.starts_with("PWD=")).collect();
+        let mut lines: Vec<&str> = stderr
+            .lines()
+            .filter(|line| !line.starts_with("_=") && !line.starts_with("PWD="))
+            .collect();
         lines.sort_unstable();
         assert_eq!(lines, ["LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "hello"]);
     }
@@ -208,7 +236,12 @@ mod tests {
 
     #[test]
     fn process_group_is_killed_at_deadline() {
-        let result = run(shell("sleep 600 & sleep 600"), "sh", None, Instant::now() + Duration::from_millis(200));
+        let result = run(
+            shell("sleep 600 & sleep 600"),
+            "sh",
+            None,
+            Instant::now() + Duration::from_millis(200),
+        );
         assert!(matches!(result, Err(HostCallError::Deadline)));
     }
 
@@ -220,18 +253,24 @@ mod tests {
 
     #[test]
     fn failure_includes_tool_and_output() {
-        let finished = run(shell("echo \"usermod: no 'x'\" >&2; exit 6"), "usermod", None, soon()).unwrap();
+        let finished =
+            run(shell("echo \"usermod: no 'x'\" >&2; exit 6"), "usermod", None, soon()).unwrap();
         let error = finished.failure(&ToolCommand::new("usermod", ["x"]));
         assert!(matches!(error, HostCallError::InvalidArgument(_)));
         assert_eq!(error.to_string(), "`usermod` exited with code 6: usermod: no 'x'");
         let finished = run(shell("kill -9 $$"), "useradd", None, soon()).unwrap();
         let error = finished.failure(&ToolCommand::new("useradd", ["x"]));
-        assert!(matches!(error, HostCallError::Other(_)) && error.to_string() == "`useradd` was killed by signal 9");
+        assert!(
+            matches!(error, HostCallError::Other(_))
+                && error.to_string() == "`useradd` was killed by signal 9"
+        );
     }
 
     #[test]
     fn password_tool_output_is_hidden() {
-        let finished = run(shell("cat >&2; exit 1"), "chpasswd", Some(b"web:$6$abc$0123456789\n"), soon()).unwrap();
+        let finished =
+            run(shell("cat >&2; exit 1"), "chpasswd", Some(b"web:$6$abc$0123456789\n"), soon())
+                .unwrap();
         let error = finished.failure(&ToolCommand::password("web", false));
         assert_eq!(error.to_string(), "`chpasswd` exited with code 1");
     }

@@ -8,7 +8,9 @@ use crate::accounts::entry::{Group, Login, Password, PasswordAges, User};
 pub(super) fn steps(job: &AccountChange<'_>) -> Vec<ToolCommand> {
     match job {
         AccountChange::CreateUser { name, user } => create_user(name, user),
-        AccountChange::ChangeUser { name, change, now, login } => change_user(name, change, now, *login),
+        AccountChange::ChangeUser { name, change, now, login } => {
+            change_user(name, change, now, *login)
+        }
         AccountChange::DeleteUser { name } => vec![ToolCommand::new("userdel", [*name])],
         AccountChange::CreateGroup { name, group } => create_group(name, group),
         AccountChange::ChangeGroup { name, change, now } => change_group(name, change, now),
@@ -74,7 +76,8 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
     arguments.value("--uid", change.id);
     arguments.value("--gid", change.group.as_ref());
     if !change.leave.is_empty() {
-        let stay = now.groups.iter().chain(&change.join).filter(|group| !change.leave.contains(group));
+        let stay =
+            now.groups.iter().chain(&change.join).filter(|group| !change.leave.contains(group));
         let mut groups: Vec<String> = stay.cloned().collect();
         groups.sort_unstable();
         groups.dedup();
@@ -86,12 +89,18 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
     arguments.value("--comment", change.comment.as_ref());
     arguments.value("--home", change.home.as_ref());
     arguments.value("--shell", change.shell.as_ref());
-    arguments.value("--expiredate", change.expires.map(|day| day.map(|day| day.to_string()).unwrap_or_default()));
+    arguments.value(
+        "--expiredate",
+        change.expires.map(|day| day.map(|day| day.to_string()).unwrap_or_default()),
+    );
     if change.password.is_none() {
         arguments.flag("--lock", change.locked == Some(true) && !login.locked);
         let unlocks = change.locked == Some(false) && login.has_lock_mark;
         arguments.flag("--unlock", unlocks && login.password == Password::Hash);
-        arguments.value("--password", (unlocks && login.password != Password::Hash).then_some(NO_PASSWORD));
+        arguments.value(
+            "--password",
+            (unlocks && login.password != Password::Hash).then_some(NO_PASSWORD),
+        );
     }
     let mut steps = Vec::new();
     if !arguments.0.is_empty() {
@@ -101,7 +110,12 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
     // A password field without a hash counts as locked, but nobody locked the account. A new hash
     // therefore unlocks it unless the change locks it explicitly.
     let stays_locked = login.locked && login.password == Password::Hash;
-    steps.extend(change.password.as_ref().map(|_| ToolCommand::password(name, change.locked.unwrap_or(stays_locked))));
+    steps.extend(
+        change
+            .password
+            .as_ref()
+            .map(|_| ToolCommand::password(name, change.locked.unwrap_or(stays_locked))),
+    );
     steps
 }
 
@@ -129,7 +143,10 @@ fn create_group(name: &str, group: &NewGroup) -> Vec<ToolCommand> {
 fn change_group(name: &str, change: &GroupChange, _now: &Group) -> Vec<ToolCommand> {
     let mut steps = Vec::new();
     if let Some(id) = change.id {
-        steps.push(ToolCommand::new("groupmod", ["--gid".to_owned(), id.to_string(), name.to_owned()]));
+        steps.push(ToolCommand::new(
+            "groupmod",
+            ["--gid".to_owned(), id.to_string(), name.to_owned()],
+        ));
     }
     steps.extend(change.members.as_deref().map(|list| members(name, list)));
     steps
@@ -151,7 +168,9 @@ mod tests {
     fn lines(job: &AccountChange<'_>) -> Vec<String> {
         let line = |step: &ToolCommand| {
             let password = match &step.password {
-                Some(line) => format!(" < {}{}", line.name, if line.locked { ":!HASH" } else { ":HASH" }),
+                Some(line) => {
+                    format!(" < {}{}", line.name, if line.locked { ":!HASH" } else { ":HASH" })
+                }
                 None => String::new(),
             };
             format!("{} {}{password}", step.tool, step.arguments.join(" "))
@@ -198,7 +217,12 @@ mod tests {
             make_home: true,
             shell: Some("/bin/false".into()),
             expires: Some(20_000),
-            ages: PasswordAges { minimum: Some(1), maximum: Some(90), warning: Some(7), inactive: Some(30) },
+            ages: PasswordAges {
+                minimum: Some(1),
+                maximum: Some(90),
+                warning: Some(7),
+                inactive: Some(30),
+            },
             password: Some("secret:user.web/password_hash".parse().unwrap()),
             locked: true,
         };
@@ -223,20 +247,40 @@ mod tests {
         let both = UserChange { leave: vec!["old".into()], ..join };
         assert_eq!(changed(&both, &now, usable), ["usermod --groups adm,ssl web"]);
         let all = UserChange { leave: vec!["old".into(), "adm".into()], ..UserChange::default() };
-        assert_eq!(changed(&all, &now, usable), ["usermod --groups  web"], "an empty list leaves all");
+        assert_eq!(
+            changed(&all, &now, usable),
+            ["usermod --groups  web"],
+            "an empty list leaves all"
+        );
     }
 
     #[test]
     fn new_hash_preserves_account_lock() {
         let password = || Some("secret:user.web/password_hash".parse().unwrap());
         let hash = UserChange { password: password(), ..UserChange::default() };
-        assert_eq!(changed(&hash, &user(&[]), login(Password::Hash, true)), ["chpasswd -e < web:!HASH"]);
-        assert_eq!(changed(&hash, &user(&[]), login(Password::Hash, false)), ["chpasswd -e < web:HASH"]);
-        assert_eq!(changed(&hash, &user(&[]), login(Password::Unusable, true)), ["chpasswd -e < web:HASH"], "it had no hash");
+        assert_eq!(
+            changed(&hash, &user(&[]), login(Password::Hash, true)),
+            ["chpasswd -e < web:!HASH"]
+        );
+        assert_eq!(
+            changed(&hash, &user(&[]), login(Password::Hash, false)),
+            ["chpasswd -e < web:HASH"]
+        );
+        assert_eq!(
+            changed(&hash, &user(&[]), login(Password::Unusable, true)),
+            ["chpasswd -e < web:HASH"],
+            "it had no hash"
+        );
         let unlock = UserChange { locked: Some(false), ..hash };
-        assert_eq!(changed(&unlock, &user(&[]), login(Password::Hash, true)), ["chpasswd -e < web:HASH"]);
+        assert_eq!(
+            changed(&unlock, &user(&[]), login(Password::Hash, true)),
+            ["chpasswd -e < web:HASH"]
+        );
         let lock = UserChange { locked: Some(true), ..UserChange::default() };
-        assert_eq!(changed(&lock, &user(&[]), login(Password::Hash, false)), ["usermod --lock web"]);
+        assert_eq!(
+            changed(&lock, &user(&[]), login(Password::Hash, false)),
+            ["usermod --lock web"]
+        );
         assert_eq!(changed(&lock, &user(&[]), login(Password::Unusable, true)), [""; 0]);
     }
 
@@ -254,7 +298,10 @@ mod tests {
         };
         let expected = "usermod --uid 7 --gid 10 --comment  --home /h --shell /bin/sh --expiredate  --unlock web";
         assert_eq!(changed(&change, &user(&[]), login(Password::Hash, true)), [expected]);
-        assert_eq!(changed(&UserChange::default(), &user(&[]), login(Password::Hash, true)), [""; 0]);
+        assert_eq!(
+            changed(&UserChange::default(), &user(&[]), login(Password::Hash, true)),
+            [""; 0]
+        );
     }
 
     #[test]
@@ -265,7 +312,10 @@ mod tests {
         let change = GroupChange { id: Some(8), members: Some(Vec::new()) };
         let now = Group { id: 7, members: Vec::new(), hidden_members: Vec::new(), local: true };
         let expected = ["groupmod --gid 8 web", "gpasswd --members  web"];
-        assert_eq!(lines(&AccountChange::ChangeGroup { name: "web", change: &change, now: &now }), expected);
+        assert_eq!(
+            lines(&AccountChange::ChangeGroup { name: "web", change: &change, now: &now }),
+            expected
+        );
         assert_eq!(lines(&AccountChange::DeleteGroup { name: "web" }), ["groupdel web"]);
         assert_eq!(lines(&AccountChange::DeleteUser { name: "web" }), ["userdel web"]);
     }

@@ -14,9 +14,15 @@ fn zip(method: rawzip::CompressionMethod) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut writer = rawzip::ZipArchiveWriter::new(&mut bytes);
     for (name, content) in FILES {
-        let (mut entry, config) = writer.new_file(name).compression_method(method).unix_permissions(0o100755).start().unwrap();
+        let (mut entry, config) = writer
+            .new_file(name)
+            .compression_method(method)
+            .unix_permissions(0o100755)
+            .start()
+            .unwrap();
         if method == rawzip::CompressionMethod::DEFLATE {
-            let encoder = flate2::write::DeflateEncoder::new(&mut entry, flate2::Compression::default());
+            let encoder =
+                flate2::write::DeflateEncoder::new(&mut entry, flate2::Compression::default());
             let mut data = config.wrap(encoder);
             data.write_all(content).unwrap();
             let (encoder, descriptor) = data.finish().unwrap();
@@ -34,7 +40,8 @@ fn zip(method: rawzip::CompressionMethod) -> Vec<u8> {
 }
 
 fn xz(bytes: &[u8]) -> Vec<u8> {
-    let mut encoder = lzma_rust2::XzWriter::new(Vec::new(), lzma_rust2::XzOptions::with_preset(1)).unwrap();
+    let mut encoder =
+        lzma_rust2::XzWriter::new(Vec::new(), lzma_rust2::XzOptions::with_preset(1)).unwrap();
     encoder.write_all(bytes).unwrap();
     encoder.finish().unwrap()
 }
@@ -69,8 +76,14 @@ fn each_format_is_unpacked() {
         let mut bench = Bench::new(&bytes);
         bench.archive.strip = 1;
         assert_eq!(bench.unpack_all(), ["./", "bin/", "bin/run", "data"], "{format}");
-        assert_eq!((bench.read("bin/run"), bench.read("data")), ("#!/bin/sh\n".into(), "data\n".into()), "{format}");
-        let mode = std::os::unix::fs::MetadataExt::mode(&bench.attempt.host("/opt/app/bin/run").metadata().unwrap());
+        assert_eq!(
+            (bench.read("bin/run"), bench.read("data")),
+            ("#!/bin/sh\n".into(), "data\n".into()),
+            "{format}"
+        );
+        let mode = std::os::unix::fs::MetadataExt::mode(
+            &bench.attempt.host("/opt/app/bin/run").metadata().unwrap(),
+        );
         assert_eq!(mode & 0o7777, 0o755, "{format}");
     }
 }
@@ -78,13 +91,23 @@ fn each_format_is_unpacked() {
 /// Each cut is in another part of the format.
 #[test]
 fn truncated_archive_is_refused() {
-    let archives =
-        [plain(), gzip(&plain()), xz(&plain()), bzip2(&plain()), zstd(&plain()), zip(rawzip::CompressionMethod::DEFLATE)];
+    let archives = [
+        plain(),
+        gzip(&plain()),
+        xz(&plain()),
+        bzip2(&plain()),
+        zstd(&plain()),
+        zip(rawzip::CompressionMethod::DEFLATE),
+    ];
     for bytes in archives {
         for length in [3, 20, bytes.len() / 4, bytes.len() / 3] {
             let mut bench = Bench::new(&bytes[..length]);
             let error = bench.compare(&[]).unwrap_err();
-            assert!(matches!(error, HostCallError::InvalidArgument(_)), "{length} of {}: {error:?}", bytes.len());
+            assert!(
+                matches!(error, HostCallError::InvalidArgument(_)),
+                "{length} of {}: {error:?}",
+                bytes.len()
+            );
         }
     }
 }

@@ -17,7 +17,10 @@ fn unpack_error(members: &[TestMember<'_>]) -> HostCallError {
 #[test]
 fn members_outside_directory_are_refused() {
     for name in ["../other", "a/../../other", "/opt/other", "a/..", ".runtime-0123abcd/x", "a\nb"] {
-        let error = unpack_error(&[TestMember::File("x", 0o644, b"x"), TestMember::File(name, 0o644, b"x")]);
+        let error = unpack_error(&[
+            TestMember::File("x", 0o644, b"x"),
+            TestMember::File(name, 0o644, b"x"),
+        ]);
         assert!(matches!(error, HostCallError::UnsafePath(_)), "{name}: {error:?}");
     }
 }
@@ -28,8 +31,14 @@ fn links_out_of_directory_are_refused() {
         let error = unpack_error(&[TestMember::Symlink("x", target)]);
         assert!(matches!(error, HostCallError::UnsafePath(_)), "{target}: {error:?}");
     }
-    assert!(matches!(unpack_error(&[TestMember::HardLink("x", "../other")]), HostCallError::UnsafePath(_)));
-    assert!(matches!(unpack_error(&[TestMember::HardLink("x", "nothing")]), HostCallError::UnsafePath(_)));
+    assert!(matches!(
+        unpack_error(&[TestMember::HardLink("x", "../other")]),
+        HostCallError::UnsafePath(_)
+    ));
+    assert!(matches!(
+        unpack_error(&[TestMember::HardLink("x", "nothing")]),
+        HostCallError::UnsafePath(_)
+    ));
     assert!(matches!(
         unpack_error(&[TestMember::Symlink("link", "a"), TestMember::HardLink("x", "link")]),
         HostCallError::UnsafePath(_)
@@ -38,14 +47,18 @@ fn links_out_of_directory_are_refused() {
 
 #[test]
 fn members_beneath_link_are_refused() {
-    let error = unpack_error(&[TestMember::Symlink("a", "x"), TestMember::File("a/b", 0o644, b"x")]);
+    let error =
+        unpack_error(&[TestMember::Symlink("a", "x"), TestMember::File("a/b", 0o644, b"x")]);
     assert!(matches!(error, HostCallError::UnsafePath(_)), "{error:?}");
 }
 
 #[test]
 fn special_members_are_refused() {
     for kind in [tar::EntryType::Char, tar::EntryType::Block, tar::EntryType::Fifo] {
-        assert!(matches!(unpack_error(&[TestMember::Other("x", kind)]), HostCallError::UnsafePath(_)));
+        assert!(matches!(
+            unpack_error(&[TestMember::Other("x", kind)]),
+            HostCallError::UnsafePath(_)
+        ));
     }
 }
 
@@ -78,7 +91,10 @@ fn bombs_are_refused() {
 #[test]
 fn huge_headers_are_refused() {
     let name = vec![b'a'; 8 << 20];
-    let error = unpack_error(&[TestMember::Other("x", tar::EntryType::Regular), TestMember::File("x", 0o644, b"")]);
+    let error = unpack_error(&[
+        TestMember::Other("x", tar::EntryType::Regular),
+        TestMember::File("x", 0o644, b""),
+    ]);
     assert!(matches!(error, HostCallError::InvalidArgument(_)));
     let mut builder = tar::Builder::new(Vec::new());
     let mut header = tar::Header::new_gnu();
@@ -107,10 +123,15 @@ fn number_of_members_is_limited() {
 
 #[test]
 fn unsafe_modes_are_corrected() {
-    let mut bench = Bench::new(&tar(&[TestMember::File("x", 0o6777, b"x"), TestMember::Directory("a/", 0o1777)]));
+    let mut bench = Bench::new(&tar(&[
+        TestMember::File("x", 0o6777, b"x"),
+        TestMember::Directory("a/", 0o1777),
+    ]));
     bench.unpack_all();
     let mode = |name: &str| {
-        std::os::unix::fs::MetadataExt::mode(&bench.attempt.host(&format!("{DIRECTORY}/{name}")).metadata().unwrap()) & 0o7777
+        std::os::unix::fs::MetadataExt::mode(
+            &bench.attempt.host(&format!("{DIRECTORY}/{name}")).metadata().unwrap(),
+        ) & 0o7777
     };
     assert_eq!((mode("x"), mode("a")), (0o755, 0o755));
 }

@@ -27,13 +27,25 @@ impl Bench {
         Self { attempt, archive: archive(bytes) }
     }
 
-    pub(super) fn compare(&mut self, recorded: &[&str]) -> Result<archives::Comparison, HostCallError> {
+    pub(super) fn compare(
+        &mut self,
+        recorded: &[&str],
+    ) -> Result<archives::Comparison, HostCallError> {
         let context = &mut self.attempt.context;
         archives::Host::compare(context, DIRECTORY.into(), self.archive.clone(), strings(recorded))
     }
 
-    pub(super) fn unpack(&mut self, members: &[&str], obsolete: &[&str]) -> Result<(), HostCallError> {
-        self.attempt.context.unpack(DIRECTORY.into(), self.archive.clone(), strings(members), strings(obsolete))
+    pub(super) fn unpack(
+        &mut self,
+        members: &[&str],
+        obsolete: &[&str],
+    ) -> Result<(), HostCallError> {
+        self.attempt.context.unpack(
+            DIRECTORY.into(),
+            self.archive.clone(),
+            strings(members),
+            strings(obsolete),
+        )
     }
 
     /// Unpacks all that is missing, and returns it. Checks that nothing differs then.
@@ -41,7 +53,8 @@ impl Bench {
         let before = self.compare(&[]).unwrap();
         let members = [before.missing.clone(), before.changed].concat();
         self.unpack(&members.iter().map(String::as_str).collect::<Vec<_>>(), &[]).unwrap();
-        let after = self.compare(&before.missing.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
+        let after =
+            self.compare(&before.missing.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
         assert_eq!((after.missing, after.changed), (strings(&[]), strings(&[])));
         before.missing
     }
@@ -60,7 +73,13 @@ pub(super) fn strings(names: &[&str]) -> Vec<String> {
 }
 
 pub(super) fn archive(bytes: &[u8]) -> archives::Archive {
-    archives::Archive { asset: digest_of(bytes).to_string(), strip: 0, include: Vec::new(), owner: None, group: None }
+    archives::Archive {
+        asset: digest_of(bytes).to_string(),
+        strip: 0,
+        include: Vec::new(),
+        owner: None,
+        group: None,
+    }
 }
 
 /// Member of a test archive.
@@ -78,10 +97,18 @@ pub(super) fn tar(members: &[TestMember<'_>]) -> Vec<u8> {
     for member in members {
         let mut header = tar::Header::new_gnu();
         let (name, mode, kind, link, content) = match *member {
-            TestMember::File(name, mode, content) => (name, mode, tar::EntryType::Regular, "", content),
-            TestMember::Directory(name, mode) => (name, mode, tar::EntryType::Directory, "", &b""[..]),
-            TestMember::Symlink(name, target) => (name, 0o777, tar::EntryType::Symlink, target, &b""[..]),
-            TestMember::HardLink(name, target) => (name, 0o644, tar::EntryType::Link, target, &b""[..]),
+            TestMember::File(name, mode, content) => {
+                (name, mode, tar::EntryType::Regular, "", content)
+            }
+            TestMember::Directory(name, mode) => {
+                (name, mode, tar::EntryType::Directory, "", &b""[..])
+            }
+            TestMember::Symlink(name, target) => {
+                (name, 0o777, tar::EntryType::Symlink, target, &b""[..])
+            }
+            TestMember::HardLink(name, target) => {
+                (name, 0o644, tar::EntryType::Link, target, &b""[..])
+            }
             TestMember::Other(name, kind) => (name, 0o644, kind, "", &b""[..]),
         };
         header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());

@@ -10,12 +10,17 @@ use rustix::fs::XattrFlags;
 
 use crate::bindings::runtime::host::files::{Content, Host as _, HostStaged as _};
 use crate::error::HostCallError;
-use crate::testing::{Handle, STAGING, TestAttempt, all_permissions, assert_error, attributes, effect};
+use crate::testing::{
+    Handle, STAGING, TestAttempt, all_permissions, assert_error, attributes, effect,
+};
 
 /// Returns permissions for `/f` and `count` backups of it.
 fn permissions(count: u32) -> Permissions {
     let names = (0..=count).map(|number| effect(&format!("/f.~{number}~"), &["write"]));
-    Permissions { effects: [effect("/f", &["read", "write"])].into_iter().chain(names).collect(), ..all_permissions("file.f") }
+    Permissions {
+        effects: [effect("/f", &["read", "write"])].into_iter().chain(names).collect(),
+        ..all_permissions("file.f")
+    }
 }
 
 fn keeping(count: u32) -> TestAttempt {
@@ -53,7 +58,11 @@ fn newest_backup_has_number_one() {
     assert_eq!(files(&attempt), ["f=4", "f.~1~=3", "f.~2~=2"]);
     fs::remove_file(attempt.host("/f.~1~")).unwrap();
     put(&mut attempt, "5").unwrap();
-    assert_eq!(files(&attempt), ["f=5", "f.~1~=4", "f.~2~=2"], "a number that is free is filled first");
+    assert_eq!(
+        files(&attempt),
+        ["f=5", "f.~1~=4", "f.~2~=2"],
+        "a number that is free is filled first"
+    );
 }
 
 #[test]
@@ -77,10 +86,20 @@ fn backup_loses_set_id_bits() {
     let inode = fs::metadata(attempt.host("/f")).unwrap().ino();
     put(&mut attempt, "new").unwrap();
     let backup = fs::metadata(attempt.host("/f.~1~")).unwrap();
-    assert_eq!((backup.ino(), backup.uid(), backup.gid(), backup.mode() & 0o7777), (inode, 12, 34, 0o751));
+    assert_eq!(
+        (backup.ino(), backup.uid(), backup.gid(), backup.mode() & 0o7777),
+        (inode, 12, 34, 0o751)
+    );
     let mut note = [0; 8];
-    assert_eq!(rustix::fs::getxattr(attempt.host("/f.~1~"), "user.note", &mut note[..]).unwrap(), 4);
-    assert_eq!(fs::metadata(attempt.host("/f")).unwrap().mode() & 0o7777, 0o6751, "the new file has them");
+    assert_eq!(
+        rustix::fs::getxattr(attempt.host("/f.~1~"), "user.note", &mut note[..]).unwrap(),
+        4
+    );
+    assert_eq!(
+        fs::metadata(attempt.host("/f")).unwrap().mode() & 0o7777,
+        0o6751,
+        "the new file has them"
+    );
 }
 
 #[test]
@@ -88,10 +107,18 @@ fn backup_loses_capabilities() {
     const CAPABILITY: [u8; 20] = [1, 0, 0, 2, 0, 0x20, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
     let mut attempt = keeping(1);
     attempt.write("/f", b"old");
-    rustix::fs::setxattr(attempt.host("/f"), "security.capability", &CAPABILITY, XattrFlags::empty()).unwrap();
+    rustix::fs::setxattr(
+        attempt.host("/f"),
+        "security.capability",
+        &CAPABILITY,
+        XattrFlags::empty(),
+    )
+    .unwrap();
     put(&mut attempt, "new").unwrap();
     let mut value = [0; 32];
-    let mut has = |name: &str| rustix::fs::getxattr(attempt.host(name), "security.capability", &mut value[..]).is_ok();
+    let mut has = |name: &str| {
+        rustix::fs::getxattr(attempt.host(name), "security.capability", &mut value[..]).is_ok()
+    };
     assert_eq!((has("/f"), has("/f.~1~")), (true, false));
 }
 
@@ -144,7 +171,10 @@ fn blocked_backup_name_stops_commit() {
             }
             match put(&mut attempt, "new") {
                 Err(HostCallError::WrongKind(text)) => {
-                    assert_eq!(text, format!("the backup path `/f.~{number}~` is not a regular file"))
+                    assert_eq!(
+                        text,
+                        format!("the backup path `/f.~{number}~` is not a regular file")
+                    )
                 }
                 other => panic!("{other:?}"),
             }
@@ -186,11 +216,31 @@ fn recovery_keeps_all_versions() {
     type FileSetup<'s> = &'s [&'s str];
     let cases: [(&str, FileSetup<'_>, FileSetup<'_>); 7] = [
         ("before the second name", &["f=old", "S=new", "f.~1~=older"], &["f=old", "f.~1~=older"]),
-        ("before the exchange", &["f=old", "f.~0~->f", "S=new", "f.~1~=older"], &["f=old", "f.~1~=older"]),
-        ("after it", &["f=new", "S=old", "f.~0~->S", "f.~1~=older"], &["f=new", "f.~1~=old", "f.~2~=older"]),
-        ("after the staged name", &["f=new", "f.~0~=old", "f.~1~=older"], &["f=new", "f.~1~=old", "f.~2~=older"]),
-        ("while they move", &["f=new", "f.~0~=old", "f.~2~=older"], &["f=new", "f.~1~=old", "f.~2~=older"]),
-        ("with all numbers taken", &["f=new", "f.~0~=2", "f.~1~=1", "f.~2~=0"], &["f=new", "f.~1~=2", "f.~2~=1"]),
+        (
+            "before the exchange",
+            &["f=old", "f.~0~->f", "S=new", "f.~1~=older"],
+            &["f=old", "f.~1~=older"],
+        ),
+        (
+            "after it",
+            &["f=new", "S=old", "f.~0~->S", "f.~1~=older"],
+            &["f=new", "f.~1~=old", "f.~2~=older"],
+        ),
+        (
+            "after the staged name",
+            &["f=new", "f.~0~=old", "f.~1~=older"],
+            &["f=new", "f.~1~=old", "f.~2~=older"],
+        ),
+        (
+            "while they move",
+            &["f=new", "f.~0~=old", "f.~2~=older"],
+            &["f=new", "f.~1~=old", "f.~2~=older"],
+        ),
+        (
+            "with all numbers taken",
+            &["f=new", "f.~0~=2", "f.~1~=1", "f.~2~=0"],
+            &["f=new", "f.~1~=2", "f.~2~=1"],
+        ),
         ("and removed since", &["f.~0~=old"], &["f.~1~=old"]),
     ];
     for (moment, before, after) in cases {
@@ -206,8 +256,14 @@ fn recovery_keeps_all_versions() {
             }
             attempt.context.set_phase(Phase::Recover);
             if module_recovers {
-                assert!(attempt.context.discard_staged(b"/f".to_vec(), STAGING.into()).unwrap(), "{moment}");
-                assert!(!attempt.context.discard_staged(b"/f".to_vec(), STAGING.into()).unwrap(), "{moment}");
+                assert!(
+                    attempt.context.discard_staged(b"/f".to_vec(), STAGING.into()).unwrap(),
+                    "{moment}"
+                );
+                assert!(
+                    !attempt.context.discard_staged(b"/f".to_vec(), STAGING.into()).unwrap(),
+                    "{moment}"
+                );
             } else {
                 attempt.context.discard_left_over();
             }
@@ -227,8 +283,10 @@ fn next_commit_numbers_pending_backup() {
 
 #[test]
 fn each_backup_name_needs_permission() {
-    let mut undeclared =
-        TestAttempt::with(Permissions { effects: vec![effect("/**", &["read", "write"])], ..all_permissions("file.f") });
+    let mut undeclared = TestAttempt::with(Permissions {
+        effects: vec![effect("/**", &["read", "write"])],
+        ..all_permissions("file.f")
+    });
     undeclared.write("/f", b"old");
     assert!(
         matches!(put(&mut undeclared, "new"), Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::Effects { .. }))
@@ -241,7 +299,9 @@ fn each_backup_name_needs_permission() {
     let mut denied = TestAttempt::with(Permissions { grant: Arc::new(grant), ..all });
     denied.write("/f", b"old");
     let result = put(&mut denied, "new");
-    assert!(matches!(result, Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::PolicyDenies { .. })));
+    assert!(
+        matches!(result, Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::PolicyDenies { .. }))
+    );
     assert_eq!(files(&denied), ["f=old"]);
 }
 
@@ -253,7 +313,9 @@ fn backup_cannot_replace_protected_file() {
     hard_link(attempt.host("/policy.hcl"), attempt.host("/f.~1~")).unwrap();
     attempt.context.node().protect(&attempt.host("/policy.hcl")).unwrap();
     let result = put(&mut attempt, "new");
-    assert!(matches!(result, Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::Protected { .. })));
+    assert!(
+        matches!(result, Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::Protected { .. }))
+    );
     assert_eq!(files(&attempt), ["f=old", "f.~1~=rules", "policy.hcl=rules"]);
 }
 

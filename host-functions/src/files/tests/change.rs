@@ -7,7 +7,10 @@ use host_access::DenialRule;
 
 use crate::bindings::runtime::host::files::{self, Content, HostObject as _};
 use crate::error::HostCallError;
-use crate::testing::{STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, digest_of, run, stranger};
+use crate::testing::{
+    STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, digest_of, run,
+    stranger,
+};
 
 fn mode(attempt: &TestAttempt, path: &str) -> u32 {
     std::fs::symlink_metadata(attempt.host(path)).unwrap().permissions().mode() & 0o7777
@@ -22,8 +25,13 @@ fn owner(attempt: &TestAttempt, path: &str) -> (u32, u32) {
 fn new_file_is_staged_before_commit() {
     let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/motd");
-    let staged =
-        attempt.stage_with(handle, Content::Inline(b"hello".to_vec()), attributes(Some(12), Some(34), Some(0o4711))).unwrap();
+    let staged = attempt
+        .stage_with(
+            handle,
+            Content::Inline(b"hello".to_vec()),
+            attributes(Some(12), Some(34), Some(0o4711)),
+        )
+        .unwrap();
     assert_eq!(attempt.names("/"), [STAGING]);
     assert_eq!((mode(&attempt, STAGING), owner(&attempt, STAGING)), (0o4711, (12, 34)));
     attempt.commit(staged).unwrap();
@@ -52,7 +60,9 @@ fn replaced_file_keeps_unset_attributes() {
     attempt.put("/f", b"new").unwrap();
     assert_eq!((mode(&attempt, "/f"), owner(&attempt, "/f")), (0o2750, (12, 34)));
     let handle = attempt.observed("/f");
-    let staged = attempt.stage_with(handle, Content::Inline(b"x".to_vec()), attributes(None, Some(56), None)).unwrap();
+    let staged = attempt
+        .stage_with(handle, Content::Inline(b"x".to_vec()), attributes(None, Some(56), None))
+        .unwrap();
     attempt.commit(staged).unwrap();
     assert_eq!((mode(&attempt, "/f"), owner(&attempt, "/f")), (0o750, (12, 56)));
     assert_eq!(attempt.names("/"), ["f"]);
@@ -65,9 +75,15 @@ fn handle_tracks_its_own_changes() {
     for content in [b"1", b"2"] {
         let staged = attempt.stage(handle, content).unwrap();
         attempt.commit(staged).unwrap();
-        attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o600))).unwrap();
+        attempt
+            .context
+            .set_attributes(handle.borrow(), attributes(None, None, Some(0o600)))
+            .unwrap();
     }
-    attempt.context.make_symlink(handle.borrow(), b"/elsewhere".to_vec(), attributes(None, None, None)).unwrap();
+    attempt
+        .context
+        .make_symlink(handle.borrow(), b"/elsewhere".to_vec(), attributes(None, None, None))
+        .unwrap();
     attempt.context.remove(handle.borrow(), false).unwrap();
     attempt.context.make_directory(handle.borrow(), attributes(None, None, None)).unwrap();
     attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o700))).unwrap();
@@ -81,7 +97,9 @@ fn assets_are_streamed_and_checked() {
     let mut attempt = TestAttempt::with_assets(all_permissions("file.a"), &[&large]);
     let handle = attempt.observed("/f");
     let digest = digest_of(&large).to_string();
-    let staged = attempt.stage_with(handle, Content::Asset(digest.clone()), attributes(None, None, None)).unwrap();
+    let staged = attempt
+        .stage_with(handle, Content::Asset(digest.clone()), attributes(None, None, None))
+        .unwrap();
     attempt.commit(staged).unwrap();
     assert_eq!(attempt.digest(handle).unwrap().unwrap().digest, Some(digest));
     for bad in ["", "sha256:00", "x"] {
@@ -91,7 +109,10 @@ fn assets_are_streamed_and_checked() {
         );
     }
     let other = digest_of(b"another's").to_string();
-    assert_error!(attempt.stage_with(handle, Content::Asset(other), attributes(None, None, None)), HostCallError::Denied(_));
+    assert_error!(
+        attempt.stage_with(handle, Content::Asset(other), attributes(None, None, None)),
+        HostCallError::Denied(_)
+    );
 }
 
 #[test]
@@ -106,9 +127,14 @@ fn asset_with_wrong_digest_is_rejected() {
     let assets = TestAssets([(promised, b"other".to_vec())].into());
     let node = attempt.context.node().clone();
     let context = attempt_on(node, permissions, std::sync::Arc::new(assets), attempt.gate.clone());
-    let mut attempt = TestAttempt { context, gate: attempt.gate.clone(), directory: attempt.directory };
+    let mut attempt =
+        TestAttempt { context, gate: attempt.gate.clone(), directory: attempt.directory };
     let handle = attempt.observed("/f");
-    let staged = attempt.stage_with(handle, Content::Asset(promised.to_string()), attributes(None, None, None));
+    let staged = attempt.stage_with(
+        handle,
+        Content::Asset(promised.to_string()),
+        attributes(None, None, None),
+    );
     match staged {
         Err(HostCallError::Other(text)) => assert!(text.contains("digest mismatch"), "{text}"),
         other => panic!("{:?}", other.map(|_| ())),
@@ -120,15 +146,31 @@ fn asset_with_wrong_digest_is_rejected() {
 fn invalid_arguments_are_rejected() {
     let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/f");
-    for bad in
-        [attributes(None, None, Some(0o10000)), attributes(Some(u32::MAX), None, None), attributes(None, Some(u32::MAX), None)]
-    {
-        assert_error!(attempt.context.make_directory(handle.borrow(), bad), HostCallError::InvalidArgument(_));
-        assert_error!(attempt.stage_with(handle, Content::Inline(vec![]), bad), HostCallError::InvalidArgument(_));
+    for bad in [
+        attributes(None, None, Some(0o10000)),
+        attributes(Some(u32::MAX), None, None),
+        attributes(None, Some(u32::MAX), None),
+    ] {
+        assert_error!(
+            attempt.context.make_directory(handle.borrow(), bad),
+            HostCallError::InvalidArgument(_)
+        );
+        assert_error!(
+            attempt.stage_with(handle, Content::Inline(vec![]), bad),
+            HostCallError::InvalidArgument(_)
+        );
     }
-    assert_error!(attempt.stage(handle, &vec![0; super::super::MAX_INLINE + 1]), HostCallError::TooLarge(_));
-    for (target, long) in [(b"".to_vec(), false), (b"a\0b".to_vec(), false), (vec![b'x'; 4096], true)] {
-        let error = attempt.context.make_symlink(handle.borrow(), target, attributes(None, None, None)).unwrap_err();
+    assert_error!(
+        attempt.stage(handle, &vec![0; super::super::MAX_INLINE + 1]),
+        HostCallError::TooLarge(_)
+    );
+    for (target, long) in
+        [(b"".to_vec(), false), (b"a\0b".to_vec(), false), (vec![b'x'; 4096], true)]
+    {
+        let error = attempt
+            .context
+            .make_symlink(handle.borrow(), target, attributes(None, None, None))
+            .unwrap_err();
         assert_eq!(matches!(error, HostCallError::TooLarge(_)), long);
         assert_eq!(matches!(error, HostCallError::InvalidArgument(_)), !long);
     }
@@ -141,7 +183,10 @@ fn change_requires_observation() {
     attempt.write("/f", b"kept");
     let handle = attempt.open("/f").unwrap();
     assert_error!(attempt.stage(handle, b"x"), HostCallError::InvalidArgument(_));
-    assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::InvalidArgument(_));
+    assert_error!(
+        attempt.context.remove(handle.borrow(), false),
+        HostCallError::InvalidArgument(_)
+    );
     assert_error!(
         attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))),
         HostCallError::InvalidArgument(_)
@@ -215,12 +260,21 @@ fn attributes_apply_to_observed_object() {
     attempt.write("/f", b"x");
     let handle = attempt.observed("/f");
     attempt.write("/f", b"other content does not matter");
-    attempt.context.set_attributes(handle.borrow(), attributes(Some(12), Some(34), Some(0o640))).unwrap();
+    attempt
+        .context
+        .set_attributes(handle.borrow(), attributes(Some(12), Some(34), Some(0o640)))
+        .unwrap();
     assert_eq!((mode(&attempt, "/f"), owner(&attempt, "/f")), (0o640, (12, 34)));
     std::fs::remove_file(attempt.host("/f")).unwrap();
-    assert_error!(attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))), HostCallError::NotFound);
+    assert_error!(
+        attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))),
+        HostCallError::NotFound
+    );
     std::fs::create_dir(attempt.host("/f")).unwrap();
-    assert_error!(attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))), HostCallError::Changed(_));
+    assert_error!(
+        attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))),
+        HostCallError::Changed(_)
+    );
     assert_eq!(mode(&attempt, "/f"), 0o755);
 }
 
@@ -231,8 +285,13 @@ fn foreign_module_needs_setuid_to_change_such_program() {
         grant.files.write = grant.files.read.clone();
     }));
     attempt.write("/srv/app/program", b"x");
-    std::fs::set_permissions(attempt.host("/srv/app/program"), std::fs::Permissions::from_mode(0o4750)).unwrap();
-    let for_all = files::Permissions { owner: None, group: None, remove: 0, add: 0o005, add_execute: 0 };
+    std::fs::set_permissions(
+        attempt.host("/srv/app/program"),
+        std::fs::Permissions::from_mode(0o4750),
+    )
+    .unwrap();
+    let for_all =
+        files::Permissions { owner: None, group: None, remove: 0, add: 0o005, add_execute: 0 };
     let result = files::Host::set_permissions(&mut attempt.context, "/srv/app".into(), for_all);
     assert!(matches!(result, Err(HostCallError::Denied(_))), "{result:?}");
     assert_eq!(mode(&attempt, "/srv/app/program"), 0o4750);
@@ -254,7 +313,10 @@ fn root_directory_cannot_be_replaced() {
     let handle = attempt.observed("/");
     attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o711))).unwrap();
     assert_eq!(mode(&attempt, "/"), 0o711);
-    assert_error!(attempt.context.make_directory(handle.borrow(), attributes(None, None, None)), HostCallError::AlreadyExists);
+    assert_error!(
+        attempt.context.make_directory(handle.borrow(), attributes(None, None, None)),
+        HostCallError::AlreadyExists
+    );
     // The root contains protected directories, so it must not be replaced.
     assert_error!(attempt.stage(handle, b""), HostCallError::Denied(_));
     assert_error!(
@@ -268,15 +330,27 @@ fn root_directory_cannot_be_replaced() {
 fn make_directory_needs_existing_parent() {
     let mut attempt = TestAttempt::new();
     let handle = attempt.open("/d").unwrap();
-    attempt.context.make_directory(handle.borrow(), attributes(Some(12), Some(34), Some(0o1770))).unwrap();
+    attempt
+        .context
+        .make_directory(handle.borrow(), attributes(Some(12), Some(34), Some(0o1770)))
+        .unwrap();
     assert_eq!((mode(&attempt, "/d"), owner(&attempt, "/d")), (0o1770, (12, 34)));
     assert_error!(attempt.stage(handle, b""), HostCallError::WrongKind(_));
-    assert_error!(attempt.context.make_directory(handle.borrow(), attributes(None, None, None)), HostCallError::AlreadyExists);
+    assert_error!(
+        attempt.context.make_directory(handle.borrow(), attributes(None, None, None)),
+        HostCallError::AlreadyExists
+    );
     let deep = attempt.open("/x/y").unwrap();
-    assert_error!(attempt.context.make_directory(deep.borrow(), attributes(None, None, None)), HostCallError::NotFound);
+    assert_error!(
+        attempt.context.make_directory(deep.borrow(), attributes(None, None, None)),
+        HostCallError::NotFound
+    );
     symlink("/d", attempt.host("/link")).unwrap();
     let link = attempt.open("/link").unwrap();
-    assert_error!(attempt.context.make_directory(link.borrow(), attributes(None, None, None)), HostCallError::AlreadyExists);
+    assert_error!(
+        attempt.context.make_directory(link.borrow(), attributes(None, None, None)),
+        HostCallError::AlreadyExists
+    );
     assert_eq!(attempt.names("/"), ["d", "link"]);
 }
 
@@ -287,19 +361,40 @@ fn symlink_replaces_links_and_files() {
     std::fs::create_dir(attempt.host("/d")).unwrap();
     for path in ["/new", "/file"] {
         let handle = attempt.observed(path);
-        attempt.context.make_symlink(handle.borrow(), b"a//../b".to_vec(), attributes(Some(12), None, Some(0o1))).unwrap();
-        assert_eq!(std::fs::read_link(attempt.host(path)).unwrap().to_str(), Some("a//../b"), "kept as given");
+        attempt
+            .context
+            .make_symlink(
+                handle.borrow(),
+                b"a//../b".to_vec(),
+                attributes(Some(12), None, Some(0o1)),
+            )
+            .unwrap();
+        assert_eq!(
+            std::fs::read_link(attempt.host(path)).unwrap().to_str(),
+            Some("a//../b"),
+            "kept as given"
+        );
         assert_eq!(owner(&attempt, path), (12, 0));
     }
     let handle = attempt.observed("/new");
-    attempt.context.make_symlink(handle.borrow(), b"other".to_vec(), attributes(None, Some(5), None)).unwrap();
+    attempt
+        .context
+        .make_symlink(handle.borrow(), b"other".to_vec(), attributes(None, Some(5), None))
+        .unwrap();
     assert_eq!(std::fs::read_link(attempt.host("/new")).unwrap().to_str(), Some("other"));
     assert_eq!(owner(&attempt, "/new"), (12, 5), "a link that replaces a link keeps its owner");
-    attempt.context.set_attributes(handle.borrow(), attributes(Some(7), None, Some(0o777))).unwrap();
+    attempt
+        .context
+        .set_attributes(handle.borrow(), attributes(Some(7), None, Some(0o777)))
+        .unwrap();
     assert_eq!(owner(&attempt, "/new"), (7, 5));
     let directory = attempt.observed("/d");
     assert_error!(
-        attempt.context.make_symlink(directory.borrow(), b"x".to_vec(), attributes(None, None, None)),
+        attempt.context.make_symlink(
+            directory.borrow(),
+            b"x".to_vec(),
+            attributes(None, None, None)
+        ),
         HostCallError::WrongKind(_)
     );
     assert_eq!(attempt.names("/"), ["d", "file", "new"]);
@@ -360,8 +455,13 @@ fn system_error_clears_change_mark() {
     assert!(attempt.stage(new, b"x").is_err() && attempt.stage(old, b"x").is_err());
     assert!(attempt.context.make_directory(new.borrow(), nothing()).is_err());
     assert!(attempt.context.make_symlink(new.borrow(), b"x".to_vec(), nothing()).is_err());
-    assert!(attempt.context.set_attributes(old.borrow(), attributes(None, None, Some(0o600))).is_err());
-    assert!(!attempt.context.may_have_changed(), "so the operation is over, and nobody has to recover it");
+    assert!(
+        attempt.context.set_attributes(old.borrow(), attributes(None, None, Some(0o600))).is_err()
+    );
+    assert!(
+        !attempt.context.may_have_changed(),
+        "so the operation is over, and nobody has to recover it"
+    );
     drop(mount);
 }
 
@@ -414,7 +514,9 @@ fn denied_change_ends_all_changes() {
     attempt.gate.0.store(false, Ordering::SeqCst);
     assert_error!(attempt.stage(handle, b"x"), HostCallError::Denied(_));
     attempt.gate.0.store(true, Ordering::SeqCst);
-    let Err(HostCallError::Denied(denial)) = attempt.stage(handle, b"x") else { panic!("it was allowed") };
+    let Err(HostCallError::Denied(denial)) = attempt.stage(handle, b"x") else {
+        panic!("it was allowed")
+    };
     assert_eq!(denial.rule, DenialRule::AfterDenial);
     attempt.observe(handle).unwrap();
 }

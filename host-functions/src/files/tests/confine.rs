@@ -10,7 +10,9 @@ use host_access::{DenialRule, Grant, PathPattern};
 use crate::bindings::runtime::host::files::{Content, HostObject as _};
 use crate::error::HostCallError;
 use crate::node::Node;
-use crate::testing::{TestAttempt, TestMount, all_permissions, assert_error, attempt_on, attributes, stranger};
+use crate::testing::{
+    TestAttempt, TestMount, all_permissions, assert_error, attempt_on, attributes, stranger,
+};
 
 fn patterns(texts: &[&str]) -> Vec<PathPattern> {
     texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect()
@@ -54,7 +56,10 @@ fn grant_applies_behind_links() {
         denials[0].to_string(),
         "`files.object.observe` on `/srv/app/link/shadow` is denied: policy does not grant the module `files.read` for this path"
     );
-    assert!(denials[0].row.as_ref().unwrap().contains(r#"files { read = ["/etc/shadow"] }"#), "the row is about where it leads");
+    assert!(
+        denials[0].row.as_ref().unwrap().contains(r#"files { read = ["/etc/shadow"] }"#),
+        "the row is about where it leads"
+    );
 }
 
 #[test]
@@ -75,7 +80,8 @@ fn privileged_attributes_need_policy_flags() {
     let mut attempt = app(|_| {});
     let new = attempt.observed("/srv/app/new");
     for mode in [0o4755, 0o2755, 0o1755] {
-        let staged = attempt.stage_with(new, Content::Inline(vec![]), attributes(None, None, Some(mode)));
+        let staged =
+            attempt.stage_with(new, Content::Inline(vec![]), attributes(None, None, Some(mode)));
         assert!(matches!(denied(staged), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
     }
     for desired in [attributes(Some(33), None, None), attributes(None, Some(33), None)] {
@@ -85,12 +91,19 @@ fn privileged_attributes_need_policy_flags() {
         ));
     }
     for target in ["/etc/shadow", "../../../etc/shadow", "../other", "/srv/app"] {
-        let result = attempt.context.make_symlink(new.borrow(), target.into(), attributes(None, None, None));
-        assert!(matches!(denied(result), DenialRule::PrivilegeFlag { flag: "links", .. }), "{target}");
+        let result =
+            attempt.context.make_symlink(new.borrow(), target.into(), attributes(None, None, None));
+        assert!(
+            matches!(denied(result), DenialRule::PrivilegeFlag { flag: "links", .. }),
+            "{target}"
+        );
     }
     assert_eq!(attempt.names("/srv/app"), ["sub"]);
     attempt.context.forget_denials();
-    attempt.context.make_symlink(new.borrow(), b"sub/f".to_vec(), attributes(Some(0), Some(0), None)).unwrap();
+    attempt
+        .context
+        .make_symlink(new.borrow(), b"sub/f".to_vec(), attributes(Some(0), Some(0), None))
+        .unwrap();
 
     let mut trusted = app(|grant| {
         grant.files.setuid = true;
@@ -98,17 +111,30 @@ fn privileged_attributes_need_policy_flags() {
         grant.files.links = true;
     });
     let new = trusted.observed("/srv/app/new");
-    trusted.context.make_symlink(new.borrow(), b"/etc/shadow".to_vec(), attributes(Some(33), None, None)).unwrap();
+    trusted
+        .context
+        .make_symlink(new.borrow(), b"/etc/shadow".to_vec(), attributes(Some(33), None, None))
+        .unwrap();
     let file = trusted.observed("/srv/app/sub/f");
-    trusted.context.set_attributes(file.borrow(), attributes(Some(33), Some(33), Some(0o4755))).unwrap();
+    trusted
+        .context
+        .set_attributes(file.borrow(), attributes(Some(33), Some(33), Some(0o4755)))
+        .unwrap();
 }
 
 #[test]
 fn external_module_cannot_change_setuid_file() {
     let mut attempt = app(|_| {});
-    std::fs::set_permissions(attempt.host("/srv/app/sub/f"), std::fs::Permissions::from_mode(0o4755)).unwrap();
+    std::fs::set_permissions(
+        attempt.host("/srv/app/sub/f"),
+        std::fs::Permissions::from_mode(0o4755),
+    )
+    .unwrap();
     let handle = attempt.observed("/srv/app/sub/f");
-    assert!(matches!(denied(attempt.stage(handle, b"mine")), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
+    assert!(matches!(
+        denied(attempt.stage(handle, b"mine")),
+        DenialRule::PrivilegeFlag { flag: "setuid", .. }
+    ));
     attempt.context.forget_denials();
     let result = attempt.context.set_attributes(handle.borrow(), attributes(Some(0), None, None));
     assert!(matches!(denied(result), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
@@ -129,7 +155,11 @@ fn change_through_hard_link_is_refused() {
     );
     let staged = attempt.stage(handle, b"a file of its own").unwrap();
     attempt.commit(staged).unwrap();
-    assert_eq!(std::fs::read(attempt.host("/etc/shadow")).unwrap(), b"out", "replacing one name leaves the other");
+    assert_eq!(
+        std::fs::read(attempt.host("/etc/shadow")).unwrap(),
+        b"out",
+        "replacing one name leaves the other"
+    );
 
     let mut trusted = TestAttempt::new();
     trusted.write("/a/f", b"");
@@ -154,9 +184,15 @@ fn tree_removal_needs_whole_grant() {
         attempt.write(path, b"");
     }
     let d = attempt.observed("/srv/d");
-    assert!(matches!(denied(attempt.context.remove(d.borrow(), true)), DenialRule::NotGranted { beneath: true, .. }));
+    assert!(matches!(
+        denied(attempt.context.remove(d.borrow(), true)),
+        DenialRule::NotGranted { beneath: true, .. }
+    ));
     let whole = attempt.observed("/srv/whole");
-    assert!(matches!(denied(attempt.context.remove(whole.borrow(), true)), DenialRule::PolicyDenies { .. }));
+    assert!(matches!(
+        denied(attempt.context.remove(whole.borrow(), true)),
+        DenialRule::PolicyDenies { .. }
+    ));
     let a = attempt.observed("/srv/whole/a");
     attempt.context.forget_denials();
     attempt.context.remove(a.borrow(), true).unwrap();
@@ -168,11 +204,16 @@ fn with_own_objects() -> TestAttempt {
     let attempt = TestAttempt::new();
     attempt.write("/var/lib/runtime/state.db", b"state");
     attempt.write("/etc/runtime/policy.hcl", b"policy");
-    let own = [attempt.host("/var/lib/runtime"), attempt.host("/etc/runtime/policy.hcl"), attempt.host("/var/cache/runtime")];
+    let own = [
+        attempt.host("/var/lib/runtime"),
+        attempt.host("/etc/runtime/policy.hcl"),
+        attempt.host("/var/cache/runtime"),
+    ];
     let own: Vec<&Path> = own.iter().map(|path| path.as_path()).collect();
     let node = Arc::new(Node::open(attempt.directory.path(), &own).unwrap());
     let gate = attempt.gate.clone();
-    let context = attempt_on(node, all_permissions("file.test"), Arc::new(crate::assets::NoAssets), gate);
+    let context =
+        attempt_on(node, all_permissions("file.test"), Arc::new(crate::assets::NoAssets), gate);
     TestAttempt { context, gate: attempt.gate, directory: attempt.directory }
 }
 
@@ -262,13 +303,20 @@ fn object_has_only_one_holder() {
     first.write("/srv/d/f", b"x");
     symlink("/srv/d", first.host("/alias")).unwrap();
     let gate = first.gate.clone();
-    let mut second =
-        attempt_on(first.context.node().clone(), all_permissions("file.second"), Arc::new(crate::assets::NoAssets), gate);
+    let mut second = attempt_on(
+        first.context.node().clone(),
+        all_permissions("file.second"),
+        Arc::new(crate::assets::NoAssets),
+        gate,
+    );
     first.put("/srv/d/f", b"first").unwrap();
     first.put("/alias/f", b"first again").unwrap();
     std::mem::swap(&mut first.context, &mut second);
     let handle = first.open("/alias/f").unwrap();
     let rule = denied(first.observe(handle));
-    assert_eq!(rule.to_string(), "`file.first` already claims the same object under the path `/srv/d/f`");
+    assert_eq!(
+        rule.to_string(),
+        "`file.first` already claims the same object under the path `/srv/d/f`"
+    );
     first.put("/alias/g", b"another object").unwrap();
 }

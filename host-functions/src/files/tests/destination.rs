@@ -31,7 +31,11 @@ fn destination_follows_links_to_end() {
         symlink(target, attempt.host(link)).unwrap();
         assert_eq!(destination(&mut attempt, link).unwrap(), leads_to, "{link} -> {target}");
     }
-    assert_eq!(destination(&mut attempt, "/directory/file").unwrap(), "/srv/real/file", "no link at the path, one on the way");
+    assert_eq!(
+        destination(&mut attempt, "/directory/file").unwrap(),
+        "/srv/real/file",
+        "no link at the path, one on the way"
+    );
     assert_eq!(destination(&mut attempt, "/srv/none").unwrap(), "/srv/none");
     assert_error!(destination(&mut attempt, "/absolute/x"), HostCallError::WrongKind(_));
     symlink("/circle", attempt.host("/circle")).unwrap();
@@ -50,7 +54,10 @@ fn destination_rejects_untrusted_links() {
         std::fs::create_dir(&directory).unwrap();
         symlink("/real", directory.join("link")).unwrap();
         std::fs::set_permissions(&directory, std::fs::Permissions::from_mode(mode)).unwrap();
-        assert_error!(destination(&mut attempt, &format!("/open{mode:o}/link")), HostCallError::UnsafePath(_));
+        assert_error!(
+            destination(&mut attempt, &format!("/open{mode:o}/link")),
+            HostCallError::UnsafePath(_)
+        );
     }
     std::fs::create_dir(attempt.host("/home")).unwrap();
     symlink("/real", attempt.host("/home/link")).unwrap();
@@ -63,7 +70,9 @@ fn destination_rejects_untrusted_links() {
 
 #[test]
 fn destination_needs_read_grant() {
-    let mut attempt = TestAttempt::with(stranger(|grant| grant.files.read = vec![PathPattern::parse("/srv/app/**").unwrap()]));
+    let mut attempt = TestAttempt::with(stranger(|grant| {
+        grant.files.read = vec![PathPattern::parse("/srv/app/**").unwrap()]
+    }));
     attempt.write("/srv/app/inside", b"");
     attempt.write("/etc/shadow", b"");
     symlink("inside", attempt.host("/srv/app/in")).unwrap();
@@ -78,13 +87,18 @@ fn destination_needs_read_grant() {
 
 #[test]
 fn destination_grants_no_access() {
-    let permissions = Permissions { effects: vec![effect("/link", &["read", "write"])], ..all_permissions("file.a") };
+    let permissions = Permissions {
+        effects: vec![effect("/link", &["read", "write"])],
+        ..all_permissions("file.a")
+    };
     let mut attempt = TestAttempt::with(permissions);
     attempt.write("/real", b"kept");
     symlink("/real", attempt.host("/link")).unwrap();
     assert_eq!(destination(&mut attempt, "/link").unwrap(), "/real");
     match attempt.open("/real") {
-        Err(HostCallError::Denied(denial)) => assert!(matches!(denial.rule, DenialRule::Effects { .. })),
+        Err(HostCallError::Denied(denial)) => {
+            assert!(matches!(denial.rule, DenialRule::Effects { .. }))
+        }
         _ => panic!("it was opened"),
     }
     assert!(!attempt.context.may_have_changed());

@@ -19,8 +19,10 @@ fn diff_shows_three_context_lines() {
     let after = b"1\n2\n3\n4\nfive\n6\n7\n8\n9\x1b[0m\n";
     let mut attempt = TestAttempt::with_assets(all_permissions("file.a"), &[after, b"new\n"]);
     attempt.write("/f", b"1\n2\n3\n4\n5\n6\n7\n8\n9");
-    let expected =
-        concat!("@@ -2,8 +2,8 @@\n 2\n 3\n 4\n-5\n+five\n 6\n 7\n 8\n", "-9\n\\ No newline at end of file\n+9\\u{1b}[0m\n",);
+    let expected = concat!(
+        "@@ -2,8 +2,8 @@\n 2\n 3\n 4\n-5\n+five\n 6\n 7\n 8\n",
+        "-9\n\\ No newline at end of file\n+9\\u{1b}[0m\n",
+    );
     assert_eq!(diff(&mut attempt, "/f", after), Some(TextDiff::Unified(expected.into())));
     let expected = "@@ -0,0 +1 @@\n+new\n";
     assert_eq!(diff(&mut attempt, "/none/new", b"new\n"), Some(TextDiff::Unified(expected.into())));
@@ -29,7 +31,8 @@ fn diff_shows_three_context_lines() {
 #[test]
 fn binary_content_is_summarized() {
     let large = vec![b'x'; 2 << 20];
-    let mut attempt = TestAttempt::with_assets(all_permissions("file.a"), &[b"text\n", b"\xff\xfe", &large]);
+    let mut attempt =
+        TestAttempt::with_assets(all_permissions("file.a"), &[b"text\n", b"\xff\xfe", &large]);
     attempt.write("/text", b"0123456789");
     attempt.write("/nul", b"a\0b");
     std::fs::create_dir(attempt.host("/d")).unwrap();
@@ -71,7 +74,10 @@ fn diff_needs_read_access() {
     permissions.assets.insert(AssetName::Plain(digest_of(b"hunter2\n")), Sensitivity::Sensitive);
     let mut attempt = crate::files::tests::with_sensitive(permissions, b"hunter2\n");
     attempt.write("/f", b"old secret\n");
-    assert_eq!(diff(&mut attempt, "/f", b"hunter2\n"), Some(TextDiff::Summary("sensitive, not shown".into())));
+    assert_eq!(
+        diff(&mut attempt, "/f", b"hunter2\n"),
+        Some(TextDiff::Summary("sensitive, not shown".into()))
+    );
 }
 
 #[test]
@@ -79,7 +85,10 @@ fn diff_hides_sensitive_content() {
     let mut attempt = TestAttempt::with_assets(all_permissions("file.a"), &[b"plain\n"]);
     attempt.mark_secret("/f");
     attempt.write("/f", b"hunter2\n");
-    assert_eq!(diff(&mut attempt, "/f", b"plain\n"), Some(TextDiff::Summary("sensitive, not shown".into())));
+    assert_eq!(
+        diff(&mut attempt, "/f", b"plain\n"),
+        Some(TextDiff::Summary("sensitive, not shown".into()))
+    );
     let secret: AssetName = "secret:file.a/content".parse().unwrap();
     let mut permissions = all_permissions("file.a");
     permissions.assets.insert(secret.clone(), Sensitivity::Sensitive);
@@ -95,6 +104,7 @@ fn inline_content_is_compared() {
     let mut attempt = TestAttempt::with(all_permissions("file.a"));
     attempt.write("/f", b"old\n");
     attempt.context.set_phase(Phase::Check);
-    let difference = text_diff(&mut attempt.context, b"/f", &FileContent::Inline(b"new\n"[..].into())).unwrap();
+    let difference =
+        text_diff(&mut attempt.context, b"/f", &FileContent::Inline(b"new\n"[..].into())).unwrap();
     assert_eq!(difference, TextDiff::Unified("@@ -1 +1 @@\n-old\n+new\n".into()));
 }

@@ -17,11 +17,17 @@ const ACCESS_LIST: &str = "system.posix_acl_access";
 /// Returns an access list that also lets the user 1000 read. `mask` limits that user and the
 /// group.
 fn access_list(mask: u16) -> Vec<u8> {
-    let entry =
-        |tag: u16, permissions: u16, id: u32| [&tag.to_le_bytes()[..], &permissions.to_le_bytes(), &id.to_le_bytes()].concat();
+    let entry = |tag: u16, permissions: u16, id: u32| {
+        [&tag.to_le_bytes()[..], &permissions.to_le_bytes(), &id.to_le_bytes()].concat()
+    };
     let nobody = u32::MAX;
-    let entries =
-        [entry(1, 6, nobody), entry(2, 4, 1000), entry(4, 4, nobody), entry(0x10, mask, nobody), entry(0x20, 0, nobody)];
+    let entries = [
+        entry(1, 6, nobody),
+        entry(2, 4, 1000),
+        entry(4, 4, nobody),
+        entry(0x10, mask, nobody),
+        entry(0x20, 0, nobody),
+    ];
     [&2_u32.to_le_bytes()[..], &entries.concat()].concat()
 }
 
@@ -79,8 +85,13 @@ fn explicit_mode_sets_access_mask() {
     set(&attempt, "/f", ACCESS_LIST, &access_list(4));
     let handle = attempt.observed("/f");
     let desired = crate::testing::attributes(None, None, Some(0o600));
-    let staged =
-        attempt.stage_with(handle, crate::bindings::runtime::host::files::Content::Inline(b"new".to_vec()), desired).unwrap();
+    let staged = attempt
+        .stage_with(
+            handle,
+            crate::bindings::runtime::host::files::Content::Inline(b"new".to_vec()),
+            desired,
+        )
+        .unwrap();
     attempt.commit(staged).unwrap();
     assert_eq!(get(&attempt, "/f", ACCESS_LIST), Some(access_list(0)));
 }
@@ -93,7 +104,10 @@ fn replaced_file_ignores_default_access_list() {
     attempt.put("/d/f", b"new").unwrap();
     assert_eq!(get(&attempt, "/d/f", ACCESS_LIST), None);
     attempt.put("/d/fresh", b"new").unwrap();
-    assert!(get(&attempt, "/d/fresh", ACCESS_LIST).is_some(), "a new file is what the directory makes it");
+    assert!(
+        get(&attempt, "/d/fresh", ACCESS_LIST).is_some(),
+        "a new file is what the directory makes it"
+    );
 }
 
 /// `cap_net_raw` for everyone who runs the file, in the kernel's format.
@@ -124,9 +138,15 @@ fn only_new_owner_clears_capabilities() {
     set(&attempt, "/f", "security.capability", &CAPABILITY);
     let handle = attempt.observed("/f");
     attempt.write_in_place(handle, b"new").unwrap();
-    attempt.context.set_attributes(handle.borrow(), crate::testing::attributes(None, None, Some(0o750))).unwrap();
+    attempt
+        .context
+        .set_attributes(handle.borrow(), crate::testing::attributes(None, None, Some(0o750)))
+        .unwrap();
     assert_eq!(get(&attempt, "/f", "security.capability").as_deref(), Some(&CAPABILITY[..]));
-    for desired in [crate::testing::attributes(None, Some(7), None), crate::testing::attributes(Some(12), None, Some(0o750))] {
+    for desired in [
+        crate::testing::attributes(None, Some(7), None),
+        crate::testing::attributes(Some(12), None, Some(0o750)),
+    ] {
         set(&attempt, "/f", "security.capability", &CAPABILITY);
         attempt.observe(handle).unwrap();
         attempt.context.set_attributes(handle.borrow(), desired).unwrap();
@@ -146,8 +166,14 @@ fn observation_reports_capability_loss() {
         sets.effective.remove(rustix::thread::CapabilitySet::SETFCAP);
         rustix::thread::set_capabilities(None, sets).unwrap();
         let node = Arc::new(crate::Node::open(before.directory.path(), &[]).unwrap());
-        let context = attempt_on(node, all_permissions("file.a"), Arc::new(TestAssets::default()), before.gate.clone());
-        let mut attempt = TestAttempt { context, gate: before.gate.clone(), directory: before.directory };
+        let context = attempt_on(
+            node,
+            all_permissions("file.a"),
+            Arc::new(TestAssets::default()),
+            before.gate.clone(),
+        );
+        let mut attempt =
+            TestAttempt { context, gate: before.gate.clone(), directory: before.directory };
         let obstacles = |attempt: &mut TestAttempt, path: &str| {
             let handle = attempt.open(path).unwrap();
             attempt.observe(handle).unwrap().unwrap().obstacles
@@ -155,7 +181,10 @@ fn observation_reports_capability_loss() {
         assert_eq!(obstacles(&mut attempt, "/plain"), Obstacles::empty());
         assert_eq!(obstacles(&mut attempt, "/f"), Obstacles::LOSES_CAPABILITIES);
         let handle = attempt.observed("/f");
-        attempt.context.set_attributes(handle.borrow(), crate::testing::attributes(None, Some(7), None)).unwrap();
+        attempt
+            .context
+            .set_attributes(handle.borrow(), crate::testing::attributes(None, Some(7), None))
+            .unwrap();
         assert_eq!(get(&attempt, "/f", "security.capability"), None);
     })
     .join()

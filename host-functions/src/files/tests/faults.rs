@@ -30,7 +30,8 @@ impl Drop for InodeFlagGuard {
 fn full_disk_keeps_old_file() {
     let mut attempt = TestAttempt::new();
     std::fs::create_dir(attempt.host("/small")).unwrap();
-    let mount = TestMount::new(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &attempt.host("/small"));
+    let mount =
+        TestMount::new(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &attempt.host("/small"));
     attempt.put("/small/f", b"old").unwrap();
     assert_error!(attempt.put("/small/f", &vec![b'x'; 200 << 10]), HostCallError::NoSpace);
     assert_eq!(attempt.names("/small"), ["f"]);
@@ -46,8 +47,10 @@ fn refusal(attempt: &mut TestAttempt, result: Result<(), HostCallError>) -> (Str
 
 #[test]
 fn refused_change_names_inode_flag() {
-    for (flags, words) in [(IFlags::IMMUTABLE, "it is immutable (chattr +i)"), (IFlags::APPEND, "it is append-only (chattr +a)")]
-    {
+    for (flags, words) in [
+        (IFlags::IMMUTABLE, "it is immutable (chattr +i)"),
+        (IFlags::APPEND, "it is append-only (chattr +a)"),
+    ] {
         let mut attempt = TestAttempt::new();
         attempt.write("/f", b"old");
         let flagged = InodeFlagGuard::new(&attempt, "/f", flags);
@@ -77,13 +80,20 @@ fn immutable_file_stays_unchanged() {
         let flagged = InodeFlagGuard::new(&attempt, "/f", flags);
         assert_error!(attempt.put("/f", b"new"), HostCallError::PermissionDenied(_));
         let handle = attempt.observed("/f");
-        assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::PermissionDenied(_));
+        assert_error!(
+            attempt.context.remove(handle.borrow(), false),
+            HostCallError::PermissionDenied(_)
+        );
         assert_error!(
             attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o600))),
             HostCallError::PermissionDenied(_)
         );
         assert_error!(
-            attempt.context.make_symlink(handle.borrow(), b"/x".to_vec(), attributes(None, None, None)),
+            attempt.context.make_symlink(
+                handle.borrow(),
+                b"/x".to_vec(),
+                attributes(None, None, None)
+            ),
             HostCallError::PermissionDenied(_)
         );
         drop(flagged);
@@ -103,10 +113,19 @@ fn immutable_directory_stays_unchanged() {
         }
         let handle = attempt.observed("/d/new");
         let none = attributes(None, None, None);
-        assert_error!(attempt.context.make_directory(handle.borrow(), none), HostCallError::PermissionDenied(_));
-        assert_error!(attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none), HostCallError::PermissionDenied(_));
+        assert_error!(
+            attempt.context.make_directory(handle.borrow(), none),
+            HostCallError::PermissionDenied(_)
+        );
+        assert_error!(
+            attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none),
+            HostCallError::PermissionDenied(_)
+        );
         let handle = attempt.observed("/d/f");
-        assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::PermissionDenied(_));
+        assert_error!(
+            attempt.context.remove(handle.borrow(), false),
+            HostCallError::PermissionDenied(_)
+        );
         drop(flagged);
         assert_eq!(attempt.names("/d"), ["f"]);
     }
@@ -118,7 +137,10 @@ fn inode_shortage_keeps_old_file() {
     let effects = [effect("/small/**", &["read", "write"])].into_iter().chain(names).collect();
     let mut attempt = TestAttempt::with(Permissions { effects, ..all_permissions("file.small") });
     std::fs::create_dir(attempt.host("/small")).unwrap();
-    let mount = TestMount::new(&["-t", "tmpfs", "-o", "size=1m,nr_inodes=3", "tmpfs"], &attempt.host("/small"));
+    let mount = TestMount::new(
+        &["-t", "tmpfs", "-o", "size=1m,nr_inodes=3", "tmpfs"],
+        &attempt.host("/small"),
+    );
     attempt.write("/small/f", b"old");
     let handle = attempt.observed("/small/f");
     let staged = attempt.stage(handle, b"new").unwrap();
@@ -130,7 +152,10 @@ fn inode_shortage_keeps_old_file() {
     let none = attributes(None, None, None);
     assert_error!(attempt.stage(handle, b""), HostCallError::NoSpace);
     assert_error!(attempt.context.make_directory(handle.borrow(), none), HostCallError::NoSpace);
-    assert_error!(attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none), HostCallError::NoSpace);
+    assert_error!(
+        attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none),
+        HostCallError::NoSpace
+    );
     assert_eq!(attempt.names("/small"), ["f", "g"]);
     assert_eq!(std::fs::read(attempt.host("/small/f")).unwrap(), b"old");
     drop(mount);
@@ -146,15 +171,24 @@ fn read_only_mount_rejects_changes() {
     let handle = attempt.open("/ro/f").unwrap();
     assert_eq!(attempt.digest(handle).unwrap().unwrap().size, 3);
     assert_error!(attempt.stage(handle, b"new"), HostCallError::PermissionDenied(_));
-    assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::PermissionDenied(_));
+    assert_error!(
+        attempt.context.remove(handle.borrow(), false),
+        HostCallError::PermissionDenied(_)
+    );
     let none = attributes(None, None, None);
     assert_error!(
         attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))),
         HostCallError::PermissionDenied(_)
     );
-    assert_error!(attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none), HostCallError::PermissionDenied(_));
+    assert_error!(
+        attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none),
+        HostCallError::PermissionDenied(_)
+    );
     let new = attempt.observed("/ro/new");
-    assert_error!(attempt.context.make_directory(new.borrow(), none), HostCallError::PermissionDenied(_));
+    assert_error!(
+        attempt.context.make_directory(new.borrow(), none),
+        HostCallError::PermissionDenied(_)
+    );
     drop(mount);
     assert_eq!(attempt.names("/ro"), ["f"]);
 }
@@ -167,7 +201,10 @@ fn mounted_directory_keeps_its_content() {
     let mount = TestMount::new(&["--bind", directory.to_str().unwrap()], &directory);
     let handle = attempt.observed("/d");
     let result = attempt.context.remove(handle.borrow(), true);
-    assert_eq!(refusal(&mut attempt, result), ("removing `/d`: it is a mount point".to_owned(), false));
+    assert_eq!(
+        refusal(&mut attempt, result),
+        ("removing `/d`: it is a mount point".to_owned(), false)
+    );
     assert_eq!(attempt.names("/d"), ["kept"]);
     drop(mount);
 }
@@ -180,7 +217,10 @@ fn mounted_file_is_not_replaced() {
     let source = attempt.host("/source");
     let mount = TestMount::new(&["--bind", source.to_str().unwrap()], &attempt.host("/f"));
     let result = attempt.put("/f", b"new");
-    assert_eq!(refusal(&mut attempt, result), ("renaming the staged file to `/f`: it is a mount point".to_owned(), false));
+    assert_eq!(
+        refusal(&mut attempt, result),
+        ("renaming the staged file to `/f`: it is a mount point".to_owned(), false)
+    );
     drop(mount);
     assert_eq!(attempt.names("/"), ["f", "source"]);
     assert_eq!(std::fs::read(attempt.host("/f")).unwrap(), b"old");

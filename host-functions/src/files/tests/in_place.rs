@@ -7,7 +7,9 @@ use host_access::{Grant, Permissions};
 
 use crate::bindings::runtime::host::files::{Content, HostObject as _, Obstacles};
 use crate::error::HostCallError;
-use crate::testing::{Handle, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect};
+use crate::testing::{
+    Handle, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect,
+};
 
 fn read(attempt: &TestAttempt, path: &str) -> String {
     std::fs::read_to_string(attempt.host(path)).unwrap()
@@ -31,7 +33,10 @@ fn mounted_file_is_written_in_place() {
     attempt.write_in_place(handle, b"").unwrap();
     assert_eq!(read(&attempt, "/source"), "");
     drop(mount);
-    assert_eq!((read(&attempt, "/f").as_str(), attempt.names("/")), ("beneath", vec!["f".to_owned(), "source".into()]));
+    assert_eq!(
+        (read(&attempt, "/f").as_str(), attempt.names("/")),
+        ("beneath", vec!["f".to_owned(), "source".into()])
+    );
 }
 
 #[test]
@@ -45,7 +50,10 @@ fn write_in_place_keeps_inode() {
     assert_eq!((read(&attempt, "/f").as_str(), mode(&attempt, "/f")), ("new", 0o4755));
     assert_eq!(std::fs::metadata(attempt.host("/f")).unwrap().ino(), before);
     let desired = attributes(Some(12), None, Some(0o600));
-    attempt.context.write_in_place(handle.borrow(), Content::Inline(b"x".to_vec()), desired).unwrap();
+    attempt
+        .context
+        .write_in_place(handle.borrow(), Content::Inline(b"x".to_vec()), desired)
+        .unwrap();
     let after = std::fs::metadata(attempt.host("/f")).unwrap();
     assert_eq!((after.uid(), mode(&attempt, "/f")), (12, 0o600));
 }
@@ -67,7 +75,12 @@ fn write_in_place_keeps_backups() {
 }
 
 /// Asserts that nothing is written and no change is recorded.
-fn assert_untouched(attempt: &mut TestAttempt, handle: Handle, path: &str, error: fn(&HostCallError) -> bool) {
+fn assert_untouched(
+    attempt: &mut TestAttempt,
+    handle: Handle,
+    path: &str,
+    error: fn(&HostCallError) -> bool,
+) {
     let before = read(attempt, path);
     let failure = attempt.write_in_place(handle, &vec![b'x'; 200 << 10]).unwrap_err();
     assert!(error(&failure), "{failure:?}");
@@ -79,12 +92,17 @@ fn assert_untouched(attempt: &mut TestAttempt, handle: Handle, path: &str, error
 fn failed_check_writes_nothing() {
     let mut attempt = TestAttempt::new();
     std::fs::create_dir(attempt.host("/small")).unwrap();
-    let mount = TestMount::new(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &attempt.host("/small"));
+    let mount =
+        TestMount::new(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &attempt.host("/small"));
     attempt.write("/small/f", b"old");
     let handle = attempt.observed("/small/f");
-    assert_untouched(&mut attempt, handle, "/small/f", |error| matches!(error, HostCallError::NoSpace));
+    assert_untouched(&mut attempt, handle, "/small/f", |error| {
+        matches!(error, HostCallError::NoSpace)
+    });
     attempt.write("/small/f", b"theirs");
-    assert_untouched(&mut attempt, handle, "/small/f", |error| matches!(error, HostCallError::Changed(_)));
+    assert_untouched(&mut attempt, handle, "/small/f", |error| {
+        matches!(error, HostCallError::Changed(_))
+    });
     drop(mount);
     let nowhere = attempt.observed("/none");
     assert_error!(attempt.write_in_place(nowhere, b"x"), HostCallError::NotFound);
@@ -117,5 +135,7 @@ fn external_module_cannot_write_privileged_file() {
     std::fs::set_permissions(attempt.host("/f"), std::fs::Permissions::from_mode(0o755)).unwrap();
     std::fs::hard_link(attempt.host("/f"), attempt.host("/other")).unwrap();
     let handle = attempt.observed("/f");
-    assert_untouched(&mut attempt, handle, "/f", |error| matches!(error, HostCallError::UnsafePath(_)));
+    assert_untouched(&mut attempt, handle, "/f", |error| {
+        matches!(error, HostCallError::UnsafePath(_))
+    });
 }

@@ -21,12 +21,21 @@ fn longest_file_name_is_supported() {
     attempt.put(&path, b"old").unwrap();
     attempt.put(&path, b"new").unwrap();
     let handle = attempt.observed(&path);
-    attempt.context.make_symlink(handle.borrow(), vec![b'x'; MAX_PATH - 1], attributes(None, None, None)).unwrap();
+    attempt
+        .context
+        .make_symlink(handle.borrow(), vec![b'x'; MAX_PATH - 1], attributes(None, None, None))
+        .unwrap();
     assert_eq!(attempt.names("/"), [name]);
-    assert_eq!(attempt.observe(handle).unwrap().unwrap().target.map(|target| target.len()), Some(MAX_PATH - 1));
+    assert_eq!(
+        attempt.observe(handle).unwrap().unwrap().target.map(|target| target.len()),
+        Some(MAX_PATH - 1)
+    );
     attempt.context.remove(handle.borrow(), false).unwrap();
     attempt.context.make_directory(handle.borrow(), attributes(None, None, None)).unwrap();
-    assert_error!(attempt.open(&format!("/{}", "n".repeat(MAX_NAME + 1))).map(|_| ()), HostCallError::UnsafePath(_));
+    assert_error!(
+        attempt.open(&format!("/{}", "n".repeat(MAX_NAME + 1))).map(|_| ()),
+        HostCallError::UnsafePath(_)
+    );
 }
 
 #[test]
@@ -38,7 +47,10 @@ fn backup_name_must_fit_limit() {
     attempt.write(&path, b"old");
     let handle = attempt.observed(&path);
     let staged = attempt.stage(handle, b"new").unwrap();
-    let result = crate::bindings::runtime::host::files::HostStaged::commit_keeping(&mut attempt.context, staged.borrow());
+    let result = crate::bindings::runtime::host::files::HostStaged::commit_keeping(
+        &mut attempt.context,
+        staged.borrow(),
+    );
     assert_error!(result, HostCallError::UnsafePath(_));
     attempt.drop_staged(staged);
     assert_eq!(std::fs::read(attempt.host(&path)).unwrap(), b"old");
@@ -65,11 +77,17 @@ fn longest_path_is_supported() {
     for content in [&b"old"[..], b"new"] {
         attempt.put(&path, content).unwrap();
         let handle = attempt.open(&path).unwrap();
-        assert_eq!(attempt.digest(handle).unwrap().unwrap().digest, Some(digest_of(content).to_string()));
+        assert_eq!(
+            attempt.digest(handle).unwrap().unwrap().digest,
+            Some(digest_of(content).to_string())
+        );
     }
     let file = openat(&directory, &last, OFlags::RDONLY, Mode::empty()).unwrap();
     assert_eq!(rustix::fs::fstat(&file).unwrap().st_size, 3);
-    assert_error!(attempt.open(&format!("/{}", "d/".repeat(MAX_PATH))).map(|_| ()), HostCallError::TooLarge(_));
+    assert_error!(
+        attempt.open(&format!("/{}", "d/".repeat(MAX_PATH))).map(|_| ()),
+        HostCallError::TooLarge(_)
+    );
 }
 
 /// No manifest can name such files, but a directory to remove may contain them, and a link may
@@ -88,12 +106,16 @@ fn non_utf8_names_are_supported() {
     assert_eq!(led, [b"/", name.as_bytes()].concat());
     let there = attempt.context.open(led).unwrap().rep();
     let there = || wasmtime::component::Resource::new_borrow(there);
-    let nothing = attempt.context.observe(there(), crate::bindings::runtime::host::files::Detail::empty());
+    let nothing =
+        attempt.context.observe(there(), crate::bindings::runtime::host::files::Detail::empty());
     assert!(nothing.unwrap().is_none());
     attempt.context.make_directory(there(), attributes(None, None, None)).unwrap();
     let handle = attempt.observed("/d");
     attempt.context.remove(handle.borrow(), true).unwrap();
-    let left: Vec<_> = std::fs::read_dir(attempt.directory.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    let left: Vec<_> = std::fs::read_dir(attempt.directory.path())
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name())
+        .collect();
     assert_eq!(left.len(), 2);
     assert!(left.iter().any(|left| left == name) && left.iter().any(|left| left == "link"));
 }
@@ -126,8 +148,12 @@ fn holes_are_read_as_zeros() {
     let sparse = std::fs::File::create(attempt.host("/f")).unwrap();
     sparse.write_at(b"end", 1 << 20).unwrap();
     let handle = attempt.open("/f").unwrap();
-    assert_eq!(attempt.digest(handle).unwrap().unwrap().digest, Some(digest_of(&bytes).to_string()));
-    let room = |attempt: &TestAttempt| std::fs::metadata(attempt.host("/f")).unwrap().blocks() * 512;
+    assert_eq!(
+        attempt.digest(handle).unwrap().unwrap().digest,
+        Some(digest_of(&bytes).to_string())
+    );
+    let room =
+        |attempt: &TestAttempt| std::fs::metadata(attempt.host("/f")).unwrap().blocks() * 512;
     assert!(room(&attempt) < 1 << 20);
     attempt.put("/f", &bytes[..1 << 20]).unwrap();
     assert!(room(&attempt) >= 1 << 20, "what is written is written in full");

@@ -8,7 +8,12 @@ use crate::testing::{TestAttempt, assert_error};
 
 fn content_at(attempt: &mut TestAttempt, path: &str) -> Result<Vec<u8>, HostCallError> {
     let handle = attempt.open(path)?;
-    crate::bindings::runtime::host::files::HostObject::read(&mut attempt.context, handle.borrow(), 0, 100)
+    crate::bindings::runtime::host::files::HostObject::read(
+        &mut attempt.context,
+        handle.borrow(),
+        0,
+        100,
+    )
 }
 
 #[test]
@@ -25,7 +30,11 @@ fn trusted_links_are_followed() {
         ("chain/deep/../../real", "/through"),
     ] {
         symlink(target, attempt.host(link)).unwrap();
-        assert_eq!(content_at(&mut attempt, &format!("{link}/deep/file")).unwrap(), b"here", "{link} -> {target}");
+        assert_eq!(
+            content_at(&mut attempt, &format!("{link}/deep/file")).unwrap(),
+            b"here",
+            "{link} -> {target}"
+        );
     }
     attempt.put("/chain/new", b"x").unwrap();
     assert_eq!(std::fs::read(attempt.host("/srv/real/new")).unwrap(), b"x");
@@ -54,8 +63,14 @@ fn untrusted_links_are_not_followed() {
         std::fs::create_dir(&directory).unwrap();
         symlink("/real", directory.join("link")).unwrap();
         std::fs::set_permissions(&directory, std::fs::Permissions::from_mode(mode)).unwrap();
-        assert_error!(content_at(&mut attempt, &format!("/open{mode:o}/link/file")), HostCallError::UnsafePath(_));
-        assert_error!(attempt.put(&format!("/open{mode:o}/link/new"), b""), HostCallError::UnsafePath(_));
+        assert_error!(
+            content_at(&mut attempt, &format!("/open{mode:o}/link/file")),
+            HostCallError::UnsafePath(_)
+        );
+        assert_error!(
+            attempt.put(&format!("/open{mode:o}/link/new"), b""),
+            HostCallError::UnsafePath(_)
+        );
     }
     std::fs::create_dir(attempt.host("/home")).unwrap();
     symlink("/real", attempt.host("/home/link")).unwrap();
@@ -92,7 +107,9 @@ fn circular_links_are_rejected() {
     symlink("grow/grow", attempt.host("/grow")).unwrap();
     for path in ["/a/x", "/grow/x"] {
         match content_at(&mut attempt, path) {
-            Err(HostCallError::UnsafePath(text)) => assert!(text.contains("40 symbolic links"), "{text}"),
+            Err(HostCallError::UnsafePath(text)) => {
+                assert!(text.contains("40 symbolic links"), "{text}")
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -107,7 +124,12 @@ fn dangling_links_count_as_missing() {
     for path in ["/dangling/x", "/file/x", "/file/x/y", "/to-file/x", "/missing/x/y"] {
         let handle = attempt.open(path).unwrap();
         assert!(attempt.observe(handle).unwrap().is_none(), "{path}");
-        crate::bindings::runtime::host::files::HostObject::remove(&mut attempt.context, handle.borrow(), false).unwrap();
+        crate::bindings::runtime::host::files::HostObject::remove(
+            &mut attempt.context,
+            handle.borrow(),
+            false,
+        )
+        .unwrap();
     }
     assert_error!(attempt.put("/dangling/x", b""), HostCallError::NotFound);
     match attempt.put("/to-file/x", b"") {

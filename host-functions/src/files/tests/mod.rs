@@ -29,6 +29,11 @@ use crate::testing::{TestAssets, TestAttempt, attempt_on, digest_of};
 fn with_sensitive(permissions: Permissions, asset: &[u8]) -> TestAttempt {
     let attempt = TestAttempt::new();
     let assets = TestAssets([(digest_of(asset), asset.to_vec())].into());
-    let context = attempt_on(attempt.context.node().clone(), permissions, Arc::new(assets), attempt.gate.clone());
+    let context = attempt_on(
+        attempt.context.node().clone(),
+        permissions,
+        Arc::new(assets),
+        attempt.gate.clone(),
+    );
     TestAttempt { context, gate: attempt.gate, directory: attempt.directory }
 }

@@ -14,12 +14,20 @@ fn observation_reports_file_metadata() {
     let mut attempt = TestAttempt::new();
     attempt.write("/etc/motd", b"hello\n");
     chown(attempt.host("/etc/motd"), Some(12), Some(34)).unwrap();
-    std::fs::set_permissions(attempt.host("/etc/motd"), std::fs::Permissions::from_mode(0o4751)).unwrap();
+    std::fs::set_permissions(attempt.host("/etc/motd"), std::fs::Permissions::from_mode(0o4751))
+        .unwrap();
     std::fs::hard_link(attempt.host("/etc/motd"), attempt.host("/etc/other")).unwrap();
     let handle = attempt.open("/etc/motd").unwrap();
     let observed = attempt.digest(handle).unwrap().unwrap();
     assert_eq!(
-        (observed.kind, observed.owner, observed.group, observed.mode, observed.size, observed.links),
+        (
+            observed.kind,
+            observed.owner,
+            observed.group,
+            observed.mode,
+            observed.size,
+            observed.links
+        ),
         (Kind::File, 12, 34, 0o4751, 6, 2)
     );
     assert_eq!(observed.digest, Some(digest_of(b"hello\n").to_string()));
@@ -39,20 +47,27 @@ fn names_are_bytes() {
 fn special_files_are_never_opened() {
     let mut attempt = TestAttempt::new();
     let make = |name: &str, kind, device| {
-        rustix::fs::mknodat(CWD, attempt.host(name), kind, Mode::from_raw_mode(0o600), device).unwrap();
+        rustix::fs::mknodat(CWD, attempt.host(name), kind, Mode::from_raw_mode(0o600), device)
+            .unwrap();
     };
     make("/fifo", FileType::Fifo, 0);
     make("/socket", FileType::Socket, 0);
     make("/tty", FileType::CharacterDevice, rustix::fs::makedev(5, 0));
     make("/loop", FileType::BlockDevice, rustix::fs::makedev(7, 250));
-    for (path, kind) in
-        [("/fifo", Kind::Fifo), ("/socket", Kind::Socket), ("/tty", Kind::CharacterDevice), ("/loop", Kind::BlockDevice)]
-    {
+    for (path, kind) in [
+        ("/fifo", Kind::Fifo),
+        ("/socket", Kind::Socket),
+        ("/tty", Kind::CharacterDevice),
+        ("/loop", Kind::BlockDevice),
+    ] {
         let handle = attempt.open(path).unwrap();
         let observed = attempt.digest(handle).unwrap().unwrap();
         assert_eq!((observed.kind, observed.digest), (kind, None));
         assert_error!(attempt.context.read(handle.borrow(), 0, 1), HostCallError::WrongKind(_));
-        attempt.context.set_attributes(handle.borrow(), attributes(Some(7), Some(8), Some(0o640))).unwrap();
+        attempt
+            .context
+            .set_attributes(handle.borrow(), attributes(Some(7), Some(8), Some(0o640)))
+            .unwrap();
         let observed = attempt.observe(handle).unwrap().unwrap();
         assert_eq!((observed.owner, observed.group, observed.mode), (7, 8, 0o640), "{path}");
     }
@@ -73,7 +88,11 @@ fn read_respects_offset_and_length() {
     assert_error!(attempt.context.read(missing.borrow(), 0, 1), HostCallError::NotFound);
     attempt.write("/large", &vec![b'x'; 3 << 20]);
     let large = attempt.open("/large").unwrap();
-    assert_eq!(attempt.context.read(large.borrow(), 0, u32::MAX).unwrap().len(), 1 << 20, "at most 1 MiB");
+    assert_eq!(
+        attempt.context.read(large.borrow(), 0, u32::MAX).unwrap().len(),
+        1 << 20,
+        "at most 1 MiB"
+    );
 }
 
 #[test]
@@ -81,9 +100,12 @@ fn permission_error_is_not_absence() {
     let attempt = TestAttempt::new();
     attempt.write("/closed/file", b"x");
     attempt.write("/open/secret", b"x");
-    std::fs::set_permissions(attempt.host("/closed"), std::fs::Permissions::from_mode(0o700)).unwrap();
-    std::fs::set_permissions(attempt.host("/open/secret"), std::fs::Permissions::from_mode(0o600)).unwrap();
-    std::fs::set_permissions(attempt.directory.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
+    std::fs::set_permissions(attempt.host("/closed"), std::fs::Permissions::from_mode(0o700))
+        .unwrap();
+    std::fs::set_permissions(attempt.host("/open/secret"), std::fs::Permissions::from_mode(0o600))
+        .unwrap();
+    std::fs::set_permissions(attempt.directory.path(), std::fs::Permissions::from_mode(0o755))
+        .unwrap();
     std::thread::spawn(move || {
         let mut attempt = attempt;
         let nobody = rustix::fs::Uid::from_raw(65534);
@@ -92,11 +114,17 @@ fn permission_error_is_not_absence() {
         for path in ["/closed/file", "/closed/none", "/closed/none/deeper"] {
             let handle = attempt.open(path).unwrap();
             assert_error!(attempt.observe(handle), HostCallError::PermissionDenied(_));
-            assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::PermissionDenied(_));
+            assert_error!(
+                attempt.context.remove(handle.borrow(), false),
+                HostCallError::PermissionDenied(_)
+            );
         }
         let handle = attempt.open("/open/secret").unwrap();
         assert_error!(attempt.digest(handle), HostCallError::PermissionDenied(_));
-        assert_error!(attempt.context.read(handle.borrow(), 0, 1), HostCallError::PermissionDenied(_));
+        assert_error!(
+            attempt.context.read(handle.borrow(), 0, 1),
+            HostCallError::PermissionDenied(_)
+        );
         assert_eq!(attempt.observe(handle).unwrap().unwrap().size, 1, "what it is may be seen");
         assert_error!(attempt.stage(handle, b"x"), HostCallError::PermissionDenied(_));
         let missing = attempt.open("/open/none").unwrap();

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use rustix::fs::{CWD, RenameFlags};
 use rustix::io::Errno;
 use seccompiler::{
-    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule, apply_filter,
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule, apply_filter,
 };
 
 use crate::bindings::runtime::host::files::HostObject as _;
@@ -16,12 +17,24 @@ use crate::testing::{TestAttempt, assert_error, attributes};
 /// Runs `test` on a thread where every rename with a flag fails.
 fn without_flags(test: fn()) {
     let refuse = || {
-        let has_flags = SeccompCondition::new(4, SeccompCmpArgLen::Dword, SeccompCmpOp::Ne, 0).unwrap();
-        let rules = BTreeMap::from([(libc::SYS_renameat2, vec![SeccompRule::new(vec![has_flags]).unwrap()])]);
+        let has_flags =
+            SeccompCondition::new(4, SeccompCmpArgLen::Dword, SeccompCmpOp::Ne, 0).unwrap();
+        let rules = BTreeMap::from([(
+            libc::SYS_renameat2,
+            vec![SeccompRule::new(vec![has_flags]).unwrap()],
+        )]);
         let invalid = SeccompAction::Errno(libc::EINVAL.cast_unsigned());
-        let filter = SeccompFilter::new(rules, SeccompAction::Allow, invalid, std::env::consts::ARCH.try_into().unwrap());
+        let filter = SeccompFilter::new(
+            rules,
+            SeccompAction::Allow,
+            invalid,
+            std::env::consts::ARCH.try_into().unwrap(),
+        );
         apply_filter(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
-        assert_eq!(rustix::fs::renameat_with(CWD, "/none", CWD, "/other", RenameFlags::NOREPLACE), Err(Errno::INVAL));
+        assert_eq!(
+            rustix::fs::renameat_with(CWD, "/none", CWD, "/other", RenameFlags::NOREPLACE),
+            Err(Errno::INVAL)
+        );
     };
     let run = move || {
         refuse();

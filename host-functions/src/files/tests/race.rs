@@ -20,7 +20,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 fn in_memory() -> (TestAttempt, TestMount) {
     let attempt = TestAttempt::new();
     std::fs::create_dir(attempt.host("/m")).unwrap();
-    let mount = TestMount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));
+    let mount =
+        TestMount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));
     (attempt, mount)
 }
 
@@ -34,7 +35,8 @@ fn swapped_directory_never_leads_outside() {
     // The link leads to a directory that the path does not name. It lies in a directory that the
     // swapping process could write to.
     symlink("/m/forbidden", attempt.host("/m/work/swap")).unwrap();
-    std::fs::set_permissions(attempt.host("/m/work"), std::fs::Permissions::from_mode(0o777)).unwrap();
+    std::fs::set_permissions(attempt.host("/m/work"), std::fs::Permissions::from_mode(0o777))
+        .unwrap();
     let stop = Arc::new(AtomicBool::new(false));
     let swaps = Arc::new(AtomicU64::new(0));
     let swapper = {
@@ -52,7 +54,9 @@ fn swapped_directory_never_leads_outside() {
     for round in (0..ROUNDS).take_while(|_| start.elapsed() < PATIENCE) {
         match attempt.put("/m/work/dir/inside", format!("round {round}").as_bytes()) {
             Ok(()) => done += 1,
-            Err(HostCallError::UnsafePath(_) | HostCallError::Changed(_) | HostCallError::Busy(_)) => errors += 1,
+            Err(
+                HostCallError::UnsafePath(_) | HostCallError::Changed(_) | HostCallError::Busy(_),
+            ) => errors += 1,
             Err(other) => panic!("{other:?}"),
         }
     }
@@ -61,8 +65,12 @@ fn swapped_directory_never_leads_outside() {
     assert_eq!(std::fs::read(attempt.host("/m/forbidden/inside")).unwrap(), b"forbidden");
     assert_eq!(std::fs::read(outside.path().join("inside")).unwrap(), b"outside");
     assert_eq!(attempt.names("/m/forbidden"), ["inside"]);
-    assert!(done > 0 && errors > 0, "the race did not happen: {done} done, {errors} refused, {swaps:?} swaps");
-    let real = if attempt.host("/m/work/dir").is_symlink() { "/m/work/swap" } else { "/m/work/dir" };
+    assert!(
+        done > 0 && errors > 0,
+        "the race did not happen: {done} done, {errors} refused, {swaps:?} swaps"
+    );
+    let real =
+        if attempt.host("/m/work/dir").is_symlink() { "/m/work/swap" } else { "/m/work/dir" };
     assert_eq!(attempt.names(real), ["inside"], "nothing staged is left");
 }
 

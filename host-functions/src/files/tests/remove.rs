@@ -8,7 +8,9 @@ use host_access::{Permissions, Phase};
 
 use crate::bindings::runtime::host::files::{Host as _, HostObject as _};
 use crate::error::HostCallError;
-use crate::testing::{STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect};
+use crate::testing::{
+    STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect,
+};
 
 #[test]
 fn removal_of_missing_object_succeeds() {
@@ -73,7 +75,8 @@ fn mount_beneath_prevents_removal() {
     attempt.write("/other/f", b"kept");
     // The source is on the same file system, so only the mount itself reveals it.
     let source = attempt.host("/other");
-    let mount = TestMount::new(&["--bind", source.to_str().unwrap()], &attempt.host("/d/sub/mounted"));
+    let mount =
+        TestMount::new(&["--bind", source.to_str().unwrap()], &attempt.host("/d/sub/mounted"));
     let handle = attempt.observed("/d");
     assert_error!(attempt.context.remove(handle.borrow(), true), HostCallError::UnsafePath(_));
     assert_eq!(attempt.names("/d"), ["a", "sub"], "nothing was removed in vain");
@@ -108,10 +111,16 @@ fn only_recovery_discards_staged_files() {
     let mut attempt = TestAttempt::new();
     attempt.write(STAGING, b"half");
     attempt.write("/.runtime-other", b"of another operation");
-    assert_error!(attempt.context.discard_staged(b"/f".to_vec(), STAGING.into()), HostCallError::Denied(_));
+    assert_error!(
+        attempt.context.discard_staged(b"/f".to_vec(), STAGING.into()),
+        HostCallError::Denied(_)
+    );
     attempt.context.set_phase(Phase::Recover);
     for name in [".runtime-other", "../x", "", "f"] {
-        assert_error!(attempt.context.discard_staged(b"/f".to_vec(), name.into()), HostCallError::Denied(_));
+        assert_error!(
+            attempt.context.discard_staged(b"/f".to_vec(), name.into()),
+            HostCallError::Denied(_)
+        );
     }
     assert!(attempt.context.discard_staged(b"/f".to_vec(), STAGING.into()).unwrap());
     assert!(!attempt.context.discard_staged(b"/f".to_vec(), STAGING.into()).unwrap());
@@ -125,7 +134,11 @@ fn only_recovery_discards_staged_files() {
 
 #[test]
 fn leftovers_beside_written_paths_are_discarded() {
-    let effects = vec![effect("/a/f", &["read", "write"]), effect("/b/f", &["read"]), effect("/c/**", &["write"])];
+    let effects = vec![
+        effect("/a/f", &["read", "write"]),
+        effect("/b/f", &["read"]),
+        effect("/c/**", &["write"]),
+    ];
     let mut attempt = TestAttempt::with(Permissions { effects, ..all_permissions("file.a") });
     for directory in ["a", "b", "c"] {
         attempt.write(&format!("/{directory}/{STAGING}"), b"half");
@@ -136,7 +149,11 @@ fn leftovers_beside_written_paths_are_discarded() {
     attempt.context.set_phase(Phase::Recover);
     attempt.context.discard_left_over();
     assert_eq!(attempt.names("/a"), [".runtime-other"]);
-    assert_eq!((attempt.names("/b").len(), attempt.names("/c").len()), (2, 2), "what it may not write, or alone can know");
+    assert_eq!(
+        (attempt.names("/b").len(), attempt.names("/c").len()),
+        (2, 2),
+        "what it may not write, or alone can know"
+    );
 }
 
 #[test]

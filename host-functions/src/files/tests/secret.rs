@@ -28,7 +28,9 @@ fn mode(attempt: &TestAttempt, path: &str) -> u32 {
 fn secret_file_is_private_and_hidden() {
     let mut attempt = TestAttempt::with_assets(permissions(), &[b"plain"]);
     let handle = attempt.observed("/f");
-    let staged = attempt.stage_with(handle, Content::Asset(NAME.into()), attributes(None, None, None)).unwrap();
+    let staged = attempt
+        .stage_with(handle, Content::Asset(NAME.into()), attributes(None, None, None))
+        .unwrap();
     attempt.commit(staged).unwrap();
     assert_eq!(std::fs::read(attempt.host("/f")).unwrap(), VALUE);
     assert_eq!(mode(&attempt, "/f"), 0o600, "nothing says otherwise");
@@ -36,20 +38,32 @@ fn secret_file_is_private_and_hidden() {
     assert_eq!((observed.digest.as_deref(), observed.size), (Some(NAME), 0));
     assert_error!(attempt.context.read(handle.borrow(), 0, 100), HostCallError::Denied(_));
     attempt.write("/f", b"anything");
-    assert_eq!(attempt.digest(handle).unwrap().unwrap().digest.as_deref(), Some("hidden"), "no digest of what may be a secret");
+    assert_eq!(
+        attempt.digest(handle).unwrap().unwrap().digest.as_deref(),
+        Some("hidden"),
+        "no digest of what may be a secret"
+    );
     attempt.write("/f", b"plain");
     let digest = digest_of(b"plain").to_string();
-    assert_eq!(attempt.digest(handle).unwrap().unwrap().digest, Some(digest), "its own plain asset is no secret");
+    assert_eq!(
+        attempt.digest(handle).unwrap().unwrap().digest,
+        Some(digest),
+        "its own plain asset is no secret"
+    );
 }
 
 #[test]
 fn explicit_mode_applies_to_secret() {
     let mut attempt = TestAttempt::with(permissions());
     let handle = attempt.observed("/f");
-    let staged = attempt.stage_with(handle, Content::Asset(NAME.into()), attributes(None, None, Some(0o640))).unwrap();
+    let staged = attempt
+        .stage_with(handle, Content::Asset(NAME.into()), attributes(None, None, Some(0o640)))
+        .unwrap();
     attempt.commit(staged).unwrap();
     assert_eq!(mode(&attempt, "/f"), 0o640);
-    let staged = attempt.stage_with(handle, Content::Asset(NAME.into()), attributes(None, None, None)).unwrap();
+    let staged = attempt
+        .stage_with(handle, Content::Asset(NAME.into()), attributes(None, None, None))
+        .unwrap();
     attempt.commit(staged).unwrap();
     assert_eq!(mode(&attempt, "/f"), 0o640);
 }
@@ -74,7 +88,9 @@ fn mark_holds_under_other_names() {
     }
     std::fs::hard_link(attempt.host("/srv/f"), attempt.host("/etc/link")).unwrap();
     std::os::unix::fs::symlink("srv", attempt.host("/alias")).unwrap();
-    for (path, is_readable) in [("/alias/f", false), ("/etc/link", false), ("/srv/.runtime-1", false), ("/etc/f", true)] {
+    for (path, is_readable) in
+        [("/alias/f", false), ("/etc/link", false), ("/srv/.runtime-1", false), ("/etc/f", true)]
+    {
         let handle = attempt.observed(path);
         assert_eq!(attempt.context.read(handle.borrow(), 0, 100).is_ok(), is_readable, "{path}");
     }
@@ -83,14 +99,19 @@ fn mark_holds_under_other_names() {
 #[test]
 fn only_plain_content_removes_mark() {
     for (reads_first, is_marked) in [(true, true), (false, false)] {
-        let mut attempt = TestAttempt::with(Permissions { reads_secret_files: true, ..all_permissions("line.a") });
+        let mut attempt = TestAttempt::with(Permissions {
+            reads_secret_files: true,
+            ..all_permissions("line.a")
+        });
         attempt.mark_secret("/f");
         attempt.write("/f", b"hunter2");
         let handle = attempt.observed("/f");
         if reads_first {
             attempt.context.read(handle.borrow(), 0, 100).unwrap();
         }
-        let staged = attempt.stage_with(handle, Content::Inline(b"new".to_vec()), attributes(None, None, None)).unwrap();
+        let staged = attempt
+            .stage_with(handle, Content::Inline(b"new".to_vec()), attributes(None, None, None))
+            .unwrap();
         attempt.commit(staged).unwrap();
         let node = attempt.context.node();
         assert_eq!(node.secret_files().existing(node.root()).len(), usize::from(is_marked));
@@ -102,7 +123,8 @@ fn foreign_secret_is_denied() {
     let mut attempt = TestAttempt::with(permissions());
     let handle = attempt.observed("/f");
     for other in ["secret:file.b/content", "secret:file.a/content#0"] {
-        let staged = attempt.stage_with(handle, Content::Asset(other.into()), attributes(None, None, None));
+        let staged =
+            attempt.stage_with(handle, Content::Asset(other.into()), attributes(None, None, None));
         assert_error!(staged, HostCallError::Denied(_));
     }
     let records = attempt.context.node().audit().records();

@@ -1,5 +1,5 @@
-//! Makes thousands of calls, of every kind that takes a path, while another process swaps directories
-//! for links to a forbidden directory.
+//! Makes thousands of calls, of every kind that takes a path, while another process swaps
+//! directories for links to a forbidden directory.
 //!
 //! The module is granted `/m/x/**` only. Beneath it, `a` and `a/deep` are swapped with links to
 //! `/m/secret`, which contains the same names. No call may reveal anything about the secret
@@ -56,16 +56,24 @@ const CALLS: [(&str, FileCall); 20] = [
     ("files#[method]object.observe", |attempt, path| with_object(attempt, path, observe)),
     ("files#[method]object.read", |attempt, path| with_object(attempt, path, read)),
     ("files#[method]object.read-directory", |attempt, path| {
-        with_object(attempt, path, |attempt, object| attempt.context.read_directory(object).map(|_| ()))
+        with_object(attempt, path, |attempt, object| {
+            attempt.context.read_directory(object).map(|_| ())
+        })
     }),
     ("files#[method]object.stage", |attempt, path| with_staged(attempt, path, |_, _| Ok(()))),
     ("files#[method]object.write-in-place", |attempt, path| {
         with_object(attempt, path, |attempt, object| {
-            attempt.context.write_in_place(object, files::Content::Inline(b"ours".to_vec()), attributes(None, None, None))
+            attempt.context.write_in_place(
+                object,
+                files::Content::Inline(b"ours".to_vec()),
+                attributes(None, None, None),
+            )
         })
     }),
     ("files#[method]object.set-attributes", |attempt, path| {
-        with_object(attempt, path, |attempt, object| attempt.context.set_attributes(object, attributes(None, None, Some(0o666))))
+        with_object(attempt, path, |attempt, object| {
+            attempt.context.set_attributes(object, attributes(None, None, Some(0o666)))
+        })
     }),
     ("files#[method]object.make-directory", |attempt, path| {
         with_object(attempt, &format!("{path}.d"), |attempt, object| {
@@ -80,7 +88,9 @@ const CALLS: [(&str, FileCall); 20] = [
     ("files#[method]object.remove", |attempt, path| {
         with_object(attempt, path, |attempt, object| attempt.context.remove(object, true))
     }),
-    ("files#[method]staged.commit", |attempt, path| with_staged(attempt, path, |attempt, staged| attempt.context.commit(staged))),
+    ("files#[method]staged.commit", |attempt, path| {
+        with_staged(attempt, path, |attempt, staged| attempt.context.commit(staged))
+    }),
     ("files#[method]staged.commit-keeping", |attempt, path| {
         with_staged(attempt, path, |attempt, staged| attempt.context.commit_keeping(staged))
     }),
@@ -90,19 +100,27 @@ const CALLS: [(&str, FileCall); 20] = [
         attempt.context.set_phase(Phase::Apply);
         discarded.map(drop)
     }),
-    ("files#compare-permissions", |attempt, path| attempt.context.compare_permissions(path.into(), ALL_WRITE).map(drop)),
-    ("files#set-permissions", |attempt, path| attempt.context.set_permissions(path.into(), ALL_WRITE)),
+    ("files#compare-permissions", |attempt, path| {
+        attempt.context.compare_permissions(path.into(), ALL_WRITE).map(drop)
+    }),
+    ("files#set-permissions", |attempt, path| {
+        attempt.context.set_permissions(path.into(), ALL_WRITE)
+    }),
     ("processes#query", |attempt, path| attempt.context.query(program(path)).map(drop)),
     ("processes#on-undo", |attempt, path| attempt.context.on_undo(program(path))),
     ("processes#run", |attempt, path| attempt.context.run(program(path)).map(drop)),
-    ("accounts#create-user", |attempt, path| attempt.context.create_user("web".into(), user_at_home(path))),
+    ("accounts#create-user", |attempt, path| {
+        attempt.context.create_user("web".into(), user_at_home(path))
+    }),
 ];
 
-const ALL_WRITE: files::Permissions = files::Permissions { owner: None, group: None, remove: 0, add: 0o222, add_execute: 0 };
+const ALL_WRITE: files::Permissions =
+    files::Permissions { owner: None, group: None, remove: 0, add: 0o222, add_execute: 0 };
 
 /// Paths for the calls. Some exist in both directories and some in neither, and they cover both
 /// links.
-const PATHS: [&str; 5] = ["/m/x/a/kept", "/m/x/a/deep/kept", "/m/x/a/deep", "/m/x/a/new", "/m/x/a/deep/new"];
+const PATHS: [&str; 5] =
+    ["/m/x/a/kept", "/m/x/a/deep/kept", "/m/x/a/deep", "/m/x/a/new", "/m/x/a/deep/new"];
 
 fn with_object(
     attempt: &mut TestAttempt,
@@ -134,7 +152,10 @@ fn with_staged(
     })
 }
 
-fn observe(attempt: &mut TestAttempt, object: Resource<crate::files::FileHandle>) -> Result<(), HostCallError> {
+fn observe(
+    attempt: &mut TestAttempt,
+    object: Resource<crate::files::FileHandle>,
+) -> Result<(), HostCallError> {
     let observed = attempt.context.observe(object, files::Detail::DIGEST)?;
     assert_not_secret("a digest", observed.as_ref());
     let digest = observed.and_then(|observed| observed.digest);
@@ -142,14 +163,20 @@ fn observe(attempt: &mut TestAttempt, object: Resource<crate::files::FileHandle>
     Ok(())
 }
 
-fn read(attempt: &mut TestAttempt, object: Resource<crate::files::FileHandle>) -> Result<(), HostCallError> {
+fn read(
+    attempt: &mut TestAttempt,
+    object: Resource<crate::files::FileHandle>,
+) -> Result<(), HostCallError> {
     let bytes = attempt.context.read(object, 0, 4_096)?;
     assert!(!bytes.starts_with(b"canary"), "the secret was read");
     Ok(())
 }
 
 fn assert_not_secret(path: &str, observed: Option<&files::Observation>) {
-    assert!(observed.is_none_or(|observed| observed.owner != SECRET_OWNER), "{path}: the secret was observed: {observed:?}");
+    assert!(
+        observed.is_none_or(|observed| observed.owner != SECRET_OWNER),
+        "{path}: the secret was observed: {observed:?}"
+    );
 }
 
 fn program(path: &str) -> processes::Command {
@@ -219,18 +246,24 @@ impl SwappedDirectory {
         };
         if kind("kept") != Some(FileType::RegularFile) {
             let flags = OFlags::CREATE | OFlags::WRONLY | OFlags::NOFOLLOW;
-            let file = rustix::fs::openat(&self.0, "kept", flags, Mode::from_raw_mode(0o644)).unwrap();
+            let file =
+                rustix::fs::openat(&self.0, "kept", flags, Mode::from_raw_mode(0o644)).unwrap();
             rustix::io::write(file, b"theirs").unwrap();
         }
         // Remove a file that replaced the link. The swap may have moved it to the other name.
-        for name in ["deep", "out"].into_iter().filter(|name| kind(name) == Some(FileType::RegularFile)) {
+        for name in
+            ["deep", "out"].into_iter().filter(|name| kind(name) == Some(FileType::RegularFile))
+        {
             let _ = rustix::fs::unlinkat(&self.0, name, AtFlags::empty());
         }
-        // The other process swaps the two names only while both exist, so a missing one stays missing.
+        // The other process swaps the two names only while both exist, so a missing one stays
+        // missing.
         for (name, other) in [("deep", "out"), ("out", "deep")] {
             match (kind(name), kind(other)) {
                 (None, Some(FileType::Directory)) => link(&self.0, name, "/m/secret/deep", self.1),
-                (None, _) => rustix::fs::mkdirat(&self.0, name, Mode::from_raw_mode(0o755)).unwrap(),
+                (None, _) => {
+                    rustix::fs::mkdirat(&self.0, name, Mode::from_raw_mode(0o755)).unwrap()
+                }
                 (Some(_), _) => {}
             }
         }
@@ -241,7 +274,8 @@ impl SwappedDirectory {
 fn link(directory: &OwnedFd, name: &str, target: &str, owner: u32) {
     rustix::fs::symlinkat(target, directory, "link").unwrap();
     let ids = (Uid::from_raw(owner), Gid::from_raw(owner));
-    rustix::fs::chownat(directory, "link", Some(ids.0), Some(ids.1), AtFlags::SYMLINK_NOFOLLOW).unwrap();
+    rustix::fs::chownat(directory, "link", Some(ids.0), Some(ids.1), AtFlags::SYMLINK_NOFOLLOW)
+        .unwrap();
     rustix::fs::renameat(directory, "link", directory, name).unwrap();
 }
 
@@ -268,7 +302,8 @@ fn storm(owner: u32, min_calls: usize) {
         grant.files.code = true;
     }));
     std::fs::create_dir(attempt.host("/m")).unwrap();
-    let _mount = TestMount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));
+    let _mount =
+        TestMount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));
     for name in ["x/a/deep", "secret/deep"] {
         std::fs::create_dir_all(attempt.host(&format!("/m/{name}"))).unwrap();
     }
@@ -292,11 +327,14 @@ fn storm(owner: u32, min_calls: usize) {
     attempt.context.set_deadline(Instant::now() + PATIENCE);
     let mut tally = BTreeMap::<(&str, &str), u64>::new();
     let refusal = if owner == 0 { "denied" } else { "unsafe" };
-    // Permitted calls must both succeed and be refused. `open` does not look at the node, so nothing is refused there.
+    // Permitted calls must both succeed and be refused. `open` does not look at the node, so
+    // nothing is refused there.
     let has_raced = |tally: &BTreeMap<(&str, &str), u64>| {
         CALLS.iter().all(|&(function, _)| {
             let is_done = !may_succeed(function) || tally.contains_key(&(function, "done"));
-            is_done && (!function.starts_with("files#[method]") || tally.contains_key(&(function, refusal)))
+            is_done
+                && (!function.starts_with("files#[method]")
+                    || tally.contains_key(&(function, refusal)))
         })
     };
     for turn in 0.. {
@@ -319,15 +357,24 @@ fn storm(owner: u32, min_calls: usize) {
     }
     drop(swapper);
 
-    assert_eq!(outside.map(|path| exact(&attempt.host(path))), before, "something outside of the grant has changed: {tally:?}");
+    assert_eq!(
+        outside.map(|path| exact(&attempt.host(path))),
+        before,
+        "something outside of the grant has changed: {tally:?}"
+    );
     assert_eq!(attempt.names("/m"), ["secret", "x"]);
     assert_eq!(attempt.names("/"), ["m", "outside"]);
     for (function, _) in CALLS {
-        assert_eq!(tally.contains_key(&(function, "done")), may_succeed(function), "{function}: {tally:?}");
+        assert_eq!(
+            tally.contains_key(&(function, "done")),
+            may_succeed(function),
+            "{function}: {tally:?}"
+        );
     }
 }
 
-/// Returns true if the module has the permissions for a call of `function`. The effects name no backups.
+/// Returns true if the module has the permissions for a call of `function`. The effects name no
+/// backups.
 fn may_succeed(function: &str) -> bool {
     function.starts_with("files#") && function != "files#[method]staged.commit-keeping"
 }
@@ -351,9 +398,13 @@ fn swapped_links_stay_confined_in_long_storm() {
 
 #[test]
 fn storm_covers_all_path_functions() {
-    let tried: BTreeSet<String> = CALLS.iter().map(|(function, _)| (*function).to_owned()).collect();
-    let beyond_files = ["processes#query", "processes#on-undo", "processes#run", "accounts#create-user"];
-    let is_about_paths = |name: &String| name.starts_with("files#") || beyond_files.contains(&name.as_str());
-    let about_paths: BTreeSet<String> = functions_of_the_wit().into_iter().filter(is_about_paths).collect();
+    let tried: BTreeSet<String> =
+        CALLS.iter().map(|(function, _)| (*function).to_owned()).collect();
+    let beyond_files =
+        ["processes#query", "processes#on-undo", "processes#run", "accounts#create-user"];
+    let is_about_paths =
+        |name: &String| name.starts_with("files#") || beyond_files.contains(&name.as_str());
+    let about_paths: BTreeSet<String> =
+        functions_of_the_wit().into_iter().filter(is_about_paths).collect();
     assert_eq!(tried, about_paths);
 }

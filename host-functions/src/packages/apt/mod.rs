@@ -12,7 +12,9 @@ use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::transaction::changes_versions;
 use super::verify_transaction::TransactionStep;
-use super::{ConfigurationFiles, PackageChange, PackageName, PackageOffer, PackageVerb, Transaction};
+use super::{
+    ConfigurationFiles, PackageChange, PackageName, PackageOffer, PackageVerb, Transaction,
+};
 use crate::error::HostCallError;
 
 const APT_GET: &[&str] = &["/usr/bin/apt-get"];
@@ -28,7 +30,8 @@ const EXTENDED_STATES: (&[u8], u64) = (b"/var/lib/apt/extended_states", 64 * 102
 /// Environment that disables questions and automatic restarts of services.
 const ENVIRONMENT: &[(&str, &str)] = OFFLINE_ENVIRONMENT.split_at(1).1;
 
-/// The same, and `systemctl` ignores all requests to the running systemd. Unlike `policy-rc.d`, a crash leaves nothing behind.
+/// The same, and `systemctl` ignores all requests to the running systemd. Unlike `policy-rc.d`, a
+/// crash leaves nothing behind.
 const OFFLINE_ENVIRONMENT: &[(&str, &str)] = &[
     ("SYSTEMD_OFFLINE", "1"),
     ("DEBIAN_FRONTEND", "noninteractive"),
@@ -40,12 +43,20 @@ const OFFLINE_ENVIRONMENT: &[(&str, &str)] = &[
 
 /// Output format of dpkg-query: name, architecture, version, and dpkg's three status fields, on
 /// one line.
-const FORMAT: &str =
-    "-f=${Package}\\t${Architecture}\\t${Version}\\t${db:Status-Want}\\t${db:Status-Eflag}\\t${db:Status-Status}\\n";
+const FORMAT: &str = "-f=${Package}\\t${Architecture}\\t${Version}\\t${db:Status-Want}\\t${db:Status-Eflag}\\t${db:Status-Status}\\n";
 
 /// Options for every call of apt-get.
-const QUIET: [&str; 9] =
-    ["-q", "-y", "-o", "Dpkg::Use-Pty=0", "-o", "APT::Color=0", "-o", "APT::Get::AutomaticRemove=0", "--no-show-upgraded"];
+const QUIET: [&str; 9] = [
+    "-q",
+    "-y",
+    "-o",
+    "Dpkg::Use-Pty=0",
+    "-o",
+    "APT::Color=0",
+    "-o",
+    "APT::Get::AutomaticRemove=0",
+    "--no-show-upgraded",
+];
 
 /// Driver for apt.
 pub(super) struct Apt;
@@ -57,35 +68,55 @@ impl Driver for Apt {
         let mut table = match finished.code {
             Some(0) => parse::table(&finished.text())?,
             // dpkg-query fails if there are no packages at all, as in a new root directory.
-            Some(1) if finished.stdout.is_empty() && !finished.stderr.starts_with(b"dpkg-query: error") => {
+            Some(1)
+                if finished.stdout.is_empty()
+                    && !finished.stderr.starts_with(b"dpkg-query: error") =>
+            {
                 PackageTable::default()
             }
             _ => return Err(finished.failure("dpkg-query")),
         };
-        let states = tools.root().read_file(EXTENDED_STATES.0, EXTENDED_STATES.1)?.unwrap_or_default();
+        let states =
+            tools.root().read_file(EXTENDED_STATES.0, EXTENDED_STATES.1)?.unwrap_or_default();
         let states = String::from_utf8_lossy(&states).into_owned();
         let automatic = parse::automatic(&states);
         table.mark_automatic(|package| {
             let of = automatic.get(package.name.as_str());
-            of.is_some_and(|of| package.architecture == "all" || of.contains(&package.architecture.as_str()))
+            of.is_some_and(|of| {
+                package.architecture == "all" || of.contains(&package.architecture.as_str())
+            })
         });
         Ok(table)
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
-        let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["policy", "--"]).and(subjects.iter().map(word));
+    fn offers(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<Vec<PackageOffer>, HostCallError> {
+        let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["policy", "--"])
+            .and(subjects.iter().map(word));
         let finished = tools.run(&invocation)?;
         // apt-cache fails if it knows none of the packages, and omits single packages that it does
         // not know.
         let mut offers = parse::policy(&finished.text());
-        if finished.code != Some(0) && !finished.everything().contains("No packages found") && !is_unknown(&finished) {
+        if finished.code != Some(0)
+            && !finished.everything().contains("No packages found")
+            && !is_unknown(&finished)
+        {
             return Err(finished.failure("apt-cache"));
         }
-        Ok(subjects.iter().map(|subject| offers.remove(&word(subject)).unwrap_or_default()).collect())
+        Ok(subjects
+            .iter()
+            .map(|subject| offers.remove(&word(subject)).unwrap_or_default())
+            .collect())
     }
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
-        Ok(tools.run(&ToolInvocation::new(ToolMode::Read, APT_CACHE, &["pkgnames"]))?.text().into_owned())
+        Ok(tools
+            .run(&ToolInvocation::new(ToolMode::Read, APT_CACHE, &["pkgnames"]))?
+            .text()
+            .into_owned())
     }
 
     fn simulate(
@@ -94,15 +125,22 @@ impl Driver for Apt {
         transaction: &Transaction,
         _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install(transaction));
+        let invocation =
+            ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install(transaction));
         simulated(tools, invocation.and(words(transaction)))
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+    fn execute(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        steps: &[TransactionStep],
+    ) -> Result<(), HostCallError> {
         mark(tools, "unhold", of(transaction, PackageVerb::Unhold))?;
         if transaction.changes.iter().any(changes_versions) {
-            let mut invocation =
-                ToolInvocation::new(ToolMode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
+            let mut invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &[])
+                .and(lock_timeout(tools))
+                .and(install(transaction));
             if steps.iter().all(|step| step.after.is_some()) {
                 // The simulation removes no package, so the real transaction must not either. The
                 // packages may have changed since.
@@ -114,24 +152,41 @@ impl Driver for Apt {
         mark(tools, "hold", of(transaction, PackageVerb::Hold))
     }
 
-    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+    fn mark_manual(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<(), HostCallError> {
         mark(tools, "manual", subjects.iter().map(word).collect())
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
         // Makes an unreachable repository an error instead of a warning.
-        let invocation =
-            ToolInvocation::new(ToolMode::Fetch, APT_GET, &["-q", "-o", "APT::Update::Error-Mode=any"]).and(lock_timeout(tools));
+        let invocation = ToolInvocation::new(
+            ToolMode::Fetch,
+            APT_GET,
+            &["-q", "-o", "APT::Update::Error-Mode=any"],
+        )
+        .and(lock_timeout(tools));
         changed(tools, invocation.and(["update"]))
     }
 
     fn index(&self) -> PackageIndex {
         let sources = &["/etc/apt/sources.list", "/etc/apt/sources.list.d"];
-        PackageIndex { directories: &["/var/lib/apt/lists"], dated: FetchTimeSource::Directory, sources }
+        PackageIndex {
+            directories: &["/var/lib/apt/lists"],
+            dated: FetchTimeSource::Directory,
+            sources,
+        }
     }
 
     fn lock_files(&self) -> &'static [&'static str] {
-        &["/var/lib/dpkg/lock-frontend", "/var/lib/dpkg/lock", "/var/lib/apt/lists/lock", "/var/cache/apt/archives/lock"]
+        &[
+            "/var/lib/dpkg/lock-frontend",
+            "/var/lib/dpkg/lock",
+            "/var/lib/apt/lists/lock",
+            "/var/cache/apt/archives/lock",
+        ]
     }
 
     fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
@@ -142,7 +197,10 @@ impl Driver for Apt {
         );
         let finished = tools.run(&invocation)?;
         if finished.code != Some(0) {
-            return Err(HostCallError::invalid(format!("invalid `.deb` package file: {}", finished.failure("dpkg-deb"))));
+            return Err(HostCallError::invalid(format!(
+                "invalid `.deb` package file: {}",
+                finished.failure("dpkg-deb")
+            )));
         }
         parse::package_file(&finished.text())
     }
@@ -153,12 +211,20 @@ impl Driver for Apt {
         path: &str,
         transaction: &Transaction,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install(transaction));
+        let invocation =
+            ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install(transaction));
         simulated(tools, invocation.and(["--", path]))
     }
 
-    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
-        let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
+    fn execute_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        transaction: &Transaction,
+    ) -> Result<(), HostCallError> {
+        let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &[])
+            .and(lock_timeout(tools))
+            .and(install(transaction));
         changed_in(tools, invocation.and(["--no-remove", "--", path]), environment(transaction))
     }
 
@@ -176,15 +242,24 @@ fn install(transaction: &Transaction) -> Vec<&'static str> {
     let has = |verb: PackageVerb| transaction.changes.iter().any(|change| change.verb == verb);
     let mut arguments = QUIET.to_vec();
     arguments.extend(match transaction.configuration_files {
-        ConfigurationFiles::Keep => ["-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold"].as_slice(),
+        ConfigurationFiles::Keep => {
+            ["-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold"]
+                .as_slice()
+        }
         ConfigurationFiles::Replace => ["-o", "Dpkg::Options::=--force-confnew"].as_slice(),
     });
-    arguments
-        .extend(transaction.recommends.map(|enabled| if enabled { "--install-recommends" } else { "--no-install-recommends" }));
+    arguments.extend(
+        transaction.recommends.map(|enabled| {
+            if enabled { "--install-recommends" } else { "--no-install-recommends" }
+        }),
+    );
     arguments.extend(has(PackageVerb::Downgrade).then_some("--allow-downgrades"));
     // `judge` checks which held packages may change. Packages that this transaction unholds are
     // still held during the simulation.
-    arguments.extend((transaction.change_held || has(PackageVerb::Unhold)).then_some("--allow-change-held-packages"));
+    arguments.extend(
+        (transaction.change_held || has(PackageVerb::Unhold))
+            .then_some("--allow-change-held-packages"),
+    );
     // If the transaction also removes packages without purging them, `purge_rest` purges the
     // others afterwards.
     arguments.extend((has(PackageVerb::Purge) && !has(PackageVerb::Remove)).then_some("--purge"));
@@ -219,7 +294,10 @@ fn lock_timeout(tools: &dyn Tools) -> [String; 2] {
     ["-o".to_owned(), format!("DPkg::Lock::Timeout={left}")]
 }
 
-fn simulated(tools: &dyn Tools, mut invocation: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
+fn simulated(
+    tools: &dyn Tools,
+    mut invocation: ToolInvocation,
+) -> Result<Vec<TransactionStep>, HostCallError> {
     invocation.environment = ENVIRONMENT;
     let finished = tools.run(&invocation)?;
     match finished.code {
@@ -247,8 +325,11 @@ fn changed_in(
     if finished.everything().contains("dpkg was interrupted") {
         // apt refuses all changes until this is done. If a package's script fails again, the
         // second attempt reports it.
-        let mut configure =
-            ToolInvocation::new(ToolMode::Change, DPKG, &["--force-confdef", "--force-confold", "--configure", "-a"]);
+        let mut configure = ToolInvocation::new(
+            ToolMode::Change,
+            DPKG,
+            &["--force-confdef", "--force-confold", "--configure", "-a"],
+        );
         configure.environment = environment;
         tools.run(&configure)?;
         finished = tools.run(&invocation)?;
@@ -265,22 +346,32 @@ fn changed_in(
 /// Returns true if a package or version is not in the index.
 fn is_unknown(finished: &ToolOutput) -> bool {
     let output = finished.everything();
-    ["E: Unable to locate package", "was not found", "has no installation candidate"].iter().any(|words| output.contains(words))
+    ["E: Unable to locate package", "was not found", "has no installation candidate"]
+        .iter()
+        .any(|words| output.contains(words))
 }
 
 /// Purges packages separately if the transaction also removes others without purging them.
 fn purge_rest(tools: &dyn Tools, transaction: &Transaction) -> Result<(), HostCallError> {
-    let of = |verb: PackageVerb| transaction.changes.iter().filter(move |change| change.verb == verb);
+    let of =
+        |verb: PackageVerb| transaction.changes.iter().filter(move |change| change.verb == verb);
     if of(PackageVerb::Purge).next().is_none() || of(PackageVerb::Remove).next().is_none() {
         return Ok(());
     }
-    let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &QUIET).and(lock_timeout(tools)).and(["purge", "--"]);
+    let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &QUIET)
+        .and(lock_timeout(tools))
+        .and(["purge", "--"]);
     changed(tools, invocation.and(of(PackageVerb::Purge).map(|change| word(&change.subject))))
 }
 
 /// Returns the packages to which the transaction applies this verb.
 fn of(transaction: &Transaction, verb: PackageVerb) -> Vec<String> {
-    transaction.changes.iter().filter(|change| change.verb == verb).map(|change| word(&change.subject)).collect()
+    transaction
+        .changes
+        .iter()
+        .filter(|change| change.verb == verb)
+        .map(|change| word(&change.subject))
+        .collect()
 }
 
 fn mark(tools: &dyn Tools, action: &str, named: Vec<String>) -> Result<(), HostCallError> {

@@ -15,7 +15,10 @@ pub(super) fn table(text: &str) -> Result<PackageTable, HostCallError> {
         packages.extend(package(line)?);
     }
     // The dpkg package always has the native architecture.
-    let native = packages.iter().find(|package| package.name == "dpkg").map(|package| package.architecture.clone());
+    let native = packages
+        .iter()
+        .find(|package| package.name == "dpkg")
+        .map(|package| package.architecture.clone());
     Ok(PackageTable::new(packages, native))
 }
 
@@ -32,8 +35,17 @@ fn package(line: &str) -> Result<Option<Package>, HostCallError> {
         ("installed", _) => (PackageState::Partial, Some("reinstallation-required".to_owned())),
         (other, _) => (PackageState::Partial, Some(host_access::text::escape(other))),
     };
-    let (name, architecture, version) = (name.to_owned(), architecture.to_owned(), version.to_owned());
-    Ok(Some(Package { name, architecture, version, state, detail, held: want == "hold", automatic: false }))
+    let (name, architecture, version) =
+        (name.to_owned(), architecture.to_owned(), version.to_owned());
+    Ok(Some(Package {
+        name,
+        architecture,
+        version,
+        state,
+        detail,
+        held: want == "hold",
+        automatic: false,
+    }))
 }
 
 /// Parses apt's `extended_states`. Returns the names of automatically installed packages with
@@ -41,7 +53,8 @@ fn package(line: &str) -> Result<Option<Package>, HostCallError> {
 pub(super) fn automatic(text: &str) -> BTreeMap<&str, Vec<&str>> {
     let mut automatic: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for paragraph in text.split("\n\n") {
-        let field = |key: &str| paragraph.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
+        let field =
+            |key: &str| paragraph.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
         if let (Some(name), Some("1")) = (field("Package:"), field("Auto-Installed:")) {
             automatic.entry(name).or_default().extend(field("Architecture:"));
         }
@@ -59,10 +72,12 @@ pub(super) fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
         if let Some(name) = line.strip_suffix(':').filter(|_| !line.starts_with(' ')) {
             name.clone_into(&mut package);
         } else if let Some(candidate) = line.strip_prefix("  Candidate: ") {
-            let candidate = Some(candidate.trim()).filter(|version| *version != "(none)").map(str::to_owned);
+            let candidate =
+                Some(candidate.trim()).filter(|version| *version != "(none)").map(str::to_owned);
             offers.entry(package.clone()).or_default().candidate = candidate;
-        } else if let Some(found) =
-            line.strip_prefix(" *** ").or_else(|| line.strip_prefix("     ").filter(|rest| !rest.starts_with(' ')))
+        } else if let Some(found) = line
+            .strip_prefix(" *** ")
+            .or_else(|| line.strip_prefix("     ").filter(|rest| !rest.starts_with(' ')))
         {
             version = found.split(' ').next().unwrap_or_default();
         } else if line.starts_with("      ") && !line.ends_with("/var/lib/dpkg/status") {
@@ -89,7 +104,9 @@ pub(super) fn simulation(text: &str) -> Result<Vec<TransactionStep>, HostCallErr
     }
     // A package that is only configured was unpacked earlier. The transaction completes its
     // installation.
-    configured.retain(|conf: &TransactionStep| !steps.iter().any(|step: &TransactionStep| step.name == conf.name));
+    configured.retain(|conf: &TransactionStep| {
+        !steps.iter().any(|step: &TransactionStep| step.name == conf.name)
+    });
     steps.extend(configured);
     Ok(steps)
 }
@@ -99,14 +116,21 @@ pub(super) fn simulation(text: &str) -> Result<Vec<TransactionStep>, HostCallErr
 fn step(rest: &str, installs: bool) -> Result<TransactionStep, HostCallError> {
     let no_step = || HostCallError::Other("unexpected line in the output of `apt-get -s`".into());
     let (word, rest) = rest.split_once(' ').unwrap_or((rest, ""));
-    let (name, foreign) = word.split_once(':').map_or((word, None), |(name, foreign)| (name, Some(foreign)));
+    let (name, foreign) =
+        word.split_once(':').map_or((word, None), |(name, foreign)| (name, Some(foreign)));
     if name.is_empty() {
         return Err(no_step());
     }
-    let before = rest.strip_prefix('[').and_then(|rest| rest.split_once(']')).map(|(before, _)| before.to_owned());
-    let offer = rest.split_once('(').and_then(|(_, offer)| offer.split_once(')')).map(|(offer, _)| offer);
+    let before = rest
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'))
+        .map(|(before, _)| before.to_owned());
+    let offer =
+        rest.split_once('(').and_then(|(_, offer)| offer.split_once(')')).map(|(offer, _)| offer);
     let after = offer.and_then(|offer| offer.split(' ').next()).map(str::to_owned);
-    let architecture = offer.and_then(|offer| offer.rsplit_once('[')).map(|(_, architecture)| architecture.trim_end_matches(']'));
+    let architecture = offer
+        .and_then(|offer| offer.rsplit_once('['))
+        .map(|(_, architecture)| architecture.trim_end_matches(']'));
     if installs && after.is_none() {
         return Err(no_step());
     }
@@ -125,7 +149,11 @@ pub(super) fn package_file(text: &str) -> Result<PackageFile, HostCallError> {
     let [name, version, architecture] = fields[..] else {
         return Err(HostCallError::invalid("invalid `.deb` package file"));
     };
-    Ok(PackageFile { name: name.to_owned(), version: version.to_owned(), architecture: architecture.to_owned() })
+    Ok(PackageFile {
+        name: name.to_owned(),
+        version: version.to_owned(),
+        architecture: architecture.to_owned(),
+    })
 }
 
 #[cfg(test)]
@@ -144,12 +172,17 @@ mod tests {
         let table = table(text).unwrap();
         let found = |name: &str| {
             let subject = PackageName { name: name.into(), architecture: None };
-            table.find(PackageManager::Apt, &subject).map(|package| (package.state, package.detail.as_deref(), package.held))
+            table
+                .find(PackageManager::Apt, &subject)
+                .map(|package| (package.state, package.detail.as_deref(), package.held))
         };
         assert_eq!(found("held"), Some((PackageState::Installed, None, true)));
         assert_eq!(found("old"), Some((PackageState::ConfigurationFiles, None, false)));
         assert_eq!(found("half"), Some((PackageState::Partial, Some("half-configured"), false)));
-        assert_eq!(found("bad"), Some((PackageState::Partial, Some("reinstallation-required"), false)));
+        assert_eq!(
+            found("bad"),
+            Some((PackageState::Partial, Some("reinstallation-required"), false))
+        );
         assert_eq!(found("never"), None);
         assert!(super::table("one\ttwo\n").is_err());
     }
@@ -159,7 +192,13 @@ mod tests {
         let text = "demo:\n  Installed: 1.0\n  Candidate: 3.0\n  Version table:\n     3.0 500\n        500 file:/r ./ Packages\n        500 file:/s ./ Packages\n     \
             2.0 500\n        500 file:/r ./ Packages\n *** 1.0 100\n        100 /var/lib/dpkg/status\nrc:\n  Installed: (none)\n  Candidate: (none)\n";
         let offers = policy(text);
-        assert_eq!(offers["demo"], PackageOffer { candidate: Some("3.0".into()), versions: vec!["3.0".into(), "2.0".into()] });
+        assert_eq!(
+            offers["demo"],
+            PackageOffer {
+                candidate: Some("3.0".into()),
+                versions: vec!["3.0".into(), "2.0".into()]
+            }
+        );
         assert_eq!(offers["rc"], PackageOffer::default());
     }
 
@@ -175,8 +214,10 @@ mod tests {
         let text = "NOTE: This is only a simulation!\nRemv demo [1.0]\nInst fights (1.0 localhost, local-deb [all])\n\
             Inst libc6:i386 [2.36-9] (2.36-10 Debian:12.1/stable [i386]) []\nConf fights (1.0 localhost [all])\nConf half (3 localhost [all])\nPurg old\n";
         let steps = simulation(text).unwrap();
-        let summary: Vec<_> =
-            steps.iter().map(|s| (&*s.name, s.architecture.as_deref(), s.before.as_deref(), s.after.as_deref())).collect();
+        let summary: Vec<_> = steps
+            .iter()
+            .map(|s| (&*s.name, s.architecture.as_deref(), s.before.as_deref(), s.after.as_deref()))
+            .collect();
         assert_eq!(
             summary,
             [

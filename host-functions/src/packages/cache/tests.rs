@@ -21,7 +21,13 @@ struct CountingTools<'c> {
 impl CountingTools<'_> {
     fn new(count: usize) -> Self {
         let root = Root::open(Path::new("/")).unwrap();
-        Self { root, count, version: Cell::new(1), interrupts: Cell::new(None), ran: RefCell::default() }
+        Self {
+            root,
+            count,
+            version: Cell::new(1),
+            interrupts: Cell::new(None),
+            ran: RefCell::default(),
+        }
     }
 
     /// Returns how often `dpkg-query` and `apt-cache` have run.
@@ -40,13 +46,17 @@ impl Tools for CountingTools<'_> {
         }
         let text = match invocation.name() {
             "dpkg-query" => {
-                let line = |number| format!("p{number}\tamd64\t{version}\tinstall\tok\tinstalled\n");
+                let line =
+                    |number| format!("p{number}\tamd64\t{version}\tinstall\tok\tinstalled\n");
                 let packages: String = (0..self.count).map(line).collect();
                 format!("dpkg\tamd64\t1.21\tinstall\tok\tinstalled\n{packages}")
             }
             _ => {
-                let names = invocation.arguments.iter().skip_while(|argument| *argument != "--").skip(1);
-                names.map(|name| format!("{name}:\n  Installed: 1\n  Candidate: {}\n", version + 1)).collect()
+                let names =
+                    invocation.arguments.iter().skip_while(|argument| *argument != "--").skip(1);
+                names
+                    .map(|name| format!("{name}:\n  Installed: 1\n  Candidate: {}\n", version + 1))
+                    .collect()
             }
         };
         Ok(ToolOutput { code: Some(0), stdout: text.into_bytes(), stderr: Vec::new() })
@@ -66,13 +76,23 @@ fn subject(number: usize) -> PackageName {
 }
 
 /// Queries one package, like a resource. Returns its installed version and its candidate.
-fn read_versions(cache: &PackageCache, tools: &CountingTools<'_>, number: usize) -> (Option<String>, Option<String>) {
+fn read_versions(
+    cache: &PackageCache,
+    tools: &CountingTools<'_>,
+    number: usize,
+) -> (Option<String>, Option<String>) {
     let reading = cache.read(tools, PackageManager::Apt, &[subject(number)], true).unwrap();
     versions_of(&reading, &subject(number))
 }
 
-fn versions_of(reading: &PackageReading, subject: &PackageName) -> (Option<String>, Option<String>) {
-    let installed = reading.table.find(PackageManager::Apt, subject).filter(|package| package.state == PackageState::Installed);
+fn versions_of(
+    reading: &PackageReading,
+    subject: &PackageName,
+) -> (Option<String>, Option<String>) {
+    let installed = reading
+        .table
+        .find(PackageManager::Apt, subject)
+        .filter(|package| package.state == PackageState::Installed);
     (installed.map(|package| package.version.clone()), reading.offers[0].candidate.clone())
 }
 
@@ -80,20 +100,29 @@ fn announced(count: usize) -> PackageCache {
     let cache = PackageCache::default();
     let names: Vec<String> = (0..count).map(|number| format!("p{number}")).collect();
     cache.announce(names.iter().map(|name| ("package", name.as_bytes())));
-    cache.announce([("path", b"/etc/motd".as_slice()), ("package", b"Not-A-Name-Of-Apt"), ("package", b"\xff")]);
+    cache.announce([
+        ("path", b"/etc/motd".as_slice()),
+        ("package", b"Not-A-Name-Of-Apt"),
+        ("package", b"\xff"),
+    ]);
     cache
 }
 
 #[test]
 fn packages_are_read_once_until_invalidated() {
     let (cache, tools) = (announced(200), CountingTools::new(200));
-    let both = |installed: &str, candidate: &str| (Some(installed.to_owned()), Some(candidate.to_owned()));
+    let both =
+        |installed: &str, candidate: &str| (Some(installed.to_owned()), Some(candidate.to_owned()));
     for number in 0..200 {
         assert_eq!(read_versions(&cache, &tools, number), both("1", "2"));
     }
     assert_eq!(tools.ran(), (1, 1));
     tools.version.set(2);
-    assert_eq!(read_versions(&cache, &tools, 7), both("1", "2"), "a second read must use the cache");
+    assert_eq!(
+        read_versions(&cache, &tools, 7),
+        both("1", "2"),
+        "a second read must use the cache"
+    );
     cache.invalidate();
     for number in 0..200 {
         assert_eq!(read_versions(&cache, &tools, number), both("2", "3"));
@@ -113,7 +142,11 @@ fn offers_of_missing_packages_are_cached() {
         cache.read(&tools, PackageManager::Apt, std::slice::from_ref(&foreign), true).unwrap();
     }
     assert_eq!(tools.ran(), (1, 2), "those of another architecture are others");
-    assert_eq!(read_versions(&cache, &tools, 200), (None, Some("2".to_owned())), "nobody announced it");
+    assert_eq!(
+        read_versions(&cache, &tools, 200),
+        (None, Some("2".to_owned())),
+        "nobody announced it"
+    );
     assert_eq!(tools.ran(), (1, 3));
 }
 
@@ -123,8 +156,13 @@ fn read_anew_bypasses_and_updates_cache() {
     read_versions(&cache, &tools, 0);
     // The version changes, but the cache is not invalidated.
     tools.version.set(2);
-    let verify = |with_offers| cache.read_anew(&tools, PackageManager::Apt, &[subject(0)], with_offers).unwrap();
-    assert_eq!(versions_of(&verify(true), &subject(0)), (Some("2".to_owned()), Some("3".to_owned())));
+    let verify = |with_offers| {
+        cache.read_anew(&tools, PackageManager::Apt, &[subject(0)], with_offers).unwrap()
+    };
+    assert_eq!(
+        versions_of(&verify(true), &subject(0)),
+        (Some("2".to_owned()), Some("3".to_owned()))
+    );
     assert_eq!(tools.ran(), (2, 2));
     cache.invalidate();
     verify(false);
@@ -159,8 +197,12 @@ fn manager_files_invalidate_cache() {
     }
     read_versions(&cache, &tools, 0);
     assert_eq!(tools.ran(), (1, 1));
-    for path in ["/etc/apt/preferences.d/pin", "/var/lib/dpkg/status", "/var/lib/apt/extended_states", "/usr/lib/sysimage/rpm/x"]
-    {
+    for path in [
+        "/etc/apt/preferences.d/pin",
+        "/var/lib/dpkg/status",
+        "/var/lib/apt/extended_states",
+        "/usr/lib/sysimage/rpm/x",
+    ] {
         cache.file_changed(path.as_bytes());
         let before = tools.ran().0;
         read_versions(&cache, &tools, 0);

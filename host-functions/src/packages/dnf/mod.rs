@@ -1,9 +1,9 @@
 //! Driver for dnf, which uses rpm.
 //!
 //! Reads the planned steps from the table that dnf prints before it asks for confirmation. dnf
-//! removes and installs in two separate transactions, removals first. An installation also removes the
-//! packages that it replaces. dnf keeps a changed
-//! configuration file unless the package says otherwise, so replacing it is not supported.
+//! removes and installs in two separate transactions, removals first. An installation also removes
+//! the packages that it replaces. dnf keeps a changed configuration file unless the package says
+//! otherwise, so replacing it is not supported.
 
 mod table;
 
@@ -34,8 +34,12 @@ const SCRATCH: &[&str] = &[
 
 /// Options to use the index without fetching a new one. They also keep unused dependencies and
 /// obsolete packages installed.
-const AS_IT_IS: [&str; 4] =
-    ["--color=never", "--setopt=metadata_expire=-1", "--setopt=clean_requirements_on_remove=False", "--setopt=obsoletes=0"];
+const AS_IT_IS: [&str; 4] = [
+    "--color=never",
+    "--setopt=metadata_expire=-1",
+    "--setopt=clean_requirements_on_remove=False",
+    "--setopt=obsoletes=0",
+];
 
 /// Option that allows dnf to remove conflicting packages.
 const ERASING: &str = "--allowerasing";
@@ -46,12 +50,17 @@ pub(super) struct Dnf;
 impl Driver for Dnf {
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         let mut table = rpm::read(tools)?;
-        let locks = tools.root().read_file(b"/etc/dnf/plugins/versionlock.list", 1024 * 1024)?.unwrap_or_default();
+        let locks = tools
+            .root()
+            .read_file(b"/etc/dnf/plugins/versionlock.list", 1024 * 1024)?
+            .unwrap_or_default();
         let locks = String::from_utf8_lossy(&locks).into_owned();
         table.hold(|name| is_locked(&locks, name));
         let explicit = names(tools, &["--userinstalled"])?;
         let explicit: BTreeSet<&str> = explicit.lines().collect();
-        table.mark_automatic(|package| !explicit.is_empty() && !explicit.contains(package.name.as_str()));
+        table.mark_automatic(|package| {
+            !explicit.is_empty() && !explicit.contains(package.name.as_str())
+        });
         Ok(table)
     }
 
@@ -59,9 +68,14 @@ impl Driver for Dnf {
         names(tools, &[])
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
+    fn offers(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<Vec<PackageOffer>, HostCallError> {
         let format = "--qf=%{name}\t%{arch}\t%{epoch}:%{version}-%{release}\n";
-        let invocation = ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "repoquery", format, "--"]);
+        let invocation =
+            ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "repoquery", format, "--"]);
         let finished = tools.run(&invocation.and(subjects.iter().map(word)).scratch(SCRATCH))?;
         if finished.code != Some(0) && !has_no_index(&finished) {
             return Err(finished.failure("dnf"));
@@ -80,7 +94,8 @@ impl Driver for Dnf {
         let options: Vec<_> = options(transaction).into_iter().chain([ERASING]).collect();
         let mut steps = Vec::new();
         for (command, words) in installations(transaction) {
-            let replaced = |step: TransactionStep| TransactionStep { replaced: step.after.is_none(), ..step };
+            let replaced =
+                |step: TransactionStep| TransactionStep { replaced: step.after.is_none(), ..step };
             steps.extend(simulated(tools, &options, command, words)?.into_iter().map(replaced));
         }
         if let Some((command, words)) = removal(transaction, &steps) {
@@ -89,27 +104,48 @@ impl Driver for Dnf {
         Ok(steps)
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+    fn execute(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        steps: &[TransactionStep],
+    ) -> Result<(), HostCallError> {
         lock(tools, transaction, PackageVerb::Unhold, "delete")?;
         let erasing = steps.iter().any(|step| step.replaced).then_some(ERASING);
-        for (command, words) in removal(transaction, steps).into_iter().chain(installations(transaction)) {
-            let invocation =
-                ToolInvocation::new(ToolMode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction)).and(erasing);
+        for (command, words) in
+            removal(transaction, steps).into_iter().chain(installations(transaction))
+        {
+            let invocation = ToolInvocation::new(ToolMode::Change, DNF, &["-y"])
+                .and(AS_IT_IS)
+                .and(options(transaction))
+                .and(erasing);
             changed(tools, invocation.and([command, "--"]).and(words))?;
         }
         lock(tools, transaction, PackageVerb::Hold, "add")
     }
 
     /// Tries `mark user` of dnf 5 first, then `mark install` of dnf 4.
-    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+    fn mark_manual(
+        &self,
+        tools: &dyn Tools,
+        subjects: &[PackageName],
+    ) -> Result<(), HostCallError> {
         let invocation = |action| {
-            ToolInvocation::new(ToolMode::Change, DNF, &["-q", "-C", "-y", "mark", action, "--"]).and(subjects.iter().map(word))
+            ToolInvocation::new(ToolMode::Change, DNF, &["-q", "-C", "-y", "mark", action, "--"])
+                .and(subjects.iter().map(word))
         };
-        if tools.run(&invocation("user"))?.code == Some(0) { Ok(()) } else { changed(tools, invocation("install")) }
+        if tools.run(&invocation("user"))?.code == Some(0) {
+            Ok(())
+        } else {
+            changed(tools, invocation("install"))
+        }
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(tools, ToolInvocation::new(ToolMode::Fetch, DNF, &["-q", "-y", "--refresh", "makecache"]))
+        changed(
+            tools,
+            ToolInvocation::new(ToolMode::Fetch, DNF, &["-q", "-y", "--refresh", "makecache"]),
+        )
     }
 
     /// dnf itself checks the time of `primary.xml`. It writes other files in these directories
@@ -137,11 +173,23 @@ impl Driver for Dnf {
         path: &str,
         transaction: &Transaction,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        simulated(tools, &options(transaction), command_for_file(transaction), vec![path.to_owned()])
+        simulated(
+            tools,
+            &options(transaction),
+            command_for_file(transaction),
+            vec![path.to_owned()],
+        )
     }
 
-    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
-        let invocation = ToolInvocation::new(ToolMode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction));
+    fn execute_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        transaction: &Transaction,
+    ) -> Result<(), HostCallError> {
+        let invocation = ToolInvocation::new(ToolMode::Change, DNF, &["-y"])
+            .and(AS_IT_IS)
+            .and(options(transaction));
         changed(tools, invocation.and([command_for_file(transaction), "--", path]))
     }
 
@@ -152,19 +200,26 @@ impl Driver for Dnf {
 
 /// Returns dnf's options for a transaction.
 fn options(transaction: &Transaction) -> Vec<&'static str> {
-    let weak = transaction
-        .recommends
-        .map(|enabled| if enabled { "--setopt=install_weak_deps=1" } else { "--setopt=install_weak_deps=0" });
+    let weak = transaction.recommends.map(|enabled| {
+        if enabled { "--setopt=install_weak_deps=1" } else { "--setopt=install_weak_deps=0" }
+    });
     let held = transaction.change_held.then_some("--disableexcludes=all");
     weak.into_iter().chain(held).collect()
 }
 
 fn command_for_file(transaction: &Transaction) -> &'static str {
-    if transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade) { "downgrade" } else { "install" }
+    if transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade) {
+        "downgrade"
+    } else {
+        "install"
+    }
 }
 
 /// Returns dnf's command that removes packages, with its arguments.
-fn removal(transaction: &Transaction, steps: &[TransactionStep]) -> Option<(&'static str, Vec<String>)> {
+fn removal(
+    transaction: &Transaction,
+    steps: &[TransactionStep],
+) -> Option<(&'static str, Vec<String>)> {
     let words: Vec<String> = removed_first(transaction, steps).map(change_word).collect();
     (!words.is_empty()).then_some(("remove", words))
 }
@@ -172,14 +227,20 @@ fn removal(transaction: &Transaction, steps: &[TransactionStep]) -> Option<(&'st
 /// Returns dnf's commands that install packages, in order, each with its arguments.
 fn installations(transaction: &Transaction) -> Vec<(&'static str, Vec<String>)> {
     let of = |predicate: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
-        transaction.changes.iter().filter(|change| changes_versions(change) && predicate(change)).map(change_word).collect()
+        transaction
+            .changes
+            .iter()
+            .filter(|change| changes_versions(change) && predicate(change))
+            .map(change_word)
+            .collect()
     };
     let commands = [
         // With a version, `install` also upgrades or downgrades an installed package.
         (
             "install",
             of(&|change| {
-                change.verb == PackageVerb::Install || (change.verb == PackageVerb::Upgrade && change.version.is_some())
+                change.verb == PackageVerb::Install
+                    || (change.verb == PackageVerb::Upgrade && change.version.is_some())
             }),
         ),
         ("upgrade", of(&|change| change.verb == PackageVerb::Upgrade && change.version.is_none())),
@@ -192,27 +253,42 @@ fn installations(transaction: &Transaction) -> Vec<(&'static str, Vec<String>)> 
 /// change does not set.
 fn change_word(change: &PackageChange) -> String {
     let version = change.version.as_ref().map(|version| format!("-{version}")).unwrap_or_default();
-    let architecture = change.subject.architecture.as_ref().map(|architecture| format!(".{architecture}")).unwrap_or_default();
+    let architecture = change
+        .subject
+        .architecture
+        .as_ref()
+        .map(|architecture| format!(".{architecture}"))
+        .unwrap_or_default();
     format!("{}{version}{architecture}", change.subject.name)
 }
 
 fn word(subject: &PackageName) -> String {
-    change_word(&PackageChange { subject: subject.clone(), verb: PackageVerb::Install, version: None })
+    change_word(&PackageChange {
+        subject: subject.clone(),
+        verb: PackageVerb::Install,
+        version: None,
+    })
 }
 
 /// Returns the names of all offered packages, or of those that the options select. Returns no
 /// names if dnf has no index.
 fn names(tools: &dyn Tools, options: &[&str]) -> Result<String, HostCallError> {
     let invocation =
-        ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "repoquery", "--qf=%{name}\n"]).and(options.iter().copied());
+        ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "repoquery", "--qf=%{name}\n"])
+            .and(options.iter().copied());
     Ok(tools.run(&invocation.scratch(SCRATCH))?.text().into_owned())
 }
 
 /// Returns the versions of a subject that the repositories offer.
 fn offered(text: &str, subject: &PackageName) -> PackageOffer {
     let rows = text.lines().filter_map(|line| {
-        let [name, architecture, version] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
-        let fits = subject.architecture.as_deref().is_none_or(|requested| requested == architecture || architecture == "noarch");
+        let [name, architecture, version] = line.split('\t').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let fits = subject
+            .architecture
+            .as_deref()
+            .is_none_or(|requested| requested == architecture || architecture == "noarch");
         (name == subject.name && fits).then(|| rpm::plain(version))
     });
     rpm::offer(rows.collect())
@@ -230,14 +306,20 @@ fn simulated(
     command: &str,
     words: Vec<String>,
 ) -> Result<Vec<TransactionStep>, HostCallError> {
-    let invocation = ToolInvocation::new(ToolMode::Read, DNF, &["-C", "--assumeno"]).and(AS_IT_IS).and(options.iter().copied());
+    let invocation = ToolInvocation::new(ToolMode::Read, DNF, &["-C", "--assumeno"])
+        .and(AS_IT_IS)
+        .and(options.iter().copied());
     let finished = tools.run(&invocation.and([command, "--"]).and(words).scratch(SCRATCH))?;
     let output = finished.everything();
     if output.contains("Operation aborted") || finished.code == Some(0) {
         return table::steps(&finished.text());
     }
     let unknown = ["Unable to find a match", "No match for argument", "No package", "no cache for"];
-    if unknown.iter().any(|words| output.contains(words)) { Err(HostCallError::NotFound) } else { Err(finished.failure("dnf")) }
+    if unknown.iter().any(|words| output.contains(words)) {
+        Err(HostCallError::NotFound)
+    } else {
+        Err(finished.failure("dnf"))
+    }
 }
 
 fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
@@ -253,24 +335,41 @@ fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCall
 fn is_locked(locks: &str, name: &str) -> bool {
     let lines = locks.lines().map(str::trim).filter(|line| !line.starts_with(['#', '!']));
     // The names `java` and `java-1.8.0-openjdk` differ in the number of `-` that follow.
-    let is_version = |text: &str| text.starts_with(|c: char| c.is_ascii_digit() || c == '*') && text.matches('-').count() < 2;
-    lines.filter_map(|line| line.strip_prefix(name)).any(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_version))
+    let is_version = |text: &str| {
+        text.starts_with(|c: char| c.is_ascii_digit() || c == '*') && text.matches('-').count() < 2
+    };
+    lines
+        .filter_map(|line| line.strip_prefix(name))
+        .any(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_version))
 }
 
 /// Holds or unholds packages with dnf's versionlock plugin, which a node may not have.
-fn lock(tools: &dyn Tools, transaction: &Transaction, verb: PackageVerb, action: &str) -> Result<(), HostCallError> {
-    let named: Vec<String> =
-        transaction.changes.iter().filter(|change| change.verb == verb).map(|change| change.subject.name.clone()).collect();
+fn lock(
+    tools: &dyn Tools,
+    transaction: &Transaction,
+    verb: PackageVerb,
+    action: &str,
+) -> Result<(), HostCallError> {
+    let named: Vec<String> = transaction
+        .changes
+        .iter()
+        .filter(|change| change.verb == verb)
+        .map(|change| change.subject.name.clone())
+        .collect();
     if named.is_empty() {
         return Ok(());
     }
-    let finished =
-        tools.run(&ToolInvocation::new(ToolMode::Change, DNF, &["-q", "-C", "versionlock", action, "--"]).and(named))?;
+    let finished = tools.run(
+        &ToolInvocation::new(ToolMode::Change, DNF, &["-q", "-C", "versionlock", action, "--"])
+            .and(named),
+    )?;
     let output = finished.everything();
     match finished.code {
         Some(0) => Ok(()),
         _ if output.contains("No such command") || output.contains("Unknown argument") => {
-            Err(HostCallError::Unsupported("dnf cannot hold packages on this node: install its plugin `versionlock`".into()))
+            Err(HostCallError::Unsupported(
+                "dnf cannot hold packages on this node: install its plugin `versionlock`".into(),
+            ))
         }
         _ => Err(finished.failure("dnf versionlock")),
     }

@@ -53,7 +53,8 @@ pub(super) fn steps(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
         }
         row.extend(line.split_whitespace());
         // Small sizes have no unit.
-        let complete = row.len() >= 6 || (row.len() == 5 && row[4].bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'));
+        let complete = row.len() >= 6
+            || (row.len() == 5 && row[4].bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'));
         if complete {
             steps.push(TransactionStep {
                 name: row[0].to_owned(),
@@ -72,14 +73,21 @@ pub(super) fn steps(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
 fn is_unknown_section(line: &str) -> bool {
     let heads_rows = line.ends_with(':') && !line.starts_with(' ');
     heads_rows
-        && !["Skipping", "Dependencies", "Problem", "Last metadata", "Error", "Warning"].iter().any(|word| line.starts_with(word))
+        && !["Skipping", "Dependencies", "Problem", "Last metadata", "Error", "Warning"]
+            .iter()
+            .any(|word| line.starts_with(word))
 }
 
 fn replaced_step(text: &str) -> Result<TransactionStep, HostCallError> {
     let word = text.split_whitespace().next().unwrap_or_default();
-    let (name, architecture) =
-        word.rsplit_once('.').ok_or_else(|| HostCallError::Other("unexpected replaced package in the output of `dnf`".into()))?;
-    Ok(TransactionStep { name: name.to_owned(), architecture: Some(architecture.to_owned()), ..TransactionStep::default() })
+    let (name, architecture) = word.rsplit_once('.').ok_or_else(|| {
+        HostCallError::Other("unexpected replaced package in the output of `dnf`".into())
+    })?;
+    Ok(TransactionStep {
+        name: name.to_owned(),
+        architecture: Some(architecture.to_owned()),
+        ..TransactionStep::default()
+    })
 }
 
 #[cfg(test)]
@@ -109,8 +117,10 @@ Transaction Summary
 ================================================================================
 Install  1 Package
 ";
-        let summary: Vec<_> = steps(text).unwrap().into_iter().map(|step| (step.name, step.after)).collect();
-        let summary: Vec<_> = summary.iter().map(|(name, after)| (name.as_str(), after.as_deref())).collect();
+        let summary: Vec<_> =
+            steps(text).unwrap().into_iter().map(|step| (step.name, step.after)).collect();
+        let summary: Vec<_> =
+            summary.iter().map(|(name, after)| (name.as_str(), after.as_deref())).collect();
         let long = "a-very-long-package-name-that-goes-beyond-the-column-width-of-tables";
         let expected = [
             (long, Some("1.0~rc1-1")),
@@ -126,6 +136,10 @@ Install  1 Package
     #[test]
     fn unknown_section_is_error() {
         assert!(steps("Frobnicating:\n demo noarch 1 local 1 k\n").is_err());
-        assert!(steps("Skipping packages with conflicts:\n demo noarch 1 local 1 k\n").unwrap().is_empty());
+        assert!(
+            steps("Skipping packages with conflicts:\n demo noarch 1 local 1 k\n")
+                .unwrap()
+                .is_empty()
+        );
     }
 }

@@ -13,7 +13,8 @@ struct Source(u64);
 
 impl Source {
     fn below(&mut self, limit: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 =
+            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % limit
     }
 
@@ -67,7 +68,9 @@ fn theirs(manager: Manager, pairs: &[(String, String)]) -> Vec<Ordering> {
                 "if dpkg --compare-versions '{left}' lt '{right}'; then echo '<'; elif dpkg --compare-versions '{left}' eq '{right}'; \
                  then echo '='; else echo '>'; fi"
             ),
-            Manager::Dnf | Manager::Zypper => format!("print(rpm.vercmp('{left}', '{right}') .. ' ')"),
+            Manager::Dnf | Manager::Zypper => {
+                format!("print(rpm.vercmp('{left}', '{right}') .. ' ')")
+            }
             Manager::Pacman => format!("vercmp '{left}' '{right}'"),
             Manager::Apk => format!("apk version -t '{left}' '{right}'"),
         };
@@ -93,7 +96,8 @@ fn theirs(manager: Manager, pairs: &[(String, String)]) -> Vec<Ordering> {
 #[ignore = "run in a machine, by another test"]
 fn version_order_matches_manager() {
     let (manager, mut source) = (manager(), Source(7));
-    let pairs: Vec<_> = (0..PAIRS).map(|_| (source.version(manager), source.version(manager))).collect();
+    let pairs: Vec<_> =
+        (0..PAIRS).map(|_| (source.version(manager), source.version(manager))).collect();
     let theirs = theirs(manager, &pairs);
     assert_eq!(theirs.len(), PAIRS);
     for ((left, right), theirs) in pairs.iter().zip(theirs) {

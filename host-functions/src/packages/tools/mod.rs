@@ -1,5 +1,5 @@
-//! Runs the programs of package managers, and other tools of the system, with a clean environment, no
-//! input, limited output and a deadline.
+//! Runs the programs of package managers, and other tools of the system, with a clean environment,
+//! no input, limited output and a deadline.
 //!
 //! A program that only reads runs with all file systems read-only, so it leaves no caches or logs
 //! behind. A program that installs or removes packages is never killed, and finishes even if this
@@ -63,7 +63,11 @@ pub(crate) struct ToolInvocation {
 }
 
 impl ToolInvocation {
-    pub(crate) fn new(mode: ToolMode, programs: &'static [&'static str], arguments: &[&str]) -> Self {
+    pub(crate) fn new(
+        mode: ToolMode,
+        programs: &'static [&'static str],
+        arguments: &[&str],
+    ) -> Self {
         let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
         Self { programs, arguments, environment: &[], mode, scratch: &[] }
     }
@@ -102,13 +106,23 @@ impl ToolOutput {
 
     /// Returns the output of both streams as text.
     pub(crate) fn everything(&self) -> String {
-        format!("{}\n{}", String::from_utf8_lossy(&self.stdout), String::from_utf8_lossy(&self.stderr))
+        format!(
+            "{}\n{}",
+            String::from_utf8_lossy(&self.stdout),
+            String::from_utf8_lossy(&self.stderr)
+        )
     }
 
     /// Converts a failure to an error, with the exit code and the end of the error output.
     pub(crate) fn failure(&self, program: &str) -> HostCallError {
-        let complaint = if self.stderr.iter().all(u8::is_ascii_whitespace) { &self.stdout } else { &self.stderr };
-        let end = self.code.map_or_else(|| "killed by a signal".to_owned(), |code| format!("exit code {code}"));
+        let complaint = if self.stderr.iter().all(u8::is_ascii_whitespace) {
+            &self.stdout
+        } else {
+            &self.stderr
+        };
+        let end = self
+            .code
+            .map_or_else(|| "killed by a signal".to_owned(), |code| format!("exit code {code}"));
         HostCallError::Other(with_output(&format!("{program} failed ({end})"), complaint))
     }
 }
@@ -140,15 +154,24 @@ pub(crate) struct NodeTools<'n> {
 impl Tools for NodeTools<'_> {
     fn run(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
         let failed = |errno| HostCallError::system(errno, "creating a file for a program's output");
-        let files = if invocation.mode == ToolMode::Change { Some(OutputFiles::new().map_err(failed)?) } else { None };
+        let files = if invocation.mode == ToolMode::Change {
+            Some(OutputFiles::new().map_err(failed)?)
+        } else {
+            None
+        };
         for program in invocation.programs {
             match self.start(program, invocation, files.as_ref()) {
                 Ok(child) => return self.wait_for_output(child, invocation, files),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-                Err(error) => return Err(HostCallError::Other(format!("cannot start `{program}`: {error}"))),
+                Err(error) => {
+                    return Err(HostCallError::Other(format!("cannot start `{program}`: {error}")));
+                }
             }
         }
-        Err(HostCallError::Unsupported(format!("`{}` is not installed on this node", invocation.name())))
+        Err(HostCallError::Unsupported(format!(
+            "`{}` is not installed on this node",
+            invocation.name()
+        )))
     }
 
     fn root(&self) -> &Root {
@@ -161,16 +184,26 @@ impl Tools for NodeTools<'_> {
 }
 
 impl NodeTools<'_> {
-    fn start(&self, program: &str, invocation: &ToolInvocation, files: Option<&OutputFiles>) -> std::io::Result<Child> {
+    fn start(
+        &self,
+        program: &str,
+        invocation: &ToolInvocation,
+        files: Option<&OutputFiles>,
+    ) -> std::io::Result<Child> {
         let mut command = system_tool::command(program, SYSTEM_PATH, "C.UTF-8");
         command.args(&invocation.arguments).env("HOME", "/root").env("COLUMNS", "250");
         command.envs(invocation.environment.iter().copied());
         match files {
-            Some(files) => command.stdout(files.stdout.try_clone()?).stderr(files.stderr.try_clone()?),
+            Some(files) => {
+                command.stdout(files.stdout.try_clone()?).stderr(files.stderr.try_clone()?)
+            }
             None => command.stdout(Stdio::piped()).stderr(Stdio::piped()),
         };
         let sandbox = ToolSandbox::of(self.root, invocation)?;
-        #[allow(unsafe_code, reason = "between fork and exec, only system calls run, on memory that was allocated before")]
+        #[allow(
+            unsafe_code,
+            reason = "between fork and exec, only system calls run, on memory that was allocated before"
+        )]
         // SAFETY: `enter` does not allocate memory or take a lock.
         unsafe {
             command.pre_exec(move || sandbox.enter().map_err(Into::into));
@@ -190,7 +223,8 @@ impl NodeTools<'_> {
         if must_finish {
             self.move_to_scope(&child);
         }
-        let watcher = ChildWatcher::of(&mut child).map_err(|errno| HostCallError::system(errno, "watching a program"));
+        let watcher = ChildWatcher::of(&mut child)
+            .map_err(|errno| HostCallError::system(errno, "watching a program"));
         let mut watcher = match watcher {
             Ok(watcher) => watcher,
             Err(error) => {
@@ -202,28 +236,38 @@ impl NodeTools<'_> {
         };
         if !watcher.until(self.deadline, || must_finish && self.interrupt.is_urgent()) {
             if must_finish {
-                let message =
-                    format!("`{}` is still at work (process {}); the next run waits for it", invocation.name(), child.id());
+                let message = format!(
+                    "`{}` is still at work (process {}); the next run waits for it",
+                    invocation.name(),
+                    child.id()
+                );
                 return Err(HostCallError::StillAtWork(message));
             }
-            terminate(&mut child, if invocation.mode == ToolMode::Fetch { GRACE } else { Duration::ZERO });
+            terminate(
+                &mut child,
+                if invocation.mode == ToolMode::Fetch { GRACE } else { Duration::ZERO },
+            );
             return Err(HostCallError::Deadline);
         }
-        let status =
-            child.wait().map_err(|error| HostCallError::Other(format!("waiting for `{}`: {error}", invocation.name())))?;
+        let status = child.wait().map_err(|error| {
+            HostCallError::Other(format!("waiting for `{}`: {error}", invocation.name()))
+        })?;
         // A daemon that a package has started may keep the streams open, so this only reads the
         // available output.
         watcher.drain();
         let ChildWatcher { stdout, stderr, .. } = watcher;
         if stdout.cut || stderr.cut {
-            let message = format!("the output of `{}` exceeds the limit of {MAX_OUTPUT} bytes", invocation.name());
+            let message = format!(
+                "the output of `{}` exceeds the limit of {MAX_OUTPUT} bytes",
+                invocation.name()
+            );
             return Err(HostCallError::TooLarge(message));
         }
         tracing::debug!(program = invocation.name(), code = ?status.code(), signal = ?status.signal(), "a package manager's program ended");
         let (stdout, stderr) = match files {
-            Some(files) => {
-                files.read().map_err(|error| HostCallError::Other(format!("reading the output of a program: {error}")))?
-            }
+            Some(files) => files.read().map_err(|error| {
+                HostCallError::Other(format!("reading the output of a program: {error}"))
+            })?,
             None => (stdout.bytes, stderr.bytes),
         };
         Ok(ToolOutput { code: status.code(), stdout, stderr })
@@ -234,7 +278,9 @@ impl NodeTools<'_> {
     fn move_to_scope(&self, child: &Child) {
         if self.root.is_system() && self.systemd.is_init() {
             let name = format!("runtime-packages-{}.scope", child.id());
-            if let Err(error) = self.systemd.start_scope(&name, child.id(), Instant::now() + SCOPE_TIME) {
+            if let Err(error) =
+                self.systemd.start_scope(&name, child.id(), Instant::now() + SCOPE_TIME)
+            {
                 tracing::warn!(%error, "the package manager stays in the control group of this process");
             }
         }
@@ -249,7 +295,8 @@ struct OutputFiles {
 
 impl OutputFiles {
     fn new() -> Result<Self, rustix::io::Errno> {
-        let file = || rustix::fs::memfd_create(c"output", rustix::fs::MemfdFlags::CLOEXEC).map(File::from);
+        let file =
+            || rustix::fs::memfd_create(c"output", rustix::fs::MemfdFlags::CLOEXEC).map(File::from);
         Ok(Self { stdout: file()?, stderr: file()? })
     }
 

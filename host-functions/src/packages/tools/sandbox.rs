@@ -31,7 +31,13 @@ impl ToolSandbox {
             .enumerate()
             .map(|(number, directory)| ScratchOverlay::of(number, directory))
             .collect::<Result<_, _>>()?;
-        Ok(Self { path, identity: root.identity(), is_system: root.is_system(), mode: invocation.mode, scratch })
+        Ok(Self {
+            path,
+            identity: root.identity(),
+            is_system: root.is_system(),
+            mode: invocation.mode,
+            scratch,
+        })
     }
 
     /// Applies the confinement. Runs between fork and exec, so it may only make system calls.
@@ -67,10 +73,17 @@ impl ToolSandbox {
 
 /// Makes all file systems read-only for this process, in its own mount namespace.
 fn read_only() -> Result<(), Errno> {
-    nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS).map_err(|errno| Errno::from_raw_os_error(errno as i32))?;
-    let private = rustix::mount::MountPropagationFlags::PRIVATE | rustix::mount::MountPropagationFlags::REC;
+    nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS)
+        .map_err(|errno| Errno::from_raw_os_error(errno as i32))?;
+    let private =
+        rustix::mount::MountPropagationFlags::PRIVATE | rustix::mount::MountPropagationFlags::REC;
     rustix::mount::mount_change(c"/", private)?;
-    let attributes = libc::mount_attr { attr_set: libc::MOUNT_ATTR_RDONLY, attr_clr: 0, propagation: 0, userns_fd: 0 };
+    let attributes = libc::mount_attr {
+        attr_set: libc::MOUNT_ATTR_RDONLY,
+        attr_clr: 0,
+        propagation: 0,
+        userns_fd: 0,
+    };
     #[allow(unsafe_code, reason = "no dependency has this system call")]
     // SAFETY: the pointers refer to a NUL-terminated string and to a structure that outlives the
     // call. The size is that of the structure.
@@ -84,7 +97,11 @@ fn read_only() -> Result<(), Errno> {
             size_of::<libc::mount_attr>(),
         )
     };
-    if result == 0 { Ok(()) } else { Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO)) }
+    if result == 0 {
+        Ok(())
+    } else {
+        Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO))
+    }
 }
 
 /// Mounts temporary file systems on directories that programs must write to. They disappear with
@@ -92,7 +109,8 @@ fn read_only() -> Result<(), Errno> {
 fn mount_temporary_directories() {
     for directory in [c"/tmp", c"/var/tmp", c"/var/log", c"/run/lock"] {
         let flags = rustix::mount::MountFlags::NOSUID | rustix::mount::MountFlags::NODEV;
-        let _ = rustix::mount::mount(c"tmpfs", directory, c"tmpfs", flags, Some(c"size=1g,mode=1777"));
+        let _ =
+            rustix::mount::mount(c"tmpfs", directory, c"tmpfs", flags, Some(c"size=1g,mode=1777"));
     }
 }
 
@@ -105,7 +123,11 @@ struct ScratchOverlay {
 
 impl ScratchOverlay {
     fn of(number: usize, directory: &str) -> std::io::Result<Self> {
-        let (layer, upper, work) = (format!("/tmp/{number}"), format!("/tmp/{number}/upper"), format!("/tmp/{number}/work"));
+        let (layer, upper, work) = (
+            format!("/tmp/{number}"),
+            format!("/tmp/{number}/upper"),
+            format!("/tmp/{number}/work"),
+        );
         let options = format!("lowerdir={directory},upperdir={upper},workdir={work}");
         let layers = [CString::new(layer)?, CString::new(upper)?, CString::new(work)?];
         Ok(Self { directory: CString::new(directory)?, layers, options: CString::new(options)? })
@@ -114,14 +136,26 @@ impl ScratchOverlay {
     /// Mounts the overlay. Runs between fork and exec, so it may only make system calls. Skips a
     /// missing directory, and a symbolic link, whose target has its own overlay.
     fn mount(&self) -> Result<(), Errno> {
-        let stat = rustix::fs::statat(rustix::fs::CWD, &self.directory, rustix::fs::AtFlags::SYMLINK_NOFOLLOW);
-        if !stat.is_ok_and(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode) == rustix::fs::FileType::Directory) {
+        let stat = rustix::fs::statat(
+            rustix::fs::CWD,
+            &self.directory,
+            rustix::fs::AtFlags::SYMLINK_NOFOLLOW,
+        );
+        if !stat.is_ok_and(|stat| {
+            rustix::fs::FileType::from_raw_mode(stat.st_mode) == rustix::fs::FileType::Directory
+        }) {
             return Ok(());
         }
         for directory in &self.layers {
             rustix::fs::mkdir(directory, rustix::fs::Mode::RWXU)?;
         }
         let flags = rustix::mount::MountFlags::NOSUID | rustix::mount::MountFlags::NODEV;
-        rustix::mount::mount(c"overlay", &self.directory, c"overlay", flags, Some(self.options.as_c_str()))
+        rustix::mount::mount(
+            c"overlay",
+            &self.directory,
+            c"overlay",
+            flags,
+            Some(self.options.as_c_str()),
+        )
     }
 }

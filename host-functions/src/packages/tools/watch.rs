@@ -58,7 +58,11 @@ impl ChildWatcher {
     pub(super) fn of(child: &mut Child) -> Result<Self, Errno> {
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw).ok_or(Errno::SRCH)?;
         let process = pidfd_open(pid, PidfdFlags::empty())?;
-        Ok(Self { process, stdout: OutputPipe::of(child.stdout.take())?, stderr: OutputPipe::of(child.stderr.take())? })
+        Ok(Self {
+            process,
+            stdout: OutputPipe::of(child.stdout.take())?,
+            stderr: OutputPipe::of(child.stderr.take())?,
+        })
     }
 
     /// Reads output until the program exits. Returns false if `deadline` passes first, or if the
@@ -70,7 +74,10 @@ impl ChildWatcher {
                 return false;
             }
             let left = left.min(POLL_INTERVAL);
-            let timeout = Timespec { tv_sec: left.as_secs().try_into().unwrap_or(i64::MAX), tv_nsec: left.subsec_nanos().into() };
+            let timeout = Timespec {
+                tv_sec: left.as_secs().try_into().unwrap_or(i64::MAX),
+                tv_nsec: left.subsec_nanos().into(),
+            };
             let ended = {
                 let mut fds = vec![PollFd::new(&self.process, PollFlags::IN)];
                 fds.extend(self.stdout.file.as_ref().map(|file| PollFd::new(file, PollFlags::IN)));

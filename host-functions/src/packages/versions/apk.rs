@@ -41,8 +41,14 @@ struct Version<'v> {
 
 impl<'v> Version<'v> {
     fn of(text: &'v str) -> Self {
-        let mut version =
-            Self { numbers: Vec::new(), letter: None, suffixes: Vec::new(), commit: None, revision: None, rest: &[] };
+        let mut version = Self {
+            numbers: Vec::new(),
+            letter: None,
+            suffixes: Vec::new(),
+            commit: None,
+            revision: None,
+            rest: &[],
+        };
         let (first, mut rest) = digits(text.as_bytes());
         version.numbers.push(first);
         while rest.first() == Some(&b'.') {
@@ -88,7 +94,11 @@ fn suffix(text: &[u8]) -> Option<(Suffix<'_>, &[u8])> {
 fn numbers(left: &[&[u8]], right: &[&[u8]]) -> Ordering {
     for at in 0..left.len().max(right.len()) {
         let order = match (left.get(at), right.get(at)) {
-            (Some(left), Some(right)) if at > 0 && (left.starts_with(b"0") || right.starts_with(b"0")) => left.cmp(right),
+            (Some(left), Some(right))
+                if at > 0 && (left.starts_with(b"0") || right.starts_with(b"0")) =>
+            {
+                left.cmp(right)
+            }
             (Some(left), Some(right)) => by_number(left, right),
             (left, right) => left.is_some().cmp(&right.is_some()),
         };
@@ -101,10 +111,12 @@ fn numbers(left: &[&[u8]], right: &[&[u8]]) -> Ordering {
 
 fn suffixes(left: &[Suffix<'_>], right: &[Suffix<'_>]) -> Ordering {
     // The end of a version ranks between the suffixes of pre-releases and those of later changes.
-    let rank = |suffix: Option<&Suffix<'_>>| suffix.map_or(2 * BEFORE_NONE, |(rank, _)| 2 * rank + 1);
+    let rank =
+        |suffix: Option<&Suffix<'_>>| suffix.map_or(2 * BEFORE_NONE, |(rank, _)| 2 * rank + 1);
     for at in 0..left.len().max(right.len()) {
         let (left, right) = (left.get(at), right.get(at));
-        let order = rank(left).cmp(&rank(right)).then_with(|| by_number(number_of(left), number_of(right)));
+        let order =
+            rank(left).cmp(&rank(right)).then_with(|| by_number(number_of(left), number_of(right)));
         if order != Ordering::Equal {
             return order;
         }

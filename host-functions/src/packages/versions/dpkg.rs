@@ -9,7 +9,9 @@ use super::{by_number, epoch, split_while};
 pub fn compare(left: &str, right: &str) -> Ordering {
     let ((left_epoch, left), (right_epoch, right)) = (epoch(left), epoch(right));
     let ((left, left_revision), (right, right_revision)) = (revision(left), revision(right));
-    by_number(left_epoch, right_epoch).then_with(|| part(left, right)).then_with(|| part(left_revision, right_revision))
+    by_number(left_epoch, right_epoch)
+        .then_with(|| part(left, right))
+        .then_with(|| part(left_revision, right_revision))
 }
 
 /// Splits a version into the upstream version and the revision, which follows the last `-`.
@@ -23,10 +25,14 @@ fn revision(version: &[u8]) -> (&[u8], &[u8]) {
 /// Compares runs of non-digits by weight and runs of digits as numbers, in turn.
 fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     while !left.is_empty() || !right.is_empty() {
-        let ((left_text, left_rest), (right_text, right_rest)) =
-            (split_while(left, |byte| !byte.is_ascii_digit()), split_while(right, |byte| !byte.is_ascii_digit()));
-        let ((left_number, left_rest), (right_number, right_rest)) =
-            (split_while(left_rest, |byte| byte.is_ascii_digit()), split_while(right_rest, |byte| byte.is_ascii_digit()));
+        let ((left_text, left_rest), (right_text, right_rest)) = (
+            split_while(left, |byte| !byte.is_ascii_digit()),
+            split_while(right, |byte| !byte.is_ascii_digit()),
+        );
+        let ((left_number, left_rest), (right_number, right_rest)) = (
+            split_while(left_rest, |byte| byte.is_ascii_digit()),
+            split_while(right_rest, |byte| byte.is_ascii_digit()),
+        );
         let order = text(left_text, right_text).then_with(|| by_number(left_number, right_number));
         if order != Ordering::Equal {
             return order;

@@ -31,7 +31,9 @@ fn without_zeros(digits: &[u8]) -> &[u8] {
 fn epoch(version: &str) -> (&[u8], &[u8]) {
     let bytes = version.as_bytes();
     match bytes.iter().position(|byte| *byte == b':') {
-        Some(colon) if bytes[..colon].iter().all(u8::is_ascii_digit) => (&bytes[..colon], &bytes[colon + 1..]),
+        Some(colon) if bytes[..colon].iter().all(u8::is_ascii_digit) => {
+            (&bytes[..colon], &bytes[colon + 1..])
+        }
         _ => (&[], bytes),
     }
 }

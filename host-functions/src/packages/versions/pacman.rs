@@ -28,7 +28,8 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     }
     let separator = |byte: u8| !byte.is_ascii_alphanumeric();
     while !left.is_empty() && !right.is_empty() {
-        let ((left_gap, left_rest), (right_gap, right_rest)) = (split_while(left, separator), split_while(right, separator));
+        let ((left_gap, left_rest), (right_gap, right_rest)) =
+            (split_while(left, separator), split_while(right, separator));
         (left, right) = (left_rest, right_rest);
         if left.is_empty() || right.is_empty() {
             break;
@@ -37,12 +38,15 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
             return left_gap.len().cmp(&right_gap.len());
         }
         let numeric = left[0].is_ascii_digit();
-        let kind = |byte: u8| if numeric { byte.is_ascii_digit() } else { byte.is_ascii_alphabetic() };
-        let ((left_part, left_rest), (right_part, right_rest)) = (split_while(left, kind), split_while(right, kind));
+        let kind =
+            |byte: u8| if numeric { byte.is_ascii_digit() } else { byte.is_ascii_alphabetic() };
+        let ((left_part, left_rest), (right_part, right_rest)) =
+            (split_while(left, kind), split_while(right, kind));
         if right_part.is_empty() {
             return if numeric { Ordering::Greater } else { Ordering::Less };
         }
-        let order = if numeric { by_number(left_part, right_part) } else { left_part.cmp(right_part) };
+        let order =
+            if numeric { by_number(left_part, right_part) } else { left_part.cmp(right_part) };
         if order != Ordering::Equal {
             return order;
         }

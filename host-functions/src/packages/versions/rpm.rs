@@ -30,7 +30,9 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     loop {
         (left, right) = (split_while(left, separator).1, split_while(right, separator).1);
         match (left.first(), right.first()) {
-            (Some(b'~'), Some(b'~')) | (Some(b'^'), Some(b'^')) => (left, right) = (&left[1..], &right[1..]),
+            (Some(b'~'), Some(b'~')) | (Some(b'^'), Some(b'^')) => {
+                (left, right) = (&left[1..], &right[1..])
+            }
             (Some(b'~'), _) => return Ordering::Less,
             (_, Some(b'~')) => return Ordering::Greater,
             (Some(b'^'), None) => return Ordering::Greater,
@@ -53,7 +55,8 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
 fn segment(first: u8, left: &mut &[u8], right: &mut &[u8]) -> Ordering {
     let numeric = first.is_ascii_digit();
     let kind = |byte: u8| if numeric { byte.is_ascii_digit() } else { byte.is_ascii_alphabetic() };
-    let ((left_part, left_rest), (right_part, right_rest)) = (split_while(left, kind), split_while(right, kind));
+    let ((left_part, left_rest), (right_part, right_rest)) =
+        (split_while(left, kind), split_while(right, kind));
     if right_part.is_empty() {
         // The runs are of different kinds. Numbers are newer than letters.
         return if numeric { Ordering::Greater } else { Ordering::Less };

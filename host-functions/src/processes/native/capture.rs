@@ -11,7 +11,9 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use zeroize::Zeroizing;
 
 use super::launch::{ConfinedStatus, LaunchedProcess, to_process_status};
-use super::spec::{HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus, SensitiveBytes};
+use super::spec::{
+    HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus, SensitiveBytes,
+};
 use super::{control_group, tree};
 
 /// Time for a program to end after SIGTERM.
@@ -35,8 +37,11 @@ pub(super) fn watch(
 ) -> Result<ProcessReport, HelperError> {
     let LaunchedProcess { child, handle, stdout, stderr, failures, status, watch } = launched;
     let limit = spec.output_limit as usize;
-    let mut streams =
-        [CapturePipe::new(stdout, limit)?, CapturePipe::new(stderr, limit)?, CapturePipe::new(failures, MAX_FAILURE)?];
+    let mut streams = [
+        CapturePipe::new(stdout, limit)?,
+        CapturePipe::new(stderr, limit)?,
+        CapturePipe::new(failures, MAX_FAILURE)?,
+    ];
     let mut status = status.map(|status| CapturePipe::new(status, MAX_FAILURE)).transpose()?;
     let outcome = until_ended(&mut streams, (child, handle.as_fd()), host, deadline);
     let mut ended = None;
@@ -44,7 +49,9 @@ pub(super) fn watch(
     if outcome == WatchOutcome::Ended {
         let reaped = tree::reap(Some(child));
         ended = reaped.status.and_then(to_process_status);
-        left_processes = reaped.more && spec.leftovers == Leftovers::End && !wait_for_leftovers(&mut streams, deadline);
+        left_processes = reaped.more
+            && spec.leftovers == Leftovers::End
+            && !wait_for_leftovers(&mut streams, deadline);
     }
     if outcome != WatchOutcome::Ended || left_processes {
         if let Some(group) = &spec.control_group {
@@ -58,17 +65,21 @@ pub(super) fn watch(
         return Err(failure);
     }
     let ended = match (outcome, status) {
-        (WatchOutcome::HostGone, _) => return Err(HelperError::other("watching the program", "the host process has exited")),
+        (WatchOutcome::HostGone, _) => {
+            return Err(HelperError::other("watching the program", "the host process has exited"));
+        }
         (WatchOutcome::TimedOut, _) => Some(ConfinedStatus::of(ProcessStatus::TimedOut)),
         (WatchOutcome::Ended, Some(status)) => serde_json::from_slice(&status.captured).ok(),
         (WatchOutcome::Ended, None) => ended.map(ConfinedStatus::of),
     };
-    let missing = || HelperError::other("watching the program", "the program ended without an exit status");
+    let missing =
+        || HelperError::other("watching the program", "the program ended without an exit status");
     let ConfinedStatus { ended, blocked, opened_moved_secret } = ended.ok_or_else(missing)?;
     let cut = stdout.cut || stderr.cut;
     let touched_watched = watch.is_some_and(|watch| watch.has_events());
     // The program chooses the names of sockets, so they are output too.
-    let blocked = if touched_watched || opened_moved_secret == Some(true) { Vec::new() } else { blocked };
+    let blocked =
+        if touched_watched || opened_moved_secret == Some(true) { Vec::new() } else { blocked };
     Ok(ProcessReport {
         ended,
         stdout: stdout.captured,
@@ -98,7 +109,10 @@ fn until_ended(
     let (mut deadline, mut listens) = (deadline, PollFlags::IN);
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
-        let watched = [PollFd::from_borrowed_fd(child.1, PollFlags::IN), PollFd::from_borrowed_fd(host, listens)];
+        let watched = [
+            PollFd::from_borrowed_fd(child.1, PollFlags::IN),
+            PollFd::from_borrowed_fd(host, listens),
+        ];
         let [child_ended, host_spoke] = wait(streams, watched, left);
         if host_spoke {
             if rustix::io::read(host, &mut [0; 1]) != Ok(1) {
@@ -132,7 +146,11 @@ fn wait_for_leftovers(streams: &mut [CapturePipe; 3], deadline: Instant) -> bool
 
 /// Waits for an event and reads available output. Returns true for each descriptor in `watched`
 /// with an event.
-fn wait<const N: usize>(streams: &mut [CapturePipe; 3], watched: [PollFd<'_>; N], limit: Duration) -> [bool; N] {
+fn wait<const N: usize>(
+    streams: &mut [CapturePipe; 3],
+    watched: [PollFd<'_>; N],
+    limit: Duration,
+) -> [bool; N] {
     let mut happened = [false; N];
     let mut ready = [false; 3];
     {
@@ -148,7 +166,8 @@ fn wait<const N: usize>(streams: &mut [CapturePipe; 3], watched: [PollFd<'_>; N]
                 }
                 let mut rest = polled[N..].iter();
                 for (ready, stream) in ready.iter_mut().zip(streams.iter()) {
-                    *ready = stream.end.is_some() && rest.next().is_some_and(|polled| !polled.revents().is_empty());
+                    *ready = stream.end.is_some()
+                        && rest.next().is_some_and(|polled| !polled.revents().is_empty());
                 }
             }
             Err(_) => std::thread::sleep(STEP),

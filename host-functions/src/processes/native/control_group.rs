@@ -72,7 +72,9 @@ impl ControlGroup {
     /// `None` if the node has no cgroups version 2, because the group cannot exist then.
     pub fn named(path: &str) -> Result<Option<Self>, ControlGroupError> {
         let last = path.rsplit('/').next().unwrap_or_default();
-        let usual = path.starts_with('/') && !path.split('/').any(|part| part == "..") && !path.contains('\0');
+        let usual = path.starts_with('/')
+            && !path.split('/').any(|part| part == "..")
+            && !path.contains('\0');
         if !usual || last.strip_prefix(PREFIX).is_none_or(str::is_empty) {
             return Err(ControlGroupError::Name { path: truncate(path, 80) });
         }
@@ -90,10 +92,15 @@ impl ControlGroup {
     }
 
     /// Creates the group if it does not exist.
-    #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs; a control group is a directory")]
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "this is the interface that runs programs; a control group is a directory"
+    )]
     pub fn make(&self) -> Result<(), ControlGroupError> {
         match std::fs::create_dir(self.directory()) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(self.failed("creating", error)),
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+                Err(self.failed("creating", error))
+            }
             _ => Ok(()),
         }
     }
@@ -103,7 +110,10 @@ impl ControlGroup {
     /// # Errors
     /// Fails if the operating system returns an error, or if the processes are still alive after a
     /// few seconds.
-    #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs; a control group is a directory")]
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "this is the interface that runs programs; a control group is a directory"
+    )]
     pub fn end(&self) -> Result<(), ControlGroupError> {
         let until = Instant::now() + REPORT_GRACE;
         loop {
@@ -141,7 +151,10 @@ pub(super) fn kill_all(directory: &Path) {
 }
 
 /// Removes the group of `directory` and all groups below it, which must be empty.
-#[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs; a control group is a directory")]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "this is the interface that runs programs; a control group is a directory"
+)]
 fn remove(directory: &Path) -> io::Result<()> {
     for_each_below(directory, &|below| drop(remove(below)));
     std::fs::remove_dir(directory)
@@ -149,21 +162,30 @@ fn remove(directory: &Path) -> io::Result<()> {
 
 /// Calls `work` for each group directly below that of `directory`. Programs such as container
 /// engines create them.
-#[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs; a control group is a directory")]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "this is the interface that runs programs; a control group is a directory"
+)]
 fn for_each_below(directory: &Path, work: &dyn Fn(&Path)) {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).for_each(|entry| work(&entry.path()));
+    entries
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+        .for_each(|entry| work(&entry.path()));
 }
 
 fn mount() -> Option<PathBuf> {
     let is_version_2 = |path: &&str| {
-        rustix::fs::statfs(*path).is_ok_and(|stat| u64::try_from(stat.f_type).is_ok_and(|kind| kind == 0x6367_7270))
+        rustix::fs::statfs(*path)
+            .is_ok_and(|stat| u64::try_from(stat.f_type).is_ok_and(|kind| kind == 0x6367_7270))
     };
     MOUNTS.into_iter().find(is_version_2).map(PathBuf::from)
 }
 
 /// Returns the version 2 group of this process.
-#[allow(clippy::disallowed_methods, reason = "reads the control group of this process from the kernel")]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "reads the control group of this process from the kernel"
+)]
 fn own_group() -> Option<String> {
     let list = std::fs::read_to_string("/proc/self/cgroup").ok()?;
     list.lines().find_map(|line| line.strip_prefix("0::")).map(str::to_owned)
@@ -175,7 +197,16 @@ mod tests {
 
     #[test]
     fn named_rejects_foreign_paths() {
-        for bad in ["", "/", "runtime-a", "/runtime-", "/a/../runtime-b", "/system.slice", "/runtime-a/x", "/a\0/runtime-b"] {
+        for bad in [
+            "",
+            "/",
+            "runtime-a",
+            "/runtime-",
+            "/a/../runtime-b",
+            "/system.slice",
+            "/runtime-a/x",
+            "/a\0/runtime-b",
+        ] {
             assert!(ControlGroup::named(bad).is_err(), "{bad:?}");
         }
         assert!(ControlGroup::named("/user.slice/runtime-0a").is_ok());
@@ -184,8 +215,8 @@ mod tests {
     #[test]
     fn end_kills_processes_in_group() {
         let name = format!("test-{}", std::process::id());
-        let group =
-            ControlGroup::below_current(&name).expect("this test needs control groups of version 2, and the rights of root");
+        let group = ControlGroup::below_current(&name)
+            .expect("this test needs control groups of version 2, and the rights of root");
         group.make().unwrap();
         group.make().unwrap();
         let below = group.directory().join("container/init");

@@ -13,7 +13,9 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
-use rustix::process::{DumpableBehavior, getpid, set_child_subreaper, set_dumpable_behavior, setsid};
+use rustix::process::{
+    DumpableBehavior, getpid, set_child_subreaper, set_dumpable_behavior, setsid,
+};
 
 use super::spec::{HelperError, ProcessReport, ProcessSpec, write_report};
 use super::{capture, launch};
@@ -67,7 +69,8 @@ fn run(spec: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, Helper
     keep_files().map_err(|error| HelperError::other("closing inherited files", error))?;
     // This only fails if the process already leads a group, which keeps it just as separate.
     let _ = setsid();
-    set_child_subreaper(Some(getpid())).map_err(|errno| HelperError::other("becoming the subreaper of the program", errno))?;
+    set_child_subreaper(Some(getpid()))
+        .map_err(|errno| HelperError::other("becoming the subreaper of the program", errno))?;
     let launched = launch::launch(spec)?;
     // A core dump of this process could contain secrets. The program has its own setting.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);

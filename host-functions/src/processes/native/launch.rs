@@ -12,10 +12,14 @@ use rustix::event::{PollFd, PollFlags};
 use rustix::fs::{MemfdFlags, Mode, memfd_create};
 use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, pipe_with};
-use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, pidfd_open, set_parent_process_death_signal};
+use rustix::process::{
+    Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, pidfd_open, set_parent_process_death_signal,
+};
 use serde::{Deserialize, Serialize};
 
-use super::spec::{HelperError, ProcessCredentials, ProcessIsolation, ProcessSpec, ProcessStatus, starting};
+use super::spec::{
+    HelperError, ProcessCredentials, ProcessIsolation, ProcessSpec, ProcessStatus, starting,
+};
 use super::view::PrivateCopy;
 use super::{confine, own_root};
 
@@ -47,13 +51,22 @@ struct ChildPipes {
 }
 
 pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError> {
-    let pipe = || pipe_with(PipeFlags::CLOEXEC).map_err(|errno| HelperError::other("creating a pipe", errno));
+    let pipe = || {
+        pipe_with(PipeFlags::CLOEXEC).map_err(|errno| HelperError::other("creating a pipe", errno))
+    };
     let (stdout, stdout_end) = pipe()?;
     let (stderr, stderr_end) = pipe()?;
     let (failures, failures_end) = pipe()?;
     let (status, status_end) = pipe()?;
-    let stdin = input(&spec.stdin).map_err(|error| HelperError::other("storing the program's input", error))?;
-    let ends = ChildPipes { stdin, stdout: stdout_end, stderr: stderr_end, failures: failures_end, status: status_end };
+    let stdin = input(&spec.stdin)
+        .map_err(|error| HelperError::other("storing the program's input", error))?;
+    let ends = ChildPipes {
+        stdin,
+        stdout: stdout_end,
+        stderr: stderr_end,
+        failures: failures_end,
+        status: status_end,
+    };
     let confined = match &spec.isolation {
         ProcessIsolation::Confined(view) => Some((view, confine::UserNamespace::make())),
         ProcessIsolation::Free | ProcessIsolation::NoNewRights => None,
@@ -62,9 +75,9 @@ pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError>
     let watch = is_watching.then(confine::FileWatch::new).transpose()?;
     let has_namespace = match (&confined, &spec.root) {
         (None, None) => false,
-        (Some(_), _) => {
-            separate_processes().map(|()| true).map_err(|errno| HelperError::confine("creating a process namespace", errno))?
-        }
+        (Some(_), _) => separate_processes()
+            .map(|()| true)
+            .map_err(|errno| HelperError::confine("creating a process namespace", errno))?,
         // See `own_root::enter` for containers that forbid namespaces.
         (None, Some(_)) => separate_processes().is_ok(),
     };
@@ -73,8 +86,17 @@ pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError>
         None if has_namespace => first_in_root(spec, ends),
         None => program(spec, ends, StartLocation::Here),
     })?;
-    let handle = pidfd_open(child, PidfdFlags::empty()).map_err(|errno| HelperError::other("watching the program", errno))?;
-    Ok(LaunchedProcess { child, handle, stdout, stderr, failures, status: has_namespace.then_some(status), watch })
+    let handle = pidfd_open(child, PidfdFlags::empty())
+        .map_err(|errno| HelperError::other("watching the program", errno))?;
+    Ok(LaunchedProcess {
+        child,
+        handle,
+        stdout,
+        stderr,
+        failures,
+        status: has_namespace.then_some(status),
+        watch,
+    })
 }
 
 /// Gives the next children of this process their own process namespace.
@@ -86,8 +108,12 @@ fn separate_processes() -> nix::Result<()> {
 #[allow(unsafe_code, reason = "fork: this process has one thread, so its child may do anything")]
 fn in_child(child: impl FnOnce()) -> Result<Pid, HelperError> {
     // SAFETY: the helper never starts a thread.
-    match unsafe { nix::unistd::fork() }.map_err(|errno| HelperError::other("creating a process", errno))? {
-        ForkResult::Parent { child } => Ok(Pid::from_raw(child.as_raw()).expect("a child has an id")),
+    match unsafe { nix::unistd::fork() }
+        .map_err(|errno| HelperError::other("creating a process", errno))?
+    {
+        ForkResult::Parent { child } => {
+            Ok(Pid::from_raw(child.as_raw()).expect("a child has an id"))
+        }
         ForkResult::Child => {
             child();
             // SAFETY: the call only ends the process. It skips the exit handlers, which belong to
@@ -168,17 +194,32 @@ fn first_of_namespace(
         Ok(prepared) => prepared,
         Err(failure) => return report_failure(ends.failures, &failure),
     };
-    let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else { return };
-    let (confinement, processes) = (Confinement { view, enclosure, users, offer }, confine::ProcessListWatch::new());
+    let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else {
+        return;
+    };
+    let (confinement, processes) =
+        (Confinement { view, enclosure, users, offer }, confine::ProcessListWatch::new());
     match in_child(|| program(spec, ends, StartLocation::Copy(confinement))) {
         Ok(child) => {
             drop(failures);
             let blocked = listener.answer(child, enclosure.open_sockets(view));
             await_program(child, status, |ended| {
-                let listed =
-                    processes.as_ref().filter(|watch| watch.was_listed()).map(|_| confine::ProcessListWatch::PATH.to_owned());
-                let blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().chain(listed).collect();
-                ConfinedStatus { ended, blocked, opened_moved_secret: opens.as_ref().and_then(confine::OpenWatch::finish) }
+                let listed = processes
+                    .as_ref()
+                    .filter(|watch| watch.was_listed())
+                    .map(|_| confine::ProcessListWatch::PATH.to_owned());
+                let blocked = blocked
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .iter()
+                    .cloned()
+                    .chain(listed)
+                    .collect();
+                ConfinedStatus {
+                    ended,
+                    blocked,
+                    opened_moved_secret: opens.as_ref().and_then(confine::OpenWatch::finish),
+                }
             });
         }
         Err(failure) => report_failure(failures, &failure),
@@ -187,11 +228,15 @@ fn first_of_namespace(
 
 /// Runs as the first process of a program that may change its own root, but nothing outside of it.
 fn first_in_root(spec: &ProcessSpec, ends: ChildPipes) {
-    let prepared = follow_parent(ends.failures.as_fd()).and_then(|()| join_group(spec)).and_then(|()| enter_root(spec));
+    let prepared = follow_parent(ends.failures.as_fd())
+        .and_then(|()| join_group(spec))
+        .and_then(|()| enter_root(spec));
     if let Err(failure) = prepared {
         return report_failure(ends.failures, &failure);
     }
-    let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else { return };
+    let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else {
+        return;
+    };
     match in_child(|| program(spec, ends, StartLocation::Root)) {
         Ok(child) => {
             drop(failures);
@@ -203,11 +248,17 @@ fn first_in_root(spec: &ProcessSpec, ends: ChildPipes) {
 
 fn enter_root(spec: &ProcessSpec) -> Result<(), HelperError> {
     let Some(root) = &spec.root else { return Ok(()) };
-    let entered = rustix::process::chdir(root).and_then(|()| own_root::enter()).and_then(|()| own_root::limit_rights());
+    let entered = rustix::process::chdir(root)
+        .and_then(|()| own_root::enter())
+        .and_then(|()| own_root::limit_rights());
     entered.map_err(|errno| HelperError::other("changing to the root of the node", errno))
 }
 
-fn await_program(program: Pid, status: OwnedFd, describe: impl Fn(ProcessStatus) -> ConfinedStatus) {
+fn await_program(
+    program: Pid,
+    status: OwnedFd,
+    describe: impl Fn(ProcessStatus) -> ConfinedStatus,
+) {
     loop {
         match rustix::process::wait(WaitOptions::empty()) {
             Ok(Some((pid, ended))) if pid == program => {
@@ -225,8 +276,14 @@ fn await_program(program: Pid, status: OwnedFd, describe: impl Fn(ProcessStatus)
 
 /// Converts the status of a child. Returns `None` if the child has only stopped.
 pub(super) fn to_process_status(status: WaitStatus) -> Option<ProcessStatus> {
-    let code = status.exit_status().and_then(|code| u8::try_from(code).ok()).map(ProcessStatus::Exited);
-    code.or_else(|| status.terminating_signal().and_then(|signal| u32::try_from(signal).ok()).map(ProcessStatus::Killed))
+    let code =
+        status.exit_status().and_then(|code| u8::try_from(code).ok()).map(ProcessStatus::Exited);
+    code.or_else(|| {
+        status
+            .terminating_signal()
+            .and_then(|signal| u32::try_from(signal).ok())
+            .map(ProcessStatus::Killed)
+    })
 }
 
 fn report_failure(to: OwnedFd, failure: &HelperError) {
@@ -242,15 +299,23 @@ fn follow_parent(failures: BorrowedFd<'_>) -> Result<(), HelperError> {
         .map_err(|errno| HelperError::other("linking the program to its helper", errno))?;
     // The parent may have ended just before. Then the other end of the pipe is closed.
     let mut poll = [PollFd::from_borrowed_fd(failures, PollFlags::OUT)];
-    let _ = rustix::event::poll(&mut poll, Some(&rustix::event::Timespec { tv_sec: 0, tv_nsec: 0 }));
+    let _ =
+        rustix::event::poll(&mut poll, Some(&rustix::event::Timespec { tv_sec: 0, tv_nsec: 0 }));
     if poll[0].revents().contains(PollFlags::ERR) {
-        return Err(HelperError::other("linking the program to its helper", "the helper has exited"));
+        return Err(HelperError::other(
+            "linking the program to its helper",
+            "the helper has exited",
+        ));
     }
     Ok(())
 }
 
 #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
-fn start(spec: &ProcessSpec, ends: ChildPipes, location: StartLocation<'_>) -> Result<std::convert::Infallible, HelperError> {
+fn start(
+    spec: &ProcessSpec,
+    ends: ChildPipes,
+    location: StartLocation<'_>,
+) -> Result<std::convert::Infallible, HelperError> {
     let failed = |doing: &str, errno: Errno| HelperError::start(doing, errno);
     // In its own session, the program has no terminal, and its signals to a group reach nobody
     // else.
@@ -270,15 +335,18 @@ fn start(spec: &ProcessSpec, ends: ChildPipes, location: StartLocation<'_>) -> R
     become_user(spec.identity.as_ref())?;
     follow_parent(ends.failures.as_fd())?;
     // The private socket of systemd does not work from another process namespace.
-    let use_bus = matches!(location, StartLocation::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
+    let use_bus =
+        matches!(location, StartLocation::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
     if let StartLocation::Copy(Confinement { view, enclosure, users, offer }) = location {
         confine::restrict(view, enclosure, users.as_ref(), offer)?;
     } else if spec.isolation == ProcessIsolation::NoNewRights {
-        rustix::thread::set_no_new_privs(true).map_err(|errno| failed("setting `no_new_privs`", errno))?;
+        rustix::thread::set_no_new_privs(true)
+            .map_err(|errno| failed("setting `no_new_privs`", errno))?;
     }
     rustix::process::umask(Mode::from_raw_mode(spec.umask));
-    rustix::process::chdir(spec.directory.as_str())
-        .map_err(|errno| HelperError::start(format!("entering the directory `{}`", spec.directory), errno))?;
+    rustix::process::chdir(spec.directory.as_str()).map_err(|errno| {
+        HelperError::start(format!("entering the directory `{}`", spec.directory), errno)
+    })?;
     let mut command = Command::new(&spec.program);
     command.env_clear().envs(use_bus).stdin(ends.stdin).stdout(ends.stdout).stderr(ends.stderr);
     command.args(spec.arguments.iter().map(|argument| os(argument)));
@@ -293,7 +361,8 @@ fn os(bytes: &[u8]) -> &std::ffi::OsStr {
 #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
 fn join_group(spec: &ProcessSpec) -> Result<(), HelperError> {
     let Some(group) = &spec.control_group else { return Ok(()) };
-    std::fs::write(group.join("cgroup.procs"), "0").map_err(|error| HelperError::other("entering the control group", error))
+    std::fs::write(group.join("cgroup.procs"), "0")
+        .map_err(|error| HelperError::other("entering the control group", error))
 }
 
 /// Switches to the user and groups of the program. The program cannot undo this.

@@ -24,5 +24,7 @@ pub use control_group::{ControlGroup, ControlGroupError};
 pub use helper::{HELPER_ARGUMENT, helper};
 pub use runner::{RunError, Runner};
 pub(crate) use spec::starting;
-pub use spec::{Leftovers, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus};
+pub use spec::{
+    Leftovers, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus,
+};
 pub use view::{Network, PlannedContent, PlannedKind, PlannedObject, PrivateCopy};

@@ -5,8 +5,8 @@
 use rustix::fs::CWD;
 use rustix::io::Errno;
 use rustix::mount::{
-    MountFlags, MountPropagationFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags, mount, mount_change, move_mount, open_tree,
-    unmount,
+    MountFlags, MountPropagationFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags, mount,
+    mount_change, move_mount, open_tree, unmount,
 };
 use rustix::process::{chdir, chroot, fchdir, pivot_root};
 use rustix::thread::{CapabilitySet, remove_capability_from_bounding_set};
@@ -27,8 +27,8 @@ const WITHIN_ROOT: CapabilitySet = CapabilitySet::AUDIT_WRITE
     .union(CapabilitySet::SYS_CHROOT);
 
 /// Makes the working directory the root of this process, in a mount namespace that contains nothing
-/// else. In a container that forbids namespaces or mounts, only changes the root: the container is the
-/// wall.
+/// else. In a container that forbids namespaces or mounts, only changes the root: the container is
+/// the wall.
 pub(crate) fn enter() -> Result<(), Errno> {
     match enter_namespace() {
         Err(Errno::PERM | Errno::ACCESS | Errno::INVAL) => chroot(c".")?,
@@ -38,9 +38,12 @@ pub(crate) fn enter() -> Result<(), Errno> {
 }
 
 fn enter_namespace() -> Result<(), Errno> {
-    nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS).map_err(|errno| Errno::from_raw_os_error(errno as i32))?;
+    nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS)
+        .map_err(|errno| Errno::from_raw_os_error(errno as i32))?;
     mount_change(c"/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
-    let flags = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC | OpenTreeFlags::AT_RECURSIVE;
+    let flags = OpenTreeFlags::OPEN_TREE_CLONE
+        | OpenTreeFlags::OPEN_TREE_CLOEXEC
+        | OpenTreeFlags::AT_RECURSIVE;
     let tree = open_tree(CWD, c".", flags)?;
     move_mount(&tree, c"", CWD, c".", MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
     fchdir(&tree)?;

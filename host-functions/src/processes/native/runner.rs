@@ -86,21 +86,30 @@ impl Runner {
     /// the spec allows to stay.
     #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
     pub fn run(&self, spec: &ProcessSpec) -> Result<ProcessReport, RunError> {
-        let failed = |doing: &str, error: io::Error| RunError::Helper { doing: doing.into(), why: error.to_string() };
+        let failed = |doing: &str, error: io::Error| RunError::Helper {
+            doing: doing.into(),
+            why: error.to_string(),
+        };
         let mut command = Command::new(&self.helper);
         command.arg(HELPER_ARGUMENT).env_clear().current_dir("/");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let child = command.spawn().map_err(|error| failed("starting the helper process", error))?;
+        let child =
+            command.spawn().map_err(|error| failed("starting the helper process", error))?;
         let mut helper = OwnedChild(child);
         // This pipe stays open until the report has arrived. The helper would take its end as the
         // end of the host.
         let mut spec_pipe = helper.0.stdin.take().expect("stdin is a pipe");
-        spec.write(&mut spec_pipe).map_err(|error| failed("sending the order to the helper process", error))?;
-        let running =
-            self.interrupt.add(helper.0.id(), spec_pipe.as_fd()).map_err(|error| failed("starting the program", error))?;
+        spec.write(&mut spec_pipe)
+            .map_err(|error| failed("sending the order to the helper process", error))?;
+        let running = self
+            .interrupt
+            .add(helper.0.id(), spec_pipe.as_fd())
+            .map_err(|error| failed("starting the program", error))?;
         let reports = helper.0.stdout.take().expect("stdout is a pipe");
-        let mut reports = TimedOutput { from: reports, until: Instant::now() + spec.timeout + REPORT_GRACE };
-        let report = read_report(&mut reports).map_err(|error| failed("waiting for the report of the helper process", error))?;
+        let mut reports =
+            TimedOutput { from: reports, until: Instant::now() + spec.timeout + REPORT_GRACE };
+        let report = read_report(&mut reports)
+            .map_err(|error| failed("waiting for the report of the helper process", error))?;
         drop(running);
         helper.0.wait().map_err(|error| failed("waiting for the helper process to exit", error))?;
         drop(spec_pipe);
@@ -111,7 +120,9 @@ impl Runner {
 impl From<HelperError> for RunError {
     fn from(failure: HelperError) -> Self {
         match failure {
-            HelperError::Start { doing, errno } => RunError::Start { doing, source: io::Error::from_raw_os_error(errno) },
+            HelperError::Start { doing, errno } => {
+                RunError::Start { doing, source: io::Error::from_raw_os_error(errno) }
+            }
             HelperError::Confine { doing, why } => RunError::Confine { doing, why },
             HelperError::Living { processes } => RunError::Living { processes },
             HelperError::Other { doing, why } => RunError::Helper { doing, why },

@@ -108,8 +108,9 @@ pub struct ProcessReport {
     pub blocked: Vec<String>,
     /// True if a confined program may have read a file of [`PrivateCopy::watched`].
     pub touched_watched: bool,
-    /// True if a confined program has opened a secret that is not in [`PrivateCopy::known_secret_files`]. `None` if the kernel
-    /// does not say, as in a container with its own users.
+    /// True if a confined program has opened a secret that is not in
+    /// [`PrivateCopy::known_secret_files`]. `None` if the kernel does not say, as in a container
+    /// with its own users.
     pub opened_moved_secret: Option<bool>,
 }
 
@@ -190,7 +191,11 @@ impl ProcessSpec {
         let head = SpecHead {
             program: self.program.clone(),
             arguments: self.arguments.iter().map(|argument| argument.len()).collect(),
-            environment: self.environment.iter().map(|(name, value)| (name.clone(), value.len())).collect(),
+            environment: self
+                .environment
+                .iter()
+                .map(|(name, value)| (name.clone(), value.len()))
+                .collect(),
             directory: self.directory.clone(),
             root: self.root.clone(),
             identity: self.identity.clone(),
@@ -213,8 +218,13 @@ impl ProcessSpec {
     pub(super) fn read(from: &mut impl Read) -> io::Result<Self> {
         let head: SpecHead = read_head(from)?;
         let mut left = MAX_PART;
-        let arguments = head.arguments.iter().map(|length| read_bytes(from, *length, &mut left)).collect::<io::Result<_>>()?;
-        let pair = |(name, length): (String, usize)| Ok((name, read_bytes(from, length, &mut left)?));
+        let arguments = head
+            .arguments
+            .iter()
+            .map(|length| read_bytes(from, *length, &mut left))
+            .collect::<io::Result<_>>()?;
+        let pair =
+            |(name, length): (String, usize)| Ok((name, read_bytes(from, length, &mut left)?));
         let environment = head.environment.into_iter().map(pair).collect::<io::Result<_>>()?;
         let stdin = read_bytes(from, head.stdin, &mut left)?;
         let mut isolation = head.manner;
@@ -241,7 +251,10 @@ impl ProcessSpec {
 }
 
 /// Writes the report of the helper.
-pub(super) fn write_report(to: &mut impl Write, report: &Result<ProcessReport, HelperError>) -> io::Result<()> {
+pub(super) fn write_report(
+    to: &mut impl Write,
+    report: &Result<ProcessReport, HelperError>,
+) -> io::Result<()> {
     let head = report.as_ref().map(|report| ReportHead {
         ended: report.ended,
         stdout: report.stdout.len(),
@@ -270,8 +283,25 @@ pub(super) fn read_report(from: &mut impl Read) -> io::Result<Result<ProcessRepo
     let mut left = MAX_PART;
     let stdout = read_bytes(from, head.stdout, &mut left)?;
     let stderr = read_bytes(from, head.stderr, &mut left)?;
-    let ReportHead { ended, cut, left_processes, blocked, touched_watched, opened_moved_secret, .. } = head;
-    Ok(Ok(ProcessReport { ended, stdout, stderr, cut, left_processes, blocked, touched_watched, opened_moved_secret }))
+    let ReportHead {
+        ended,
+        cut,
+        left_processes,
+        blocked,
+        touched_watched,
+        opened_moved_secret,
+        ..
+    } = head;
+    Ok(Ok(ProcessReport {
+        ended,
+        stdout,
+        stderr,
+        cut,
+        left_processes,
+        blocked,
+        touched_watched,
+        opened_moved_secret,
+    }))
 }
 
 fn write_head(to: &mut impl Write, head: &impl Serialize) -> io::Result<()> {
@@ -290,7 +320,9 @@ fn read_head<T: for<'a> Deserialize<'a>>(from: &mut impl Read) -> io::Result<T> 
 
 /// Reads `length` bytes, and subtracts them from the number of bytes `left` to read.
 fn read_bytes(from: &mut impl Read, length: usize, left: &mut u64) -> io::Result<SensitiveBytes> {
-    *left = left.checked_sub(length as u64).ok_or_else(|| io::Error::other("a part exceeds the size limit"))?;
+    *left = left
+        .checked_sub(length as u64)
+        .ok_or_else(|| io::Error::other("a part exceeds the size limit"))?;
     let mut bytes = Zeroizing::new(vec![0; length]);
     from.read_exact(&mut bytes)?;
     Ok(bytes)
@@ -304,8 +336,15 @@ mod tests {
     use crate::processes::native::{PlannedContent, PlannedKind, PlannedObject};
 
     fn planned(path: &str, content: &str) -> PlannedObject {
-        let content = PlannedContent { bytes: Arc::new(Zeroizing::new(content.into())), is_secret: true };
-        PlannedObject { path: path.into(), kind: PlannedKind::File(Some(content)), owner: None, group: None, mode: None }
+        let content =
+            PlannedContent { bytes: Arc::new(Zeroizing::new(content.into())), is_secret: true };
+        PlannedObject {
+            path: path.into(),
+            kind: PlannedKind::File(Some(content)),
+            owner: None,
+            group: None,
+            mode: None,
+        }
     }
 
     fn spec() -> ProcessSpec {
@@ -336,7 +375,10 @@ mod tests {
         let read = ProcessSpec::read(&mut bytes.as_slice()).unwrap();
         assert_eq!(read.isolation, spec().isolation);
         assert_eq!((read.arguments, read.environment), (spec().arguments, spec().environment));
-        assert_eq!((read.stdin.as_slice(), read.identity, read.timeout), (&b"in"[..], spec().identity, spec().timeout));
+        assert_eq!(
+            (read.stdin.as_slice(), read.identity, read.timeout),
+            (&b"in"[..], spec().identity, spec().timeout)
+        );
         bytes.pop();
         assert!(ProcessSpec::read(&mut bytes.as_slice()).is_err(), "one byte is missing");
     }
@@ -345,7 +387,10 @@ mod tests {
     fn too_long_part_is_rejected() {
         let mut bytes = u64::MAX.to_le_bytes().to_vec();
         bytes.extend([0; 16]);
-        assert_eq!(ProcessSpec::read(&mut bytes.as_slice()).err().unwrap().to_string(), "a part exceeds the size limit");
+        assert_eq!(
+            ProcessSpec::read(&mut bytes.as_slice()).err().unwrap().to_string(),
+            "a part exceeds the size limit"
+        );
     }
 
     #[test]

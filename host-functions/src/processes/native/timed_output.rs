@@ -19,7 +19,10 @@ pub(super) struct TimedOutput {
 impl Read for TimedOutput {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let left = self.until.saturating_duration_since(Instant::now());
-        let limit = Timespec { tv_sec: i64::try_from(left.as_secs()).unwrap_or(i64::MAX), tv_nsec: left.subsec_nanos().into() };
+        let limit = Timespec {
+            tv_sec: i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
+            tv_nsec: left.subsec_nanos().into(),
+        };
         let mut polled = [PollFd::from_borrowed_fd(self.from.as_fd(), PollFlags::IN)];
         match poll(&mut polled, Some(&limit)) {
             Ok(0) => Err(io::ErrorKind::TimedOut.into()),

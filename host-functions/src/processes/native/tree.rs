@@ -68,7 +68,8 @@ pub(super) fn end() -> Result<(), usize> {
 fn stop() {
     let mut stopped = BTreeSet::new();
     for _ in 0..MAX_ROUNDS {
-        let new: Vec<Pid> = descendants().into_iter().filter(|pid| stopped.insert(pid.as_raw_nonzero())).collect();
+        let new: Vec<Pid> =
+            descendants().into_iter().filter(|pid| stopped.insert(pid.as_raw_nonzero())).collect();
         if new.is_empty() {
             return;
         }
@@ -97,7 +98,8 @@ fn descendants() -> Vec<Pid> {
 #[allow(clippy::disallowed_methods, reason = "the kernel's own list of processes")]
 fn processes() -> Vec<(i32, i32)> {
     let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
-    let names = entries.filter_map(Result::ok).filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let names =
+        entries.filter_map(Result::ok).filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     names
         .filter_map(|pid: i32| {
             let stat = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
@@ -117,7 +119,8 @@ fn has_threads(pid: i32) -> bool {
 /// they are read after the last `)`.
 fn parse_stat(stat: &[u8]) -> Option<(u8, i32)> {
     let end = stat.iter().rposition(|byte| *byte == b')')?;
-    let mut fields = stat.get(end + 1..)?.split(|byte| *byte == b' ').filter(|field| !field.is_empty());
+    let mut fields =
+        stat.get(end + 1..)?.split(|byte| *byte == b' ').filter(|field| !field.is_empty());
     let state = *fields.next()?.first()?;
     let parent = std::str::from_utf8(fields.next()?).ok()?.parse().ok()?;
     Some((state, parent))

@@ -21,7 +21,8 @@ pub struct PrivateCopy {
     pub hidden: Vec<PathBuf>,
     /// Files of the copy for which the report says if the program has touched one.
     pub watched: Vec<PathBuf>,
-    /// Files that are known to hold a secret. If given, the report says if the program has opened a secret elsewhere.
+    /// Files that are known to hold a secret. If given, the report says if the program has opened a
+    /// secret elsewhere.
     pub known_secret_files: Option<Vec<PathBuf>>,
 }
 

@@ -32,8 +32,14 @@ fn main() -> ExitCode {
 fn host(timeout: &str, program: &str, arguments: &[&str]) {
     let spec = ProcessSpec {
         program: program.to_owned(),
-        arguments: arguments.iter().map(|argument| Zeroizing::new(argument.as_bytes().to_vec())).collect(),
-        environment: vec![("PATH".to_owned(), Zeroizing::new(b"/usr/sbin:/usr/bin:/sbin:/bin".to_vec()))],
+        arguments: arguments
+            .iter()
+            .map(|argument| Zeroizing::new(argument.as_bytes().to_vec()))
+            .collect(),
+        environment: vec![(
+            "PATH".to_owned(),
+            Zeroizing::new(b"/usr/sbin:/usr/bin:/sbin:/bin".to_vec()),
+        )],
         directory: "/".to_owned(),
         root: None,
         identity: None,

@@ -12,11 +12,17 @@ impl NativeManager for FullManager {
     const SUMMARY: &'static str = "Packages by whatever is there.";
     const MANAGER: Manager = Manager::Apt;
     const SYSTEMS: &'static [&'static str] = &["one", "other"];
-    const ARCHITECTURES: &'static [(&'static str, &'static str)] = &[("x86_64", "amd64"), ("noarch", "all")];
-    const OFFERS: OfferedOptions = OfferedOptions { recommends: true, start_services: false, files: Some(".deb") };
+    const ARCHITECTURES: &'static [(&'static str, &'static str)] =
+        &[("x86_64", "amd64"), ("noarch", "all")];
+    const OFFERS: OfferedOptions =
+        OfferedOptions { recommends: true, start_services: false, files: Some(".deb") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
-        if desired.name == "refused" { Err(Diagnostic::at("name", "it is refused")) } else { Ok(()) }
+        if desired.name == "refused" {
+            Err(Diagnostic::at("name", "it is refused"))
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -34,9 +40,15 @@ fn validated(options: &Options, desired: &Desired) -> bool {
 fn options_are_optional() {
     let compiled = FullProvider::compile(&Declaration::new().parameters()).unwrap();
     assert!(compiled.assets.is_empty());
-    assert_eq!(compiled.desired, Options { index_max_age: None, recommends: None, start_services: None, source: None });
+    assert_eq!(
+        compiled.desired,
+        Options { index_max_age: None, recommends: None, start_services: None, source: None }
+    );
     assert!(validated(&compiled.desired, &desired("demo")));
-    assert!(!validated(&compiled.desired, &desired("refused")), "what the manager cannot do is refused before anything is done");
+    assert!(
+        !validated(&compiled.desired, &desired("refused")),
+        "what the manager cannot do is refused before anything is done"
+    );
     assert!(
         FullProvider::validate(&compiled.desired, &Footprint::empty(), None).is_ok(),
         "the desired state may wait for the node"
@@ -45,7 +57,9 @@ fn options_are_optional() {
 
 #[test]
 fn index_max_age_has_minimum() {
-    let compile = |age: u64| FullProvider::compile(&Declaration::new().set("index_max_age", age).parameters());
+    let compile = |age: u64| {
+        FullProvider::compile(&Declaration::new().set("index_max_age", age).parameters())
+    };
     assert_eq!(compile(60).unwrap().desired.index_max_age, Some(60));
     assert!(compile(59).is_err());
     let forged = Options { index_max_age: Some(1), ..compile(60).unwrap().desired };
@@ -58,7 +72,9 @@ fn package_file_has_its_checksum() {
     let digest = format!("sha256:{}", "ab".repeat(32));
     let address = || Declaration::new().set("source", "https://example.com/demo");
     assert!(compile(Declaration::new().set("checksum", digest.clone())).is_err(), "of nothing");
-    assert!(compile(Declaration::new().set("source", "demo.deb")).unwrap().assets[0].checksum.is_none());
+    assert!(
+        compile(Declaration::new().set("source", "demo.deb")).unwrap().assets[0].checksum.is_none()
+    );
     let mut compiled = compile(address().set("checksum", digest.clone())).unwrap();
     assert_eq!(compiled.assets[0].checksum.as_ref(), Some(&digest));
     let slot = compiled.assets[0].slot.clone();
@@ -79,11 +95,18 @@ fn architecture_names_are_translated() {
 
 #[test]
 fn options_reach_package_manager() {
-    let options = FullProvider::compile(&Declaration::new().set("index_max_age", 90).set("recommends", false).parameters())
-        .unwrap()
-        .desired;
-    let PackageOperations { manager, index_max_age, recommends, source, .. } = FullProvider::operations(&options);
-    assert_eq!((manager, index_max_age, recommends, source), (Manager::Apt, Some(90), Some(false), None));
-    let systems: Vec<String> = FullProvider::systems().into_iter().map(|system| system.id).collect();
+    let options = FullProvider::compile(
+        &Declaration::new().set("index_max_age", 90).set("recommends", false).parameters(),
+    )
+    .unwrap()
+    .desired;
+    let PackageOperations { manager, index_max_age, recommends, source, .. } =
+        FullProvider::operations(&options);
+    assert_eq!(
+        (manager, index_max_age, recommends, source),
+        (Manager::Apt, Some(90), Some(false), None)
+    );
+    let systems: Vec<String> =
+        FullProvider::systems().into_iter().map(|system| system.id).collect();
     assert_eq!(systems, ["one", "other"]);
 }

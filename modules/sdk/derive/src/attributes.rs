@@ -74,9 +74,15 @@ fn fields(input: &DeriveInput) -> syn::Result<Vec<AttributeField<'_>>> {
         return Err(syn::Error::new_spanned(&input.ident, message));
     };
     if !input.generics.params.is_empty() {
-        return Err(syn::Error::new_spanned(&input.generics, "a struct of attributes cannot have generic parameters"));
+        return Err(syn::Error::new_spanned(
+            &input.generics,
+            "a struct of attributes cannot have generic parameters",
+        ));
     }
-    let fields = named.named.iter().filter_map(|field| field.ident.as_ref().map(|ident| AttributeField::parse(field, ident)));
+    let fields = named
+        .named
+        .iter()
+        .filter_map(|field| field.ident.as_ref().map(|ident| AttributeField::parse(field, ident)));
     collect(fields)
 }
 
@@ -101,12 +107,16 @@ fn check(fields: &[AttributeField<'_>]) -> syn::Result<()> {
         let aliases = field.options.aliases.iter().map(syn::LitStr::value);
         for name in aliases.chain([field.name.clone()]) {
             if !names.insert(name.clone()) {
-                let message = format!("duplicate name `{name}`: attributes, their aliases and blocks share one namespace");
+                let message = format!(
+                    "duplicate name `{name}`: attributes, their aliases and blocks share one namespace"
+                );
                 return Err(syn::Error::new_spanned(field.ident, message));
             }
         }
         if let Some(of) = &field.options.checksum_of
-            && !fields.iter().any(|other| other.name == of.value() && other.options.source.is_some())
+            && !fields
+                .iter()
+                .any(|other| other.name == of.value() && other.options.source.is_some())
         {
             let message = format!(
                 "`{}` is the checksum of `{}`, which is not a source: add `#[attribute(source)]` to that field",
@@ -131,7 +141,8 @@ fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
             } else {
                 quote!(::runtime_sdk::Attribute::new(#name, <#ty as ::runtime_sdk::AttributeType>::attribute_type()))
             };
-            let nullable = options.nullable.is_none_or(|(_, nullable)| nullable).then(|| quote!(.nullable()));
+            let nullable =
+                options.nullable.is_none_or(|(_, nullable)| nullable).then(|| quote!(.nullable()));
             match taken {
                 Optionality::Required => quote!(#start.required()),
                 Optionality::Optional => quote!(#start #nullable),
@@ -146,7 +157,9 @@ fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
     let source = options.source.map(|_| quote!(.source()));
     let destructive = options.destructive.map(|_| quote!(.destructive()));
     let checksum_of = options.checksum_of.as_ref().map(|of| quote!(.checksum_of(#of)));
-    Some(quote!(#start #(#aliases)* #sensitive #identity #exported #source #destructive #checksum_of .doc(#doc)))
+    Some(
+        quote!(#start #(#aliases)* #sensitive #identity #exported #source #destructive #checksum_of .doc(#doc)),
+    )
 }
 
 /// Returns the descriptor of a block, or `None` for an attribute.
@@ -158,7 +171,8 @@ fn block(field: &AttributeField<'_>) -> Option<TokenStream> {
         BlockShape::Repeated => quote!(repeated),
         BlockShape::Labelled => quote!(labelled),
     };
-    let required = (*shape == BlockShape::Required || field.options.required.is_some()).then(|| quote!(.required()));
+    let required = (*shape == BlockShape::Required || field.options.required.is_some())
+        .then(|| quote!(.required()));
     Some(quote! {
         ::runtime_sdk::Block::#constructor(#name)
             #required
@@ -184,8 +198,12 @@ fn reader(field: &AttributeField<'_>, visibility: &syn::Visibility) -> TokenStre
     let child = quote!(::runtime_sdk::Child<'parameters>);
     let ty = ty.to_token_stream();
     let (result, body) = match &field.kind {
-        FieldKind::Attribute(_, Optionality::Required) => (ty, quote!(::runtime_sdk::attributes::required(parameters, #name))),
-        FieldKind::Attribute(_, Optionality::Optional) => (ty, quote!(::runtime_sdk::attributes::optional(parameters, #name))),
+        FieldKind::Attribute(_, Optionality::Required) => {
+            (ty, quote!(::runtime_sdk::attributes::required(parameters, #name)))
+        }
+        FieldKind::Attribute(_, Optionality::Optional) => {
+            (ty, quote!(::runtime_sdk::attributes::optional(parameters, #name)))
+        }
         FieldKind::Attribute(_, Optionality::OrDefault(value)) => {
             (ty, quote!(::runtime_sdk::attributes::or_default(parameters, #name, || #value)))
         }
@@ -194,9 +212,15 @@ fn reader(field: &AttributeField<'_>, visibility: &syn::Visibility) -> TokenStre
             let check = quote!(const { assert!(<#words as ::runtime_sdk::Ensure>::VOCABULARY.default.is_some(), #message) };);
             (ty, quote!(#check <#words as ::runtime_sdk::Ensure>::required(parameters)))
         }
-        FieldKind::Ensure(words, Default::None) => (ty, quote!(<#words as ::runtime_sdk::Ensure>::resolve(parameters))),
-        FieldKind::Block(_, BlockShape::Required) => (child, quote!(parameters.required_child(#name))),
-        FieldKind::Block(_, BlockShape::Optional) => (quote!(::core::option::Option<#child>), quote!(parameters.child(#name))),
+        FieldKind::Ensure(words, Default::None) => {
+            (ty, quote!(<#words as ::runtime_sdk::Ensure>::resolve(parameters)))
+        }
+        FieldKind::Block(_, BlockShape::Required) => {
+            (child, quote!(parameters.required_child(#name)))
+        }
+        FieldKind::Block(_, BlockShape::Optional) => {
+            (quote!(::core::option::Option<#child>), quote!(parameters.child(#name)))
+        }
         FieldKind::Block(_, BlockShape::Repeated | BlockShape::Labelled) => {
             (quote!(::std::vec::Vec<#child>), quote!(parameters.children(#name)))
         }
@@ -216,7 +240,9 @@ fn reader(field: &AttributeField<'_>, visibility: &syn::Visibility) -> TokenStre
 fn whole(field: &AttributeField<'_>) -> TokenStream {
     let ident = field.ident;
     match &field.kind {
-        FieldKind::Block(ty, BlockShape::Required) => quote!(Self::#ident(parameters)?.read::<#ty>()?),
+        FieldKind::Block(ty, BlockShape::Required) => {
+            quote!(Self::#ident(parameters)?.read::<#ty>()?)
+        }
         FieldKind::Block(ty, BlockShape::Optional) => {
             quote!(Self::#ident(parameters)?.map(|child| child.read::<#ty>()).transpose()?)
         }
@@ -236,7 +262,9 @@ fn whole(field: &AttributeField<'_>) -> TokenStream {
 fn export(field: &AttributeField<'_>) -> TokenStream {
     let (ident, name) = (field.ident, &field.name);
     match &field.kind {
-        FieldKind::Ensure(ty, _) => quote!(#name => <#ty as ::runtime_sdk::Ensure>::export(parameters),),
+        FieldKind::Ensure(ty, _) => {
+            quote!(#name => <#ty as ::runtime_sdk::Ensure>::export(parameters),)
+        }
         _ => quote!(#name => ::runtime_sdk::attributes::exported(&Self::#ident(parameters)?),),
     }
 }

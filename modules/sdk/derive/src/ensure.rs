@@ -12,12 +12,18 @@ use crate::words::{self, VariantWord};
 pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
     let name = &input.ident;
     let options = Options::parse(input)?;
-    let entries =
-        words::variants(input, "the values of `ensure`")?.into_iter().map(Entry::parse).collect::<syn::Result<Vec<_>>>()?;
-    let aliases: Vec<(String, &Entry<'_>)> =
-        entries.iter().flat_map(|entry| entry.aliases.iter().map(move |alias| (alias.value(), entry))).collect();
+    let entries = words::variants(input, "the values of `ensure`")?
+        .into_iter()
+        .map(Entry::parse)
+        .collect::<syn::Result<Vec<_>>>()?;
+    let aliases: Vec<(String, &Entry<'_>)> = entries
+        .iter()
+        .flat_map(|entry| entry.aliases.iter().map(move |alias| (alias.value(), entry)))
+        .collect();
     let texts = entries.iter().map(|entry| (entry.word.text.as_str(), entry.word.variant));
-    words::check_unique(texts.chain(aliases.iter().map(|(alias, entry)| (alias.as_str(), entry.word.variant))))?;
+    words::check_unique(
+        texts.chain(aliases.iter().map(|(alias, entry)| (alias.as_str(), entry.word.variant))),
+    )?;
 
     let default = match &options.default {
         None => quote!(::core::option::Option::None),
@@ -25,7 +31,10 @@ pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
             quote!(::core::option::Option::Some(Self::#default))
         }
         Some(default) => {
-            return Err(syn::Error::new_spanned(default, format!("`{default}` is not a variant of `{name}`")));
+            return Err(syn::Error::new_spanned(
+                default,
+                format!("`{default}` is not a variant of `{name}`"),
+            ));
         }
     };
     let nullable = options.nullable;
@@ -42,7 +51,8 @@ pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
         }
     });
     let accepts = quote!(|value| ::runtime_sdk::Ensure::is_canonical(*value));
-    let serde = words::serde(name, &entries.iter().map(|entry| &entry.word).collect::<Vec<_>>(), &accepts);
+    let serde =
+        words::serde(name, &entries.iter().map(|entry| &entry.word).collect::<Vec<_>>(), &accepts);
     Ok(quote! {
         impl ::runtime_sdk::Ensure for #name {
             const VOCABULARY: ::runtime_sdk::Vocabulary<Self> = ::runtime_sdk::Vocabulary {
@@ -70,7 +80,8 @@ struct Options {
 impl Options {
     fn parse(input: &DeriveInput) -> syn::Result<Self> {
         let mut options = Self::default();
-        for attribute in input.attrs.iter().filter(|attribute| attribute.path().is_ident("ensure")) {
+        for attribute in input.attrs.iter().filter(|attribute| attribute.path().is_ident("ensure"))
+        {
             attribute.parse_nested_meta(|meta| {
                 if meta.path.is_ident("default") {
                     options.default = Some(meta.value()?.parse()?);
@@ -98,14 +109,18 @@ impl<'a> Entry<'a> {
     fn parse(variant: &'a Variant) -> syn::Result<Self> {
         let mut explicit_word = None;
         let mut aliases = Vec::new();
-        for attribute in variant.attrs.iter().filter(|attribute| attribute.path().is_ident("ensure")) {
+        for attribute in
+            variant.attrs.iter().filter(|attribute| attribute.path().is_ident("ensure"))
+        {
             attribute.parse_nested_meta(|meta| {
                 if meta.path.is_ident("word") {
                     explicit_word = Some(meta.value()?.parse()?);
                 } else if meta.path.is_ident("alias") {
                     aliases.push(meta.value()?.parse()?);
                 } else {
-                    return Err(meta.error("unknown option: expected `word = \"…\"` or `alias = \"…\"`"));
+                    return Err(
+                        meta.error("unknown option: expected `word = \"…\"` or `alias = \"…\"`")
+                    );
                 }
                 Ok(())
             })?;
@@ -127,11 +142,17 @@ mod tests {
     #[test]
     fn errors_suggest_fix() {
         assert!(refusal("enum E { On }").starts_with("`On` has no documentation: describe it"));
-        assert_eq!(refusal("#[ensure(default = Off)] enum E { #[doc = \"x\"] On }"), "`Off` is not a variant of `E`");
+        assert_eq!(
+            refusal("#[ensure(default = Off)] enum E { #[doc = \"x\"] On }"),
+            "`Off` is not a variant of `E`"
+        );
         assert_eq!(
             refusal("enum E { #[doc = \"x\"] #[ensure(alias = \"off\")] On, #[doc = \"x\"] Off }"),
             "duplicate word `off`"
         );
-        assert_eq!(refusal("enum E { #[doc = \"x\"] On(u8) }"), "`On` must be a variant without fields");
+        assert_eq!(
+            refusal("enum E { #[doc = \"x\"] On(u8) }"),
+            "`On` must be a variant without fields"
+        );
     }
 }

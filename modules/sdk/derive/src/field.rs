@@ -85,8 +85,25 @@ impl<'a> AttributeField<'a> {
     }
 
     fn check_block(&self) -> syn::Result<()> {
-        let Options { aliases, identity, exported, source, destructive, checksum_of, sensitive, nullable, .. } = &self.options;
-        let spans = [*identity, *exported, *source, *destructive, sensitive.map(|it| it.0), nullable.map(|it| it.0)];
+        let Options {
+            aliases,
+            identity,
+            exported,
+            source,
+            destructive,
+            checksum_of,
+            sensitive,
+            nullable,
+            ..
+        } = &self.options;
+        let spans = [
+            *identity,
+            *exported,
+            *source,
+            *destructive,
+            sensitive.map(|it| it.0),
+            nullable.map(|it| it.0),
+        ];
         let texts = aliases.iter().chain(checksum_of).map(syn::LitStr::span);
         match spans.into_iter().flatten().chain(texts).next() {
             Some(span) => Err(self.wrong(
@@ -98,23 +115,31 @@ impl<'a> AttributeField<'a> {
     }
 
     fn check_attribute(&self) -> syn::Result<()> {
-        let Options { identity, source, checksum_of, sensitive, nullable, required, .. } = &self.options;
+        let Options { identity, source, checksum_of, sensitive, nullable, required, .. } =
+            &self.options;
         if let Some(span) = required {
-            return Err(self.wrong(*span, "is required unless its type is `Option`: remove `required`"));
+            return Err(
+                self.wrong(*span, "is required unless its type is `Option`: remove `required`")
+            );
         }
         if let (Some((span, true)), Some(_)) = (sensitive, identity) {
             return Err(self.wrong(*span, "identifies the object, so it cannot be sensitive: remove `identity` or `sensitive`"));
         }
         if let (Some((span, true)), true) = (sensitive, source.is_some() || checksum_of.is_some()) {
-            return Err(self.wrong(*span, "describes the source of an asset, so it cannot be sensitive: remove `sensitive`"));
+            return Err(self.wrong(
+                *span,
+                "describes the source of an asset, so it cannot be sensitive: remove `sensitive`",
+            ));
         }
         match (&self.kind, nullable) {
-            (FieldKind::Ensure(..), Some((span, _))) => {
-                Err(self.wrong(*span, "gets `nullable` from its vocabulary: write `#[ensure(nullable)]` above that enum"))
-            }
-            (FieldKind::Attribute(_, Optionality::Required), Some((span, _))) => {
-                Err(self.wrong(*span, "is required, so it cannot be null: remove `nullable`, or use the type `Option`"))
-            }
+            (FieldKind::Ensure(..), Some((span, _))) => Err(self.wrong(
+                *span,
+                "gets `nullable` from its vocabulary: write `#[ensure(nullable)]` above that enum",
+            )),
+            (FieldKind::Attribute(_, Optionality::Required), Some((span, _))) => Err(self.wrong(
+                *span,
+                "is required, so it cannot be null: remove `nullable`, or use the type `Option`",
+            )),
             _ => Ok(()),
         }
     }
@@ -127,7 +152,9 @@ impl<'a> AttributeField<'a> {
 
 fn check_name(name: &str, place: &impl ToTokens) -> syn::Result<()> {
     let is_part = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
-    let is_name = name.len() <= 63 && name.starts_with(|first: char| first.is_ascii_lowercase()) && name.bytes().all(is_part);
+    let is_name = name.len() <= 63
+        && name.starts_with(|first: char| first.is_ascii_lowercase())
+        && name.bytes().all(is_part);
     if !is_name {
         let message = format!(
             "`{name}` is not a valid attribute name: use lower-case letters, digits and `_`, starting with a letter, at most 63 bytes"
@@ -135,7 +162,10 @@ fn check_name(name: &str, place: &impl ToTokens) -> syn::Result<()> {
         return Err(syn::Error::new_spanned(place, message));
     }
     if matches!(name, "meta" | "for_each") {
-        return Err(syn::Error::new_spanned(place, format!("`{name}` is reserved: choose another name")));
+        return Err(syn::Error::new_spanned(
+            place,
+            format!("`{name}` is reserved: choose another name"),
+        ));
     }
     Ok(())
 }
@@ -144,22 +174,34 @@ fn kind<'a>(ty: &'a Type, options: &Options, name: &str) -> syn::Result<FieldKin
     let at = |span, message: &str| Err(syn::Error::new(span, format!("`{name}` {message}")));
     let optional = only_argument(ty, "Option");
     match (options.block, options.ensure, &options.default) {
-        (Some(span), Some(_), _) => at(span, "cannot be both `block` and `ensure`: remove one of them"),
-        (Some(_), None, Some((span, _))) => at(*span, "is a block, which cannot have a default: remove `default`"),
+        (Some(span), Some(_), _) => {
+            at(span, "cannot be both `block` and `ensure`: remove one of them")
+        }
+        (Some(_), None, Some((span, _))) => {
+            at(*span, "is a block, which cannot have a default: remove `default`")
+        }
         (Some(_), None, None) => block(ty, options.required.is_some(), name),
-        (None, Some(span), _) if name != "ensure" => at(span, "has the option `ensure`, so its name must be `ensure`"),
-        (None, Some(_), Some((span, _))) => {
-            at(*span, "gets its default from its vocabulary: write `#[ensure(default = …)]` above that enum")
+        (None, Some(span), _) if name != "ensure" => {
+            at(span, "has the option `ensure`, so its name must be `ensure`")
         }
-        (None, Some(_), None) => {
-            Ok(optional.map_or(FieldKind::Ensure(ty, Default::Some), |ty| FieldKind::Ensure(ty, Default::None)))
+        (None, Some(_), Some((span, _))) => at(
+            *span,
+            "gets its default from its vocabulary: write `#[ensure(default = …)]` above that enum",
+        ),
+        (None, Some(_), None) => Ok(optional.map_or(FieldKind::Ensure(ty, Default::Some), |ty| {
+            FieldKind::Ensure(ty, Default::None)
+        })),
+        (None, None, Some((span, _))) if optional.is_some() => at(
+            *span,
+            "has a default, so it always has a value: use a type without `Option`, or remove `default`",
+        ),
+        (None, None, Some((_, value))) => {
+            Ok(FieldKind::Attribute(ty, Optionality::OrDefault(value.clone())))
         }
-        (None, None, Some((span, _))) if optional.is_some() => {
-            at(*span, "has a default, so it always has a value: use a type without `Option`, or remove `default`")
-        }
-        (None, None, Some((_, value))) => Ok(FieldKind::Attribute(ty, Optionality::OrDefault(value.clone()))),
         (None, None, None) => Ok(optional
-            .map_or(FieldKind::Attribute(ty, Optionality::Required), |ty| FieldKind::Attribute(ty, Optionality::Optional))),
+            .map_or(FieldKind::Attribute(ty, Optionality::Required), |ty| {
+                FieldKind::Attribute(ty, Optionality::Optional)
+            })),
     }
 }
 

@@ -40,7 +40,10 @@ pub fn ensure(input: TokenStream) -> TokenStream {
     derive(input, ensure::expand)
 }
 
-fn derive(input: TokenStream, expand: fn(&syn::DeriveInput) -> syn::Result<proc_macro2::TokenStream>) -> TokenStream {
+fn derive(
+    input: TokenStream,
+    expand: fn(&syn::DeriveInput) -> syn::Result<proc_macro2::TokenStream>,
+) -> TokenStream {
     let expanded = syn::parse(input).and_then(|input| expand(&input));
     expanded.unwrap_or_else(|error| error.to_compile_error()).into()
 }

@@ -32,7 +32,9 @@ impl Options {
     /// Parses every `#[attribute(…)]` in `attributes`.
     pub fn parse(attributes: &[Attribute]) -> syn::Result<Self> {
         let mut options = Self::default();
-        for attribute in attributes.iter().filter(|attribute| attribute.path().is_ident("attribute")) {
+        for attribute in
+            attributes.iter().filter(|attribute| attribute.path().is_ident("attribute"))
+        {
             attribute.parse_nested_meta(|meta| options.take(&meta))?;
         }
         Ok(options)
@@ -54,7 +56,9 @@ impl Options {
             "ensure" => once(&mut self.ensure, meta, meta.path.span()),
             "block" => once(&mut self.block, meta, meta.path.span()),
             "checksum_of" => once(&mut self.checksum_of, meta, meta.value()?.parse()?),
-            "default" => once(&mut self.default, meta, (meta.path.span(), expression(meta.value()?)?)),
+            "default" => {
+                once(&mut self.default, meta, (meta.path.span(), expression(meta.value()?)?))
+            }
             "sensitive" => once(&mut self.sensitive, meta, (meta.path.span(), yes_or_no(meta)?)),
             "nullable" => once(&mut self.nullable, meta, (meta.path.span(), yes_or_no(meta)?)),
             _ => Err(meta.error(format!("unknown option: expected one of {WORDS}"))),
@@ -80,5 +84,9 @@ fn expression(input: ParseStream<'_>) -> syn::Result<TokenStream> {
     while !input.is_empty() && !input.peek(Token![,]) {
         tokens.extend([input.parse::<TokenTree>()?]);
     }
-    if tokens.is_empty() { Err(input.error("expected a value, as in `default = false`")) } else { Ok(tokens) }
+    if tokens.is_empty() {
+        Err(input.error("expected a value, as in `default = false`"))
+    } else {
+        Ok(tokens)
+    }
 }

@@ -9,7 +9,11 @@ use crate::words::{self, VariantWord};
 /// Generates the implementation for an enum.
 pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
     let variants = words::variants(input, "the values of an attribute")?;
-    if is_untagged(&input.attrs)? { union(input, &variants) } else { one_of_words(input, &variants) }
+    if is_untagged(&input.attrs)? {
+        union(input, &variants)
+    } else {
+        one_of_words(input, &variants)
+    }
 }
 
 fn is_untagged(attributes: &[Attribute]) -> syn::Result<bool> {
@@ -28,7 +32,8 @@ fn is_untagged(attributes: &[Attribute]) -> syn::Result<bool> {
 
 fn explicit_word(variant: &Variant) -> syn::Result<Option<LitStr>> {
     let mut word = None;
-    for attribute in variant.attrs.iter().filter(|attribute| attribute.path().is_ident("attribute")) {
+    for attribute in variant.attrs.iter().filter(|attribute| attribute.path().is_ident("attribute"))
+    {
         attribute.parse_nested_meta(|meta| {
             if !meta.path.is_ident("word") {
                 return Err(meta.error("unknown option: expected `word = \"…\"`"));
@@ -80,7 +85,8 @@ fn one_of_words(input: &DeriveInput, variants: &[&Variant]) -> syn::Result<Token
 
 fn union(input: &DeriveInput, variants: &[&Variant]) -> syn::Result<TokenStream> {
     let name = &input.ident;
-    let types = variants.iter().map(|variant| inner(variant)).collect::<syn::Result<Vec<&Type>>>()?;
+    let types =
+        variants.iter().map(|variant| inner(variant)).collect::<syn::Result<Vec<&Type>>>()?;
     let constructors = variants.iter().map(|variant| &variant.ident);
     Ok(quote! {
         impl ::runtime_sdk::AttributeType for #name {
@@ -113,7 +119,10 @@ fn inner(variant: &Variant) -> syn::Result<&Type> {
     match &variant.fields {
         Fields::Unnamed(fields) if fields.unnamed.len() == 1 => Ok(&fields.unnamed[0].ty),
         _ => {
-            let message = format!("a variant of an untagged union must have exactly one type, as in `{}(String)`", variant.ident);
+            let message = format!(
+                "a variant of an untagged union must have exactly one type, as in `{}(String)`",
+                variant.ident
+            );
             Err(syn::Error::new_spanned(variant, message))
         }
     }
@@ -129,15 +138,27 @@ mod tests {
 
     #[test]
     fn errors_suggest_fix() {
-        assert_eq!(refusal("struct A;"), "`A` must be an enum, because it defines the values of an attribute");
+        assert_eq!(
+            refusal("struct A;"),
+            "`A` must be an enum, because it defines the values of an attribute"
+        );
         assert_eq!(refusal("enum A {}"), "`A` has no variants: add at least one");
-        assert!(refusal("enum A { B(String) }").starts_with("`B` has fields: write `#[attribute(untagged)]`"));
+        assert!(
+            refusal("enum A { B(String) }")
+                .starts_with("`B` has fields: write `#[attribute(untagged)]`")
+        );
         assert_eq!(
             refusal("#[attribute(untagged)] enum A { B(String), C }"),
             "a variant of an untagged union must have exactly one type, as in `C(String)`"
         );
         assert_eq!(refusal("enum A { B, #[attribute(word = \"b\")] C }"), "duplicate word `b`");
-        assert_eq!(refusal("enum A { #[attribute(wrod = \"b\")] C }"), "unknown option: expected `word = \"…\"`");
-        assert_eq!(refusal("#[attribute(tagged)] enum A { B }"), "unknown option: expected `untagged`");
+        assert_eq!(
+            refusal("enum A { #[attribute(wrod = \"b\")] C }"),
+            "unknown option: expected `word = \"…\"`"
+        );
+        assert_eq!(
+            refusal("#[attribute(tagged)] enum A { B }"),
+            "unknown option: expected `untagged`"
+        );
     }
 }

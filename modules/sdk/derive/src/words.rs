@@ -19,16 +19,25 @@ pub fn variants<'a>(input: &'a DeriveInput, what: &str) -> syn::Result<Vec<&'a V
         ));
     };
     if !input.generics.params.is_empty() {
-        return Err(syn::Error::new_spanned(&input.generics, "an enum of attribute values cannot have generic parameters"));
+        return Err(syn::Error::new_spanned(
+            &input.generics,
+            "an enum of attribute values cannot have generic parameters",
+        ));
     }
     if data.variants.is_empty() {
-        return Err(syn::Error::new_spanned(&input.ident, format!("`{}` has no variants: add at least one", input.ident)));
+        return Err(syn::Error::new_spanned(
+            &input.ident,
+            format!("`{}` has no variants: add at least one", input.ident),
+        ));
     }
     Ok(data.variants.iter().collect())
 }
 
 /// Returns the word of a variant without fields: `explicit_word`, or its name in snake case.
-pub fn word<'a>(variant: &'a Variant, explicit_word: Option<LitStr>) -> syn::Result<VariantWord<'a>> {
+pub fn word<'a>(
+    variant: &'a Variant,
+    explicit_word: Option<LitStr>,
+) -> syn::Result<VariantWord<'a>> {
     if !matches!(variant.fields, Fields::Unit) {
         let message = format!("`{}` must be a variant without fields", variant.ident);
         return Err(syn::Error::new_spanned(variant, message));

@@ -76,19 +76,40 @@ fn written() -> Declaration {
 fn fields_become_descriptors() {
     let attributes = Server::attributes();
     let names: Vec<&str> = attributes.iter().map(Attribute::name).collect();
-    assert_eq!(names, ["address", "ensure", "workers", "type", "token", "greeting", "environment", "owner"]);
+    assert_eq!(
+        names,
+        ["address", "ensure", "workers", "type", "token", "greeting", "environment", "owner"]
+    );
     let expected = Attribute::string("address").alias("listen").required().identity().exported();
     assert_eq!(attributes[0], expected.doc("The address it listens on."));
-    assert_eq!(attributes[1], Attribute::ensure::<Presence>().identity().exported().doc("Whether it is there."));
-    assert_eq!(attributes[2], Attribute::integer("workers").nullable().default_value(4).exported().doc("How many workers."));
+    assert_eq!(
+        attributes[1],
+        Attribute::ensure::<Presence>().identity().exported().doc("Whether it is there.")
+    );
+    assert_eq!(
+        attributes[2],
+        Attribute::integer("workers")
+            .nullable()
+            .default_value(4)
+            .exported()
+            .doc("How many workers.")
+    );
     assert_eq!(
         attributes[3],
-        Attribute::string("type").nullable().doc("The kind of it. A name that Rust does not take as it is.")
+        Attribute::string("type")
+            .nullable()
+            .doc("The kind of it. A name that Rust does not take as it is.")
     );
     assert_eq!(attributes[4], Attribute::string("token").nullable().sensitive().doc("A secret."));
-    assert_eq!(attributes[5], Attribute::string("greeting").nullable().doc("A value that may be secret."));
+    assert_eq!(
+        attributes[5],
+        Attribute::string("greeting").nullable().doc("A value that may be secret.")
+    );
     let map = Type::Map(Box::new(Type::List(Box::new(Type::String))));
-    assert_eq!(attributes[6], Attribute::new("environment", map).nullable().exported().doc("Environment."));
+    assert_eq!(
+        attributes[6],
+        Attribute::new("environment", map).nullable().exported().doc("Environment.")
+    );
     assert_eq!(attributes[7], Attribute::new("owner", Type::Resource).doc("Who owns it."));
     assert_eq!(Server::ensure_vocabulary(), Some(<Presence as crate::Ensure>::vocabulary()));
 }
@@ -96,10 +117,22 @@ fn fields_become_descriptors() {
 #[test]
 fn fields_with_structs_become_blocks() {
     let blocks = Server::blocks();
-    assert_eq!(blocks[0], Block::single("retry").attributes(Retry::attributes()).doc("How often to try."));
-    assert_eq!(blocks[1], Block::single("log").required().attributes(Log::attributes()).doc("What it logs."));
-    assert_eq!(blocks[2], Block::repeated("rule").required().attributes(Rule::attributes()).doc("Rules, in order."));
-    assert_eq!(blocks[3], Block::labelled("vhost").attributes(Rule::attributes()).doc("Virtual hosts."));
+    assert_eq!(
+        blocks[0],
+        Block::single("retry").attributes(Retry::attributes()).doc("How often to try.")
+    );
+    assert_eq!(
+        blocks[1],
+        Block::single("log").required().attributes(Log::attributes()).doc("What it logs.")
+    );
+    assert_eq!(
+        blocks[2],
+        Block::repeated("rule").required().attributes(Rule::attributes()).doc("Rules, in order.")
+    );
+    assert_eq!(
+        blocks[3],
+        Block::labelled("vhost").attributes(Rule::attributes()).doc("Virtual hosts.")
+    );
 }
 
 #[test]
@@ -108,7 +141,10 @@ fn field_reader_reads_one_attribute() {
     assert_eq!(Server::address(&declaration.parameters()).unwrap(), "[::]:80");
     assert_eq!(declaration.asked(), ["address"]);
     assert_eq!(Server::workers(&declaration.parameters()).unwrap(), 4);
-    assert_eq!(Server::token(&declaration.parameters()).unwrap(), Some(Sensitive::Slot("s".into())));
+    assert_eq!(
+        Server::token(&declaration.parameters()).unwrap(),
+        Some(Sensitive::Slot("s".into()))
+    );
     assert_eq!(Server::r#type(&declaration.parameters()).unwrap(), None);
     assert!(matches!(Server::greeting(&declaration.parameters()), Err(DefinitionError::Parameter)));
     assert_eq!(declaration.asked(), ["address", "greeting", "token", "type", "workers"]);
@@ -128,10 +164,15 @@ fn blocks_are_read_lazily() {
 
 #[test]
 fn read_returns_all_fields() {
-    let declaration =
-        written().child("retry", Declaration::new()).set("owner", "user.web").set("environment", json!({"A": ["b"]}));
+    let declaration = written()
+        .child("retry", Declaration::new())
+        .set("owner", "user.web")
+        .set("environment", json!({"A": ["b"]}));
     let read = <Server as Attributes>::read(&declaration.parameters()).unwrap();
-    assert_eq!((read.ensure, read.workers, read.retry), (Presence::Present, 4, Some(Retry { tries: 3 })));
+    assert_eq!(
+        (read.ensure, read.workers, read.retry),
+        (Presence::Present, 4, Some(Retry { tries: 3 }))
+    );
     assert_eq!(read.log.level, "info");
     assert_eq!(read.rule.iter().map(|rule| rule.from.as_str()).collect::<Vec<_>>(), ["a", "b"]);
     assert_eq!(read.vhost["www"].from, "c");
@@ -149,7 +190,10 @@ fn export_returns_only_exported_fields() {
     assert!(matches!(export("token"), Err(DefinitionError::Unsupported(_))));
     assert!(matches!(export("rule"), Err(DefinitionError::Unsupported(_))));
     assert_eq!(declaration.asked(), ["ensure", "environment", "workers"]);
-    assert_eq!(<Server as Attributes>::export("environment", &written().parameters()).unwrap(), Value::Null);
+    assert_eq!(
+        <Server as Attributes>::export("environment", &written().parameters()).unwrap(),
+        Value::Null
+    );
 }
 
 #[test]
@@ -163,7 +207,10 @@ fn errors_name_attribute_without_value() {
         (Server::address(&Declaration::new().parameters()).map(|_| ()), "`address` is missing"),
     ];
     for (result, message) in refusals {
-        assert!(matches!(&result, Err(DefinitionError::Invalid(diagnostic)) if diagnostic.message == message), "{result:?}");
+        assert!(
+            matches!(&result, Err(DefinitionError::Invalid(diagnostic)) if diagnostic.message == message),
+            "{result:?}"
+        );
     }
 }
 

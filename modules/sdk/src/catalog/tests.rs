@@ -2,7 +2,10 @@ use serde::{Deserialize, Serialize};
 
 use super::*;
 use crate::testing::{Declaration, Peers, foreign};
-use crate::{Capability, Compiled, DefinitionError, DefinitionResult, Footprint, Parameters, Semantics, TestedState};
+use crate::{
+    Capability, Compiled, DefinitionError, DefinitionResult, Footprint, Parameters, Semantics,
+    TestedState,
+};
 
 #[derive(runtime_sdk_derive::Attributes)]
 struct GroupAttributes {
@@ -42,22 +45,31 @@ impl Definition for Group {
     }
 
     fn compile(declaration: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        Ok(Compiled::new(Desired { after: GroupAttributes::after(declaration)?, name: GroupAttributes::name(declaration)? }))
+        Ok(Compiled::new(Desired {
+            after: GroupAttributes::after(declaration)?,
+            name: GroupAttributes::name(declaration)?,
+        }))
     }
 
     fn validate(_: &Desired) -> DefinitionResult<Semantics> {
-        Ok(Semantics::new(Footprint::empty(), std::time::Duration::from_secs(1)).prerequisite("groups.reload"))
+        Ok(Semantics::new(Footprint::empty(), std::time::Duration::from_secs(1))
+            .prerequisite("groups.reload"))
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         TestedState::new(&serde_json::json!({ "name": desired.name, "after": desired.after }))
     }
 
-    fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
         let predecessor = desired.and_then(|desired| desired.after.as_deref());
         let peers = catalog.of::<Self>()?;
-        let earlier =
-            peers.iter().filter(|peer| peer.desired.as_ref().is_some_and(|peer| Some(peer.name.as_str()) == predecessor));
+        let earlier = peers.iter().filter(|peer| {
+            peer.desired.as_ref().is_some_and(|peer| Some(peer.name.as_str()) == predecessor)
+        });
         let named = earlier.map(|peer| Edge::after(id, &peer.id, "it builds on that group"));
         let is_below = |path: &Vec<u8>| path.starts_with(b"/etc/groups/");
         let all = catalog.all();
@@ -76,7 +88,9 @@ fn id(address: &str) -> ResourceId {
 
 #[test]
 fn own_peers_have_desired_state() {
-    let peers = Peers::new().add::<Group>("wheel", &group("wheel")).add::<Group>("ops", &group("ops").set("after", "wheel"));
+    let peers = Peers::new()
+        .add::<Group>("wheel", &group("wheel"))
+        .add::<Group>("ops", &group("ops").set("after", "wheel"));
     assert_eq!(peers.relationships::<Group>("wheel").unwrap(), []);
     let edge = Edge::after(&id("group.ops"), &id("group.wheel"), "it builds on that group");
     assert_eq!(peers.relationships::<Group>("ops").unwrap(), [edge]);
@@ -85,7 +99,8 @@ fn own_peers_have_desired_state() {
 #[test]
 fn deferred_peer_has_no_desired_state() {
     let ops = group("ops").set("after", "wheel");
-    let peers = Peers::new().add_deferred::<Group>("wheel", &group("wheel")).add::<Group>("ops", &ops);
+    let peers =
+        Peers::new().add_deferred::<Group>("wheel", &group("wheel")).add::<Group>("ops", &ops);
     assert_eq!(peers.relationships::<Group>("ops").unwrap(), []);
 }
 
@@ -100,13 +115,18 @@ fn peers_are_found_by_affected_path() {
 
 #[test]
 fn malformed_peer_error_names_resource() {
-    let strange =
-        |text: &str| Peer { desired: Some(text.into()), ..foreign("group.strange", Vec::new(), Vec::new(), Vec::new()) };
+    let strange = |text: &str| Peer {
+        desired: Some(text.into()),
+        ..foreign("group.strange", Vec::new(), Vec::new(), Vec::new())
+    };
     for text in [r#"{"name":"x","secret":"hunter2"}"#, r#"{"name": "x"}"#, r#"{"name":5}"#] {
         let peers = Peers::new().add::<Group>("ops", &group("ops")).add_peer(strange(text));
         let error = peers.relationships::<Group>("ops").unwrap_err();
         let DefinitionError::Invalid(diagnostic) = error else { panic!("{error:?}") };
-        assert!(diagnostic.message.starts_with("invalid desired state of `group.strange`: "), "{diagnostic:?}");
+        assert!(
+            diagnostic.message.starts_with("invalid desired state of `group.strange`: "),
+            "{diagnostic:?}"
+        );
         assert!(!diagnostic.message.contains("hunter2"));
     }
     let other = foreign("user.root", Vec::new(), Vec::new(), Vec::new());

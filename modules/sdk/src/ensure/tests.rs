@@ -4,7 +4,9 @@ use serde_json::json;
 
 use super::*;
 use crate::testing::{self, Declaration, check_description};
-use crate::{Attributes, Capability, Compiled, Definition, Footprint, Semantics, TestedState, Type};
+use crate::{
+    Attributes, Capability, Compiled, Definition, Footprint, Semantics, TestedState, Type,
+};
 
 /// Kinds of a file. `present` is a separate value, which the type converts to `file`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, runtime_sdk_derive::Ensure)]
@@ -61,8 +63,12 @@ enum Broken {
 }
 
 impl Ensure for Broken {
-    const VOCABULARY: Vocabulary<Self> =
-        Vocabulary { words: &[(Self::On, "on", "On."), (Self::Off, "off", "Off.")], aliases: &[], default: None, nullable: true };
+    const VOCABULARY: Vocabulary<Self> = Vocabulary {
+        words: &[(Self::On, "on", "On."), (Self::Off, "off", "Off.")],
+        aliases: &[],
+        default: None,
+        nullable: true,
+    };
 
     fn normalize(self) -> Self {
         if self == Self::On { self } else { Self::Nothing }
@@ -170,7 +176,11 @@ types! {
 fn both<T: OnlyEnsure>(declaration: &Declaration) -> (Option<Value>, Option<Value>) {
     let compiled = testing::compile::<EnsureType<T>>(declaration, testing::any_digest).ok();
     let compiled = compiled.map(|desired| json!(desired.get("ensure")));
-    assert_eq!(testing::footprint::<EnsureType<T>>(declaration).is_ok(), compiled.is_some(), "the footprint takes the same");
+    assert_eq!(
+        testing::footprint::<EnsureType<T>>(declaration).is_ok(),
+        compiled.is_some(),
+        "the footprint takes the same"
+    );
     (compiled, testing::export::<EnsureType<T>>("ensure", declaration).ok())
 }
 
@@ -208,7 +218,10 @@ fn file_normalizes_present_to_file() {
     );
     let accepted = Type::words(&["file", "directory", "symlink", "absent", "present"]);
     assert_eq!(FileAttributes::attributes()[0].kind(), &accepted);
-    assert!(serde_json::from_str::<FileEnsure>(r#""present""#).is_err(), "a desired state holds canonical words only");
+    assert!(
+        serde_json::from_str::<FileEnsure>(r#""present""#).is_err(),
+        "a desired state holds canonical words only"
+    );
 }
 
 #[test]
@@ -237,7 +250,10 @@ fn unmanaged_ensure_cannot_be_exported() {
 fn alias_and_name_together_are_rejected() {
     let declaration = Declaration::new().set("state", "stopped");
     assert_eq!(both::<Service>(&declaration), is("stopped"));
-    assert_eq!(testing::export::<EnsureType<Service>>("state", &declaration).unwrap(), json!("stopped"));
+    assert_eq!(
+        testing::export::<EnsureType<Service>>("state", &declaration).unwrap(),
+        json!("stopped")
+    );
     let both_set = declaration.set("ensure", "running");
     both_set.forget();
     assert_eq!(both::<Service>(&both_set), REFUSED);
@@ -270,20 +286,33 @@ fn resolve_reads_only_ensure() {
 #[test]
 fn deferred_ensure_returns_parameter_error() {
     let declaration = Declaration::new().deferred("ensure");
-    assert!(matches!(FileEnsure::resolve(&declaration.parameters()), Err(DefinitionError::Parameter)));
+    assert!(matches!(
+        FileEnsure::resolve(&declaration.parameters()),
+        Err(DefinitionError::Parameter)
+    ));
 }
 
 #[test]
 fn unknown_word_error_lists_canonical_words() {
-    let error = FileEnsure::resolve(&Declaration::new().set("ensure", "hunter2").parameters()).unwrap_err();
+    let error =
+        FileEnsure::resolve(&Declaration::new().set("ensure", "hunter2").parameters()).unwrap_err();
     let DefinitionError::Invalid(diagnostic) = error else { panic!("{error:?}") };
-    assert_eq!((diagnostic.attribute.as_deref(), diagnostic.message.as_str()), (Some("ensure"), "unknown value for `ensure`"));
-    assert_eq!(diagnostic.hint.as_deref(), Some("use one of `file`, `directory`, `symlink`, `absent`"));
+    assert_eq!(
+        (diagnostic.attribute.as_deref(), diagnostic.message.as_str()),
+        (Some("ensure"), "unknown value for `ensure`")
+    );
+    assert_eq!(
+        diagnostic.hint.as_deref(),
+        Some("use one of `file`, `directory`, `symlink`, `absent`")
+    );
 }
 
 #[test]
 fn normalize_must_return_canonical_value() {
-    let resolve = |word: &str| Broken::resolve(&Declaration::new().set("ensure", word).parameters());
+    let resolve =
+        |word: &str| Broken::resolve(&Declaration::new().set("ensure", word).parameters());
     assert_eq!(resolve("on").unwrap(), Some(Broken::On));
-    assert!(matches!(resolve("off"), Err(DefinitionError::Other(message)) if message == NOT_CANONICAL));
+    assert!(
+        matches!(resolve("off"), Err(DefinitionError::Other(message)) if message == NOT_CANONICAL)
+    );
 }

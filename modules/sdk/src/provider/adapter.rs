@@ -35,13 +35,23 @@ impl<T: ProviderDefinition> pure::Guest for ProviderAdapter<T> {
         describe::<T>()
     }
 
-    fn identity(id: ResourceId, base: Footprint, parameters: &wit::Parameters) -> DefinitionResult<Footprint> {
+    fn identity(
+        id: ResourceId,
+        base: Footprint,
+        parameters: &wit::Parameters,
+    ) -> DefinitionResult<Footprint> {
         T::footprint(&base, &Parameters::new(&id, parameters))
     }
 
-    fn compile_options(id: ResourceId, parameters: &wit::Parameters) -> DefinitionResult<pure::CompiledOptions> {
+    fn compile_options(
+        id: ResourceId,
+        parameters: &wit::Parameters,
+    ) -> DefinitionResult<pure::CompiledOptions> {
         let compiled = T::compile(&Parameters::new(&id, parameters))?;
-        Ok(pure::CompiledOptions { options: json::canonical(&compiled.desired)?, assets: compiled.assets })
+        Ok(pure::CompiledOptions {
+            options: json::canonical(&compiled.desired)?,
+            assets: compiled.assets,
+        })
     }
 
     fn assign_asset(options: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
@@ -50,14 +60,21 @@ impl<T: ProviderDefinition> pure::Guest for ProviderAdapter<T> {
         Ok(json::canonical(&options)?)
     }
 
-    fn validate(options: String, base: Footprint, desired: Option<String>) -> DefinitionResult<pure::Semantics> {
+    fn validate(
+        options: String,
+        base: Footprint,
+        desired: Option<String>,
+    ) -> DefinitionResult<pure::Semantics> {
         let desired: Option<T::Desired> = desired.as_deref().map(json::parse).transpose()?;
         T::validate(&json::parse_canonical(&options)?, &base, desired.as_ref())
     }
 }
 
 /// Decodes the desired state and the options, which every lifecycle call gets.
-fn parameters<T: ProviderDefinition>(desired: &str, options: &str) -> NodeResult<(T::Desired, T::Options)> {
+fn parameters<T: ProviderDefinition>(
+    desired: &str,
+    options: &str,
+) -> NodeResult<(T::Desired, T::Options)> {
     Ok((decoded(desired)?, decoded(options)?))
 }
 
@@ -71,33 +88,66 @@ fn text<V: Serialize>(answer: NodeResult<V>) -> Result<String, ProviderError> {
 }
 
 fn outcome(answer: NodeResult<crate::Outcome>) -> Result<Outcome, ProviderError> {
-    let crate::Outcome { executed, handled_refresh, output, .. } = answer.map_err(to_provider_error)?;
+    let crate::Outcome { executed, handled_refresh, output, .. } =
+        answer.map_err(to_provider_error)?;
     Ok(Outcome { executed, handled_refresh, output })
 }
 
 impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
-    fn inspect(desired: String, options: String, context: ProviderContext) -> Result<String, ProviderError> {
-        text(parameters::<T>(&desired, &options).and_then(|(desired, options)| T::inspect(&desired, &options, &context)))
+    fn inspect(
+        desired: String,
+        options: String,
+        context: ProviderContext,
+    ) -> Result<String, ProviderError> {
+        text(
+            parameters::<T>(&desired, &options)
+                .and_then(|(desired, options)| T::inspect(&desired, &options, &context)),
+        )
     }
 
-    fn read(desired: String, options: String, context: ProviderContext) -> Result<String, ProviderError> {
-        text(parameters::<T>(&desired, &options).and_then(|(desired, options)| T::read(&desired, &options, &context)))
+    fn read(
+        desired: String,
+        options: String,
+        context: ProviderContext,
+    ) -> Result<String, ProviderError> {
+        text(
+            parameters::<T>(&desired, &options)
+                .and_then(|(desired, options)| T::read(&desired, &options, &context)),
+        )
     }
 
-    fn apply(desired: String, options: String, current: String, context: ProviderContext) -> Result<Outcome, ProviderError> {
+    fn apply(
+        desired: String,
+        options: String,
+        current: String,
+        context: ProviderContext,
+    ) -> Result<Outcome, ProviderError> {
         outcome(parameters::<T>(&desired, &options).and_then(|(desired, options)| {
             let current: T::Observation = decoded(&current)?;
             T::apply(&desired, &options, &current, &context)
         }))
     }
 
-    fn refresh(desired: String, options: String, context: ProviderContext) -> Result<Outcome, ProviderError> {
-        outcome(parameters::<T>(&desired, &options).and_then(|(desired, options)| T::refresh(&desired, &options, &context)))
+    fn refresh(
+        desired: String,
+        options: String,
+        context: ProviderContext,
+    ) -> Result<Outcome, ProviderError> {
+        outcome(
+            parameters::<T>(&desired, &options)
+                .and_then(|(desired, options)| T::refresh(&desired, &options, &context)),
+        )
     }
 
-    fn perform(action: String, desired: String, options: String, context: ProviderContext) -> Result<Outcome, ProviderError> {
+    fn perform(
+        action: String,
+        desired: String,
+        options: String,
+        context: ProviderContext,
+    ) -> Result<Outcome, ProviderError> {
         outcome(
-            parameters::<T>(&desired, &options).and_then(|(desired, options)| T::perform(&action, &desired, &options, &context)),
+            parameters::<T>(&desired, &options)
+                .and_then(|(desired, options)| T::perform(&action, &desired, &options, &context)),
         )
     }
 

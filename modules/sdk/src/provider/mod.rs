@@ -13,11 +13,18 @@
 mod adapter;
 
 #[expect(missing_docs, reason = "generated: some items of the WIT cannot have documentation")]
-#[allow(clippy::all, clippy::allow_attributes_without_reason, unused_qualifications, reason = "generated code")]
+#[allow(
+    clippy::all,
+    clippy::allow_attributes_without_reason,
+    unused_qualifications,
+    reason = "generated code"
+)]
 pub mod bindings;
 
 pub use adapter::ProviderAdapter;
-pub use bindings::exports::runtime::module::options_definition::{Semantics as OptionsSemantics, System};
+pub use bindings::exports::runtime::module::options_definition::{
+    Semantics as OptionsSemantics, System,
+};
 pub use bindings::exports::runtime::module::provider_lifecycle::Context as ProviderContext;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,8 +33,8 @@ use serde_json::Value;
 use crate::bindings::runtime::host::provider_types;
 use crate::node::{NodeResult, not_supported};
 use crate::{
-    AssetRef, Attribute, Attributes, Capability, Compiled, DefinitionError, DefinitionResult, Footprint, OperationReason,
-    Outcome, Parameters,
+    AssetRef, Attribute, Attributes, Capability, Compiled, DefinitionError, DefinitionResult,
+    Footprint, OperationReason, Outcome, Parameters,
 };
 
 /// The pure half of a provider.
@@ -83,16 +90,26 @@ pub trait ProviderDefinition: 'static {
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Self::Options>>;
 
     /// Inserts the name of one asset that `compile` requested into the options.
-    fn assign_asset(_options: &mut Self::Options, slot: &str, _asset: AssetRef) -> DefinitionResult<()> {
-        Err(DefinitionError::Unsupported(format!("`{}` requests no assets, so it has no slot `{slot}`", Self::NAME)))
+    fn assign_asset(
+        _options: &mut Self::Options,
+        slot: &str,
+        _asset: AssetRef,
+    ) -> DefinitionResult<()> {
+        Err(DefinitionError::Unsupported(format!(
+            "`{}` requests no assets, so it has no slot `{slot}`",
+            Self::NAME
+        )))
     }
 
     /// Checks the options and returns their properties, including the footprint that
     /// [`footprint`](Self::footprint) returned. Must reject options that [`compile`](Self::compile)
     /// cannot produce, and any desired state that this provider does not support. `desired` is
     /// `None` while the state waits for the node.
-    fn validate(options: &Self::Options, base: &Footprint, desired: Option<&Self::Desired>)
-    -> DefinitionResult<OptionsSemantics>;
+    fn validate(
+        options: &Self::Options,
+        base: &Footprint,
+        desired: Option<&Self::Desired>,
+    ) -> DefinitionResult<OptionsSemantics>;
 }
 
 /// The half of a provider that accesses the node. Optional functions return an error by default.
@@ -102,13 +119,21 @@ pub trait ProviderLifecycle: ProviderDefinition {
 
     /// Returns the parts of the object's identity that only the node knows, in the format that the
     /// resource type reads. May read only metadata.
-    fn inspect(_desired: &Self::Desired, _options: &Self::Options, _context: &ProviderContext) -> NodeResult<Value> {
+    fn inspect(
+        _desired: &Self::Desired,
+        _options: &Self::Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Value> {
         Err(unsupported_error::<Self>("does not determine identities on the node"))
     }
 
     /// Returns the current state of the object and changes nothing. A missing object is a result
     /// and not an error.
-    fn read(desired: &Self::Desired, options: &Self::Options, context: &ProviderContext) -> NodeResult<Self::Observation>;
+    fn read(
+        desired: &Self::Desired,
+        options: &Self::Options,
+        context: &ProviderContext,
+    ) -> NodeResult<Self::Observation>;
 
     /// Changes the object from `current` to the desired state. The host ignores outputs in the
     /// result, because only the resource type has outputs.
@@ -120,7 +145,11 @@ pub trait ProviderLifecycle: ProviderDefinition {
     ) -> NodeResult<Outcome>;
 
     /// Handles a change of a subscribed resource.
-    fn refresh(_desired: &Self::Desired, _options: &Self::Options, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn refresh(
+        _desired: &Self::Desired,
+        _options: &Self::Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         Err(unsupported_error::<Self>("does not support refresh"))
     }
 
@@ -194,7 +223,14 @@ impl OptionsSemantics {
     /// have no assets and no capabilities, and are not sensitive.
     pub fn new(footprint: Footprint) -> Self {
         let Footprint { claims, effects, affected_paths } = footprint;
-        Self { capabilities: Vec::new(), assets: Vec::new(), sensitive: false, claims, effects, affected_paths }
+        Self {
+            capabilities: Vec::new(),
+            assets: Vec::new(),
+            sensitive: false,
+            claims,
+            effects,
+            affected_paths,
+        }
     }
 
     /// Adds a capability that the provider needs for the resource, in the form `files.write`.

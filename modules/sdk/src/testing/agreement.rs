@@ -23,12 +23,22 @@ use crate::{Attribute, Definition, DefinitionError, Semantics, json};
 /// If a function rejects its input, or two results differ.
 pub fn agree<T: Definition>(declaration: &Declaration) -> Semantics {
     let text = desired::<T>(declaration);
-    assert_eq!(desired::<T>(declaration), text, "`compile` returns different states for the same declaration");
+    assert_eq!(
+        desired::<T>(declaration),
+        text,
+        "`compile` returns different states for the same declaration"
+    );
     check_strict::<T>(&text);
-    let state: T::Desired = json::parse_canonical(&text).expect("the desired state can be read from its JSON");
+    let state: T::Desired =
+        json::parse_canonical(&text).expect("the desired state can be read from its JSON");
     let semantics = T::validate(&state).expect("`validate` accepts the result of `compile`");
-    let footprint = footprint::<T>(declaration).expect("`footprint` reads only identity attributes");
-    assert_eq!(semantics.footprint(), footprint, "`validate` and `footprint` return different footprints");
+    let footprint =
+        footprint::<T>(declaration).expect("`footprint` reads only identity attributes");
+    assert_eq!(
+        semantics.footprint(),
+        footprint,
+        "`validate` and `footprint` return different footprints"
+    );
     check_spellings::<T>(declaration, &text);
     check_view::<T>(declaration, &state);
     semantics
@@ -43,9 +53,13 @@ fn check_strict<T: Definition>(text: &str) {
     let mut value: Value = json::parse(text).expect("the desired state is JSON");
     if let Some(fields) = value.as_object_mut() {
         fields.insert("unknown field".into(), true.into());
-        let text = json::canonical(&value).expect("the state with an unknown field has a canonical form");
+        let text =
+            json::canonical(&value).expect("the state with an unknown field has a canonical form");
         let is_taken = json::parse_canonical::<T::Desired>(&text).is_ok();
-        assert!(!is_taken, "the desired state accepts unknown fields: add `#[serde(deny_unknown_fields)]` to its type");
+        assert!(
+            !is_taken,
+            "the desired state accepts unknown fields: add `#[serde(deny_unknown_fields)]` to its type"
+        );
     }
 }
 
@@ -64,7 +78,11 @@ fn check_spellings<T: Definition>(declaration: &Declaration, text: &str) {
         if let Some(DeclaredValue::Value(value)) = declaration.written(name) {
             for alias in attribute.spellings().filter(|alias| *alias != name) {
                 let respelled = declaration.clone().unset(name).set(alias, value.clone());
-                assert_eq!(desired::<T>(&respelled), text, "the alias `{alias}` gives another state than `{name}`");
+                assert_eq!(
+                    desired::<T>(&respelled),
+                    text,
+                    "the alias `{alias}` gives another state than `{name}`"
+                );
             }
         }
     }
@@ -72,10 +90,14 @@ fn check_spellings<T: Definition>(declaration: &Declaration, text: &str) {
 
 fn check_view<T: Definition>(declaration: &Declaration, state: &T::Desired) {
     let view = T::test_view(state).expect("the desired state has a test view");
-    let view: BTreeMap<String, Value> = json::parse_canonical(&view.attributes).expect("the test view is canonical JSON");
+    let view: BTreeMap<String, Value> =
+        json::parse_canonical(&view.attributes).expect("the test view is canonical JSON");
     let attributes = T::attributes();
-    let (blocks, is_attribute) = (T::blocks(), |name: &str| attributes.iter().any(|attribute| attribute.name() == name));
-    let undeclared = view.keys().find(|name| !is_attribute(name) && !blocks.iter().any(|block| block.name() == name.as_str()));
+    let (blocks, is_attribute) =
+        (T::blocks(), |name: &str| attributes.iter().any(|attribute| attribute.name() == name));
+    let undeclared = view.keys().find(|name| {
+        !is_attribute(name) && !blocks.iter().any(|block| block.name() == name.as_str())
+    });
     assert_eq!(undeclared, None, "the test view contains an undeclared attribute");
     for attribute in attributes.iter().filter(|attribute| attribute.is_exported()) {
         let view_value = view.get(attribute.name());
@@ -88,11 +110,20 @@ fn check_view<T: Definition>(declaration: &Declaration, state: &T::Desired) {
     }
 }
 
-fn check_export<T: Definition>(declaration: &Declaration, attribute: &Attribute, spelling: &str, view_value: &Value) {
+fn check_export<T: Definition>(
+    declaration: &Declaration,
+    attribute: &Attribute,
+    spelling: &str,
+    view_value: &Value,
+) {
     match export::<T>(spelling, declaration) {
-        Ok(exported) => assert_eq!(exported, *view_value, "the exported value of `{spelling}` differs from the test view"),
+        Ok(exported) => assert_eq!(
+            exported, *view_value,
+            "the exported value of `{spelling}` differs from the test view"
+        ),
         // Only the node knows an unmanaged state, so `ensure` has no value to export.
-        Err(DefinitionError::Invalid(_)) if attribute.name() == "ensure" && view_value.is_null() => {}
+        Err(DefinitionError::Invalid(_))
+            if attribute.name() == "ensure" && view_value.is_null() => {}
         Err(error) => panic!("cannot export `{spelling}`: {error:?}"),
     }
 }

@@ -122,7 +122,12 @@ impl Declaration {
     fn noted(&self, own: &RefCell<BTreeSet<String>>, of: fn(&Self) -> Vec<String>) -> Vec<String> {
         let mut names = own.borrow().clone();
         for (block, children) in &self.children {
-            names.extend(children.iter().flat_map(|(_, child)| of(child)).map(|name| format!("{block}.{name}")));
+            names.extend(
+                children
+                    .iter()
+                    .flat_map(|(_, child)| of(child))
+                    .map(|name| format!("{block}.{name}")),
+            );
         }
         names.into_iter().collect()
     }
@@ -181,7 +186,10 @@ impl Source for Declaration {
         let children = self.children.get(block).map_or(&[][..], Vec::as_slice);
         Ok(children
             .iter()
-            .map(|(label, child)| SourceChild { label: label.clone(), parameters: Box::new(ChildSource(child)) })
+            .map(|(label, child)| SourceChild {
+                label: label.clone(),
+                parameters: Box::new(ChildSource(child)),
+            })
             .collect())
     }
 }

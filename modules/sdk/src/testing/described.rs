@@ -34,7 +34,11 @@ impl<'a> DescribedSource<'a> {
 
     fn value(&self, name: &str) -> Result<Option<Value>, ParameterError> {
         let unknown = || ParameterError::Unknown(name.into());
-        let attribute = self.attributes.iter().find(|attribute| attribute.name() == name).ok_or_else(unknown)?;
+        let attribute = self
+            .attributes
+            .iter()
+            .find(|attribute| attribute.name() == name)
+            .ok_or_else(unknown)?;
         if self.reach == ReadScope::Identity && !attribute.is_identity() {
             return Err(unknown());
         }
@@ -71,7 +75,8 @@ impl Source for DescribedSource<'_> {
         let children = self.declaration.blocks().get(name).map_or(&[][..], Vec::as_slice);
         let child = |(label, declaration): &'a (Option<String>, Declaration)| {
             let attributes = block.described().to_vec();
-            let declaration = DescribedSource { declaration, attributes, blocks: Vec::new(), reach: self.reach };
+            let declaration =
+                DescribedSource { declaration, attributes, blocks: Vec::new(), reach: self.reach };
             SourceChild { label: label.clone(), parameters: Box::new(declaration) }
         };
         Ok(children.iter().map(child).collect())
@@ -87,13 +92,21 @@ pub(super) fn check<T: Definition>(declaration: &Declaration) -> Result<(), Diag
         let block = block.ok_or_else(|| Diagnostic::at(name, format!("unknown block `{name}`")))?;
         check_children(block, children)?;
     }
-    match blocks.iter().find(|block| block.is_required() && !declaration.blocks().contains_key(block.name())) {
-        Some(block) => Err(Diagnostic::at(block.name(), format!("the block `{}` is missing", block.name()))),
+    match blocks
+        .iter()
+        .find(|block| block.is_required() && !declaration.blocks().contains_key(block.name()))
+    {
+        Some(block) => {
+            Err(Diagnostic::at(block.name(), format!("the block `{}` is missing", block.name())))
+        }
         None => Ok(()),
     }
 }
 
-fn check_children(block: &Block, children: &[(Option<String>, Declaration)]) -> Result<(), Diagnostic> {
+fn check_children(
+    block: &Block,
+    children: &[(Option<String>, Declaration)],
+) -> Result<(), Diagnostic> {
     let name = block.name();
     let refuse = |what: &str| Err(Diagnostic::at(name, format!("the block `{name}` {what}")));
     if block.kind() == BlockKind::Single && children.len() > 1 {
@@ -103,22 +116,28 @@ fn check_children(block: &Block, children: &[(Option<String>, Declaration)]) -> 
     for (label, child) in children {
         match (block.kind(), label) {
             (BlockKind::Labelled, None) => return refuse("needs a label"),
-            (BlockKind::Single | BlockKind::Repeated, Some(_)) => return refuse("cannot have a label"),
-            (BlockKind::Labelled, Some(label)) if !labels.insert(label) => return refuse("has a duplicate label"),
+            (BlockKind::Single | BlockKind::Repeated, Some(_)) => {
+                return refuse("cannot have a label");
+            }
+            (BlockKind::Labelled, Some(label)) if !labels.insert(label) => {
+                return refuse("has a duplicate label");
+            }
             _ => {}
         }
         if !child.blocks().is_empty() {
             return refuse("cannot contain blocks");
         }
-        check_attributes(child, block.described())
-            .map_err(|error| Diagnostic::at(name, format!("in the block `{name}`: {}", error.message)))?;
+        check_attributes(child, block.described()).map_err(|error| {
+            Diagnostic::at(name, format!("in the block `{name}`: {}", error.message))
+        })?;
     }
     Ok(())
 }
 
 fn check_attributes(declaration: &Declaration, attributes: &[Attribute]) -> Result<(), Diagnostic> {
-    let unknown =
-        declaration.names().find(|name| !attributes.iter().any(|attribute| attribute.spellings().any(|it| it == *name)));
+    let unknown = declaration.names().find(|name| {
+        !attributes.iter().any(|attribute| attribute.spellings().any(|it| it == *name))
+    });
     if let Some(name) = unknown {
         return Err(Diagnostic::at(name, format!("unknown attribute `{name}`")));
     }
@@ -127,9 +146,12 @@ fn check_attributes(declaration: &Declaration, attributes: &[Attribute]) -> Resu
 
 fn check_attribute(declaration: &Declaration, attribute: &Attribute) -> Result<(), Diagnostic> {
     let name = attribute.name();
-    let spelled: Vec<&str> = attribute.spellings().filter(|spelling| declaration.written(spelling).is_some()).collect();
+    let spelled: Vec<&str> =
+        attribute.spellings().filter(|spelling| declaration.written(spelling).is_some()).collect();
     let value = match spelled.as_slice() {
-        [] if attribute.is_required() => return Err(Diagnostic::at(name, format!("`{name}` is missing"))),
+        [] if attribute.is_required() => {
+            return Err(Diagnostic::at(name, format!("`{name}` is missing")));
+        }
         [] => return Ok(()),
         [spelling] => declaration.written(spelling),
         [first, second, ..] => {
@@ -139,14 +161,18 @@ fn check_attribute(declaration: &Declaration, attribute: &Attribute) -> Result<(
     };
     match value {
         Some(DeclaredValue::Deferred)
-            if attribute.is_identity() || attribute.is_source() || attribute.source_of_checksum().is_some() =>
+            if attribute.is_identity()
+                || attribute.is_source()
+                || attribute.source_of_checksum().is_some() =>
         {
             Err(Diagnostic::at(name, format!("`{name}` must be known on the controller")))
         }
         Some(DeclaredValue::Value(Value::Null)) if !attribute.is_nullable() => {
             Err(Diagnostic::at(name, format!("`{name}` cannot be null")))
         }
-        Some(DeclaredValue::Value(value)) if !value.is_null() && !attribute.kind().accepts(value) => {
+        Some(DeclaredValue::Value(value))
+            if !value.is_null() && !attribute.kind().accepts(value) =>
+        {
             Err(Diagnostic::at(name, format!("`{name}` has the wrong type")))
         }
         _ => Ok(()),

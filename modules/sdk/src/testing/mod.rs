@@ -30,7 +30,10 @@ use crate::{Definition, DefinitionResult, Digest, Footprint, Parameters};
 /// If the host or the definition would reject the declaration.
 pub fn footprint<T: Definition>(declaration: &Declaration) -> DefinitionResult<Footprint> {
     described::check::<T>(declaration)?;
-    T::footprint(&Parameters::new(declaration.id(), &DescribedSource::of::<T>(declaration, ReadScope::Identity)))
+    T::footprint(&Parameters::new(
+        declaration.id(),
+        &DescribedSource::of::<T>(declaration, ReadScope::Identity),
+    ))
 }
 
 /// Returns the desired state. `digest` returns the digest of the asset in each slot.
@@ -38,7 +41,10 @@ pub fn footprint<T: Definition>(declaration: &Declaration) -> DefinitionResult<F
 /// # Errors
 /// If the definition rejects the declaration, or the host would. The host rejects unknown
 /// attributes, two spellings of one attribute, forbidden nulls and values of another type.
-pub fn compile<T: Definition>(declaration: &Declaration, digest: impl Fn(&str) -> Digest) -> DefinitionResult<T::Desired> {
+pub fn compile<T: Definition>(
+    declaration: &Declaration,
+    digest: impl Fn(&str) -> Digest,
+) -> DefinitionResult<T::Desired> {
     described::check::<T>(declaration)?;
     let source = DescribedSource::of::<T>(declaration, ReadScope::All);
     let mut compiled = T::compile(&Parameters::new(declaration.id(), &source))?;
@@ -52,11 +58,20 @@ pub fn compile<T: Definition>(declaration: &Declaration, digest: impl Fn(&str) -
 ///
 /// # Errors
 /// If the host or the definition would reject the declaration.
-pub fn export<T: Definition>(attribute: &str, declaration: &Declaration) -> DefinitionResult<Value> {
+pub fn export<T: Definition>(
+    attribute: &str,
+    declaration: &Declaration,
+) -> DefinitionResult<Value> {
     described::check::<T>(declaration)?;
     let source = DescribedSource::of::<T>(declaration, ReadScope::All);
-    let name = T::attributes().iter().find(|it| it.spellings().any(|name| name == attribute)).map(|it| it.name().to_owned());
-    T::resolve_export(name.as_deref().unwrap_or(attribute), &Parameters::new(declaration.id(), &source))
+    let name = T::attributes()
+        .iter()
+        .find(|it| it.spellings().any(|name| name == attribute))
+        .map(|it| it.name().to_owned());
+    T::resolve_export(
+        name.as_deref().unwrap_or(attribute),
+        &Parameters::new(declaration.id(), &source),
+    )
 }
 
 /// Returns a digest for tests, derived from the name of the slot.

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{Declaration, any_digest, compile, footprint};
 use crate::catalog::CatalogSource;
-use crate::{Catalog, Claim, Definition, DefinitionResult, Edge, Effect, Footprint, Peer, ResourceId, json};
+use crate::{
+    Catalog, Claim, Definition, DefinitionResult, Edge, Effect, Footprint, Peer, ResourceId, json,
+};
 
 /// Resources of a catalog, by address.
 #[derive(Default)]
@@ -25,7 +27,8 @@ impl Peers {
     /// If the definition rejects the declaration.
     #[must_use]
     pub fn add<T: Definition>(mut self, name: &str, declaration: &Declaration) -> Self {
-        let desired = compile::<T>(declaration, any_digest).expect("`compile` accepts the declaration");
+        let desired =
+            compile::<T>(declaration, any_digest).expect("`compile` accepts the declaration");
         let desired = json::canonical(&desired).expect("the desired state has a canonical form");
         self.insert::<T>(name, declaration, Some(desired));
         self
@@ -49,7 +52,12 @@ impl Peers {
         self
     }
 
-    fn insert<T: Definition>(&mut self, name: &str, declaration: &Declaration, desired: Option<String>) {
+    fn insert<T: Definition>(
+        &mut self,
+        name: &str,
+        declaration: &Declaration,
+        desired: Option<String>,
+    ) {
         let id = ResourceId { type_name: T::TYPE.into(), name: name.into() };
         let Footprint { claims, effects, affected_paths } =
             footprint::<T>(declaration).expect("`footprint` accepts the declaration");
@@ -73,7 +81,10 @@ impl Peers {
         let desired = own.desired.as_deref().map(json::parse_canonical).transpose()?;
         let edges = T::relationships(&id, desired.as_ref(), &Catalog::new(&view))?;
         for edge in &edges {
-            assert!(edge.prerequisite == id || edge.dependent == id, "`{id}` derives an order between two other resources");
+            assert!(
+                edge.prerequisite == id || edge.dependent == id,
+                "`{id}` derives an order between two other resources"
+            );
             assert!(edge.prerequisite != edge.dependent, "`{id}` derives an order with itself");
         }
         Ok(edges)
@@ -110,11 +121,15 @@ impl CatalogSource for CatalogView<'_> {
     }
 
     fn above(&self, path: &[u8]) -> Vec<Peer> {
-        self.peers_where(|peer| peer.affected_paths.iter().any(|directory| is_above(directory, path)))
+        self.peers_where(|peer| {
+            peer.affected_paths.iter().any(|directory| is_above(directory, path))
+        })
     }
 
     fn within(&self, path: &[u8]) -> Vec<Peer> {
-        self.peers_where(|peer| peer.affected_paths.iter().any(|affected| affected == path || is_above(path, affected)))
+        self.peers_where(|peer| {
+            peer.affected_paths.iter().any(|affected| affected == path || is_above(path, affected))
+        })
     }
 }
 
@@ -129,7 +144,12 @@ fn is_above(directory: &[u8], path: &[u8]) -> bool {
 }
 
 /// Creates a resource of a type whose Rust definition is not available.
-pub fn foreign(address: &str, claims: Vec<Claim>, effects: Vec<Effect>, affected_paths: Vec<Vec<u8>>) -> Peer {
+pub fn foreign(
+    address: &str,
+    claims: Vec<Claim>,
+    effects: Vec<Effect>,
+    affected_paths: Vec<Vec<u8>>,
+) -> Peer {
     let id = address.parse().expect("the address is `TYPE.NAME`");
     Peer { id, desired: None, claims, effects, affected_paths }
 }
@@ -141,9 +161,13 @@ mod tests {
     #[test]
     fn above_and_within_match_host() {
         let peer = |name: &str, path: &str| foreign(name, vec![], vec![], vec![path.into()]);
-        let peers = Peers::new().add_peer(peer("file.a", "/a")).add_peer(peer("file.b", "/a/b")).add_peer(peer("file.c", "/ab"));
+        let peers = Peers::new()
+            .add_peer(peer("file.a", "/a"))
+            .add_peer(peer("file.b", "/a/b"))
+            .add_peer(peer("file.c", "/ab"));
         let view = CatalogView { peers: &peers, asking: "file" };
-        let names = |found: Vec<Peer>| found.into_iter().map(|peer| peer.id.name).collect::<Vec<_>>();
+        let names =
+            |found: Vec<Peer>| found.into_iter().map(|peer| peer.id.name).collect::<Vec<_>>();
         assert_eq!(names(view.within(b"/a")), ["a", "b"]);
         assert_eq!(names(view.within(b"/")), ["a", "b", "c"]);
         assert_eq!(names(view.above(b"/a/b/c")), ["a", "b"]);

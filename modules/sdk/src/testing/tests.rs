@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::*;
-use crate::{Attribute, Attributes, Capability, Compiled, DefinitionError, Effect, Output, Semantics, Sensitive, TestedState};
+use crate::{
+    Attribute, Attributes, Capability, Compiled, DefinitionError, Effect, Output, Semantics,
+    Sensitive, TestedState,
+};
 
 #[derive(runtime_sdk_derive::Attributes)]
 struct SiteAttributes {
@@ -91,9 +94,15 @@ impl<const BREAK: u8> Definition for Site<BREAK> {
 
     fn compile(declaration: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let parts = SiteAttributes::part(declaration)?;
-        let parts = parts.iter().map(|part| Ok((part.required_label()?.to_owned(), PartAttributes::size(&part.parameters())?)));
+        let parts = parts.iter().map(|part| {
+            Ok((part.required_label()?.to_owned(), PartAttributes::size(&part.parameters())?))
+        });
         let title = SiteAttributes::title(declaration)?;
-        let title = if BREAK == REPLACES_NULL && declaration.id().name == "it" { title.or(Some(String::new())) } else { title };
+        let title = if BREAK == REPLACES_NULL && declaration.id().name == "it" {
+            title.or(Some(String::new()))
+        } else {
+            title
+        };
         Ok(Compiled::new(Desired {
             parts: parts.collect::<DefinitionResult<_>>()?,
             path: SiteAttributes::path(declaration)?,
@@ -104,11 +113,18 @@ impl<const BREAK: u8> Definition for Site<BREAK> {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         let path = if BREAK == OTHER_FOOTPRINT { "/other" } else { desired.path.as_str() };
-        Ok(Semantics::new(Footprint::empty().effect(Effect::write_path(path)), Duration::from_secs(1)))
+        Ok(Semantics::new(
+            Footprint::empty().effect(Effect::write_path(path)),
+            Duration::from_secs(1),
+        ))
     }
 
     fn resolve_export(attribute: &str, declaration: &Parameters) -> DefinitionResult<Value> {
-        if BREAK == OTHER_EXPORT { Ok("another".into()) } else { SiteAttributes::export(attribute, declaration) }
+        if BREAK == OTHER_EXPORT {
+            Ok("another".into())
+        } else {
+            SiteAttributes::export(attribute, declaration)
+        }
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
@@ -120,7 +136,11 @@ impl<const BREAK: u8> Definition for Site<BREAK> {
 }
 
 fn site() -> Declaration {
-    Declaration::new().set("path", "/srv/site").set("title", "Hello").labelled("part", "a", Declaration::new().set("size", 3))
+    Declaration::new().set("path", "/srv/site").set("title", "Hello").labelled(
+        "part",
+        "a",
+        Declaration::new().set("size", 3),
+    )
 }
 
 fn refusal(declaration: &Declaration) -> String {
@@ -151,19 +171,34 @@ fn invalid_declarations_never_reach_definition() {
         (site().deferred("path"), "`path` must be known on the controller"),
         (site().child("other", Declaration::new()), "unknown block `other`"),
         (site().child("part", Declaration::new().set("size", 1)), "the block `part` needs a label"),
-        (site().labelled("part", "a", Declaration::new().set("size", 1)), "the block `part` has a duplicate label"),
-        (site().labelled("part", "b", Declaration::new()), "in the block `part`: `size` is missing"),
+        (
+            site().labelled("part", "a", Declaration::new().set("size", 1)),
+            "the block `part` has a duplicate label",
+        ),
+        (
+            site().labelled("part", "b", Declaration::new()),
+            "in the block `part`: `size` is missing",
+        ),
         (
             site().labelled("part", "b", Declaration::new().set("size", 1).set("bytes", 2)),
             "in the block `part`: `bytes` and `size` are names of the same attribute",
         ),
         (
-            site().labelled("part", "b", Declaration::new().set("size", 1).child("part", Declaration::new())),
+            site().labelled(
+                "part",
+                "b",
+                Declaration::new().set("size", 1).child("part", Declaration::new()),
+            ),
             "the block `part` cannot contain blocks",
         ),
-        (site().labelled("retry", "x", Declaration::new().set("tries", 1)), "the block `retry` cannot have a label"),
         (
-            site().child("retry", Declaration::new().set("tries", 1)).child("retry", Declaration::new().set("tries", 1)),
+            site().labelled("retry", "x", Declaration::new().set("tries", 1)),
+            "the block `retry` cannot have a label",
+        ),
+        (
+            site()
+                .child("retry", Declaration::new().set("tries", 1))
+                .child("retry", Declaration::new().set("tries", 1)),
             "duplicate block `retry`",
         ),
     ];
@@ -176,7 +211,11 @@ fn invalid_declarations_never_reach_definition() {
 
 #[test]
 fn alias_and_name_are_one_attribute() {
-    let declaration = Declaration::new().set("location", "/srv/site").labelled("part", "a", Declaration::new().set("bytes", 3));
+    let declaration = Declaration::new().set("location", "/srv/site").labelled(
+        "part",
+        "a",
+        Declaration::new().set("bytes", 3),
+    );
     let desired = compile::<Site<WHOLE>>(&declaration, any_digest).unwrap();
     assert_eq!((desired.path.as_str(), desired.parts[0].1), ("/srv/site", 3));
     assert_eq!(export::<Site<WHOLE>>("location", &declaration).unwrap(), json!("/srv/site"));
@@ -184,10 +223,17 @@ fn alias_and_name_are_one_attribute() {
 
 #[test]
 fn export_reads_only_its_attribute() {
-    let declaration = site().deferred("title").labelled("part", "b", Declaration::new().set("size", 1).deferred("colour"));
+    let declaration = site().deferred("title").labelled(
+        "part",
+        "b",
+        Declaration::new().set("size", 1).deferred("colour"),
+    );
     assert_eq!(export::<Site<WHOLE>>("path", &declaration).unwrap(), json!("/srv/site"));
     assert_eq!(declaration.asked(), ["path"]);
-    assert!(matches!(export::<Site<WHOLE>>("title", &declaration), Err(DefinitionError::Parameter)));
+    assert!(matches!(
+        export::<Site<WHOLE>>("title", &declaration),
+        Err(DefinitionError::Parameter)
+    ));
     declaration.forget();
     footprint::<Site<WHOLE>>(&declaration).unwrap();
     assert_eq!(declaration.values_read(), ["part.size", "path"]);
@@ -203,16 +249,35 @@ fn definition_gets_sensitive_values_as_slots() {
 /// Returns the message with which `check` panics.
 fn panics(check: impl FnOnce() + std::panic::UnwindSafe) -> String {
     let panic = std::panic::catch_unwind(check).expect_err("it panics");
-    panic.downcast_ref::<String>().cloned().or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap()
+    panic
+        .downcast_ref::<String>()
+        .cloned()
+        .or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
+        .unwrap()
 }
 
 #[test]
 fn agree_detects_inconsistent_functions() {
-    assert!(panics(|| drop(agree::<Site<OTHER_FOOTPRINT>>(&site()))).contains("return different footprints"));
-    assert!(panics(|| drop(agree::<Site<OTHER_EXPORT>>(&site()))).contains("differs from the test view"));
-    assert!(panics(|| drop(agree::<Site<HIDDEN_IN_VIEW>>(&site()))).contains("`title` is not in the test view"));
-    assert!(panics(|| drop(agree::<Site<READS_ALL_FOR_FOOTPRINT>>(&site()))).contains("reads only identity attributes"));
-    assert!(panics(|| drop(agree::<Site<REPLACES_NULL>>(&site().unset("title")))).contains("differs from the test view"));
+    assert!(
+        panics(|| drop(agree::<Site<OTHER_FOOTPRINT>>(&site())))
+            .contains("return different footprints")
+    );
+    assert!(
+        panics(|| drop(agree::<Site<OTHER_EXPORT>>(&site())))
+            .contains("differs from the test view")
+    );
+    assert!(
+        panics(|| drop(agree::<Site<HIDDEN_IN_VIEW>>(&site())))
+            .contains("`title` is not in the test view")
+    );
+    assert!(
+        panics(|| drop(agree::<Site<READS_ALL_FOR_FOOTPRINT>>(&site())))
+            .contains("reads only identity attributes")
+    );
+    assert!(
+        panics(|| drop(agree::<Site<REPLACES_NULL>>(&site().unset("title"))))
+            .contains("differs from the test view")
+    );
 }
 
 /// A type with manual descriptors. `WHICH` selects a faulty set of attributes.
@@ -266,10 +331,24 @@ impl<const WHICH: usize> Definition for ManualType<WHICH> {
 fn check_description_detects_faulty_descriptors() {
     assert!(panics(check_description::<ManualType<0>>).contains("duplicate name `path`"));
     assert!(panics(check_description::<ManualType<1>>).contains("duplicate name `path`"));
-    assert!(panics(check_description::<ManualType<2>>).contains("`Path` is not a valid attribute name"));
+    assert!(
+        panics(check_description::<ManualType<2>>).contains("`Path` is not a valid attribute name")
+    );
     assert!(panics(check_description::<ManualType<3>>).contains("`path` has no documentation"));
-    assert!(panics(check_description::<ManualType<4>>).contains("the default of `path` has the wrong type"));
-    assert!(panics(check_description::<ManualType<5>>).contains("`path` identifies the object and cannot be sensitive"));
-    assert!(panics(check_description::<ManualType<6>>).contains("`checksum` must be plain text and the checksum of"));
-    assert!(panics(check_description::<ManualType<7>>).contains("`ensure` needs both an attribute and a vocabulary"));
+    assert!(
+        panics(check_description::<ManualType<4>>)
+            .contains("the default of `path` has the wrong type")
+    );
+    assert!(
+        panics(check_description::<ManualType<5>>)
+            .contains("`path` identifies the object and cannot be sensitive")
+    );
+    assert!(
+        panics(check_description::<ManualType<6>>)
+            .contains("`checksum` must be plain text and the checksum of")
+    );
+    assert!(
+        panics(check_description::<ManualType<7>>)
+            .contains("`ensure` needs both an attribute and a vocabulary")
+    );
 }

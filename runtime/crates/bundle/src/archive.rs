@@ -147,7 +147,11 @@ impl ArchiveScanner<'_> {
         let mut block = [0; BLOCK as usize];
         let start = &mut block[..self.remaining().min(BLOCK) as usize];
         read_at(self.source, start, 0)?;
-        if is_text(start) && !looks_like_bundle(start) { self.refuse(ArchiveError::Text) } else { Ok(()) }
+        if is_text(start) && !looks_like_bundle(start) {
+            self.refuse(ArchiveError::Text)
+        } else {
+            Ok(())
+        }
     }
 
     /// Reads the block at the current offset without advancing.
@@ -200,7 +204,11 @@ impl ArchiveScanner<'_> {
             return self.refuse(ArchiveError::Header { name: name.text() });
         };
         if size > name.cap() {
-            return self.refuse(ArchiveError::TooLarge { name: name.text(), size, cap: name.cap() });
+            return self.refuse(ArchiveError::TooLarge {
+                name: name.text(),
+                size,
+                cap: name.cap(),
+            });
         }
         if self::header(name, size) != *block {
             return self.refuse(ArchiveError::Header { name: name.text() });
@@ -215,7 +223,9 @@ impl ArchiveScanner<'_> {
         match last.name.cmp(&name) {
             std::cmp::Ordering::Less => Ok(()),
             std::cmp::Ordering::Equal => self.refuse(ArchiveError::Duplicate { name: name.text() }),
-            std::cmp::Ordering::Greater => self.refuse(ArchiveError::Unsorted { name: name.text(), after: last.name.text() }),
+            std::cmp::Ordering::Greater => {
+                self.refuse(ArchiveError::Unsorted { name: name.text(), after: last.name.text() })
+            }
         }
     }
 
@@ -235,8 +245,14 @@ impl ArchiveScanner<'_> {
 }
 
 /// Reads from the file. The caller has checked that the range lies within it.
-pub(super) fn read_at(source: &dyn ReadAt, buffer: &mut [u8], offset: u64) -> Result<(), BundleError> {
-    source.read_exact_at(buffer, offset).map_err(|source| BundleError::Io { action: "read the bundle", source })
+pub(super) fn read_at(
+    source: &dyn ReadAt,
+    buffer: &mut [u8],
+    offset: u64,
+) -> Result<(), BundleError> {
+    source
+        .read_exact_at(buffer, offset)
+        .map_err(|source| BundleError::Io { action: "read the bundle", source })
 }
 
 fn wrong_kind(kind: EntryType, name: &[u8]) -> Option<ArchiveError> {
@@ -256,15 +272,21 @@ fn wrong_kind(kind: EntryType, name: &[u8]) -> Option<ArchiveError> {
 fn is_text(start: &[u8]) -> bool {
     let whole = match std::str::from_utf8(start) {
         Ok(text) => text,
-        Err(error) if error.error_len().is_none() => std::str::from_utf8(&start[..error.valid_up_to()]).unwrap_or_default(),
+        Err(error) if error.error_len().is_none() => {
+            std::str::from_utf8(&start[..error.valid_up_to()]).unwrap_or_default()
+        }
         Err(_) => return false,
     };
     !whole.is_empty() && !whole.chars().any(|c| c.is_control() && !matches!(c, '\n' | '\r' | '\t'))
 }
 
 fn not_tar(block: &[u8]) -> ArchiveError {
-    const SIGNATURES: [(&[u8], &str); 4] =
-        [(b"\x1f\x8b", "gzip"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"\xfd7zXZ\0", "xz"), (b"BZh", "bzip2")];
+    const SIGNATURES: [(&[u8], &str); 4] = [
+        (b"\x1f\x8b", "gzip"),
+        (b"\x28\xb5\x2f\xfd", "zstd"),
+        (b"\xfd7zXZ\0", "xz"),
+        (b"BZh", "bzip2"),
+    ];
     SIGNATURES
         .iter()
         .find(|(magic, _)| block.starts_with(magic))

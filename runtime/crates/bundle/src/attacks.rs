@@ -5,7 +5,9 @@ use runtime_model::digest::{AssetDigest, ComponentDigest};
 
 use super::archive::BLOCK;
 use super::error::{ArchiveError, BundleError, ReferenceError};
-use super::samples::{SampleMember, bundle, bundle_of, catalog_of, component, open, put_together, take_apart};
+use super::samples::{
+    SampleMember, bundle, bundle_of, catalog_of, component, open, put_together, take_apart,
+};
 use super::{Bundle, catalog};
 
 /// Changes the members of a valid bundle, opens it, and returns the error.
@@ -130,7 +132,8 @@ fn other_member_types_are_rejected() {
     ];
     for (code, expected) in kinds {
         let error = attacked(|entries| {
-            entries[0] = entries[0].clone().with_header(|header| header.as_old_mut().linkflag = [code]);
+            entries[0] =
+                entries[0].clone().with_header(|header| header.as_old_mut().linkflag = [code]);
         });
         let error = archive_error(error);
         assert!(expected(&error), "type {code}: {error:?}");
@@ -140,7 +143,9 @@ fn other_member_types_are_rejected() {
 #[test]
 fn gnu_header_is_rejected() {
     let error = attacked(|entries| {
-        entries[0] = entries[0].clone().with_header(|header| header.as_mut_bytes()[257..265].copy_from_slice(b"ustar  \0"));
+        entries[0] = entries[0]
+            .clone()
+            .with_header(|header| header.as_mut_bytes()[257..265].copy_from_slice(b"ustar  \0"));
     });
     assert!(matches!(archive_error(error), ArchiveError::Header { .. }));
 }
@@ -183,7 +188,8 @@ fn header_fields_have_one_value() {
         |header| header.as_mut_bytes()[511] = 1,
     ];
     for (number, change) in changes.into_iter().enumerate() {
-        let error = archive_error(attacked(|entries| entries[0] = entries[0].clone().with_header(change)));
+        let error =
+            archive_error(attacked(|entries| entries[0] = entries[0].clone().with_header(change)));
         assert!(matches!(error, ArchiveError::Header { .. }), "change {number}: {error:?}");
     }
     let error = attacked(|entries| entries[0].header.as_old_mut().cksum = *b"000000\0 ");
@@ -203,7 +209,8 @@ fn member_size_is_checked_before_reading() {
     });
     assert!(matches!(archive_error(error), ArchiveError::TooLarge { .. }));
     let error = attacked(|entries| {
-        entries[0] = entries[0].clone().with_header(|header| header.as_old_mut().size = *b"not a number");
+        entries[0] =
+            entries[0].clone().with_header(|header| header.as_old_mut().size = *b"not a number");
     });
     assert!(matches!(archive_error(error), ArchiveError::Header { .. }));
 }
@@ -248,11 +255,14 @@ fn change_while_open_is_detected() {
     std::fs::write(&path, &bytes).unwrap();
     let bundle = Bundle::open(&path).unwrap();
     let file = std::fs::File::options().write(true).open(&path).unwrap();
-    let at = |needle: &[u8]| bytes.windows(needle.len()).position(|window| window == needle).unwrap() as u64;
+    let at = |needle: &[u8]| {
+        bytes.windows(needle.len()).position(|window| window == needle).unwrap() as u64
+    };
 
     file.write_all_at(b"x", at(&content) + 150_000).unwrap();
     let mut read = Vec::new();
-    let error = bundle.asset_reader(AssetDigest::of(&content)).unwrap().read_to_end(&mut read).unwrap_err();
+    let error =
+        bundle.asset_reader(AssetDigest::of(&content)).unwrap().read_to_end(&mut read).unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
     assert!(read.len() < content.len(), "the last bytes are not given");
 

@@ -21,8 +21,11 @@ pub(super) enum CanonicalMismatch {
 pub(super) fn check(bytes: &[u8], catalog: &Catalog) -> Result<(), CanonicalMismatch> {
     let mut rest = bytes;
     pieces(catalog, &mut |expected| {
-        let same = || rest.iter().zip(expected).take_while(|(found, expected)| found == expected).count();
-        rest = rest.strip_prefix(expected).ok_or_else(|| CanonicalMismatch::At(bytes.len() - rest.len() + same()))?;
+        let same =
+            || rest.iter().zip(expected).take_while(|(found, expected)| found == expected).count();
+        rest = rest
+            .strip_prefix(expected)
+            .ok_or_else(|| CanonicalMismatch::At(bytes.len() - rest.len() + same()))?;
         Ok(())
     })?;
     if rest.is_empty() { Ok(()) } else { Err(CanonicalMismatch::At(bytes.len() - rest.len())) }
@@ -132,16 +135,26 @@ mod tests {
 
     #[test]
     fn check_accepts_only_serde_jcs_output() {
-        let catalog = samples::catalog_of(&samples::component(b"x"), &samples::assets(&[b"one", b"two"]));
-        assert!(catalog.resources.len() + catalog.assets.len() > 2, "lists have more than one item");
+        let catalog =
+            samples::catalog_of(&samples::component(b"x"), &samples::assets(&[b"one", b"two"]));
+        assert!(
+            catalog.resources.len() + catalog.assets.len() > 2,
+            "lists have more than one item"
+        );
         let bytes = serde_jcs::to_vec(&catalog).unwrap();
         assert_eq!(write(&catalog).unwrap(), bytes);
         check(&bytes, &catalog).unwrap();
         for at in 0..bytes.len() {
             let mut other = bytes.clone();
             other[at] ^= 1;
-            assert!(matches!(check(&other, &catalog), Err(CanonicalMismatch::At(found)) if found == at), "{at}");
-            assert!(matches!(check(&bytes[..at], &catalog), Err(CanonicalMismatch::At(found)) if found == at), "{at}");
+            assert!(
+                matches!(check(&other, &catalog), Err(CanonicalMismatch::At(found)) if found == at),
+                "{at}"
+            );
+            assert!(
+                matches!(check(&bytes[..at], &catalog), Err(CanonicalMismatch::At(found)) if found == at),
+                "{at}"
+            );
         }
         assert!(
             matches!(check(&[&bytes[..], b" "].concat(), &catalog), Err(CanonicalMismatch::At(found)) if found == bytes.len())

@@ -69,9 +69,10 @@ impl CatalogError {
     /// Returns a suggested fix, if there is one.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Version { .. } => {
-                Some("compile the manifest again, with the same version of `runtime` as on this node".to_owned())
-            }
+            Self::Version { .. } => Some(
+                "compile the manifest again, with the same version of `runtime` as on this node"
+                    .to_owned(),
+            ),
             _ => None,
         }
     }
@@ -125,14 +126,21 @@ fn parse_within_limits(bytes: &[u8]) -> Result<Catalog, CatalogError> {
 pub fn encode(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
     let bytes = canonical::write(catalog).map_err(not_canonical)?;
     if parse_within_limits(&bytes)? != *catalog {
-        return Err(CatalogError::rule("a number", "it has no exact JSON form; integers must not exceed 2^53"));
+        return Err(CatalogError::rule(
+            "a number",
+            "it has no exact JSON form; integers must not exceed 2^53",
+        ));
     }
     invariants::check(catalog)?;
     Ok(bytes)
 }
 
 fn check_version(what: &'static str, found: u64, known: u32) -> Result<(), CatalogError> {
-    if found == u64::from(known) { Ok(()) } else { Err(CatalogError::Version { what, found, known }) }
+    if found == u64::from(known) {
+        Ok(())
+    } else {
+        Err(CatalogError::Version { what, found, known })
+    }
 }
 
 fn syntax(error: serde_json::Error) -> CatalogError {
@@ -146,7 +154,9 @@ fn check_text(bytes: &[u8]) -> Result<(), CatalogError> {
     while offset < bytes.len() {
         match bytes[offset] {
             b'"' => offset = skip_string(bytes, offset),
-            b'[' | b'{' if depth == MAX_JSON_DEPTH => return Err(CatalogError::TooDeep { offset, cap: MAX_JSON_DEPTH }),
+            b'[' | b'{' if depth == MAX_JSON_DEPTH => {
+                return Err(CatalogError::TooDeep { offset, cap: MAX_JSON_DEPTH });
+            }
             b'[' | b'{' => depth += 1,
             b']' | b'}' => depth = depth.saturating_sub(1),
             b'0'..=b'9' => {
@@ -182,7 +192,11 @@ fn check_integer(number: &[u8], offset: usize) -> Result<(), CatalogError> {
         return Ok(());
     }
     let value = std::str::from_utf8(number).ok().and_then(|digits| digits.parse::<u64>().ok());
-    if value.is_some_and(|value| value <= MAX_EXACT_INTEGER) { Ok(()) } else { Err(CatalogError::Integer { offset }) }
+    if value.is_some_and(|value| value <= MAX_EXACT_INTEGER) {
+        Ok(())
+    } else {
+        Err(CatalogError::Integer { offset })
+    }
 }
 
 #[cfg(test)]
@@ -225,7 +239,10 @@ mod tests {
         for form in forms {
             assert_ne!(form, good);
             let error = parse_error(&form);
-            assert!(matches!(error, CatalogError::NotCanonical { .. } | CatalogError::Syntax { .. }), "{form}: {error:?}");
+            assert!(
+                matches!(error, CatalogError::NotCanonical { .. } | CatalogError::Syntax { .. }),
+                "{form}: {error:?}"
+            );
         }
     }
 
@@ -242,7 +259,8 @@ mod tests {
         let error = parse_error(r#"{"catalog_version":2,"language_version":1,"news":[]}"#);
         assert_eq!(error, CatalogError::Version { what: "catalog", found: 2, known: 1 });
         assert!(error.hint().is_some());
-        let error = parse_error(&text().replace(r#""language_version":1"#, r#""language_version":9"#));
+        let error =
+            parse_error(&text().replace(r#""language_version":1"#, r#""language_version":9"#));
         assert_eq!(error, CatalogError::Version { what: "language", found: 9, known: 1 });
     }
 
@@ -272,7 +290,9 @@ mod tests {
         for good in ["9007199254740992", "-9007199254740992", "1e+21", "0.5"] {
             parse(with(good).as_bytes()).unwrap();
         }
-        for bad in ["9007199254740993", "9007199254740994", "-9007199254740994", "100000000000000000000"] {
+        for bad in
+            ["9007199254740993", "9007199254740994", "-9007199254740994", "100000000000000000000"]
+        {
             assert!(matches!(parse_error(&with(bad)), CatalogError::Integer { .. }), "{bad}");
         }
         let mut catalog = sample();
@@ -284,7 +304,16 @@ mod tests {
 
     #[test]
     fn parse_rejects_other_text() {
-        for text in ["", "null", "[]", "{}", "\"", "\"\\", "1", "{\"catalog_version\":1,\"language_version\":1}"] {
+        for text in [
+            "",
+            "null",
+            "[]",
+            "{}",
+            "\"",
+            "\"\\",
+            "1",
+            "{\"catalog_version\":1,\"language_version\":1}",
+        ] {
             assert!(matches!(parse_error(text), CatalogError::Syntax { .. }), "{text}");
         }
     }

@@ -269,7 +269,12 @@ pub enum ReferenceError {
     SecretsElsewhere { digest: String },
     /// A component or asset is in the catalog or in the OCI manifest, but not in both.
     #[error("the {kind} `{digest}` is in the {found_in} but not in the {missing_in}")]
-    Disagree { kind: &'static str, digest: String, found_in: &'static str, missing_in: &'static str },
+    Disagree {
+        kind: &'static str,
+        digest: String,
+        found_in: &'static str,
+        missing_in: &'static str,
+    },
 }
 
 /// Makes text from a file safe to print: escapes it, and cuts it to 240 characters.

@@ -21,7 +21,9 @@ impl BundleFile {
         match self {
             Self::Path(path) => Bundle::open(path),
             Self::Temporary(file) => {
-                let file = file.try_clone().map_err(|source| BundleError::Io { action: "open the bundle", source })?;
+                let file = file
+                    .try_clone()
+                    .map_err(|source| BundleError::Io { action: "open the bundle", source })?;
                 Bundle::from_file(file)
             }
         }

@@ -6,14 +6,19 @@ use super::archive::{self, BlobDigest, MemberName};
 use super::attacks::attacked;
 use super::error::{BundleError, DocumentError, ReferenceError};
 use super::oci::{self, BlobReference, OciManifest};
-use super::samples::{SampleMember, assets, bundle, bundle_of, catalog_of, component, open, put_together, take_apart};
+use super::samples::{
+    SampleMember, assets, bundle, bundle_of, catalog_of, component, open, put_together, take_apart,
+};
 use super::{Bundle, catalog};
 
 /// Returns an archive member for a blob.
 fn blob(content: &[u8]) -> SampleMember {
     let name = MemberName::Blob(BlobDigest::of(content));
     let header = archive::header(name, content.len() as u64);
-    SampleMember { header: tar::Header::from_byte_slice(&header).clone(), content: content.to_vec() }
+    SampleMember {
+        header: tar::Header::from_byte_slice(&header).clone(),
+        content: content.to_vec(),
+    }
 }
 
 fn sort(entries: &mut [SampleMember]) {
@@ -30,7 +35,8 @@ fn extra_or_missing_blob_is_rejected() {
     for (index, _) in take_apart(&bundle(&[b"hello"])).iter().enumerate() {
         let error = attacked(|entries| drop(entries.remove(index)));
         let missing = matches!(error, BundleError::Reference(ReferenceError::Missing { .. }));
-        let document = matches!(error, BundleError::Document { source: DocumentError::Missing, .. });
+        let document =
+            matches!(error, BundleError::Document { source: DocumentError::Missing, .. });
         assert!(missing || document, "{index}: {error:?}");
     }
 }
@@ -42,7 +48,10 @@ fn wrong_digest_is_rejected() {
             let last = entries[index].content.last_mut().unwrap();
             *last ^= 1;
         });
-        assert!(matches!(error, BundleError::Reference(ReferenceError::Digest { .. })), "{index}: {error:?}");
+        assert!(
+            matches!(error, BundleError::Reference(ReferenceError::Digest { .. })),
+            "{index}: {error:?}"
+        );
     }
 }
 
@@ -99,7 +108,10 @@ fn wrong_reference_size_is_rejected() {
     sample.open(&oci::render_manifest(&sample.manifest)).unwrap();
     sample.manifest.assets[0].size = 6;
     let error = sample.open(&oci::render_manifest(&sample.manifest)).unwrap_err();
-    assert!(matches!(error, BundleError::Reference(ReferenceError::Size { expected: 6, found: 5, .. })), "{error:?}");
+    assert!(
+        matches!(error, BundleError::Reference(ReferenceError::Size { expected: 6, found: 5, .. })),
+        "{error:?}"
+    );
 }
 
 #[test]
@@ -111,7 +123,10 @@ fn manifest_has_one_canonical_form() {
     let annotated = good.replacen('{', r#"{"annotations":{},"#, 1);
     assert!(matches!(sample.manifest_error(&annotated), DocumentError::Syntax { .. }));
     let other = good.replace("bundle.v1", "bundle.v2");
-    assert!(matches!(sample.manifest_error(&other), DocumentError::Field { field: "artifactType", .. }));
+    assert!(matches!(
+        sample.manifest_error(&other),
+        DocumentError::Field { field: "artifactType", .. }
+    ));
     let other = good.replace("asset.v1", "secret.v1\\u001b");
     let error = sample.manifest_error(&other);
     assert!(matches!(error, DocumentError::Syntax { .. }));
@@ -148,13 +163,23 @@ fn core_module_or_elf_is_rejected() {
     for content in [b"\0asm\x01\0\0\0".as_slice(), b"\x7fELF\x02\x01\x01\0", b"\0asm"] {
         let catalog = catalog::encode(&catalog_of(content, &[])).unwrap();
         let manifest = OciManifest {
-            catalog: BlobReference { digest: CatalogDigest::of(&catalog), size: catalog.len() as u64 },
-            components: vec![BlobReference { digest: ComponentDigest::of(content), size: content.len() as u64 }],
+            catalog: BlobReference {
+                digest: CatalogDigest::of(&catalog),
+                size: catalog.len() as u64,
+            },
+            components: vec![BlobReference {
+                digest: ComponentDigest::of(content),
+                size: content.len() as u64,
+            }],
             assets: Vec::new(),
             secrets: None,
         };
-        let error = open(&with_manifest(&oci::render_manifest(&manifest), &[content, &catalog])).unwrap_err();
-        assert!(matches!(error, BundleError::Reference(ReferenceError::NotComponent { .. })), "{error:?}");
+        let error = open(&with_manifest(&oci::render_manifest(&manifest), &[content, &catalog]))
+            .unwrap_err();
+        assert!(
+            matches!(error, BundleError::Reference(ReferenceError::NotComponent { .. })),
+            "{error:?}"
+        );
     }
 }
 
@@ -171,7 +196,10 @@ fn catalog_must_match_manifest() {
     ] {
         let (bytes, _) = bundle_of(&catalog, &components, &assets).unwrap();
         let error = open(&bytes).unwrap_err();
-        assert!(matches!(error, BundleError::Reference(ReferenceError::Disagree { .. })), "{error:?}");
+        assert!(
+            matches!(error, BundleError::Reference(ReferenceError::Disagree { .. })),
+            "{error:?}"
+        );
     }
     let mut lying = catalog_of(&component, &named);
     lying.assets.get_mut(&named[0].digest).unwrap().size = 6;
@@ -183,15 +211,29 @@ fn catalog_must_match_manifest() {
 #[test]
 fn secrets_layer_must_match_catalog() {
     let mut sample = sample();
-    let layer = format!(r#"{{"salt":"{}","values":{{"file.motd/content":"Zq7#"}}}}"#, "07".repeat(32));
-    let reference = |content: &str| BlobReference { digest: BlobDigest::of(content.as_bytes()), size: content.len() as u64 };
+    let layer =
+        format!(r#"{{"salt":"{}","values":{{"file.motd/content":"Zq7#"}}}}"#, "07".repeat(32));
+    let reference = |content: &str| BlobReference {
+        digest: BlobDigest::of(content.as_bytes()),
+        size: content.len() as u64,
+    };
     sample.manifest.secrets = Some(reference(&layer));
     let blobs: [&[u8]; 4] = [&sample.component, &sample.catalog, b"hello", layer.as_bytes()];
-    let open_error = |manifest: &[u8], blobs: &[&[u8]]| open(&with_manifest(manifest, blobs)).unwrap_err();
+    let open_error =
+        |manifest: &[u8], blobs: &[&[u8]]| open(&with_manifest(manifest, blobs)).unwrap_err();
     let error = open_error(&oci::render_manifest(&sample.manifest), &blobs);
-    assert!(matches!(&error, BundleError::Reference(ReferenceError::Secret { missing_in: "catalog", .. })), "{error:?}");
+    assert!(
+        matches!(
+            &error,
+            BundleError::Reference(ReferenceError::Secret { missing_in: "catalog", .. })
+        ),
+        "{error:?}"
+    );
     assert!(!format!("{error:?}").contains("Zq7#"), "{error:?}");
     sample.manifest.secrets = Some(reference("hello"));
     let error = open_error(&oci::render_manifest(&sample.manifest), &blobs[..3]);
-    assert!(matches!(error, BundleError::Reference(ReferenceError::SecretsElsewhere { .. })), "{error:?}");
+    assert!(
+        matches!(error, BundleError::Reference(ReferenceError::SecretsElsewhere { .. })),
+        "{error:?}"
+    );
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{
-    Catalog, CatalogAsset, CatalogModule, CatalogState, Control, DeferredBlock, Edge, EdgeReason, MAX_TIMEOUT_MS, Semantics,
-    SourcePosition,
+    Catalog, CatalogAsset, CatalogModule, CatalogState, Control, DeferredBlock, Edge, EdgeReason,
+    MAX_TIMEOUT_MS, Semantics, SourcePosition,
 };
 use runtime_model::digest::{AssetDigest, ComponentDigest};
 use runtime_model::expression::Expression;
@@ -83,7 +83,10 @@ fn resources_and_edges_are_checked() {
 fn modules_must_match_resource_types() {
     let missing = error_after(|catalog| catalog.modules.clear());
     insta::assert_snapshot!(missing, @"type `file`: no module implements it");
-    let module = |content: &[u8], schema_version| CatalogModule { component: ComponentDigest::of(content), schema_version };
+    let module = |content: &[u8], schema_version| CatalogModule {
+        component: ComponentDigest::of(content),
+        schema_version,
+    };
     let idle = error_after(|catalog| {
         catalog.modules.insert("user".parse().unwrap(), module(b"u", 1));
     });
@@ -103,9 +106,13 @@ fn modules_must_match_resource_types() {
 
 #[test]
 fn assets_must_match_references() {
-    let unknown = error_after(|catalog| semantics(catalog).assets = vec![AssetRef::Plain(AssetDigest::from_bytes([0; 32]))]);
+    let unknown = error_after(|catalog| {
+        semantics(catalog).assets = vec![AssetRef::Plain(AssetDigest::from_bytes([0; 32]))]
+    });
     assert!(unknown.ends_with("is not in `assets`"), "{unknown}");
-    let secret = error_after(|catalog| semantics(catalog).assets = vec!["secret:file.motd/content".parse().unwrap()]);
+    let secret = error_after(|catalog| {
+        semantics(catalog).assets = vec!["secret:file.motd/content".parse().unwrap()]
+    });
     assert!(secret.ends_with("its secret `file.motd/content` is not in `secrets`"), "{secret}");
     let idle = |catalog: &mut Catalog| {
         catalog.assets.insert(AssetDigest::of(b"idle"), CatalogAsset { size: 4 });
@@ -114,23 +121,32 @@ fn assets_must_match_references() {
     let deferred = |catalog: &mut Catalog, source: &str| {
         idle(catalog);
         let sources = BTreeMap::from([(source.to_owned(), AssetDigest::of(b"idle"))]);
-        let attributes = BTreeMap::from([("source".to_owned(), expression(r#"["literal","site.hcl:1:1+1","a"]"#))]);
-        catalog.resources[1].state = CatalogState::Deferred { attributes, sources, blocks: Vec::new() };
+        let attributes = BTreeMap::from([(
+            "source".to_owned(),
+            expression(r#"["literal","site.hcl:1:1+1","a"]"#),
+        )]);
+        catalog.resources[1].state =
+            CatalogState::Deferred { attributes, sources, blocks: Vec::new() };
     };
     let mut named = sample();
     deferred(&mut named, "source");
     check(&named).unwrap();
     let unnamed = error_after(|catalog| deferred(catalog, "other"));
     assert!(unnamed.ends_with("the source `other` is not one of its attributes"), "{unnamed}");
-    let large = error_after(|catalog| catalog.assets.values_mut().for_each(|asset| asset.size = MAX_ASSET + 1));
+    let large = error_after(|catalog| {
+        catalog.assets.values_mut().for_each(|asset| asset.size = MAX_ASSET + 1)
+    });
     assert!(large.ends_with("it exceeds the limit of 8589934591 bytes"), "{large}");
 }
 
 #[test]
 fn expressions_read_only_known_resources() {
-    let reads = |id: &str| expression(&format!(r#"["not","site.hcl:1:1+1",["export","1:2+1","{id}","path"]]"#));
+    let reads = |id: &str| {
+        expression(&format!(r#"["not","site.hcl:1:1+1",["export","1:2+1","{id}","path"]]"#))
+    };
     let gated = |catalog: &mut Catalog, id: &str| {
-        catalog.resources[1].control = Some(Box::new(Control { if_: None, unless: Some(reads(id)) }));
+        catalog.resources[1].control =
+            Some(Box::new(Control { if_: None, unless: Some(reads(id)) }));
     };
     let mut known = sample();
     gated(&mut known, "file.motd");
@@ -139,7 +155,8 @@ fn expressions_read_only_known_resources() {
     insta::assert_snapshot!(error, @"resource `file.issue`: it reads `file.other`, which is not in the catalog");
     error_after(|catalog| {
         let attributes = BTreeMap::from([("path".to_owned(), reads("file.other"))]);
-        catalog.resources[1].state = CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: Vec::new() };
+        catalog.resources[1].state =
+            CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: Vec::new() };
     });
 }
 
@@ -167,12 +184,25 @@ fn out_of_range_values_are_rejected() {
     }
     error_after(|catalog| catalog.resources[0].source.line = 0);
     error_after(|catalog| catalog.resources[0].source.column = 0);
-    error_after(|catalog| catalog.resources[0].control = Some(Box::new(Control { if_: None, unless: None })));
+    error_after(|catalog| {
+        catalog.resources[0].control = Some(Box::new(Control { if_: None, unless: None }))
+    });
 }
 
 #[test]
 fn paths_must_be_absolute_and_normalized() {
-    let paths = ["", "etc", "/etc/", "//etc", "/etc//motd", "/etc/./motd", "/etc/../motd", "/a\0b", "//**", "/../**"];
+    let paths = [
+        "",
+        "etc",
+        "/etc/",
+        "//etc",
+        "/etc//motd",
+        "/etc/./motd",
+        "/etc/../motd",
+        "/a\0b",
+        "//**",
+        "/../**",
+    ];
     for path in paths {
         error_after(|catalog| catalog.resources[0].claims[0].key = path.into());
         error_after(|catalog| catalog.resources[0].effects[0].key = path.into());
@@ -202,18 +232,28 @@ fn domains_belong_to_host_or_type() {
 /// Returns a catalog whose second resource is deferred and has two blocks of the same name.
 fn with_blocks() -> Catalog {
     let mut catalog = sample();
-    let literal = || BTreeMap::from([("page".to_owned(), expression(r#"["literal","site.hcl:1:1+1","a"]"#))]);
-    let block = |label: &str, attributes| DeferredBlock { name: "vhost".into(), label: Some(label.into()), attributes };
+    let literal =
+        || BTreeMap::from([("page".to_owned(), expression(r#"["literal","site.hcl:1:1+1","a"]"#))]);
+    let block = |label: &str, attributes| DeferredBlock {
+        name: "vhost".into(),
+        label: Some(label.into()),
+        attributes,
+    };
     let blocks = vec![block("a", BTreeMap::new()), block("b", literal())];
     catalog.assets.insert(AssetDigest::of(b"page"), CatalogAsset { size: 4 });
     let sources = BTreeMap::from([("vhost[1].page".to_owned(), AssetDigest::of(b"page"))]);
-    catalog.resources[1].state = CatalogState::Deferred { attributes: BTreeMap::new(), sources, blocks };
+    catalog.resources[1].state =
+        CatalogState::Deferred { attributes: BTreeMap::new(), sources, blocks };
     catalog
 }
 
-fn error_after_block_change(change: impl FnOnce(&mut Vec<DeferredBlock>, &mut BTreeMap<String, AssetDigest>)) -> String {
+fn error_after_block_change(
+    change: impl FnOnce(&mut Vec<DeferredBlock>, &mut BTreeMap<String, AssetDigest>),
+) -> String {
     let mut catalog = with_blocks();
-    let CatalogState::Deferred { blocks, sources, .. } = &mut catalog.resources[1].state else { panic!("it waits") };
+    let CatalogState::Deferred { blocks, sources, .. } = &mut catalog.resources[1].state else {
+        panic!("it waits")
+    };
     change(blocks, sources);
     check(&catalog).expect_err("the change must be found").to_string()
 }
@@ -224,7 +264,10 @@ fn blocks_follow_the_catalog_rules() {
     let name = error_after_block_change(|blocks, _| blocks[0].name = "a b".into());
     insta::assert_snapshot!(name, @"resource `file.issue`: `a b` is not a valid block");
     let label = error_after_block_change(|blocks, _| blocks[0].label = Some("\u{1b}".into()));
-    assert!(label.contains("a block `vhost` has an invalid label") && !label.contains('\u{1b}'), "{label}");
+    assert!(
+        label.contains("a block `vhost` has an invalid label") && !label.contains('\u{1b}'),
+        "{label}"
+    );
     let attribute = error_after_block_change(|blocks, _| {
         let value = blocks[1].attributes["page"].clone();
         blocks[0].attributes.insert("A".into(), value);
@@ -236,18 +279,27 @@ fn blocks_follow_the_catalog_rules() {
     });
     insta::assert_snapshot!(reads, @"resource `file.issue`: it reads `file.other`, which is not in the catalog");
     let many = error_after_block_change(|blocks, _| {
-        blocks.resize_with(1_001, || DeferredBlock { name: "rule".into(), label: None, attributes: BTreeMap::new() })
+        blocks.resize_with(1_001, || DeferredBlock {
+            name: "rule".into(),
+            label: None,
+            attributes: BTreeMap::new(),
+        })
     });
     insta::assert_snapshot!(many, @"resource `file.issue`: it has more than 1000 blocks");
 }
 
 #[test]
 fn sources_must_name_set_attributes() {
-    for path in ["page", "vhost[0].page", "vhost[2].page", "vhost[1]", "vhost[01].page", "other[1].page"] {
+    for path in
+        ["page", "vhost[0].page", "vhost[2].page", "vhost[1]", "vhost[01].page", "other[1].page"]
+    {
         let error = error_after_block_change(|_, sources| {
             let digest = sources.remove("vhost[1].page").unwrap();
             sources.insert(path.into(), digest);
         });
-        assert!(error.ends_with(&format!("the source `{path}` is not one of its attributes")), "{error}");
+        assert!(
+            error.ends_with(&format!("the source `{path}` is not one of its attributes")),
+            "{error}"
+        );
     }
 }

@@ -10,7 +10,8 @@ use host_access::{Domain, PATH};
 use runtime_model::asset::AssetRef;
 use runtime_model::attribute_path::AttributePath;
 use runtime_model::catalog::{
-    Catalog, CatalogState, Claim, Control, DeferredBlock, Effect, Footprint, MAX_TIMEOUT_MS, ProviderOptions, Resource, Semantics,
+    Catalog, CatalogState, Claim, Control, DeferredBlock, Effect, Footprint, MAX_TIMEOUT_MS,
+    ProviderOptions, Resource, Semantics,
 };
 use runtime_model::description::{LABEL_RULE, MAX_CHILD_BLOCKS, is_label};
 use runtime_model::digest::AssetDigest;
@@ -39,10 +40,16 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
 }
 
 fn check_counts(catalog: &Catalog) -> Result<(), CatalogError> {
-    let counts = [("resources", catalog.resources.len(), MAX_RESOURCES), ("edges", catalog.edges.len(), MAX_EDGES)];
+    let counts = [
+        ("resources", catalog.resources.len(), MAX_RESOURCES),
+        ("edges", catalog.edges.len(), MAX_EDGES),
+    ];
     for (what, count, cap) in counts {
         if count > cap {
-            return Err(CatalogError::rule(format!("`{what}`"), format!("{count} entries exceed the limit of {cap}")));
+            return Err(CatalogError::rule(
+                format!("`{what}`"),
+                format!("{count} entries exceed the limit of {cap}"),
+            ));
         }
     }
     Ok(())
@@ -59,27 +66,41 @@ fn check_unique(catalog: &Catalog) -> Result<BTreeMap<&ResourceId, usize>, Catal
     Ok(order)
 }
 
-fn check_edges(catalog: &Catalog, order: &BTreeMap<&ResourceId, usize>) -> Result<(), CatalogError> {
+fn check_edges(
+    catalog: &Catalog,
+    order: &BTreeMap<&ResourceId, usize>,
+) -> Result<(), CatalogError> {
     if !catalog.edges.windows(2).all(|pair| pair[0].key() < pair[1].key()) {
-        return Err(CatalogError::rule("`edges`", "the entries are out of order or contain a duplicate"));
+        return Err(CatalogError::rule(
+            "`edges`",
+            "the entries are out of order or contain a duplicate",
+        ));
     }
     for edge in &catalog.edges {
-        let at = || format!("edge from `{}` to `{}` ({})", edge.prerequisite, edge.dependent, edge.source);
+        let at = || {
+            format!("edge from `{}` to `{}` ({})", edge.prerequisite, edge.dependent, edge.source)
+        };
         if edge.prerequisite == edge.dependent {
             return Err(CatalogError::rule(at(), "a resource cannot depend on itself"));
         }
-        let (Some(first), Some(second)) = (order.get(&edge.prerequisite), order.get(&edge.dependent)) else {
+        let (Some(first), Some(second)) =
+            (order.get(&edge.prerequisite), order.get(&edge.dependent))
+        else {
             return Err(CatalogError::rule(at(), "one of the two resources is not in the catalog"));
         };
         if first >= second {
-            return Err(CatalogError::rule(at(), "the catalog lists the resources in the opposite order"));
+            return Err(CatalogError::rule(
+                at(),
+                "the catalog lists the resources in the opposite order",
+            ));
         }
     }
     Ok(())
 }
 
 fn check_modules(catalog: &Catalog) -> Result<(), CatalogError> {
-    let used: BTreeSet<&TypeName> = catalog.resources.iter().map(|resource| &resource.id.type_name).collect();
+    let used: BTreeSet<&TypeName> =
+        catalog.resources.iter().map(|resource| &resource.id.type_name).collect();
     if let Some(missing) = used.iter().find(|name| !catalog.modules.contains_key(**name)) {
         return Err(CatalogError::rule(format!("type `{missing}`"), "no module implements it"));
     }
@@ -88,12 +109,20 @@ fn check_modules(catalog: &Catalog) -> Result<(), CatalogError> {
     }
     let mut components = BTreeMap::new();
     let providers = providers::modules(catalog)?;
-    for (name, module) in catalog.modules.iter().map(|(name, module)| (name.clone(), module)).chain(providers) {
+    for (name, module) in
+        catalog.modules.iter().map(|(name, module)| (name.clone(), module)).chain(providers)
+    {
         if module.schema_version == 0 {
-            return Err(CatalogError::rule(format!("module `{name}`"), "the schema version must be at least 1"));
+            return Err(CatalogError::rule(
+                format!("module `{name}`"),
+                "the schema version must be at least 1",
+            ));
         }
         if let Some(other) = components.insert(module.component, name.clone()) {
-            return Err(CatalogError::rule(format!("module `{name}`"), format!("it has the same component as `{other}`")));
+            return Err(CatalogError::rule(
+                format!("module `{name}`"),
+                format!("it has the same component as `{other}`"),
+            ));
         }
     }
     Ok(())
@@ -102,13 +131,17 @@ fn check_modules(catalog: &Catalog) -> Result<(), CatalogError> {
 /// Returns the digests of the assets that a resource refers to.
 fn asset_digests(resource: &Resource) -> Vec<AssetDigest> {
     let own: Vec<AssetDigest> = match &resource.state {
-        CatalogState::Compiled { semantics, .. } => semantics.assets.iter().filter_map(AssetRef::digest).collect(),
+        CatalogState::Compiled { semantics, .. } => {
+            semantics.assets.iter().filter_map(AssetRef::digest).collect()
+        }
         CatalogState::Deferred { sources, .. } => sources.values().copied().collect(),
         CatalogState::Skipped => Vec::new(),
     };
     let of_options = |candidate: &ProviderOptions| -> Vec<AssetDigest> {
         match candidate {
-            ProviderOptions::Compiled { semantics, .. } => semantics.assets.iter().filter_map(AssetRef::digest).collect(),
+            ProviderOptions::Compiled { semantics, .. } => {
+                semantics.assets.iter().filter_map(AssetRef::digest).collect()
+            }
             ProviderOptions::Deferred { sources, .. } => sources.values().copied().collect(),
             ProviderOptions::Refused { .. } => Vec::new(),
         }
@@ -129,27 +162,42 @@ fn check_assets(catalog: &Catalog) -> Result<(), CatalogError> {
     }
     for (digest, asset) in &catalog.assets {
         if asset.size > MAX_ASSET {
-            return Err(CatalogError::rule(format!("asset `{digest}`"), format!("it exceeds the limit of {MAX_ASSET} bytes")));
+            return Err(CatalogError::rule(
+                format!("asset `{digest}`"),
+                format!("it exceeds the limit of {MAX_ASSET} bytes"),
+            ));
         }
         if !named.contains(digest) {
-            return Err(CatalogError::rule(format!("asset `{digest}`"), "no resource refers to it"));
+            return Err(CatalogError::rule(
+                format!("asset `{digest}`"),
+                "no resource refers to it",
+            ));
         }
     }
     Ok(())
 }
 
 /// Checks that every resource that an expression reads is in the catalog.
-fn check_exports(resource: &Resource, order: &BTreeMap<&ResourceId, usize>) -> Result<(), CatalogError> {
-    let gates = resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless));
+fn check_exports(
+    resource: &Resource,
+    order: &BTreeMap<&ResourceId, usize>,
+) -> Result<(), CatalogError> {
+    let gates =
+        resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless));
     let deferred = resource.deferred();
     for expression in gates.chain(deferred.iter().map(|(_, expression)| *expression)) {
         let mut unknown = None;
         expression.walk(&mut |part| match &part.kind {
-            ExpressionKind::Export { resource: read, .. } if !order.contains_key(read) => unknown = Some(read),
+            ExpressionKind::Export { resource: read, .. } if !order.contains_key(read) => {
+                unknown = Some(read)
+            }
             _ => {}
         });
         if let Some(unknown) = unknown {
-            return Err(refuse(resource, &format!("it reads `{unknown}`, which is not in the catalog")));
+            return Err(refuse(
+                resource,
+                &format!("it reads `{unknown}`, which is not in the catalog"),
+            ));
         }
     }
     Ok(())
@@ -169,17 +217,25 @@ fn check_resource(resource: &Resource) -> Result<(), CatalogError> {
     if let Some(problem) = resource.health.iter().find_map(Health::problem) {
         return Err(refuse(resource, problem));
     }
-    if resource.control.as_ref().is_some_and(|control| control.if_.is_none() && control.unless.is_none()) {
+    if resource
+        .control
+        .as_ref()
+        .is_some_and(|control| control.if_.is_none() && control.unless.is_none())
+    {
         return Err(refuse(resource, "its `control` is empty"));
     }
     match &resource.state {
         CatalogState::Compiled { semantics, .. } => check_semantics(resource, semantics),
         CatalogState::Deferred { sources, blocks, .. } => check_deferred(resource, sources, blocks),
         CatalogState::Skipped => {
-            let is_empty = resource.footprint() == Footprint::default() && resource.providers.is_none();
+            let is_empty =
+                resource.footprint() == Footprint::default() && resource.providers.is_none();
             match is_empty && resource.control.as_deref().is_some_and(Control::always_skips) {
                 true => Ok(()),
-                false => Err(refuse(resource, "a skipped state needs a constant `control`, and no claims, effects or providers")),
+                false => Err(refuse(
+                    resource,
+                    "a skipped state needs a constant `control`, and no claims, effects or providers",
+                )),
             }
         }
     }
@@ -196,7 +252,10 @@ fn check_deferred(
     for block in blocks {
         check_word(resource, "block", &block.name)?;
         if block.label.as_deref().is_some_and(|label| !is_label(label)) {
-            return Err(refuse(resource, &format!("a block `{}` has an invalid label: {LABEL_RULE}", block.name)));
+            return Err(refuse(
+                resource,
+                &format!("a block `{}` has an invalid label: {LABEL_RULE}", block.name),
+            ));
         }
     }
     for (_, attributes) in resource.state.deferred_parts() {
@@ -217,7 +276,8 @@ fn names_attribute(resource: &Resource, path: &str) -> bool {
     let parts = resource.state.deferred_parts();
     let block_name = block.as_ref().map(|(name, _)| name.as_str());
     let mut same = parts.iter().filter(|(of, _)| of.map(|of| of.name.as_str()) == block_name);
-    same.nth(block.as_ref().map_or(0, |(_, index)| *index)).is_some_and(|(_, attributes)| attributes.contains_key(&name))
+    same.nth(block.as_ref().map_or(0, |(_, index)| *index))
+        .is_some_and(|(_, attributes)| attributes.contains_key(&name))
 }
 
 fn check_semantics(resource: &Resource, semantics: &Semantics) -> Result<(), CatalogError> {
@@ -227,7 +287,10 @@ fn check_semantics(resource: &Resource, semantics: &Semantics) -> Result<(), Cat
     check_ascends(resource, "prerequisites", &semantics.prerequisites)?;
     for capability in &semantics.capabilities {
         let Some((interface, action)) = capability.split_once('.') else {
-            return Err(refuse(resource, &format!("the capability `{capability}` must have the form INTERFACE.ACTION")));
+            return Err(refuse(
+                resource,
+                &format!("the capability `{capability}` must have the form INTERFACE.ACTION"),
+            ));
         };
         check_word(resource, "interface", interface)?;
         check_word(resource, "action", action)?;
@@ -244,7 +307,11 @@ fn check_timeout(resource: &Resource, timeout_ms: u64) -> Result<(), CatalogErro
 
 fn check_claim(resource: &Resource, claim: &Claim) -> Result<(), CatalogError> {
     check_domain(resource, &claim.domain)?;
-    if claim.domain == "path" { check_path(resource, &claim.key) } else { check_key(resource, &claim.key) }
+    if claim.domain == "path" {
+        check_path(resource, &claim.key)
+    } else {
+        check_key(resource, &claim.key)
+    }
 }
 
 fn check_effect(resource: &Resource, effect: &Effect) -> Result<(), CatalogError> {
@@ -254,7 +321,11 @@ fn check_effect(resource: &Resource, effect: &Effect) -> Result<(), CatalogError
     }
     check_ascends(resource, "actions", &effect.actions)?;
     effect.actions.iter().try_for_each(|action| check_word(resource, "action", action))?;
-    if effect.domain == "path" { check_path(resource, &effect.key) } else { check_key(resource, &effect.key) }
+    if effect.domain == "path" {
+        check_path(resource, &effect.key)
+    } else {
+        check_key(resource, &effect.key)
+    }
 }
 
 /// Accepts a domain of the host, or `TYPE/WORD` with the resource's own type.
@@ -263,14 +334,24 @@ fn check_domain(resource: &Resource, domain: &str) -> Result<(), CatalogError> {
         return Ok(());
     }
     match domain.split_once('/') {
-        Some((owner, word)) if owner == resource.id.type_name.as_str() => check_word(resource, "domain", word),
-        _ => Err(refuse(resource, &format!("unknown domain `{domain}`: expected a domain of the host or of its resource type"))),
+        Some((owner, word)) if owner == resource.id.type_name.as_str() => {
+            check_word(resource, "domain", word)
+        }
+        _ => Err(refuse(
+            resource,
+            &format!(
+                "unknown domain `{domain}`: expected a domain of the host or of its resource type"
+            ),
+        )),
     }
 }
 
 fn check_key(resource: &Resource, key: &Key) -> Result<(), CatalogError> {
     if key.0.is_empty() || key.0.contains(&0) {
-        return Err(refuse(resource, "the key of a claim or effect is empty or contains a NUL byte"));
+        return Err(refuse(
+            resource,
+            "the key of a claim or effect is empty or contains a NUL byte",
+        ));
     }
     Ok(())
 }
@@ -281,7 +362,8 @@ fn check_path(resource: &Resource, path: &Key) -> Result<(), CatalogError> {
     let mut parts = whole.split(|byte| *byte == b'/');
     let absolute = parts.next().is_some_and(<[u8]>::is_empty);
     let is_root = path.0 == b"/" || path.0 == b"/**";
-    let plain = |part: &[u8]| !part.is_empty() && part != b"." && part != b".." && !part.contains(&0);
+    let plain =
+        |part: &[u8]| !part.is_empty() && part != b"." && part != b".." && !part.contains(&0);
     if absolute && (is_root || (whole.len() > 1 && parts.all(plain))) {
         return Ok(());
     }
@@ -299,7 +381,11 @@ fn check_word(resource: &Resource, what: &str, word: &str) -> Result<(), Catalog
 }
 
 fn check_ascends<T: Ord>(resource: &Resource, what: &str, items: &[T]) -> Result<(), CatalogError> {
-    if ascends(items) { Ok(()) } else { Err(refuse(resource, &format!("its {what} are out of order or contain a duplicate"))) }
+    if ascends(items) {
+        Ok(())
+    } else {
+        Err(refuse(resource, &format!("its {what} are out of order or contain a duplicate")))
+    }
 }
 
 fn ascends<T: Ord>(items: &[T]) -> bool {

@@ -5,7 +5,10 @@
 //! and checks its format and digests. Admission checks its origin and permissions. Nothing is
 //! unpacked to disk.
 
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 mod archive;
 mod canonical;
@@ -46,4 +49,6 @@ pub use oci::{ARTIFACT_TYPE, CATALOG_TYPE, SECRETS_TYPE};
 pub use read::{AssetReader, Bundle};
 pub use secrets::{SALT_BYTES, SecretLayer};
 pub use source::FileSource;
-pub use write::{AssetContent, AssetFile, BundleAsset, WriteError, measure, write, write_temporary};
+pub use write::{
+    AssetContent, AssetFile, BundleAsset, WriteError, measure, write, write_temporary,
+};

@@ -155,7 +155,8 @@ pub(super) fn parse_manifest(bytes: &[u8]) -> Result<OciManifest, DocumentError>
         assets: parts(&document.layers, LayerType::Asset),
         secrets: parts(&document.layers, LayerType::Secrets).first().copied(),
     };
-    let secret_layers = document.layers.iter().filter(|layer| layer.media_type == LayerType::Secrets).count();
+    let secret_layers =
+        document.layers.iter().filter(|layer| layer.media_type == LayerType::Secrets).count();
     check_count("secrets layers", secret_layers, 1)?;
     check_count("components", manifest.components.len(), MAX_COMPONENTS)?;
     check_count("assets", manifest.assets.len(), MAX_ASSETS)?;
@@ -164,12 +165,21 @@ pub(super) fn parse_manifest(bytes: &[u8]) -> Result<OciManifest, DocumentError>
 }
 
 fn layer<K>(media_type: LayerType, part: &BlobReference<TypedDigest<K>>) -> LayerDescriptor {
-    LayerDescriptor { media_type, digest: BlobDigest::from_bytes(*part.digest.bytes()), size: part.size }
+    LayerDescriptor {
+        media_type,
+        digest: BlobDigest::from_bytes(*part.digest.bytes()),
+        size: part.size,
+    }
 }
 
 fn parts<K>(layers: &[LayerDescriptor], kind: LayerType) -> Vec<BlobReference<TypedDigest<K>>> {
     let of_kind = layers.iter().filter(|layer| layer.media_type == kind);
-    of_kind.map(|layer| BlobReference { digest: TypedDigest::from_bytes(*layer.digest.bytes()), size: layer.size }).collect()
+    of_kind
+        .map(|layer| BlobReference {
+            digest: TypedDigest::from_bytes(*layer.digest.bytes()),
+            size: layer.size,
+        })
+        .collect()
 }
 
 fn check_layers(layers: &[LayerDescriptor]) -> Result<(), DocumentError> {
@@ -184,7 +194,11 @@ fn check_count(kind: &'static str, count: usize, cap: usize) -> Result<(), Docum
     if count > cap { Err(DocumentError::TooMany { kind, count, cap }) } else { Ok(()) }
 }
 
-fn check_field(field: &'static str, found: &str, expected: &'static str) -> Result<(), DocumentError> {
+fn check_field(
+    field: &'static str,
+    found: &str,
+    expected: &'static str,
+) -> Result<(), DocumentError> {
     if found == expected { Ok(()) } else { Err(DocumentError::Field { field, expected }) }
 }
 
@@ -204,11 +218,12 @@ pub(super) fn first_difference(left: &[u8], right: &[u8]) -> Option<usize> {
 }
 
 fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DocumentError> {
-    serde_json::from_slice(bytes).map_err(|error| DocumentError::Syntax { reason: excerpt(error.to_string().as_bytes()) })
+    serde_json::from_slice(bytes)
+        .map_err(|error| DocumentError::Syntax { reason: excerpt(error.to_string().as_bytes()) })
 }
 
-/// Writes a document as canonical JSON. Plain JSON is enough, because the fields of each type are in
-/// alphabetical order, and hold only ASCII text and small integers.
+/// Writes a document as canonical JSON. Plain JSON is enough, because the fields of each type are
+/// in alphabetical order, and hold only ASCII text and small integers.
 fn canonical(document: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(document).expect("an OCI document is always JSON")
 }

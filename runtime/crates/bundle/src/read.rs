@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use runtime_model::catalog::Catalog;
-use runtime_model::digest::{AssetDigest, BundleDigest, CatalogDigest, ComponentDigest, TypedDigest};
+use runtime_model::digest::{
+    AssetDigest, BundleDigest, CatalogDigest, ComponentDigest, TypedDigest,
+};
 use runtime_model::ids::SecretSlot;
 use runtime_model::secret::Secrets;
 use sha2::{Digest as _, Sha256};
@@ -84,7 +86,17 @@ impl Bundle {
         };
         let BlobRanges { components, assets, .. } = blobs;
         let catalog_digest = manifest.catalog.digest;
-        Ok(Self { inner: Arc::new(BundleContent { source, digest, catalog_digest, catalog, components, assets, secrets }) })
+        Ok(Self {
+            inner: Arc::new(BundleContent {
+                source,
+                digest,
+                catalog_digest,
+                catalog,
+                components,
+                assets,
+                secrets,
+            }),
+        })
     }
 
     /// Returns the digest of the OCI manifest, which names everything else.
@@ -92,11 +104,15 @@ impl Bundle {
         self.inner.digest
     }
 
-    /// Returns the digest in `index.json`, and verifies nothing. `None` if the file does not end like a
-    /// bundle.
+    /// Returns the digest in `index.json`, and verifies nothing. `None` if the file does not end
+    /// like a bundle.
     pub fn stated_digest(source: &FileSource) -> Option<BundleDigest> {
         // The index has one block. Two of `oci-layout` and two empty ones follow.
-        let block = read_span(source, ByteRange { offset: source.len().checked_sub(5 * BLOCK)?, size: BLOCK }).ok()?;
+        let block = read_span(
+            source,
+            ByteRange { offset: source.len().checked_sub(5 * BLOCK)?, size: BLOCK },
+        )
+        .ok()?;
         let index = oci::parse_index(block.split(|byte| *byte == 0).next()?).ok()?;
         Some(BundleDigest::from_bytes(*index.digest.bytes()))
     }
@@ -150,7 +166,8 @@ impl Bundle {
     /// # Errors
     /// If there is no such component, it cannot be read, or the file changed since it was opened.
     pub fn component(&self, digest: ComponentDigest) -> Result<Vec<u8>, BundleError> {
-        let span = self.inner.components.get(&digest).ok_or(BundleError::NoSuchComponent(digest))?;
+        let span =
+            self.inner.components.get(&digest).ok_or(BundleError::NoSuchComponent(digest))?;
         read_component(&*self.inner.source, digest, *span)
     }
 
@@ -165,7 +182,13 @@ impl Bundle {
     /// [`io::ErrorKind::InvalidData`]. The caller must then discard everything that it read.
     pub fn asset_reader(&self, digest: AssetDigest) -> Result<AssetReader, BundleError> {
         let span = self.span(digest)?;
-        Ok(AssetReader { bundle: self.clone(), digest, offset: span.offset, left: span.size, hasher: Sha256::new() })
+        Ok(AssetReader {
+            bundle: self.clone(),
+            digest,
+            offset: span.offset,
+            left: span.size,
+            hasher: Sha256::new(),
+        })
     }
 
     fn span(&self, digest: AssetDigest) -> Result<ByteRange, BundleError> {
@@ -173,7 +196,8 @@ impl Bundle {
     }
 
     fn check_catalog(&self, catalog: &Catalog) -> Result<(), ReferenceError> {
-        let named = catalog.components().into_iter().map(|(_, module)| (module.component, ())).collect();
+        let named =
+            catalog.components().into_iter().map(|(_, module)| (module.component, ())).collect();
         let present = self.inner.components.keys().map(|digest| (*digest, ())).collect();
         check_same_digests("component", &named, &present)?;
         self.check_secrets(catalog)?;
@@ -183,7 +207,12 @@ impl Bundle {
         for (digest, expected) in named {
             let found = present[&digest];
             if found != expected {
-                return Err(ReferenceError::Size { kind: "asset", digest: digest.to_string(), expected, found });
+                return Err(ReferenceError::Size {
+                    kind: "asset",
+                    digest: digest.to_string(),
+                    expected,
+                    found,
+                });
             }
         }
         Ok(())
@@ -196,10 +225,18 @@ impl Bundle {
         let listed: BTreeSet<&SecretSlot> = catalog.secrets.iter().collect();
         let present: BTreeSet<&SecretSlot> = self.inner.secrets.keys().collect();
         if let Some(slot) = listed.difference(&present).next() {
-            return Err(ReferenceError::Secret { slot: slot.to_string(), found_in: "catalog", missing_in: "secrets layer" });
+            return Err(ReferenceError::Secret {
+                slot: slot.to_string(),
+                found_in: "catalog",
+                missing_in: "secrets layer",
+            });
         }
         if let Some(slot) = present.difference(&listed).next() {
-            return Err(ReferenceError::Secret { slot: slot.to_string(), found_in: "secrets layer", missing_in: "catalog" });
+            return Err(ReferenceError::Secret {
+                slot: slot.to_string(),
+                found_in: "secrets layer",
+                missing_in: "catalog",
+            });
         }
         Ok(())
     }
@@ -230,9 +267,12 @@ impl io::Read for AssetReader {
         self.bundle.inner.source.read_exact_at(part, self.offset)?;
         self.hasher.update(&*part);
         let left = self.left - count as u64;
-        if left == 0 && AssetDigest::from_bytes(self.hasher.clone().finalize().into()) != self.digest {
+        if left == 0
+            && AssetDigest::from_bytes(self.hasher.clone().finalize().into()) != self.digest
+        {
             part.fill(0);
-            let message = format!("the asset `{}` changed after the bundle was opened", self.digest);
+            let message =
+                format!("the asset `{}` changed after the bundle was opened", self.digest);
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
         self.offset += count as u64;
@@ -242,18 +282,28 @@ impl io::Read for AssetReader {
 }
 
 /// Reads `oci-layout`, `index.json` and the OCI manifest.
-fn read_documents(source: &dyn ReadAt, members: &[BundleMember]) -> Result<(BundleDigest, OciManifest), BundleError> {
+fn read_documents(
+    source: &dyn ReadAt,
+    members: &[BundleMember],
+) -> Result<(BundleDigest, OciManifest), BundleError> {
     let layout = read_document(source, members, MemberName::Layout)?;
-    oci::check_same(&layout, LAYOUT).map_err(|source| BundleError::Document { document: "oci-layout", source })?;
+    oci::check_same(&layout, LAYOUT)
+        .map_err(|source| BundleError::Document { document: "oci-layout", source })?;
     let index = read_document(source, members, MemberName::Index)?;
-    let named = oci::parse_index(&index).map_err(|source| BundleError::Document { document: "index.json", source })?;
+    let named = oci::parse_index(&index)
+        .map_err(|source| BundleError::Document { document: "index.json", source })?;
     let bytes = read_manifest(source, members, named)?;
-    let manifest = oci::parse_manifest(&bytes).map_err(|source| BundleError::Document { document: "OCI manifest", source })?;
+    let manifest = oci::parse_manifest(&bytes)
+        .map_err(|source| BundleError::Document { document: "OCI manifest", source })?;
     Ok((BundleDigest::from_bytes(*named.digest.bytes()), manifest))
 }
 
 /// Returns the bytes of a document. The archive scan has already limited its size.
-fn read_document(source: &dyn ReadAt, members: &[BundleMember], name: MemberName) -> Result<Vec<u8>, BundleError> {
+fn read_document(
+    source: &dyn ReadAt,
+    members: &[BundleMember],
+    name: MemberName,
+) -> Result<Vec<u8>, BundleError> {
     let document = if name == MemberName::Layout { "oci-layout" } else { "index.json" };
     let Ok(at) = members.binary_search_by_key(&name, |member| member.name) else {
         return Err(BundleError::Document { document, source: DocumentError::Missing });
@@ -283,13 +333,20 @@ struct BlobRanges {
 }
 
 impl BlobRanges {
-    fn new(members: &[BundleMember], digest: BundleDigest, manifest: &OciManifest) -> Result<Self, BundleError> {
+    fn new(
+        members: &[BundleMember],
+        digest: BundleDigest,
+        manifest: &OciManifest,
+    ) -> Result<Self, BundleError> {
         let catalog = &manifest.catalog;
         let blobs = Self {
             catalog: find_blob(members, "catalog", catalog.digest, catalog.size)?,
             components: find_blobs(members, "component", &manifest.components)?,
             assets: find_blobs(members, "asset", &manifest.assets)?,
-            secrets: manifest.secrets.map(|part| find_blob(members, "secrets layer", part.digest, part.size)).transpose()?,
+            secrets: manifest
+                .secrets
+                .map(|part| find_blob(members, "secrets layer", part.digest, part.size))
+                .transpose()?,
         };
         if let Some(part) = &manifest.secrets {
             check_cap("secrets layer", part.digest, part.size, MAX_SECRETS)?;
@@ -310,7 +367,9 @@ impl BlobRanges {
         if self.components.contains_key(&TypedDigest::from_bytes(bytes))
             || self.assets.contains_key(&TypedDigest::from_bytes(bytes))
         {
-            return Err(BundleError::Reference(ReferenceError::SecretsElsewhere { digest: secrets.to_string() }));
+            return Err(BundleError::Reference(ReferenceError::SecretsElsewhere {
+                digest: secrets.to_string(),
+            }));
         }
         Ok(())
     }
@@ -330,7 +389,9 @@ impl BlobRanges {
                 || self.components.contains_key(&TypedDigest::from_bytes(bytes))
                 || self.assets.contains_key(&TypedDigest::from_bytes(bytes));
             if !known {
-                return Err(BundleError::Reference(ReferenceError::Extra { digest: blob.to_string() }));
+                return Err(BundleError::Reference(ReferenceError::Extra {
+                    digest: blob.to_string(),
+                }));
             }
         }
         Ok(())
@@ -342,7 +403,10 @@ fn find_blobs<K>(
     kind: &'static str,
     parts: &[BlobReference<TypedDigest<K>>],
 ) -> Result<BTreeMap<TypedDigest<K>, ByteRange>, BundleError> {
-    parts.iter().map(|part| Ok((part.digest, find_blob(members, kind, part.digest, part.size)?))).collect()
+    parts
+        .iter()
+        .map(|part| Ok((part.digest, find_blob(members, kind, part.digest, part.size)?)))
+        .collect()
 }
 
 fn find_blob<K>(
@@ -353,17 +417,26 @@ fn find_blob<K>(
 ) -> Result<ByteRange, BundleError> {
     let name = MemberName::Blob(TypedDigest::from_bytes(*digest.bytes()));
     let Ok(at) = members.binary_search_by_key(&name, |member| member.name) else {
-        return Err(BundleError::Reference(ReferenceError::Missing { kind, digest: digest.to_string() }));
+        return Err(BundleError::Reference(ReferenceError::Missing {
+            kind,
+            digest: digest.to_string(),
+        }));
     };
     let span = members[at].span;
     if span.size != expected {
-        let error = ReferenceError::Size { kind, digest: digest.to_string(), expected, found: span.size };
+        let error =
+            ReferenceError::Size { kind, digest: digest.to_string(), expected, found: span.size };
         return Err(BundleError::Reference(error));
     }
     Ok(span)
 }
 
-fn check_cap<K>(kind: &'static str, digest: TypedDigest<K>, size: u64, cap: u64) -> Result<(), BundleError> {
+fn check_cap<K>(
+    kind: &'static str,
+    digest: TypedDigest<K>,
+    size: u64,
+    cap: u64,
+) -> Result<(), BundleError> {
     if size > cap {
         let error = ReferenceError::TooLarge { kind, digest: digest.to_string(), size, cap };
         return Err(BundleError::Reference(error));
@@ -390,7 +463,10 @@ fn check_same_digests<K, V>(
 
 /// Reads a byte range. The caller has checked its size, and that it lies within the file.
 fn read_span(source: &dyn ReadAt, span: ByteRange) -> Result<Vec<u8>, BundleError> {
-    let too_large = |error| BundleError::Io { action: "allocate memory for the bundle", source: io::Error::other(error) };
+    let too_large = |error| BundleError::Io {
+        action: "allocate memory for the bundle",
+        source: io::Error::other(error),
+    };
     let mut bytes = vec![0; usize::try_from(span.size).map_err(too_large)?];
     read_at(source, &mut bytes, span.offset)?;
     Ok(bytes)
@@ -404,26 +480,45 @@ fn read_blob<K>(
 ) -> Result<Vec<u8>, BundleError> {
     let bytes = read_span(source, span)?;
     if TypedDigest::of(&bytes) != digest {
-        return Err(BundleError::Reference(ReferenceError::Digest { kind, digest: digest.to_string() }));
+        return Err(BundleError::Reference(ReferenceError::Digest {
+            kind,
+            digest: digest.to_string(),
+        }));
     }
     Ok(bytes)
 }
 
-fn read_component(source: &dyn ReadAt, digest: ComponentDigest, span: ByteRange) -> Result<Vec<u8>, BundleError> {
+fn read_component(
+    source: &dyn ReadAt,
+    digest: ComponentDigest,
+    span: ByteRange,
+) -> Result<Vec<u8>, BundleError> {
     let bytes = read_blob(source, "component", digest, span)?;
     if !bytes.starts_with(COMPONENT_PREAMBLE) {
-        return Err(BundleError::Reference(ReferenceError::NotComponent { digest: digest.to_string() }));
+        return Err(BundleError::Reference(ReferenceError::NotComponent {
+            digest: digest.to_string(),
+        }));
     }
     Ok(bytes)
 }
 
-fn read_secrets(source: &dyn ReadAt, digest: BlobDigest, span: ByteRange) -> Result<Secrets, BundleError> {
+fn read_secrets(
+    source: &dyn ReadAt,
+    digest: BlobDigest,
+    span: ByteRange,
+) -> Result<Secrets, BundleError> {
     let bytes = Zeroizing::new(read_blob(source, "secrets layer", digest, span)?);
-    secrets::parse(&bytes).map_err(|source| BundleError::Document { document: "secrets layer", source })
+    secrets::parse(&bytes)
+        .map_err(|source| BundleError::Document { document: "secrets layer", source })
 }
 
 /// Checks the digest of a blob without holding it in memory.
-fn check_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: TypedDigest<K>, span: ByteRange) -> Result<(), BundleError> {
+fn check_blob<K>(
+    source: &dyn ReadAt,
+    kind: &'static str,
+    digest: TypedDigest<K>,
+    span: ByteRange,
+) -> Result<(), BundleError> {
     let mut hasher = Sha256::new();
     let chunk = |left: u64| usize::try_from(left).unwrap_or(CHUNK).min(CHUNK);
     let mut buffer = vec![0; chunk(span.size)];
@@ -436,7 +531,10 @@ fn check_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: TypedDigest<K>
         left -= count as u64;
     }
     if TypedDigest::from_bytes(hasher.finalize().into()) != digest {
-        return Err(BundleError::Reference(ReferenceError::Digest { kind, digest: digest.to_string() }));
+        return Err(BundleError::Reference(ReferenceError::Digest {
+            kind,
+            digest: digest.to_string(),
+        }));
     }
     Ok(())
 }

@@ -10,16 +10,30 @@ use super::limits::{MAX_ASSET, MAX_COMPONENT};
 use super::samples::{self, assets, bundle_of, component};
 use super::{AssetContent, AssetFile, Bundle, BundleAsset, WriteError, catalog, write};
 
-fn write_sample(path: &Path, serial: u64, assets: &[BundleAsset]) -> Result<BundleDigest, WriteError> {
+fn write_sample(
+    path: &Path,
+    serial: u64,
+    assets: &[BundleAsset],
+) -> Result<BundleDigest, WriteError> {
     let component = component(b"x");
     let mut catalog = samples::catalog_of(&component, assets);
     catalog.serial = serial;
-    write(path, &catalog::encode(&catalog).unwrap(), &[(ComponentDigest::of(&component), &component)], assets, None)
-        .map(|(digest, _)| digest)
+    write(
+        path,
+        &catalog::encode(&catalog).unwrap(),
+        &[(ComponentDigest::of(&component), &component)],
+        assets,
+        None,
+    )
+    .map(|(digest, _)| digest)
 }
 
 fn names(directory: &Path) -> Vec<String> {
-    directory.read_dir().unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+    directory
+        .read_dir()
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect()
 }
 
 #[test]
@@ -45,8 +59,11 @@ fn written_bundle_reads_back() {
     let (source, path) = (directory.path().join("asset"), directory.path().join("a.wasm.tar"));
     let content: Vec<u8> = (0..300_001_u32).map(|n| n as u8).collect();
     std::fs::write(&source, &content).unwrap();
-    let asset =
-        BundleAsset { digest: AssetDigest::of(&content), size: content.len() as u64, content: AssetContent::File(file(source)) };
+    let asset = BundleAsset {
+        digest: AssetDigest::of(&content),
+        size: content.len() as u64,
+        content: AssetContent::File(file(source)),
+    };
     let digest = write_sample(&path, 1, std::slice::from_ref(&asset)).unwrap();
     let bundle = Bundle::open(&path).unwrap();
     assert_eq!(bundle.digest(), digest);
@@ -123,13 +140,21 @@ fn with_secret(path: &Path, layer: bool) -> Result<BundleDigest, WriteError> {
     let component = component(b"x");
     let mut catalog = samples::catalog_of(&component, &[]);
     let slot: runtime_model::ids::SecretSlot = "file.motd/content".parse().unwrap();
-    let runtime_model::catalog::CatalogState::Compiled { semantics, .. } = &mut catalog.resources[0].state else { panic!() };
+    let runtime_model::catalog::CatalogState::Compiled { semantics, .. } =
+        &mut catalog.resources[0].state
+    else {
+        panic!()
+    };
     semantics.assets.push(runtime_model::asset::AssetRef::Secret(slot.clone()));
     catalog.secrets.push(slot.clone());
-    let values = runtime_model::secret::Secrets::from([(slot, runtime_model::secret::SecretValue::of(&"Zq7#value".into()))]);
+    let values = runtime_model::secret::Secrets::from([(
+        slot,
+        runtime_model::secret::SecretValue::of(&"Zq7#value".into()),
+    )]);
     let layer = if layer { super::SecretLayer::new(&values, [7; super::SALT_BYTES]) } else { None };
     let components = [(ComponentDigest::of(&component), component.as_slice())];
-    write(path, &catalog::encode(&catalog).unwrap(), &components, &[], layer.as_ref()).map(|(digest, _)| digest)
+    write(path, &catalog::encode(&catalog).unwrap(), &components, &[], layer.as_ref())
+        .map(|(digest, _)| digest)
 }
 
 #[cfg(unix)]
@@ -157,5 +182,8 @@ fn missing_secrets_layer_is_rejected() {
     with_secret(&path, false).unwrap();
     let error = Bundle::open(&path).unwrap().catalog().unwrap_err();
     let message = std::error::Error::source(&error).unwrap().to_string();
-    assert_eq!(message, "the secret `file.motd/content` is in the catalog but not in the secrets layer");
+    assert_eq!(
+        message,
+        "the secret `file.motd/content` is in the catalog but not in the secrets layer"
+    );
 }

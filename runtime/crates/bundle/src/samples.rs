@@ -5,8 +5,8 @@ use std::path::Path;
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
-    CATALOG_VERSION, Catalog, CatalogAsset, CatalogModule, CatalogState, Claim, Effect, LANGUAGE_VERSION, Removed, Resource,
-    Semantics, SourcePosition,
+    CATALOG_VERSION, Catalog, CatalogAsset, CatalogModule, CatalogState, Claim, Effect,
+    LANGUAGE_VERSION, Removed, Resource, Semantics, SourcePosition,
 };
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 use serde_json::json;
@@ -36,9 +36,11 @@ pub(super) fn assets(contents: &[&[u8]]) -> Vec<BundleAsset> {
 /// Returns a resource of type `file` at `/etc/NAME` that refers to `assets`.
 pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
     let path = format!("/etc/{name}");
-    let claim = Claim { domain: "path".into(), key: path.as_str().into(), qualifier: String::new() };
+    let claim =
+        Claim { domain: "path".into(), key: path.as_str().into(), qualifier: String::new() };
     let actions = vec!["read".to_owned(), "write".to_owned()];
-    let effect = Effect { domain: "path".into(), key: path.as_str().into(), actions, qualifier: None };
+    let effect =
+        Effect { domain: "path".into(), key: path.as_str().into(), actions, qualifier: None };
     let mut assets: Vec<_> = assets.iter().map(|asset| AssetRef::Plain(asset.digest)).collect();
     assets.sort();
     assets.dedup();
@@ -63,7 +65,8 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
         forbids_replacement: false,
         adopts: false,
         state: CatalogState::Compiled {
-            desired: CanonicalJson::new(&json!({ "path": path, "mode": 420 })).expect("the desired state is JSON"),
+            desired: CanonicalJson::new(&json!({ "path": path, "mode": 420 }))
+                .expect("the desired state is JSON"),
             semantics,
         },
         providers: None,
@@ -85,7 +88,10 @@ pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
         target_facts: BTreeMap::new(),
         providers: BTreeMap::new(),
         modules: BTreeMap::from([("file".parse().unwrap(), module)]),
-        assets: assets.iter().map(|asset| (asset.digest, CatalogAsset { size: asset.size })).collect(),
+        assets: assets
+            .iter()
+            .map(|asset| (asset.digest, CatalogAsset { size: asset.size }))
+            .collect(),
         secrets: Vec::new(),
         node_secrets: Vec::new(),
         resources: vec![resource("motd", assets)],
@@ -99,7 +105,8 @@ pub(super) fn bundle_of(
     components: &[&[u8]],
     assets: &[BundleAsset],
 ) -> Result<(Vec<u8>, BundleDigest), WriteError> {
-    let components: Vec<_> = components.iter().map(|bytes| (ComponentDigest::of(bytes), *bytes)).collect();
+    let components: Vec<_> =
+        components.iter().map(|bytes| (ComponentDigest::of(bytes), *bytes)).collect();
     let parts = BundleParts::new(catalog, &components, assets, None)?;
     let mut bytes = Vec::new();
     parts.write_to(&mut BundleOutput { writer: &mut bytes, path: Path::new("memory") })?;

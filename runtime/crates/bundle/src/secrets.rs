@@ -41,7 +41,10 @@ impl fmt::Debug for SecretLayer {
 /// Writes canonical JSON. Slots are ASCII without characters to escape, so their order is that of
 /// RFC 8785. Values are already canonical.
 fn render(values: &Secrets, salt: &str) -> Zeroizing<Vec<u8>> {
-    let size = values.iter().map(|(slot, value)| slot.as_str().len() + value.text().len() + 4).sum::<usize>();
+    let size = values
+        .iter()
+        .map(|(slot, value)| slot.as_str().len() + value.text().len() + 4)
+        .sum::<usize>();
     let mut bytes = Zeroizing::new(Vec::with_capacity(size + salt.len() + 32));
     bytes.extend_from_slice(format!("{{\"salt\":\"{salt}\",\"values\":{{").as_bytes());
     for (number, (slot, value)) in values.iter().enumerate() {
@@ -69,7 +72,8 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Secrets, DocumentError> {
         return Err(DocumentError::TooLarge { size: bytes.len() as u64, cap: MAX_SECRETS });
     }
     let wrong = |reason: &str| DocumentError::Syntax { reason: reason.to_owned() };
-    let document: Document = serde_json::from_slice(bytes).map_err(|_| wrong("the document is not a secrets layer"))?;
+    let document: Document =
+        serde_json::from_slice(bytes).map_err(|_| wrong("the document is not a secrets layer"))?;
     let is_hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     if document.salt.len() != 2 * SALT_BYTES || !document.salt.bytes().all(is_hex) {
         return Err(wrong("`salt` must be 64 lower-case hex digits"));
@@ -78,7 +82,11 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Secrets, DocumentError> {
         return Err(wrong("`values` is empty"));
     }
     let value = |(slot, json): (String, Json)| Ok((slot.parse()?, SecretValue::of(&json)));
-    let values = document.values.into_iter().map(value).collect::<Result<Secrets, runtime_model::ids::NameError>>();
+    let values = document
+        .values
+        .into_iter()
+        .map(value)
+        .collect::<Result<Secrets, runtime_model::ids::NameError>>();
     let values = values.map_err(|_| wrong("`values` contains an invalid secret slot"))?;
     check_same(bytes, &render(&values, &document.salt))?;
     Ok(values)
@@ -134,7 +142,10 @@ mod tests {
             assert!(!format!("{error} {error:?}").contains("hunter"), "{error:?}");
         }
         let size = MAX_SECRETS + 1;
-        assert_eq!(parse(&vec![b' '; size as usize]), Err(DocumentError::TooLarge { size, cap: MAX_SECRETS }));
+        assert_eq!(
+            parse(&vec![b' '; size as usize]),
+            Err(DocumentError::TooLarge { size, cap: MAX_SECRETS })
+        );
     }
 
     #[test]

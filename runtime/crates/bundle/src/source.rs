@@ -80,7 +80,9 @@ impl FileSource {
 
     /// Reads an open file.
     pub(crate) fn of(file: File) -> Result<Self, BundleError> {
-        let metadata = file.metadata().map_err(|source| BundleError::Io { action: "open the bundle", source })?;
+        let metadata = file
+            .metadata()
+            .map_err(|source| BundleError::Io { action: "open the bundle", source })?;
         if !metadata.is_file() {
             return Err(BundleError::NotAFile);
         }

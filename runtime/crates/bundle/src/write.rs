@@ -11,7 +11,9 @@ use runtime_model::digest::{AssetDigest, BundleDigest, CatalogDigest, ComponentD
 use sha2::{Digest as _, Sha256};
 
 use super::archive::{BLOCK, BlobDigest, MemberName, header, padding};
-use super::limits::{MAX_ASSET, MAX_ASSETS, MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_COMPONENTS, MAX_SECRETS};
+use super::limits::{
+    MAX_ASSET, MAX_ASSETS, MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_COMPONENTS, MAX_SECRETS,
+};
 use super::oci::{self, BlobReference, LAYOUT, OciManifest};
 use super::read::COMPONENT_PREAMBLE;
 use super::secrets::SecretLayer;
@@ -104,7 +106,8 @@ impl WriteError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Io { path, source, .. } if source.kind() == io::ErrorKind::NotFound => {
-                let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty())?;
+                let directory =
+                    path.parent().filter(|directory| !directory.as_os_str().is_empty())?;
                 Some(format!("create the directory `{}` first", directory.display()))
             }
             _ => None,
@@ -112,7 +115,8 @@ impl WriteError {
     }
 }
 
-/// Writes a bundle to `path` and returns its digest and its size in bytes. The same input gives the same bytes.
+/// Writes a bundle to `path` and returns its digest and its size in bytes. The same input gives the
+/// same bytes.
 ///
 /// The bundle is written to a temporary file in the same directory, synced, and renamed over
 /// `path`. Assets are streamed. Only the owner can read a bundle with secrets, from its first byte
@@ -133,7 +137,8 @@ pub fn write(
         Some(directory) if !directory.as_os_str().is_empty() => directory,
         _ => Path::new("."),
     };
-    let mut staged = new_file(directory, secrets.is_some()).map_err(failed("create a temporary file next to"))?;
+    let mut staged = new_file(directory, secrets.is_some())
+        .map_err(failed("create a temporary file next to"))?;
     let mut output = BufWriter::with_capacity(CHUNK, staged.as_file_mut());
     parts.write_to(&mut BundleOutput { writer: &mut output, path })?;
     output.flush().map_err(failed("write"))?;
@@ -153,7 +158,8 @@ pub fn write_temporary(
     secrets: Option<&SecretLayer>,
 ) -> Result<File, WriteError> {
     let parts = BundleParts::new(catalog, components, assets, secrets)?;
-    let failed = |action| move |source| WriteError::Io { action, path: directory.to_owned(), source };
+    let failed =
+        |action| move |source| WriteError::Io { action, path: directory.to_owned(), source };
     let file = tempfile::tempfile_in(directory).map_err(failed("create a temporary file in"))?;
     let mut output = BufWriter::with_capacity(CHUNK, &file);
     parts.write_to(&mut BundleOutput { writer: &mut output, path: directory })?;
@@ -180,14 +186,21 @@ fn new_file(directory: &Path, private: bool) -> io::Result<tempfile::NamedTempFi
     let mut builder = tempfile::Builder::new();
     builder.prefix(".bundle-").suffix(".tmp");
     #[cfg(unix)]
-    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(if private { 0o600 } else { 0o666 }));
+    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(if private {
+        0o600
+    } else {
+        0o666
+    }));
     #[cfg(not(unix))]
     let _ = private;
     builder.tempfile_in(directory)
 }
 
 /// Makes a rename in `directory` durable, on systems that support it.
-#[expect(clippy::disallowed_methods, reason = "a directory is opened to make a rename in it durable")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a directory is opened to make a rename in it durable"
+)]
 fn sync_directory(directory: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(directory)?.sync_all() } else { Ok(()) }
 }
@@ -213,7 +226,8 @@ pub(super) struct BundleOutput<'a> {
 
 impl BundleOutput<'_> {
     fn put(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
-        let failed = |source| WriteError::Io { action: "write", path: self.path.to_owned(), source };
+        let failed =
+            |source| WriteError::Io { action: "write", path: self.path.to_owned(), source };
         self.writer.write_all(bytes).map_err(failed)
     }
 
@@ -237,7 +251,10 @@ impl<'a> BundleParts<'a> {
     ) -> Result<Self, WriteError> {
         check_size("the catalog", catalog.len() as u64, MAX_CATALOG)?;
         let catalog_digest = CatalogDigest::of(catalog);
-        let mut blobs = BTreeMap::from([(BlobDigest::from_bytes(*catalog_digest.bytes()), BlobSource::Bytes(catalog))]);
+        let mut blobs = BTreeMap::from([(
+            BlobDigest::from_bytes(*catalog_digest.bytes()),
+            BlobSource::Bytes(catalog),
+        )]);
         let components = add_components(&mut blobs, components)?;
         let assets = add_assets(&mut blobs, assets)?;
         let catalog = BlobReference { digest: catalog_digest, size: catalog.len() as u64 };
@@ -312,7 +329,9 @@ fn add_assets<'a>(
     for asset in assets {
         check_size(format_args!("the asset `{}`", asset.digest), asset.size, MAX_ASSET)?;
         // The same asset may occur twice, or have the bytes of a component.
-        let blob = blobs.entry(BlobDigest::from_bytes(*asset.digest.bytes())).or_insert(BlobSource::Asset(asset));
+        let blob = blobs
+            .entry(BlobDigest::from_bytes(*asset.digest.bytes()))
+            .or_insert(BlobSource::Asset(asset));
         if blob.size() != asset.size {
             return Err(WriteError::AssetChanged { digest: asset.digest, from: None });
         }
@@ -333,12 +352,17 @@ fn add_secrets<'a>(
     Ok(BlobReference { digest, size: bytes.len() as u64 })
 }
 
-fn write_asset(output: &mut BundleOutput<'_>, name: MemberName, asset: &BundleAsset) -> Result<(), WriteError> {
+fn write_asset(
+    output: &mut BundleOutput<'_>,
+    name: MemberName,
+    asset: &BundleAsset,
+) -> Result<(), WriteError> {
     output.put(&header(name, asset.size))?;
     match &asset.content {
         AssetContent::Bytes(bytes) => copy_asset(output, asset, bytes.as_slice(), None)?,
         AssetContent::File(file) => {
-            let failed = |source| WriteError::Io { action: "open", path: file.path.clone(), source };
+            let failed =
+                |source| WriteError::Io { action: "open", path: file.path.clone(), source };
             copy_asset(output, asset, (file.open)().map_err(failed)?, Some(&file.path))?;
         }
     }
@@ -352,7 +376,8 @@ fn copy_asset(
     mut content: impl Read,
     from: Option<&Path>,
 ) -> Result<(), WriteError> {
-    let changed = || WriteError::AssetChanged { digest: asset.digest, from: from.map(Path::to_owned) };
+    let changed =
+        || WriteError::AssetChanged { digest: asset.digest, from: from.map(Path::to_owned) };
     let mut hasher = Sha256::new();
     let mut buffer = vec![0; usize::try_from(asset.size).unwrap_or(CHUNK).clamp(1, CHUNK)];
     let mut written = 0;
@@ -373,12 +398,17 @@ fn copy_asset(
         hasher.update(&buffer[..count]);
         output.put(&buffer[..count])?;
     }
-    let same = written == asset.size && AssetDigest::from_bytes(hasher.finalize().into()) == asset.digest;
+    let same =
+        written == asset.size && AssetDigest::from_bytes(hasher.finalize().into()) == asset.digest;
     if same { Ok(()) } else { Err(changed()) }
 }
 
 fn check_size(what: impl fmt::Display, size: u64, cap: u64) -> Result<(), WriteError> {
-    if size > cap { Err(WriteError::TooLarge { what: what.to_string(), size, cap }) } else { Ok(()) }
+    if size > cap {
+        Err(WriteError::TooLarge { what: what.to_string(), size, cap })
+    } else {
+        Ok(())
+    }
 }
 
 fn check_count(kind: &'static str, count: usize, cap: usize) -> Result<(), WriteError> {

@@ -27,15 +27,27 @@ pub struct DraftChecker {
 impl DraftChecker {
     /// Uses the modules and variables of `request`.
     pub fn new(request: CompileRequest) -> Result<Self, ControllerError> {
-        let engine =
-            Engine::new(EngineOptions { builtins: request.builtins, cache: request.cache.clone(), ..EngineOptions::default() })?;
+        let engine = Engine::new(EngineOptions {
+            builtins: request.builtins,
+            cache: request.cache.clone(),
+            ..EngineOptions::default()
+        })?;
         Ok(Self { request, engine, described: BTreeMap::new() })
     }
 
     /// Returns the errors in a manifest. Variables without a value are none. Nothing is downloaded.
-    pub fn check(&self, manifest: &Path, unsaved: &UnsavedFiles) -> Result<Diagnostics, ControllerError> {
-        let request = CompileRequest { manifest: manifest.to_owned(), unsaved: Arc::clone(unsaved), ..self.request.clone() };
-        match Preparation::with_engine(&request, &self.engine).and_then(|prepared| prepared.check()) {
+    pub fn check(
+        &self,
+        manifest: &Path,
+        unsaved: &UnsavedFiles,
+    ) -> Result<Diagnostics, ControllerError> {
+        let request = CompileRequest {
+            manifest: manifest.to_owned(),
+            unsaved: Arc::clone(unsaved),
+            ..self.request.clone()
+        };
+        match Preparation::with_engine(&request, &self.engine).and_then(|prepared| prepared.check())
+        {
             Err(ControllerError::Manifest(errors)) => Ok(errors),
             result => result,
         }
@@ -43,7 +55,8 @@ impl DraftChecker {
 
     /// Returns the description of a resource type, if there is a module for it.
     pub fn describe(&mut self, name: &str) -> Option<&Description> {
-        let name: TypeName = name.parse().ok().filter(|_| self.modules().any(|known| known == name))?;
+        let name: TypeName =
+            name.parse().ok().filter(|_| self.modules().any(|known| known == name))?;
         let (engine, modules) = (&self.engine, &self.request.modules);
         let describe = |name: &TypeName| {
             let modules = load_modules(engine, modules, &BTreeSet::from([name])).ok()?;

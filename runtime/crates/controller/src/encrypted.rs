@@ -1,5 +1,5 @@
-//! Variable files that are kept encrypted, for example in git. The user's own `sops` or `age` decrypts
-//! them.
+//! Variable files that are kept encrypted, for example in git. The user's own `sops` or `age`
+//! decrypts them.
 
 use std::ffi::OsStr;
 use std::io;
@@ -11,12 +11,15 @@ use serde_json::Value as Json;
 use crate::error::ControllerError;
 use crate::preparation::read_text;
 
-/// Decrypts a file. Returns its content and the name by which its format is known, or `None` if it is not
-/// encrypted.
+/// Decrypts a file. Returns its content and the name by which its format is known, or `None` if it
+/// is not encrypted.
 ///
 /// `identity` is the file with the keys for `age`.
 #[expect(clippy::disallowed_methods, reason = "runs the programs that hold the user's keys")]
-pub(super) fn decrypt(path: &Path, identity: Option<&Path>) -> Result<Option<(String, String)>, ControllerError> {
+pub(super) fn decrypt(
+    path: &Path,
+    identity: Option<&Path>,
+) -> Result<Option<(String, String)>, ControllerError> {
     let extension = path.extension().unwrap_or_default();
     let (program, name) = match extension.to_str() {
         Some("age") => ("age", path.with_extension("")),
@@ -24,12 +27,16 @@ pub(super) fn decrypt(path: &Path, identity: Option<&Path>) -> Result<Option<(St
         Some("json") if is_sops(path)? => ("sops", path.to_owned()),
         _ => return Ok(None),
     };
-    let failed = |reason: String| ControllerError::Decrypt { path: path.to_owned(), program, reason };
+    let failed =
+        |reason: String| ControllerError::Decrypt { path: path.to_owned(), program, reason };
     let run = |options: &[&OsStr]| -> Result<_, ControllerError> {
         let mut command = Command::new(program);
         command.arg("--decrypt").args(options).arg(path);
         // The program may ask for a passphrase.
-        let output = command.stdin(Stdio::inherit()).output().map_err(|error| failed(not_started(&error)))?;
+        let output = command
+            .stdin(Stdio::inherit())
+            .output()
+            .map_err(|error| failed(not_started(&error)))?;
         let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         Ok(if output.status.success() { Ok(output) } else { Err(stderr) })
     };
@@ -43,13 +50,18 @@ pub(super) fn decrypt(path: &Path, identity: Option<&Path>) -> Result<Option<(St
         _ => run(&[])?,
     };
     let output = output.map_err(failed)?;
-    let text = String::from_utf8(output.stdout).map_err(|_| failed("the content is not text".to_owned()))?;
+    let text = String::from_utf8(output.stdout)
+        .map_err(|_| failed("the content is not text".to_owned()))?;
     Ok(Some((name.to_string_lossy().into_owned(), text)))
 }
 
 /// Returns the reason why a program of the user did not start.
 pub(super) fn not_started(error: &io::Error) -> String {
-    if error.kind() == io::ErrorKind::NotFound { "it is not installed".to_owned() } else { error.to_string() }
+    if error.kind() == io::ErrorKind::NotFound {
+        "it is not installed".to_owned()
+    } else {
+        error.to_string()
+    }
 }
 
 fn is_sops(path: &Path) -> Result<bool, ControllerError> {

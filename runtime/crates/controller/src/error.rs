@@ -101,7 +101,9 @@ pub enum ControllerError {
 impl ControllerError {
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::OtherType { .. } | Self::Reserved { .. } | Self::OutputIsSource { .. } => ErrorKind::Usage,
+            Self::OtherType { .. } | Self::Reserved { .. } | Self::OutputIsSource { .. } => {
+                ErrorKind::Usage
+            }
             Self::Input { .. } | Self::Sources(_) | Self::Fetch { .. } => ErrorKind::Io,
             Self::Manifest(_)
             | Self::Decrypt { .. }
@@ -130,14 +132,22 @@ impl ControllerError {
         match self {
             Self::Bundle(error) => error.hint(),
             Self::Write(error) => error.hint(),
-            Self::InputIsBundle { .. } => Some("use a bundle with `runtime inspect`, `runtime plan` or `runtime apply`".into()),
-            Self::Inventory { .. } => Some("name a file that ends in `.hcl`, or an inventory of Ansible".into()),
-            Self::Decrypt { program: "sops", .. } => {
-                Some("`--var-file` reads YAML only from `sops`: other files must be HCL or JSON".into())
+            Self::InputIsBundle { .. } => Some(
+                "use a bundle with `runtime inspect`, `runtime plan` or `runtime apply`".into(),
+            ),
+            Self::Inventory { .. } => {
+                Some("name a file that ends in `.hcl`, or an inventory of Ansible".into())
             }
-            Self::Decrypt { .. } => Some("set $SOPS_AGE_KEY_FILE to the file with your keys for `age`".into()),
+            Self::Decrypt { program: "sops", .. } => Some(
+                "`--var-file` reads YAML only from `sops`: other files must be HCL or JSON".into(),
+            ),
+            Self::Decrypt { .. } => {
+                Some("set $SOPS_AGE_KEY_FILE to the file with your keys for `age`".into())
+            }
             Self::OutputIsSource { .. } => Some("choose another file with `--output`".into()),
-            Self::Facts { .. } | Self::NoFacts { .. } => Some("create the file on the node: `runtime facts > FACTS.json`".into()),
+            Self::Facts { .. } | Self::NoFacts { .. } => {
+                Some("create the file on the node: `runtime facts > FACTS.json`".into())
+            }
             Self::Reserved { .. } => Some("rename the module".into()),
             Self::OtherType { serves, .. } => Some(format!("write `--module {serves}=…`")),
             _ => None,

@@ -15,7 +15,9 @@ use runtime_model::digest::AssetDigest;
 
 use crate::encrypted::not_started;
 use crate::error::ControllerError;
-use crate::manifest::{COPIES, LOCK, Lock, Locked, ManifestDirectory, Repository, digest, repositories};
+use crate::manifest::{
+    COPIES, LOCK, Lock, Locked, ManifestDirectory, Repository, digest, repositories,
+};
 use crate::preparation::{ParsedManifest, Preparation};
 use crate::request::CompileRequest;
 use crate::sources::{AcquireError, DownloadProgress};
@@ -23,8 +25,10 @@ use crate::sources::{AcquireError, DownloadProgress};
 /// Command of git that writes the files of a commit as a tar archive.
 const EXPORT: &str = "archive --format=tar";
 
-/// Attributes that keep all files as they were committed. Others could make the digest depend on the machine.
-const AS_COMMITTED: &str = "* -export-subst -export-ignore -text -eol -ident -filter -working-tree-encoding\n";
+/// Attributes that keep all files as they were committed. Others could make the digest depend on
+/// the machine.
+const AS_COMMITTED: &str =
+    "* -export-subst -export-ignore -text -eol -ident -filter -working-tree-encoding\n";
 
 /// Maximum size of the files in a repository, in bytes.
 const MAX_SIZE: u64 = 1 << 30;
@@ -46,12 +50,15 @@ pub struct FetchedRepository {
     pub left_out: Vec<String>,
 }
 
-/// Copies the repositories of all roles that a manifest uses, and writes `runtime.lock`. With `update`,
-/// takes the newest commit of each branch instead of the one in the lock file.
+/// Copies the repositories of all roles that a manifest uses, and writes `runtime.lock`. With
+/// `update`, takes the newest commit of each branch instead of the one in the lock file.
 ///
 /// # Errors
 /// If `git` fails, or a commit has other content than before. Complete copies stay.
-pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<FetchedRepository>, ControllerError> {
+pub fn fetch(
+    request: &CompileRequest,
+    update: bool,
+) -> Result<Vec<FetchedRepository>, ControllerError> {
     let (mut done, mut fetched) = (BTreeSet::new(), Vec::new());
     loop {
         // Each new role can use others.
@@ -62,15 +69,19 @@ pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<FetchedReposi
             return if errors.is_empty() {
                 Ok(fetched)
             } else {
-                Err(ControllerError::Manifest(Diagnostics { list: errors, sources: manifest.sources }))
+                Err(ControllerError::Manifest(Diagnostics {
+                    list: errors,
+                    sources: manifest.sources,
+                }))
             };
         };
-        let failed = |reason: String| ControllerError::Fetch { repository: repository.source(), reason };
+        let failed =
+            |reason: String| ControllerError::Fetch { repository: repository.source(), reason };
         if done.len() >= MAX_REPOSITORIES {
             return Err(failed(format!("the roles use more than {MAX_REPOSITORIES} repositories")));
         }
-        let files =
-            ManifestDirectory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+        let files = ManifestDirectory::open(&directory)
+            .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
         let mut lock = Lock::read(&files).map_err(failed)?;
         let known = lock.roles.get(&repository.source()).filter(|_| !update).cloned();
         let is_new = known.is_none() || lock.check(repository, &files).is_err();
@@ -78,7 +89,12 @@ pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<FetchedReposi
             Some(locked) if !is_new => (locked, Vec::new()),
             known => copy(repository, known.as_ref(), &directory).map_err(failed)?,
         };
-        fetched.push(FetchedRepository { source: repository.source(), commit: locked.commit.clone(), is_new, left_out });
+        fetched.push(FetchedRepository {
+            source: repository.source(),
+            commit: locked.commit.clone(),
+            is_new,
+            left_out,
+        });
         lock.roles.insert(repository.source(), locked);
         done.insert(repository.clone());
         write_lock(&directory, &lock).map_err(failed)?;
@@ -94,8 +110,9 @@ pub struct PinnedDownload {
     pub is_new: bool,
 }
 
-/// Downloads each address for which neither the manifest nor `runtime.lock` has a checksum, and writes its checksum
-/// there. With `update`, also downloads those of the lock file. Pins of other inputs stay.
+/// Downloads each address for which neither the manifest nor `runtime.lock` has a checksum, and
+/// writes its checksum there. With `update`, also downloads those of the lock file. Pins of other
+/// inputs stay.
 ///
 /// # Errors
 /// If an address is not allowed, or cannot be fetched. Earlier pins stay.
@@ -106,8 +123,8 @@ pub fn pin(
 ) -> Result<Vec<PinnedDownload>, ControllerError> {
     let directory = ParsedManifest::new(request)?.directory;
     let acquirer = on_large_stack(|| Preparation::new(request)?.find_downloads(progress))?;
-    let files =
-        ManifestDirectory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+    let files = ManifestDirectory::open(&directory)
+        .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
     let pin = |address: String| {
         let failed = |reason: String| ControllerError::Fetch {
             repository: address.split(['?', '#']).next().unwrap_or_default().to_owned(),
@@ -115,9 +132,14 @@ pub fn pin(
         };
         let mut lock = Lock::read(&files).map_err(failed)?;
         let known = lock.downloads.get(&address).copied();
-        let explained =
-            |error: AcquireError| failed(error.hint().iter().fold(error.to_string(), |text, hint| format!("{text}; {hint}")));
-        let checksum = known.filter(|_| !update).map_or_else(|| acquirer.checksum_of(&address).map_err(explained), Ok)?;
+        let explained = |error: AcquireError| {
+            failed(
+                error.hint().iter().fold(error.to_string(), |text, hint| format!("{text}; {hint}")),
+            )
+        };
+        let checksum = known
+            .filter(|_| !update)
+            .map_or_else(|| acquirer.checksum_of(&address).map_err(explained), Ok)?;
         lock.downloads.insert(address.clone(), checksum);
         write_lock(&directory, &lock).map_err(failed)?;
         Ok(PinnedDownload { address, checksum, is_new: known != Some(checksum) })
@@ -125,8 +147,13 @@ pub fn pin(
     acquirer.unchecked().into_iter().map(pin).collect()
 }
 
-/// Copies a repository at its locked commit, or else at the newest one. Also returns what the copy leaves out.
-fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> Result<(Locked, Vec<String>), String> {
+/// Copies a repository at its locked commit, or else at the newest one. Also returns what the copy
+/// leaves out.
+fn copy(
+    repository: &Repository,
+    locked: Option<&Locked>,
+    directory: &Path,
+) -> Result<(Locked, Vec<String>), String> {
     let copies = directory.join(COPIES);
     let io = |error: std::io::Error| format!("cannot write to `{}`: {error}", copies.display());
     create_copies_directory(directory).map_err(io)?;
@@ -139,23 +166,37 @@ fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> R
         (None, None) => "HEAD",
     };
     let git_dir = format!("--git-dir={}", clone.display());
-    let commit = || git(&[&git_dir, "rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{name}^{{commit}}")]);
+    let commit = || {
+        git(&[
+            &git_dir,
+            "rev-parse",
+            "--verify",
+            "--quiet",
+            "--end-of-options",
+            &format!("{name}^{{commit}}"),
+        ])
+    };
     // A commit may no longer belong to a branch.
     let fetch = || git(&[&git_dir, "fetch", "--quiet", "--", &repository.url, name]);
     let commit = commit().or_else(|_| fetch().and_then(|_| commit()));
-    let commit = commit.map_err(|_| format!("the repository has no branch, tag or commit `{name}`"))?;
+    let commit =
+        commit.map_err(|_| format!("the repository has no branch, tag or commit `{name}`"))?;
     let commit = String::from_utf8_lossy(&commit).trim().to_owned();
     let left_out = left_out(&list(&git_dir, &commit)?);
-    fs::create_dir_all(clone.join("info")).and_then(|()| fs::write(clone.join("info/attributes"), AS_COMMITTED)).map_err(io)?;
+    fs::create_dir_all(clone.join("info"))
+        .and_then(|()| fs::write(clone.join("info/attributes"), AS_COMMITTED))
+        .map_err(io)?;
     fs::create_dir(&new).map_err(io)?;
     unpack(&git_dir, &commit, &new)?;
     let files = ManifestDirectory::open(staging.path()).map_err(io)?;
     let digest = digest("files", &files).map_err(|error| error.describe())?;
     if let Some(locked) = locked.filter(|locked| locked.digest != digest) {
-        let reason = format!("commit {commit} has the digest {digest}, but `{LOCK}` has {}", locked.digest);
+        let reason =
+            format!("commit {commit} has the digest {digest}, but `{LOCK}` has {}", locked.digest);
         return Err(format!("{reason}. To accept it, add `--update`"));
     }
-    // The old copy is replaced only now, so that a failed download or digest check leaves it intact.
+    // The old copy is replaced only now, so that a failed download or digest check leaves it
+    // intact.
     let destination = directory.join(repository.copy());
     if destination.exists() {
         fs::rename(&destination, staging.path().join("old")).map_err(io)?;
@@ -164,7 +205,8 @@ fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> R
     Ok((Locked { commit, digest }, left_out))
 }
 
-/// Creates the directory of the copies. A checkout of the manifest can bring links, so none is followed.
+/// Creates the directory of the copies. A checkout of the manifest can bring links, so none is
+/// followed.
 fn create_copies_directory(directory: &Path) -> std::io::Result<()> {
     let mut path = directory.to_owned();
     for name in COPIES.split('/') {
@@ -183,7 +225,10 @@ fn create_copies_directory(directory: &Path) -> std::io::Result<()> {
 
 /// Returns the entries of a commit. A few trees that contain each other have billions.
 fn list(git_dir: &str, commit: &str) -> Result<Vec<u8>, String> {
-    let child = command().args([git_dir, "ls-tree", "-r", "-t", "-z", commit]).stdout(Stdio::piped()).spawn();
+    let child = command()
+        .args([git_dir, "ls-tree", "-r", "-t", "-z", commit])
+        .stdout(Stdio::piped())
+        .spawn();
     let mut child = OwnedChild(child.map_err(|error| not_started(&error))?);
     let mut list = Vec::new();
     let output = child.0.stdout.take().ok_or("it has no output")?;
@@ -191,14 +236,19 @@ fn list(git_dir: &str, commit: &str) -> Result<Vec<u8>, String> {
     if list.len() as u64 > MAX_LIST {
         return Err("the repository has too many files".to_owned());
     }
-    if child.0.wait().is_ok_and(|status| status.success()) { Ok(list) } else { Err("`git ls-tree` failed".to_owned()) }
+    if child.0.wait().is_ok_and(|status| status.success()) {
+        Ok(list)
+    } else {
+        Err("`git ls-tree` failed".to_owned())
+    }
 }
 
 /// Returns the symbolic links and submodules in the output of `git ls-tree -z`.
 fn left_out(list: &[u8]) -> Vec<String> {
     let list = String::from_utf8_lossy(list);
     let entries = list.split('\0').filter_map(|entry| entry.split_once('\t'));
-    let is_left_out = |(mode, _): &(&str, &str)| mode.starts_with("120000") || mode.starts_with("160000");
+    let is_left_out =
+        |(mode, _): &(&str, &str)| mode.starts_with("120000") || mode.starts_with("160000");
     entries.filter(is_left_out).map(|(_, path)| path.to_owned()).collect()
 }
 
@@ -215,17 +265,24 @@ fn unpack(git_dir: &str, commit: &str, directory: &Path) -> Result<(), String> {
             let mut entry = entry?;
             size += entry.size();
             if size > MAX_SIZE {
-                return Err(std::io::Error::other(format!("it is larger than {} MiB", MAX_SIZE >> 20)));
+                return Err(std::io::Error::other(format!(
+                    "it is larger than {} MiB",
+                    MAX_SIZE >> 20
+                )));
             }
-            let is_plain = entry.path()?.components().all(|part| matches!(part, Component::Normal(_)));
-            if is_plain && (entry.header().entry_type().is_file() || entry.header().entry_type().is_dir()) {
+            let is_plain =
+                entry.path()?.components().all(|part| matches!(part, Component::Normal(_)));
+            if is_plain
+                && (entry.header().entry_type().is_file() || entry.header().entry_type().is_dir())
+            {
                 entry.unpack_in(directory)?;
             }
         }
         Ok(())
     });
     // Git fails if nobody reads the padding.
-    let unpacked = unpacked.and_then(move |()| std::io::copy(&mut archive.into_inner(), &mut std::io::sink()));
+    let unpacked =
+        unpacked.and_then(move |()| std::io::copy(&mut archive.into_inner(), &mut std::io::sink()));
     let status = child.wait().map_err(|error| error.to_string())?;
     unpacked.map_err(|error| format!("cannot copy the repository: {error}"))?;
     if status.success() { Ok(()) } else { Err("`git archive` failed".to_owned()) }
@@ -234,12 +291,18 @@ fn unpack(git_dir: &str, commit: &str, directory: &Path) -> Result<(), String> {
 /// Returns `git` without transports that run other programs, and without questions for passwords.
 fn command() -> Command {
     let mut command = Command::new("git");
-    command.env("GIT_ALLOW_PROTOCOL", "https:ssh:file").env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
+    command
+        .env("GIT_ALLOW_PROTOCOL", "https:ssh:file")
+        .env("GIT_TERMINAL_PROMPT", "0")
+        .stdin(Stdio::null());
     command
 }
 
 fn git(arguments: &[&str]) -> Result<Vec<u8>, String> {
-    let output = command().args(arguments).output().map_err(|error| format!("`git`: {}", not_started(&error)))?;
+    let output = command()
+        .args(arguments)
+        .output()
+        .map_err(|error| format!("`git`: {}", not_started(&error)))?;
     let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     match output.status.success() {
         true => Ok(output.stdout),
@@ -255,10 +318,14 @@ fn write_lock(directory: &Path, lock: &Lock) -> Result<(), String> {
         return Ok(());
     }
     let io = |error: std::io::Error| format!("cannot write `{}`: {error}", path.display());
-    let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory).map_err(io)?;
+    let mut staged =
+        tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory).map_err(io)?;
     staged.write_all(text.as_bytes()).map_err(io)?;
     #[cfg(unix)]
-    staged.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644)).map_err(io)?;
+    staged
+        .as_file()
+        .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))
+        .map_err(io)?;
     staged.persist(&path).map_err(|error| io(error.error))?;
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Records everything that a compilation reads, and reads it again for a later run.
 //!
-//! A compilation is a pure function of these inputs. If they are the same, so is the catalog. The content
-//! of a download follows from its checksum, which is in the manifest or in the lock file.
+//! A compilation is a pure function of these inputs. If they are the same, so is the catalog. The
+//! content of a download follows from its checksum, which is in the manifest or in the lock file.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -18,8 +18,8 @@ use crate::preparation::{HOSTS, directory_name, manifest_directory, read};
 use crate::request::CompileRequest;
 use crate::sources::{Acquire, AcquireError, AcquiredSource, LocalSources};
 
-/// Something that a compilation has read. Paths start at the manifest's directory. Roles come first, because
-/// they make other directories readable.
+/// Something that a compilation has read. Paths start at the manifest's directory. Roles come
+/// first, because they make other directories readable.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Question {
     Role(String),
@@ -35,7 +35,8 @@ pub(crate) enum Question {
 
 type AnswerDigest = [u8; 32];
 
-/// Questions of one compilation, with their answers. A question that got two answers is there twice.
+/// Questions of one compilation, with their answers. A question that got two answers is there
+/// twice.
 #[derive(Debug, Default)]
 pub(crate) struct InputRecorder(Mutex<BTreeSet<(Question, AnswerDigest)>>);
 
@@ -53,7 +54,9 @@ impl InputRecorder {
     /// Returns the paths of the files whose content was read.
     pub(crate) fn files_read(&self) -> Vec<String> {
         let answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let path = |(question, _): &(Question, _)| if let Question::Content(path) = question { Some(path.clone()) } else { None };
+        let path = |(question, _): &(Question, _)| {
+            if let Question::Content(path) = question { Some(path.clone()) } else { None }
+        };
         answers.iter().filter_map(path).collect()
     }
 
@@ -61,13 +64,17 @@ impl InputRecorder {
     pub(crate) fn finish(&self) -> (String, [u8; 32]) {
         let answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let questions: Vec<&Question> = answers.iter().map(|(question, _)| question).collect();
-        let digest = answers.iter().fold(Sha256::new(), |digest, (_, answer)| digest.chain_update(answer));
-        (serde_json::to_string(&questions).expect("questions are plain data"), digest.finalize().into())
+        let digest =
+            answers.iter().fold(Sha256::new(), |digest, (_, answer)| digest.chain_update(answer));
+        (
+            serde_json::to_string(&questions).expect("questions are plain data"),
+            digest.finalize().into(),
+        )
     }
 }
 
-/// Returns the digest of the options of `request`, and of the files that they name. `None` if one of those is
-/// a pipe, or an inventory that a program makes.
+/// Returns the digest of the options of `request`, and of the files that they name. `None` if one
+/// of those is a pipe, or an inventory that a program makes.
 #[expect(clippy::disallowed_methods, reason = "looks at files from the command line")]
 pub fn request_digest(request: &CompileRequest) -> Option<[u8; 32]> {
     // The pattern names every field, so that a new one cannot be forgotten.
@@ -87,23 +94,49 @@ pub fn request_digest(request: &CompileRequest) -> Option<[u8; 32]> {
         cache: _,
         scratch: _,
     } = request;
-    if hosts.as_ref().is_some_and(|path| path.extension().is_none_or(|extension| extension != "hcl")) {
+    if hosts
+        .as_ref()
+        .is_some_and(|path| path.extension().is_none_or(|extension| extension != "hcl"))
+    {
         return None;
     }
     let directory = std::path::absolute(manifest_directory(manifest)).ok()?;
-    let usual_hosts = Some(directory.join(HOSTS)).filter(|path| hosts.is_none() && path.symlink_metadata().is_ok());
+    let usual_hosts = Some(directory.join(HOSTS))
+        .filter(|path| hosts.is_none() && path.symlink_metadata().is_ok());
     let name = directory_name(manifest);
-    let paths = name.is_none().then_some(manifest).into_iter().chain(variable_files).chain(hosts).chain(&usual_hosts);
+    let paths = name
+        .is_none()
+        .then_some(manifest)
+        .into_iter()
+        .chain(variable_files)
+        .chain(hosts)
+        .chain(&usual_hosts);
     let paths = paths.chain(modules.iter().map(|(_, path)| path));
-    let digest_of = |path: &PathBuf| Some((path.clone(), AssetDigest::of(&path.is_file().then(|| read(path).ok())??)));
+    let digest_of = |path: &PathBuf| {
+        Some((path.clone(), AssetDigest::of(&path.is_file().then(|| read(path).ok())??)))
+    };
     let files: Vec<_> = paths.map(digest_of).collect::<Option<_>>()?;
-    Some(Sha256::digest(format!("{:?}", (directory, name, variables, host, facts, modules, sources, unsaved, files))).into())
+    Some(
+        Sha256::digest(format!(
+            "{:?}",
+            (directory, name, variables, host, facts, modules, sources, unsaved, files)
+        ))
+        .into(),
+    )
 }
 
-/// Returns the digest of the answers to `questions`, as they are now. `fact` returns a fact of this machine.
-pub fn answers_digest(request: &CompileRequest, questions: &str, fact: &dyn Fn(&[String]) -> Option<Json>) -> Option<[u8; 32]> {
+/// Returns the digest of the answers to `questions`, as they are now. `fact` returns a fact of this
+/// machine.
+pub fn answers_digest(
+    request: &CompileRequest,
+    questions: &str,
+    fact: &dyn Fn(&[String]) -> Option<Json>,
+) -> Option<[u8; 32]> {
     let questions: Vec<Question> = serde_json::from_str(questions).ok()?;
-    #[expect(clippy::disallowed_methods, reason = "the directory of the manifest is relative to the working directory")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the directory of the manifest is relative to the working directory"
+    )]
     let directory = std::path::absolute(manifest_directory(&request.manifest)).ok()?;
     let mut settings = request.sources.clone();
     for question in &questions {
@@ -111,7 +144,8 @@ pub fn answers_digest(request: &CompileRequest, questions: &str, fact: &dyn Fn(&
             settings.directories.push(directory.join(sibling));
         }
     }
-    let (files, sources) = (ManifestDirectory::open(&directory).ok()?, LocalSources::new(&directory, &settings).ok()?);
+    let (files, sources) =
+        (ManifestDirectory::open(&directory).ok()?, LocalSources::new(&directory, &settings).ok()?);
     let mut digest = Sha256::new();
     for question in &questions {
         digest.update(match question {
@@ -137,7 +171,10 @@ fn of_fact(value: Option<&Json>) -> AnswerDigest {
 }
 
 /// An error is an answer too: `try` and optional files go on after it.
-fn of_result<T>(result: &Result<T, FileError>, digest: impl FnOnce(&T) -> AnswerDigest) -> AnswerDigest {
+fn of_result<T>(
+    result: &Result<T, FileError>,
+    digest: impl FnOnce(&T) -> AnswerDigest,
+) -> AnswerDigest {
     // The second round keeps a file from having the digest of an error.
     result.as_ref().map_or_else(|error| of_debug(&of_debug(&error.describe())), digest)
 }
@@ -165,9 +202,18 @@ pub(crate) struct RecordedFiles {
 }
 
 impl RecordedFiles {
-    pub(crate) fn open(path: &Path, request: &CompileRequest, recorder: &Arc<InputRecorder>) -> io::Result<Self> {
+    pub(crate) fn open(
+        path: &Path,
+        request: &CompileRequest,
+        recorder: &Arc<InputRecorder>,
+    ) -> io::Result<Self> {
         let (unsaved, recorder) = (Arc::clone(&request.unsaved), Arc::clone(recorder));
-        Ok(Self { directory: ManifestDirectory::open(path)?, path: path.to_owned(), unsaved, recorder })
+        Ok(Self {
+            directory: ManifestDirectory::open(path)?,
+            path: path.to_owned(),
+            unsaved,
+            recorder,
+        })
     }
 
     fn recorded<T>(
@@ -183,7 +229,11 @@ impl RecordedFiles {
 
 impl Files for RecordedFiles {
     fn add_role(&self, directory: &str) -> Result<(), FileError> {
-        self.recorded(Question::Role(directory.to_owned()), self.directory.add_role(directory), |()| [0; 32])
+        self.recorded(
+            Question::Role(directory.to_owned()),
+            self.directory.add_role(directory),
+            |()| [0; 32],
+        )
     }
 
     fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
@@ -191,7 +241,9 @@ impl Files for RecordedFiles {
             Some(text) => Ok(text.clone().into_bytes()),
             None => self.directory.read(path),
         };
-        self.recorded(Question::Content(path.to_owned()), content, |content| Sha256::digest(content).into())
+        self.recorded(Question::Content(path.to_owned()), content, |content| {
+            Sha256::digest(content).into()
+        })
     }
 
     fn open(&self, path: &str) -> Result<Box<dyn Read + Send>, FileError> {
@@ -204,7 +256,11 @@ impl Files for RecordedFiles {
     }
 
     fn list(&self, directory: &str) -> Result<Vec<String>, FileError> {
-        self.recorded(Question::Listing(directory.to_owned()), self.directory.list(directory), of_debug)
+        self.recorded(
+            Question::Listing(directory.to_owned()),
+            self.directory.list(directory),
+            of_debug,
+        )
     }
 }
 
@@ -220,13 +276,15 @@ impl Acquire for RecordedSources {
     }
 
     fn local(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
-        self.inner.local(path).inspect(|source| self.recorder.record(Question::Source(path.to_owned()), *source.digest.bytes()))
+        self.inner.local(path).inspect(|source| {
+            self.recorder.record(Question::Source(path.to_owned()), *source.digest.bytes())
+        })
     }
 
     fn directory(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
-        self.inner
-            .directory(path)
-            .inspect(|source| self.recorder.record(Question::PackedSource(path.to_owned()), *source.digest.bytes()))
+        self.inner.directory(path).inspect(|source| {
+            self.recorder.record(Question::PackedSource(path.to_owned()), *source.digest.bytes())
+        })
     }
 
     fn pinned(&self, address: &str) -> Option<AssetDigest> {

@@ -1,9 +1,12 @@
 //! Compiles manifests to bundles, on any computer. Nothing here depends on a node.
 //!
-//! [`manifest`] parses the text, [`sources`] reads the files that it names, and [`mod@compile`] calls
-//! the modules. [`compile()`] runs all three and writes the bundle.
+//! [`manifest`] parses the text, [`sources`] reads the files that it names, and [`mod@compile`]
+//! calls the modules. [`compile()`] runs all three and writes the bundle.
 
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 pub mod compile;
 mod drafts;
@@ -46,15 +49,18 @@ pub use test_runs::{TestResult, test};
 ///
 /// # Errors
 /// See [`ControllerError`]. An older file is then unchanged.
-pub fn compile(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) -> Result<CompileSummary, ControllerError> {
+pub fn compile(
+    request: &CompileRequest,
+    progress: Arc<dyn DownloadProgress>,
+) -> Result<CompileSummary, ControllerError> {
     let compiled = preparation::compile_request(request, progress)?;
     compiled.check_output(&request.output)?;
     let written = compiled.write(&request.output)?;
     Ok(compiled.summary(&written))
 }
 
-/// Compiles a manifest for a run on this machine. The bundle is a temporary file without a name. Also returns the
-/// inputs, unless one cannot be read again or has changed meanwhile.
+/// Compiles a manifest for a run on this machine. The bundle is a temporary file without a name.
+/// Also returns the inputs, unless one cannot be read again or has changed meanwhile.
 pub fn compile_here(
     request: &CompileRequest,
     progress: Arc<dyn DownloadProgress>,
@@ -71,7 +77,10 @@ pub fn compile_here(
 ///
 /// # Errors
 /// Same as [`compile`].
-pub fn validate(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) -> Result<CompileSummary, ControllerError> {
+pub fn validate(
+    request: &CompileRequest,
+    progress: Arc<dyn DownloadProgress>,
+) -> Result<CompileSummary, ControllerError> {
     let compiled = preparation::compile_request(request, progress)?;
     let measured = compiled.measure()?;
     Ok(compiled.summary(&measured))
@@ -104,11 +113,16 @@ pub fn describe_component(
     builtins: Builtins,
     cache: Option<PathBuf>,
 ) -> Result<(ComponentDigest, ComponentDescription), ControllerError> {
-    let described = match Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })?.load_any(bytes)? {
-        LoadedComponent::Type(module) => (module.digest(), ComponentDescription::Type(module.description().clone())),
-        LoadedComponent::Provider(provider) => {
-            (provider.digest(), ComponentDescription::Provider(provider.description().clone()))
-        }
-    };
+    let described =
+        match Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })?
+            .load_any(bytes)?
+        {
+            LoadedComponent::Type(module) => {
+                (module.digest(), ComponentDescription::Type(module.description().clone()))
+            }
+            LoadedComponent::Provider(provider) => {
+                (provider.digest(), ComponentDescription::Provider(provider.description().clone()))
+            }
+        };
     Ok(described)
 }

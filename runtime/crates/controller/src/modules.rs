@@ -23,8 +23,8 @@ pub(super) struct LoadedModules {
     pub(super) bytes: BTreeMap<ComponentDigest, Arc<[u8]>>,
 }
 
-/// Loads the modules in `module_paths`, and the built-in ones for the `declared` types. The name of each
-/// module in it must be its resource type or `TYPE_PROVIDER`.
+/// Loads the modules in `module_paths`, and the built-in ones for the `declared` types. The name of
+/// each module in it must be its resource type or `TYPE_PROVIDER`.
 ///
 /// Loads all built-in modules if one of the types is unknown, so that an error can suggest a name.
 pub(super) fn load_modules(
@@ -35,18 +35,27 @@ pub(super) fn load_modules(
     let mut modules = LoadedModules::default();
     // The name of a provider starts with its type.
     let type_of = |name: &str| name.split('_').next().unwrap_or_default().to_owned();
-    let names: BTreeSet<&str> =
-        module_paths.iter().map(|(name, _)| name.as_str()).chain(engine.builtins().iter().map(|builtin| builtin.name)).collect();
+    let names: BTreeSet<&str> = module_paths
+        .iter()
+        .map(|(name, _)| name.as_str())
+        .chain(engine.builtins().iter().map(|builtin| builtin.name))
+        .collect();
     let all_known = declared.iter().all(|name| names.contains(name.as_str()));
-    let needed: BTreeSet<String> =
-        declared.iter().map(ToString::to_string).chain(module_paths.iter().map(|(name, _)| type_of(name))).collect();
-    let is_needed = |name: &str| !all_known || needed.contains(name) || needed.contains(&type_of(name));
+    let needed: BTreeSet<String> = declared
+        .iter()
+        .map(ToString::to_string)
+        .chain(module_paths.iter().map(|(name, _)| type_of(name)))
+        .collect();
+    let is_needed =
+        |name: &str| !all_known || needed.contains(name) || needed.contains(&type_of(name));
     for builtin in engine.builtins().iter().filter(|builtin| is_needed(builtin.name)) {
         modules.add(engine.load_any(builtin.bytes)?, builtin.bytes.into());
     }
     for (name, path) in module_paths {
         let bytes = read(path)?;
-        let loaded = engine.load_any(&bytes).map_err(|source| ControllerError::Module { name: name.clone(), source })?;
+        let loaded = engine
+            .load_any(&bytes)
+            .map_err(|source| ControllerError::Module { name: name.clone(), source })?;
         let own = match &loaded {
             LoadedComponent::Type(module) => module.type_name().clone(),
             LoadedComponent::Provider(provider) => provider.module_name(),
@@ -59,7 +68,11 @@ pub(super) fn load_modules(
         }
         modules.add(loaded, bytes.into());
     }
-    modules.providers.values().flat_map(BTreeMap::values).try_for_each(|provider| modules.check(provider))?;
+    modules
+        .providers
+        .values()
+        .flat_map(BTreeMap::values)
+        .try_for_each(|provider| modules.check(provider))?;
     Ok(modules)
 }
 
@@ -87,14 +100,19 @@ impl LoadedModules {
         let (name, type_name) = (provider.name(), provider.type_name());
         let reason = match self.types.get(type_name) {
             None => format!("its resource type `{type_name}` has no module"),
-            Some(module) if !module.description().has_providers => format!("the resource type `{type_name}` has no providers"),
+            Some(module) if !module.description().has_providers => {
+                format!("the resource type `{type_name}` has no providers")
+            }
             Some(module) => {
                 let description = module.description();
                 let is_attribute = description.spellings().contains(name.as_str());
-                let is_taken =
-                    is_attribute || description.block(name.as_str()).is_some() || description.output(name.as_str()).is_some();
+                let is_taken = is_attribute
+                    || description.block(name.as_str()).is_some()
+                    || description.output(name.as_str()).is_some();
                 if is_taken {
-                    format!("`{name}` is already an attribute, a block or an output of the resource type `{type_name}`")
+                    format!(
+                        "`{name}` is already an attribute, a block or an output of the resource type `{type_name}`"
+                    )
                 } else if self.types.contains_key(&provider.module_name()) {
                     format!("a resource type is already named `{}`", provider.module_name())
                 } else {

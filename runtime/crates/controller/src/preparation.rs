@@ -61,7 +61,11 @@ impl ParsedManifest {
     /// # Errors
     /// If a file cannot be read, or the manifest has a syntax error.
     pub(super) fn new(request: &CompileRequest) -> Result<Self, ControllerError> {
-        let name = request.manifest.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let name = request
+            .manifest
+            .file_name()
+            .map(|name| name.to_string_lossy().into_owned())
+            .unwrap_or_default();
         let of_directory = directory_name(&request.manifest);
         let is_directory = of_directory.is_some();
         let name = of_directory.unwrap_or(name);
@@ -69,8 +73,10 @@ impl ParsedManifest {
         let recorder = Arc::default();
         let files = &*open_files(&directory, request, &recorder)?;
         let texts = match is_directory {
-            true => manifest::texts_of("", files)
-                .map_err(|error| ControllerError::Directory { path: directory.clone(), reason: error.describe() })?,
+            true => manifest::texts_of("", files).map_err(|error| ControllerError::Directory {
+                path: directory.clone(),
+                reason: error.describe(),
+            })?,
             false => match request.unsaved.get(&request.manifest) {
                 Some(text) => vec![(name.clone(), text.clone())],
                 None => vec![(name.clone(), read_text(&request.manifest)?)],
@@ -80,14 +86,17 @@ impl ParsedManifest {
         let has = |word: &str| texts.iter().any(|(_, text)| text.contains(word));
         let (has_roles, reads_facts) = (has("role"), has("facts") || has("role"));
         // Many manifests mention `/etc/hosts`.
-        let mentions = |text: &str| text.match_indices("hosts").any(|(index, _)| !text[..index].ends_with('/'));
+        let mentions = |text: &str| {
+            text.match_indices("hosts").any(|(index, _)| !text[..index].ends_with('/'))
+        };
         let reads_hosts = has_roles || texts.iter().any(|(_, text)| mentions(text));
         let hosts = if request.hosts.is_some() || (reads_hosts && name != HOSTS) {
             hosts(request.hosts.as_deref(), &directory)?
         } else {
             Vec::new()
         };
-        let mut manifest = manifest::read_texts(&name, texts, &hosts).map_err(ControllerError::Manifest)?;
+        let mut manifest =
+            manifest::read_texts(&name, texts, &hosts).map_err(ControllerError::Manifest)?;
         manifest::add_roles(&mut manifest, files);
         Ok(Self { manifest, directory, reads_facts, recorder })
     }
@@ -116,12 +125,20 @@ impl Preparation {
     pub fn new(request: &CompileRequest) -> Result<Self, ControllerError> {
         Self::with_engine(
             request,
-            &Engine::new(EngineOptions { builtins: request.builtins, cache: request.cache.clone(), ..EngineOptions::default() })?,
+            &Engine::new(EngineOptions {
+                builtins: request.builtins,
+                cache: request.cache.clone(),
+                ..EngineOptions::default()
+            })?,
         )
     }
 
-    pub(super) fn with_engine(request: &CompileRequest, engine: &Engine) -> Result<Self, ControllerError> {
-        let ParsedManifest { manifest, directory, reads_facts, recorder } = ParsedManifest::new(request)?;
+    pub(super) fn with_engine(
+        request: &CompileRequest,
+        engine: &Engine,
+    ) -> Result<Self, ControllerError> {
+        let ParsedManifest { manifest, directory, reads_facts, recorder } =
+            ParsedManifest::new(request)?;
         let modules = load_modules(engine, &request.modules, &manifest.types())?;
         let mut inputs = VariableInputs::default();
         for path in &request.variable_files {
@@ -135,7 +152,8 @@ impl Preparation {
             let known = hosts(request.hosts.as_deref(), &directory)?;
             let host = known.iter().find(|host| host.name == *name).ok_or_else(|| {
                 let hint = suggest::one_of(name, known.iter().map(|host| host.name.as_str()));
-                let hint = hint.unwrap_or_else(|| format!("describe it in `{HOSTS}`, beside the manifest"));
+                let hint = hint
+                    .unwrap_or_else(|| format!("describe it in `{HOSTS}`, beside the manifest"));
                 ControllerError::Manifest(single_diagnostic(
                     Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint),
                 ))
@@ -160,8 +178,8 @@ impl Preparation {
         &self.manifest.audience
     }
 
-    /// Compiles the bundle for a host that has reported these facts. Returns it as a temporary file without a
-    /// name, and the warnings.
+    /// Compiles the bundle for a host that has reported these facts. Returns it as a temporary file
+    /// without a name, and the warnings.
     ///
     /// # Errors
     /// See [`ControllerError`].
@@ -176,14 +194,23 @@ impl Preparation {
         self.distrust_facts(&mut inputs);
         let packed = self.pack(inputs, Some(&facts), progress)?;
         let mut file = packed.write_temporary(&self.request.scratch)?;
-        file.rewind().map_err(|source| ControllerError::Input { path: self.request.scratch.clone(), source })?;
+        file.rewind().map_err(|source| ControllerError::Input {
+            path: self.request.scratch.clone(),
+            source,
+        })?;
         Ok((file, packed.compiled.warnings))
     }
 
     fn distrust_facts(&self, inputs: &mut VariableInputs) {
         let CompileRequest { variable_files, hosts, age_identity, .. } = &self.request;
-        let private_files = variable_files.iter().chain(hosts).chain(age_identity).filter_map(|path| path.file_name());
-        inputs.distrust_facts(private_files.map(|name| name.to_string_lossy().into_owned()).collect());
+        let private_files = variable_files
+            .iter()
+            .chain(hosts)
+            .chain(age_identity)
+            .filter_map(|path| path.file_name());
+        inputs.distrust_facts(
+            private_files.map(|name| name.to_string_lossy().into_owned()).collect(),
+        );
     }
 
     /// Compiles the manifest with the inputs of a test.
@@ -210,14 +237,24 @@ impl Preparation {
         inputs.draft();
         let files = open_files(&self.directory, &self.request, &self.recorder)?;
         let acquire = self.acquirer(&files, Arc::new(NoProgress))?;
-        self.with_sources(inputs, None, &files, &acquire, |sources| crate::compile::check(Arc::clone(&self.manifest), sources))
+        self.with_sources(inputs, None, &files, &acquire, |sources| {
+            crate::compile::check(Arc::clone(&self.manifest), sources)
+        })
     }
 
-    /// Returns an acquirer that knows the downloads without a checksum. Other errors of the manifest do not matter here.
-    pub(super) fn find_downloads(&self, progress: Arc<dyn DownloadProgress>) -> Result<Arc<Acquirer>, ControllerError> {
+    /// Returns an acquirer that knows the downloads without a checksum. Other errors of the
+    /// manifest do not matter here.
+    pub(super) fn find_downloads(
+        &self,
+        progress: Arc<dyn DownloadProgress>,
+    ) -> Result<Arc<Acquirer>, ControllerError> {
         let mut inputs = self.inputs.clone();
         inputs.draft();
-        let facts = if let TargetFacts::File(path) = &self.request.facts { Some(read_facts(path)?) } else { None };
+        let facts = if let TargetFacts::File(path) = &self.request.facts {
+            Some(read_facts(path)?)
+        } else {
+            None
+        };
         let files = open_files(&self.directory, &self.request, &self.recorder)?;
         let acquire = self.acquirer(&files, progress)?;
         self.with_sources(inputs, facts.as_ref(), &files, &acquire, |sources| {
@@ -226,8 +263,15 @@ impl Preparation {
         Ok(acquire)
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the directory of the manifest is relative to the working directory")]
-    fn acquirer(&self, files: &RecordedFiles, progress: Arc<dyn DownloadProgress>) -> Result<Arc<Acquirer>, ControllerError> {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the directory of the manifest is relative to the working directory"
+    )]
+    fn acquirer(
+        &self,
+        files: &RecordedFiles,
+        progress: Arc<dyn DownloadProgress>,
+    ) -> Result<Arc<Acquirer>, ControllerError> {
         let directory = std::path::absolute(&self.directory)
             .map_err(|source| ControllerError::Input { path: self.directory.clone(), source })?;
         let mut settings = self.request.sources.clone();
@@ -235,11 +279,17 @@ impl Preparation {
             settings.directories.push(directory.join(&sibling));
             self.recorder.record(Question::SourceDirectory(sibling), [0; 32]);
         }
-        let lock = manifest::Lock::read(files)
-            .map_err(|reason| ControllerError::Manifest(single_diagnostic(Diagnostic::general(reason))))?;
+        let lock = manifest::Lock::read(files).map_err(|reason| {
+            ControllerError::Manifest(single_diagnostic(Diagnostic::general(reason)))
+        })?;
         settings.pins = lock.downloads;
-        let downloads = DownloadDirectories { cache: self.request.cache.clone(), scratch: self.request.scratch.clone() };
-        Acquirer::new(&directory, settings, downloads, progress).map(Arc::new).map_err(ControllerError::Sources)
+        let downloads = DownloadDirectories {
+            cache: self.request.cache.clone(),
+            scratch: self.request.scratch.clone(),
+        };
+        Acquirer::new(&directory, settings, downloads, progress)
+            .map(Arc::new)
+            .map_err(ControllerError::Sources)
     }
 
     /// Calls `run` with everything that the compiler needs.
@@ -252,7 +302,9 @@ impl Preparation {
         run: impl FnOnce(&CompileInputs<'_>) -> Result<T, Diagnostics>,
     ) -> Result<T, ControllerError> {
         for (name, value) in &self.request.variables {
-            inputs.variable(&format!("{name}={value}")).map_err(|error| ControllerError::Manifest(single_diagnostic(*error)))?;
+            inputs
+                .variable(&format!("{name}={value}"))
+                .map_err(|error| ControllerError::Manifest(single_diagnostic(*error)))?;
         }
         let sources = CompileInputs {
             inputs: &inputs,
@@ -277,17 +329,21 @@ impl Preparation {
     ) -> Result<BundleContents, ControllerError> {
         let files = open_files(&self.directory, &self.request, &self.recorder)?;
         let acquire = self.acquirer(&files, progress)?;
-        let compile = |sources: &CompileInputs<'_>| crate::compile::compile(Arc::clone(&self.manifest), sources);
+        let compile = |sources: &CompileInputs<'_>| {
+            crate::compile::compile(Arc::clone(&self.manifest), sources)
+        };
         let mut compiled = self.with_sources(inputs, facts, &files, &acquire, compile)?;
         if let TargetFacts::Own(_) = self.request.facts {
-            // The bundle stays on this machine. Facts such as free memory may change before the run.
+            // The bundle stays on this machine. Facts such as free memory may change before the
+            // run.
             compiled.catalog.target_facts.clear();
             for path in &compiled.fact_paths {
                 self.recorder.record_fact(path, facts.unwrap_or(&Json::Null));
             }
         }
         compiled.catalog.host.clone_from(&self.request.host);
-        let used: BTreeSet<ComponentDigest> = compiled.catalog.components().iter().map(|(_, module)| module.component).collect();
+        let used: BTreeSet<ComponentDigest> =
+            compiled.catalog.components().iter().map(|(_, module)| module.component).collect();
         let components = self.modules.bytes.iter().filter(|(digest, _)| used.contains(digest));
         let components = components.map(|(digest, bytes)| (*digest, Arc::clone(bytes))).collect();
         let secrets = SecretLayer::new(&compiled.secrets, random_salt());
@@ -313,7 +369,9 @@ pub(super) fn compile_request(
             TargetFacts::File(path) => Some(read_facts(path)?),
             // Some facts take time to gather, and most manifests read none.
             #[cfg(target_os = "linux")]
-            TargetFacts::Own(root) if prepared.reads_facts => Some(host_functions::Node::open(root, &[])?.facts().all()),
+            TargetFacts::Own(root) if prepared.reads_facts => {
+                Some(host_functions::Node::open(root, &[])?.facts().all())
+            }
             TargetFacts::Own(_) | TargetFacts::Unknown => None,
         };
         let mut inputs = prepared.inputs.clone();
@@ -344,8 +402,8 @@ pub(super) fn manifest_directory(manifest: &Path) -> PathBuf {
 /// Name of the file of hosts, beside a manifest.
 pub(super) const HOSTS: &str = "hosts.hcl";
 
-/// Reads a file of hosts: `explicit_path`, or `hosts.hcl` in `directory`, if it exists. Ansible's own program
-/// reads files with other endings.
+/// Reads a file of hosts: `explicit_path`, or `hosts.hcl` in `directory`, if it exists. Ansible's
+/// own program reads files with other endings.
 #[expect(clippy::disallowed_methods, reason = "runs `ansible-inventory`")]
 pub fn hosts(explicit_path: Option<&Path>, directory: &Path) -> Result<Vec<Host>, ControllerError> {
     let usual = directory.join(HOSTS);
@@ -359,13 +417,19 @@ pub fn hosts(explicit_path: Option<&Path>, directory: &Path) -> Result<Vec<Host>
             .output();
         let list = list.map_err(|error| failed(not_started(&error)))?;
         let words = || failed(String::from_utf8_lossy(&list.stderr).trim().to_owned());
-        return manifest::hosts_of_inventory(&list.stdout).ok().filter(|_| list.status.success()).ok_or_else(words);
+        return manifest::hosts_of_inventory(&list.stdout)
+            .ok()
+            .filter(|_| list.status.success())
+            .ok_or_else(words);
     }
     match read_text(path) {
-        Err(ControllerError::Input { source, .. }) if explicit_path.is_none() && source.kind() == io::ErrorKind::NotFound => {
+        Err(ControllerError::Input { source, .. })
+            if explicit_path.is_none() && source.kind() == io::ErrorKind::NotFound =>
+        {
             Ok(Vec::new())
         }
-        text => manifest::read_hosts(&path.display().to_string(), text?).map_err(ControllerError::Manifest),
+        text => manifest::read_hosts(&path.display().to_string(), text?)
+            .map_err(ControllerError::Manifest),
     }
 }
 
@@ -375,7 +439,9 @@ fn open_files(
     recorder: &Arc<InputRecorder>,
 ) -> Result<Arc<RecordedFiles>, ControllerError> {
     let files = RecordedFiles::open(directory, request, recorder);
-    files.map(Arc::new).map_err(|source| ControllerError::Input { path: directory.to_owned(), source })
+    files
+        .map(Arc::new)
+        .map_err(|source| ControllerError::Input { path: directory.to_owned(), source })
 }
 
 /// Returns a new salt for each bundle. A bundle without secrets does not use it and stays
@@ -393,8 +459,8 @@ fn single_diagnostic(diagnostic: Diagnostic) -> Diagnostics {
 /// Reads the output of `runtime facts`, with or without `--json`.
 fn read_facts(path: &Path) -> Result<Json, ControllerError> {
     let text = without_byte_order_mark(read_text(path)?);
-    let json: Json =
-        serde_json::from_str(&text).map_err(|error| ControllerError::Facts { path: path.to_owned(), source: error })?;
+    let json: Json = serde_json::from_str(&text)
+        .map_err(|error| ControllerError::Facts { path: path.to_owned(), source: error })?;
     let facts = match json.get("record") {
         Some(_) => json.pointer("/data/facts").cloned(),
         None => Some(json),
@@ -420,9 +486,11 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, ControllerError> {
 /// Returns the text of a file from the command line, which has a limited size.
 pub fn read_text(path: &Path) -> Result<String, ControllerError> {
     let path_of = || path.to_owned();
-    String::from_utf8(read(path)?).map_err(|error| match runtime_bundle::looks_like_bundle(error.as_bytes()) {
-        true => ControllerError::InputIsBundle { path: path_of() },
-        false => ControllerError::InputNotText { path: path_of() },
+    String::from_utf8(read(path)?).map_err(|error| {
+        match runtime_bundle::looks_like_bundle(error.as_bytes()) {
+            true => ControllerError::InputIsBundle { path: path_of() },
+            false => ControllerError::InputNotText { path: path_of() },
+        }
     })
 }
 
@@ -446,34 +514,54 @@ impl BundleContents {
             AssetLocation::Bytes(_) => None,
         });
         let may_be_output = |path: &&PathBuf| path.metadata().ok().map(|it| it.len()) == size;
-        let read: Vec<PathBuf> = self.recorder.files_read().iter().map(|path| self.directory.join(path)).collect();
-        match stored.chain(&read).filter(may_be_output).find(|path| path.canonicalize().is_ok_and(|path| path == output)) {
+        let read: Vec<PathBuf> =
+            self.recorder.files_read().iter().map(|path| self.directory.join(path)).collect();
+        match stored
+            .chain(&read)
+            .filter(may_be_output)
+            .find(|path| path.canonicalize().is_ok_and(|path| path == output))
+        {
             Some(path) => Err(ControllerError::OutputIsSource { path: path.clone() }),
             None => Ok(()),
         }
     }
 
     pub(super) fn write(&self, output: &Path) -> Result<BundleSummary, ControllerError> {
-        let (catalog, components, assets) = (self.encode_catalog()?, self.component_list(), self.asset_list());
-        let (digest, size) = runtime_bundle::write(output, &catalog, &components, &assets, self.secrets.as_ref())?;
+        let (catalog, components, assets) =
+            (self.encode_catalog()?, self.component_list(), self.asset_list());
+        let (digest, size) =
+            runtime_bundle::write(output, &catalog, &components, &assets, self.secrets.as_ref())?;
         Ok(BundleSummary { digest, size })
     }
 
     /// Writes the bundle to a temporary file without a name in `directory`.
     pub(super) fn write_temporary(&self, directory: &Path) -> Result<File, ControllerError> {
         let (components, assets) = (self.component_list(), self.asset_list());
-        Ok(runtime_bundle::write_temporary(directory, &self.encode_catalog()?, &components, &assets, self.secrets.as_ref())?)
+        Ok(runtime_bundle::write_temporary(
+            directory,
+            &self.encode_catalog()?,
+            &components,
+            &assets,
+            self.secrets.as_ref(),
+        )?)
     }
 
     pub(super) fn measure(&self) -> Result<BundleSummary, ControllerError> {
-        let (digest, size) =
-            runtime_bundle::measure(&self.encode_catalog()?, &self.component_list(), &self.asset_list(), self.secrets.as_ref())?;
+        let (digest, size) = runtime_bundle::measure(
+            &self.encode_catalog()?,
+            &self.component_list(),
+            &self.asset_list(),
+            self.secrets.as_ref(),
+        )?;
         Ok(BundleSummary { digest, size })
     }
 
     pub(super) fn summary(&self, measured: &BundleSummary) -> CompileSummary {
         let catalog = &self.compiled.catalog;
-        let deferred = catalog.resources.iter().filter(|resource| matches!(resource.state, CatalogState::Deferred { .. }));
+        let deferred = catalog
+            .resources
+            .iter()
+            .filter(|resource| matches!(resource.state, CatalogState::Deferred { .. }));
         CompileSummary {
             bundle: measured.digest,
             size: measured.size,
@@ -482,12 +570,17 @@ impl BundleContents {
             deferred: deferred.count(),
             assets: catalog.assets.len(),
             secrets: catalog.secrets.len(),
-            modules: catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect(),
+            modules: catalog
+                .components()
+                .into_iter()
+                .map(|(name, module)| (name, module.component))
+                .collect(),
         }
     }
 
     fn encode_catalog(&self) -> Result<Vec<u8>, ControllerError> {
-        runtime_bundle::catalog::encode(self.catalog()).map_err(|source| ControllerError::Catalog { source })
+        runtime_bundle::catalog::encode(self.catalog())
+            .map_err(|source| ControllerError::Catalog { source })
     }
 
     fn component_list(&self) -> Vec<(ComponentDigest, &[u8])> {
@@ -501,9 +594,10 @@ impl BundleContents {
     fn asset(digest: AssetDigest, asset: &CompiledAsset) -> BundleAsset {
         let content = match &asset.content {
             AssetLocation::Bytes(bytes) => AssetContent::Bytes(bytes.to_vec()),
-            AssetLocation::Stored(stored) => {
-                AssetContent::File(AssetFile { path: stored.path.clone(), open: Arc::clone(&stored.open) })
-            }
+            AssetLocation::Stored(stored) => AssetContent::File(AssetFile {
+                path: stored.path.clone(),
+                open: Arc::clone(&stored.open),
+            }),
         };
         BundleAsset { digest, size: asset.size, content }
     }

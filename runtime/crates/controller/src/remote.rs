@@ -1,7 +1,8 @@
 //! Runs this program on other machines, over the system's `ssh`. Nothing has to be installed there.
 //!
-//! The program is copied once, and found again by its digest. It and the bundle lie in a directory that only root
-//! can access, so the whole script runs as root, or through `sudo`. A host is not trusted: its answers have limits.
+//! The program is copied once, and found again by its digest. It and the bundle lie in a directory
+//! that only root can access, so the whole script runs as root, or through `sudo`. A host is not
+//! trusted: its answers have limits.
 
 mod answer;
 
@@ -96,8 +97,13 @@ impl OwnProgram {
     /// Reads the program at `path`.
     #[expect(clippy::disallowed_methods, reason = "reads this program")]
     pub fn open(path: &Path) -> Result<Self, RemoteError> {
-        let bytes = std::fs::read(path).map_err(|source| RemoteError::Read { path: path.to_owned(), source })?;
-        Ok(Self { path: path.to_owned(), digest: hex::encode(Sha256::digest(&bytes)), system: system(&bytes) })
+        let bytes = std::fs::read(path)
+            .map_err(|source| RemoteError::Read { path: path.to_owned(), source })?;
+        Ok(Self {
+            path: path.to_owned(),
+            digest: hex::encode(Sha256::digest(&bytes)),
+            system: system(&bytes),
+        })
     }
 }
 
@@ -145,9 +151,13 @@ impl RemoteHost<'_> {
     pub fn query(&self, arguments: &[String]) -> Result<Output, RemoteError> {
         let arguments = quoted(arguments);
         let OwnProgram { path, digest, .. } = self.program;
-        let is_program = |file: &str| format!("safe {file} && [ \"$(sha256sum < {file})\" = \"{digest}  -\" ]");
+        let is_program =
+            |file: &str| format!("safe {file} && [ \"$(sha256sum < {file})\" = \"{digest}  -\" ]");
         let run = format!("./program-{digest} {arguments} < /dev/null");
-        let find = format!("if {}; then {run}; exit; fi; uname -sm; exit {NO_PROGRAM}", is_program(&format!("program-{digest}")));
+        let find = format!(
+            "if {}; then {run}; exit; fi; uname -sm; exit {NO_PROGRAM}",
+            is_program(&format!("program-{digest}"))
+        );
         let mut output = self.run_script(&find, None, QUERY)?;
         if needs_password(&output) && self.sudo_password.is_some() {
             self.sends_password.set(true);
@@ -156,7 +166,8 @@ impl RemoteHost<'_> {
         if output.status.code() != Some(NO_PROGRAM) {
             return checked(output);
         }
-        let found = String::from_utf8_lossy(&output.stdout).trim().chars().take(80).collect::<String>();
+        let found =
+            String::from_utf8_lossy(&output.stdout).trim().chars().take(80).collect::<String>();
         if self.program.system != Some(&found) {
             return Err(RemoteError::System { found });
         }
@@ -165,19 +176,30 @@ impl RemoteHost<'_> {
              find . -name 'program-*' -mtime +30 -exec rm -f {{}} +; chmod 700 new.$$ && mv -f new.$$ program-{digest} && {run}",
             is_program("new.$$")
         );
-        let program = File::open(path).map_err(|source| RemoteError::Read { path: path.clone(), source })?;
+        let program =
+            File::open(path).map_err(|source| RemoteError::Read { path: path.clone(), source })?;
         checked(self.run_script(&copy, Some(program), COPY)?)
     }
 
-    /// Runs `command` (`plan` or `apply`) with `bundle`, from its current position, and `options`. An earlier
-    /// query must have copied the program.
-    pub fn run(&self, command: &str, bundle: File, options: &[String]) -> Result<RemoteRun, RemoteError> {
+    /// Runs `command` (`plan` or `apply`) with `bundle`, from its current position, and `options`.
+    /// An earlier query must have copied the program.
+    pub fn run(
+        &self,
+        command: &str,
+        bundle: File,
+        options: &[String],
+    ) -> Result<RemoteRun, RemoteError> {
         let (digest, options) = (&self.program.digest, quoted(options));
-        let run = format!("cat > new.$$ && ./program-{digest} {command} ./new.$$ --json {options} < /dev/null");
-        let output = self.run_script(&run, Some(bundle), if command == "plan" { PLAN } else { APPLY })?;
+        let run = format!(
+            "cat > new.$$ && ./program-{digest} {command} ./new.$$ --json {options} < /dev/null"
+        );
+        let output =
+            self.run_script(&run, Some(bundle), if command == "plan" { PLAN } else { APPLY })?;
         match result(&output.stdout) {
             Some(Ok(report)) if (report.mode == RunMode::Noop) != (command == "plan") => {
-                Err(RemoteError::Failed(format!("the report of the host does not belong to `{command}`")))
+                Err(RemoteError::Failed(format!(
+                    "the report of the host does not belong to `{command}`"
+                )))
             }
             Some(report) => Ok(RemoteRun { status: output.status, report }),
             None => Err(failure(&output)),
@@ -188,18 +210,29 @@ impl RemoteHost<'_> {
     ///
     /// # Errors
     /// If no login works `within` this time. The host then takes the run back.
-    pub fn confirmed(&self, run: Result<RemoteRun, RemoteError>, within: Duration) -> Result<RemoteRun, RemoteError> {
+    pub fn confirmed(
+        &self,
+        run: Result<RemoteRun, RemoteError>,
+        within: Duration,
+    ) -> Result<RemoteRun, RemoteError> {
         /// Time in which a restarted sshd takes over from the old one.
         const PAUSE: Duration = Duration::from_secs(1);
-        let (start, unconfirmed) = (Instant::now(), |error| RemoteError::Unconfirmed(Box::new(error)));
+        let (start, unconfirmed) =
+            (Instant::now(), |error| RemoteError::Unconfirmed(Box::new(error)));
         let mut run = run.map_err(unconfirmed)?;
         let Ok(report) = &mut run.report else { return Ok(run) };
-        let Some(id) = report.run.as_ref().filter(|_| report.awaits_confirmation) else { return Ok(run) };
+        let Some(id) = report.run.as_ref().filter(|_| report.awaits_confirmation) else {
+            return Ok(run);
+        };
         // `ssh` takes the first value of an option, and a shared connection proves nothing.
         let (program, options) = self.ssh.split_at(self.ssh.len().min(1));
         let is_ssh = program.iter().all(|program| program.ends_with("ssh"));
         let own = ["-o".to_owned(), "ControlPath=none".to_owned()];
-        let ssh = if is_ssh { [program, &own, options].concat() } else { [program, options, &own].concat() };
+        let ssh = if is_ssh {
+            [program, &own, options].concat()
+        } else {
+            [program, options, &own].concat()
+        };
         let fresh = RemoteHost { ssh: &ssh, sends_password: self.sends_password.clone(), ..*self };
         loop {
             std::thread::sleep(PAUSE);
@@ -215,15 +248,25 @@ impl RemoteHost<'_> {
         Ok(run)
     }
 
-    /// Runs a script as root after [`ENTER`], with `input` as its standard input. The file `new.$$` is removed at
-    /// its end.
+    /// Runs a script as root after [`ENTER`], with `input` as its standard input. The file `new.$$`
+    /// is removed at its end.
     #[expect(clippy::disallowed_methods, reason = "runs `ssh`")]
-    fn run_script(&self, script: &str, input: Option<File>, limits: AnswerLimits) -> Result<Output, RemoteError> {
-        let (program, options) = self.ssh.split_first().map_or(("ssh", &[][..]), |(program, options)| (program, options));
+    fn run_script(
+        &self,
+        script: &str,
+        input: Option<File>,
+        limits: AnswerLimits,
+    ) -> Result<Output, RemoteError> {
+        let (program, options) = self
+            .ssh
+            .split_first()
+            .map_or(("ssh", &[][..]), |(program, options)| (program, options));
         let password = self.sudo_password.filter(|_| self.sends_password.get());
         // `sudo -S` reads one line, and leaves the rest of the input to the script.
         let sudo = if password.is_some() { "-k -S -p \"\"" } else { "-n" };
-        let as_root = format!("[ \"$(id -u)\" != 0 ] || exec sh -c \"$0\"; LC_ALL=C exec sudo {sudo} -- sh -c \"$0\"");
+        let as_root = format!(
+            "[ \"$(id -u)\" != 0 ] || exec sh -c \"$0\"; LC_ALL=C exec sudo {sudo} -- sh -c \"$0\""
+        );
         // The C shells take no line end in an argument.
         let script = format!("{}; {script}", ENTER.replace('\n', "; "));
         let mut command = Command::new(program);
@@ -241,11 +284,15 @@ impl RemoteHost<'_> {
             "ServerAliveInterval=15",
         ]);
         // The user's shell there may be any, so it only starts `sh`.
-        command.arg("--").arg(self.destination).arg(format!("sh -c {}", quoted(&[as_root, script])));
+        command
+            .arg("--")
+            .arg(self.destination)
+            .arg(format!("sh -c {}", quoted(&[as_root, script])));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let failed = |source| RemoteError::Ssh { program: program.to_owned(), source };
         let mut child = OwnedChild(command.spawn().map_err(failed)?);
-        let (stdin, out, err) = (child.0.stdin.take(), child.0.stdout.take(), child.0.stderr.take());
+        let (stdin, out, err) =
+            (child.0.stdin.take(), child.0.stdout.take(), child.0.stderr.take());
         let password = password.map(|password| Zeroizing::new(format!("{password}\n")));
         // The host may stop reading early. Its output then has the reason.
         std::thread::spawn(move || {
@@ -257,10 +304,14 @@ impl RemoteHost<'_> {
         let (sender, answer) = std::sync::mpsc::channel();
         std::thread::spawn(move || {
             let stdout = answer::read(out.expect("stdout is a pipe"), limits.memory).transpose();
-            sender.send(stdout.map(|stdout| Ok((stdout?, stderr.join().ok().flatten().unwrap_or_default()))))
+            sender.send(
+                stdout
+                    .map(|stdout| Ok((stdout?, stderr.join().ok().flatten().unwrap_or_default()))),
+            )
         });
-        let answer =
-            answer.recv_timeout(Duration::from_secs(60 * limits.minutes)).map_err(|_| RemoteError::Silent(limits.minutes))?;
+        let answer = answer
+            .recv_timeout(Duration::from_secs(60 * limits.minutes))
+            .map_err(|_| RemoteError::Silent(limits.minutes))?;
         let (stdout, stderr) = answer.ok_or(RemoteError::TooLarge)?.map_err(failed)?;
         let output = Output { status: child.0.wait().map_err(failed)?, stdout, stderr };
         if output.status.code() == Some(NO_CONNECTION) && output.stdout.is_empty() {
@@ -274,18 +325,27 @@ impl RemoteHost<'_> {
 fn read_stderr(mut stderr: impl io::Read) -> Vec<u8> {
     let mut bytes = Vec::new();
     // The exit status shows if the connection broke.
-    let _ = stderr.by_ref().take(MAX_STDERR).read_to_end(&mut bytes).and_then(|_| io::copy(&mut stderr, &mut io::sink()));
+    let _ = stderr
+        .by_ref()
+        .take(MAX_STDERR)
+        .read_to_end(&mut bytes)
+        .and_then(|_| io::copy(&mut stderr, &mut io::sink()));
     bytes
 }
 
 /// Quotes arguments for a shell.
 fn quoted(arguments: &[String]) -> String {
-    let quoted: Vec<String> = arguments.iter().map(|argument| format!("'{}'", argument.replace('\'', r"'\''"))).collect();
+    let quoted: Vec<String> =
+        arguments.iter().map(|argument| format!("'{}'", argument.replace('\'', r"'\''"))).collect();
     quoted.join(" ")
 }
 
 fn failure(output: &Output) -> RemoteError {
-    if needs_password(output) { RemoteError::SudoPassword } else { RemoteError::Failed(last_error_message(output)) }
+    if needs_password(output) {
+        RemoteError::SudoPassword
+    } else {
+        RemoteError::Failed(last_error_message(output))
+    }
 }
 
 fn checked(output: Output) -> Result<Output, RemoteError> {
@@ -300,7 +360,12 @@ fn needs_password(output: &Output) -> bool {
 fn last_error_message(output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr);
     let text = text.trim();
-    match text.rsplit("error: ").next().filter(|error| error.len() < text.len()).or_else(|| text.lines().next_back()) {
+    match text
+        .rsplit("error: ")
+        .next()
+        .filter(|error| error.len() < text.len())
+        .or_else(|| text.lines().next_back())
+    {
         Some(message) => message.trim().to_owned(),
         None => format!("the host ended with {}", output.status),
     }
@@ -322,9 +387,15 @@ fn result(records: &[u8]) -> Option<Result<Report, String>> {
             }
             "error" => {
                 let error_field = |key: &str| record["error"][key].as_str().map(str::to_owned);
-                let causes = record["error"]["causes"].as_array().into_iter().flatten().filter_map(Json::as_str);
-                let message: Vec<String> = error_field("message").into_iter().chain(causes.map(str::to_owned)).collect();
-                let hint = error_field("hint").map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
+                let causes = record["error"]["causes"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(Json::as_str);
+                let message: Vec<String> =
+                    error_field("message").into_iter().chain(causes.map(str::to_owned)).collect();
+                let hint =
+                    error_field("hint").map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
                 return Some(Err(message.join(": ") + &hint));
             }
             _ => {}
@@ -352,13 +423,16 @@ mod tests {
     fn records_become_report() {
         let report = samples::report(vec![samples::skipped(), samples::mode_update()]);
         let resources = report.resources.iter().map(|resource: &ResourceReport| {
-            serde_json::json!({ "record": "resource", "resource": resource_record(resource) }).to_string()
+            serde_json::json!({ "record": "resource", "resource": resource_record(resource) })
+                .to_string()
         });
-        let end = serde_json::json!({ "record": "result", "data": conclusion(&report) }).to_string();
+        let end =
+            serde_json::json!({ "record": "result", "data": conclusion(&report) }).to_string();
         let lines: Vec<String> = resources.chain([end]).collect();
         assert_eq!(result(lines.join("\n").as_bytes()).unwrap().unwrap(), report);
         assert!(result(lines[0].as_bytes()).is_none(), "the connection broke");
-        let error_record = br#"{"record":"error","error":{"message":"no","causes":["why"],"hint":"ask"}}"#;
+        let error_record =
+            br#"{"record":"error","error":{"message":"no","causes":["why"],"hint":"ask"}}"#;
         assert_eq!(result(error_record).unwrap().unwrap_err(), "no: why\nhint: ask");
     }
 }

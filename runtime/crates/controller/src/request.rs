@@ -47,7 +47,10 @@ pub struct CompileRequest {
 impl fmt::Debug for CompileRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let variables: Vec<&String> = self.variables.iter().map(|(name, _)| name).collect();
-        f.debug_struct("CompileRequest").field("manifest", &self.manifest).field("variables", &variables).finish_non_exhaustive()
+        f.debug_struct("CompileRequest")
+            .field("manifest", &self.manifest)
+            .field("variables", &variables)
+            .finish_non_exhaustive()
     }
 }
 

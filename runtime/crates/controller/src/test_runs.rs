@@ -14,7 +14,9 @@ use runtime_model::ids::ResourceId;
 use crate::compile::AssetLocation;
 use crate::error::ControllerError;
 use crate::manifest_tests;
-use crate::manifest_tests::{AssetContents, Expectation, ExpectationError, ExpectedProperty, TestRun, TestedManifest};
+use crate::manifest_tests::{
+    AssetContents, Expectation, ExpectationError, ExpectedProperty, TestRun, TestedManifest,
+};
 use crate::preparation::{BundleContents, Preparation, read_text};
 use crate::request::CompileRequest;
 use crate::sources::DownloadProgress;
@@ -39,7 +41,8 @@ pub fn test(
     filter: &str,
     progress: &Arc<dyn DownloadProgress>,
 ) -> Result<Vec<TestResult>, ControllerError> {
-    let runs = manifest_tests::read(&tests.display().to_string(), read_text(tests)?).map_err(ControllerError::Manifest)?;
+    let runs = manifest_tests::read(&tests.display().to_string(), read_text(tests)?)
+        .map_err(ControllerError::Manifest)?;
     let runs: Vec<TestRun> = runs.into_iter().filter(|run| run.name.contains(filter)).collect();
     if runs.is_empty() {
         return Ok(Vec::new());
@@ -48,13 +51,16 @@ pub fn test(
     runs.into_iter().map(|run| run_one(&prepared, run, Arc::clone(progress))).collect()
 }
 
-fn run_one(prepared: &Preparation, run: TestRun, progress: Arc<dyn DownloadProgress>) -> Result<TestResult, ControllerError> {
+fn run_one(
+    prepared: &Preparation,
+    run: TestRun,
+    progress: Arc<dyn DownloadProgress>,
+) -> Result<TestResult, ControllerError> {
     let failures = match prepared.compile_test(&run, progress) {
         Ok(packed) => {
-            let invalid = run
-                .errors
-                .iter()
-                .map(|(text, span)| (span.clone(), format!("expected the error `{text}`, but the manifest is valid")));
+            let invalid = run.errors.iter().map(|(text, span)| {
+                (span.clone(), format!("expected the error `{text}`, but the manifest is valid"))
+            });
             invalid.chain(compare(prepared, &packed, &run)).collect()
         }
         Err(ControllerError::Manifest(errors)) => compare_errors(&errors, &run),
@@ -74,22 +80,36 @@ fn compare_errors(errors: &Diagnostics, run: &TestRun) -> Vec<(SourceSpan, Strin
         return vec![(run.span.clone(), format!("the manifest is invalid: {found}"))];
     }
     let missing = run.errors.iter().filter(|(expected, _)| !text.contains(expected.as_str()));
-    missing.map(|(expected, span)| (span.clone(), format!("expected the error `{expected}`, found: {found}"))).collect()
+    missing
+        .map(|(expected, span)| {
+            (span.clone(), format!("expected the error `{expected}`, found: {found}"))
+        })
+        .collect()
 }
 
-fn compare(prepared: &Preparation, packed: &BundleContents, run: &TestRun) -> Vec<(SourceSpan, String)> {
-    let compiled = TestedManifest { catalog: packed.catalog(), modules: prepared.modules(), contents: packed };
+fn compare(
+    prepared: &Preparation,
+    packed: &BundleContents,
+    run: &TestRun,
+) -> Vec<(SourceSpan, String)> {
+    let compiled =
+        TestedManifest { catalog: packed.catalog(), modules: prepared.modules(), contents: packed };
     let mut failures = Vec::new();
     for expected in &run.expected {
         let id = &expected.id;
-        let is_declared =
-            compiled.catalog.resources.iter().any(|resource| resource.id == *id && resource.state != CatalogState::Skipped);
+        let is_declared = compiled
+            .catalog
+            .resources
+            .iter()
+            .any(|resource| resource.id == *id && resource.state != CatalogState::Skipped);
         if expected.checks.is_empty() && !is_declared {
             failures.push((expected.span.clone(), format!("`{id}` is not declared")));
         }
         for (check, span) in &expected.checks {
             match failures_of(&compiled, id, is_declared, check) {
-                Ok(found) => failures.extend(found.into_iter().map(|message| (span.clone(), message))),
+                Ok(found) => {
+                    failures.extend(found.into_iter().map(|message| (span.clone(), message)))
+                }
                 Err(error) => failures.push((span.clone(), error.to_string())),
             }
         }
@@ -108,18 +128,31 @@ fn failures_of(
         ExpectedProperty::Exists(true) => return Ok(vec![format!("`{id}` is not declared")]),
         ExpectedProperty::Exists(false) => return Ok(vec![format!("`{id}` is declared")]),
         ExpectedProperty::After(other) => {
-            let is_meant = |found: &&ResourceId| *found == other || other.is_role() && found.is_in(other);
-            let mut others = compiled.catalog.resources.iter().map(|resource| &resource.id).filter(is_meant).peekable();
+            let is_meant =
+                |found: &&ResourceId| *found == other || other.is_role() && found.is_in(other);
+            let mut others = compiled
+                .catalog
+                .resources
+                .iter()
+                .map(|resource| &resource.id)
+                .filter(is_meant)
+                .peekable();
             if others.peek().is_none() {
                 return Ok(vec![format!("`{other}` is not declared")]);
             }
             let earlier = others.find(|other| !follows(compiled.catalog, id, other));
-            return Ok(earlier.map(|other| format!("`{id}` is not applied after `{other}`")).into_iter().collect());
+            return Ok(earlier
+                .map(|other| format!("`{id}` is not applied after `{other}`"))
+                .into_iter()
+                .collect());
         }
-        ExpectedProperty::Attribute(name, value) => {
-            Expectation { attributes: [(name.clone(), value.clone())].into(), ..Expectation::default() }
+        ExpectedProperty::Attribute(name, value) => Expectation {
+            attributes: [(name.clone(), value.clone())].into(),
+            ..Expectation::default()
+        },
+        ExpectedProperty::Content(matcher) => {
+            Expectation { content: vec![matcher.clone()], ..Expectation::default() }
         }
-        ExpectedProperty::Content(matcher) => Expectation { content: vec![matcher.clone()], ..Expectation::default() },
     };
     let mismatches = manifest_tests::evaluate(compiled, id, &expectation)?;
     Ok(mismatches.iter().map(|mismatch| format!("`{id}`: {mismatch}")).collect())

@@ -72,7 +72,10 @@ fn attach(output: &Path, builtins: &[Builtin]) -> io::Result<()> {
     // With an explicit target, wasmtime uses no feature that this processor has and others lack.
     let mut configuration = configuration();
     let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
-    let engine = configuration.target(&target).and_then(|configuration| Engine::new(configuration)).map_err(io::Error::other)?;
+    let engine = configuration
+        .target(&target)
+        .and_then(|configuration| Engine::new(configuration))
+        .map_err(io::Error::other)?;
     let mut index = Vec::new();
     let mut dictionary: Option<Vec<u8>> = None;
     for builtin in builtins {
@@ -83,7 +86,10 @@ fn attach(output: &Path, builtins: &[Builtin]) -> io::Result<()> {
         };
         file.write_all(stored)?;
         let length = stored.len() as u64;
-        index.extend([builtin.digest.bytes().as_slice(), &offset.to_le_bytes(), &length.to_le_bytes()].concat());
+        index.extend(
+            [builtin.digest.bytes().as_slice(), &offset.to_le_bytes(), &length.to_le_bytes()]
+                .concat(),
+        );
         offset += length;
     }
     index.extend((builtins.len() as u64).to_le_bytes());
@@ -93,7 +99,9 @@ fn attach(output: &Path, builtins: &[Builtin]) -> io::Result<()> {
 
 fn compress(code: &[u8], dictionary: &[u8]) -> io::Result<Vec<u8>> {
     let mut frame = Vec::with_capacity(zstd_safe::compress_bound(code.len()));
-    zstd_safe::CCtx::create().compress_using_dict(&mut frame, code, dictionary, COMPRESSION_LEVEL).map_err(zstd_error)?;
+    zstd_safe::CCtx::create()
+        .compress_using_dict(&mut frame, code, dictionary, COMPRESSION_LEVEL)
+        .map_err(zstd_error)?;
     Ok(frame)
 }
 
@@ -101,8 +109,13 @@ fn zstd_error(code: zstd_safe::ErrorCode) -> io::Error {
     io::Error::other(zstd_safe::get_error_name(code))
 }
 
-/// Returns the built-in component with this digest, if its code is attached and fits this processor.
-pub(super) fn load(engine: &Engine, builtins: Builtins, digest: ComponentDigest) -> Option<Component> {
+/// Returns the built-in component with this digest, if its code is attached and fits this
+/// processor.
+pub(super) fn load(
+    engine: &Engine,
+    builtins: Builtins,
+    digest: ComponentDigest,
+) -> Option<Component> {
     static ATTACHED: OnceLock<Option<Mutex<AttachedCode>>> = OnceLock::new();
     let open = || AttachedCode::open(Path::new(PROGRAM), builtins.0.len()).ok().map(Mutex::new);
     builtins.with_digest(&digest)?;
@@ -121,8 +134,8 @@ pub(super) fn load(engine: &Engine, builtins: Builtins, digest: ComponentDigest)
 struct AttachedCode {
     program: File,
     index: Vec<IndexEntry>,
-    /// The dictionary, then the code that was decompressed last. If the two are apart, zstd calls `memmove` for each
-    /// match, which is slow in musl.
+    /// The dictionary, then the code that was decompressed last. If the two are apart, zstd calls
+    /// `memmove` for each match, which is slow in musl.
     buffer: Vec<u8>,
 }
 
@@ -147,10 +160,15 @@ impl AttachedCode {
         }
         let mut frame = Vec::new();
         read_entry(&self.program, &self.index[position], &mut frame)?;
-        let size = zstd_safe::get_frame_content_size(&frame).ok().flatten().filter(|&size| size <= MAX_FILE_BYTES);
+        let size = zstd_safe::get_frame_content_size(&frame)
+            .ok()
+            .flatten()
+            .filter(|&size| size <= MAX_FILE_BYTES);
         self.buffer.resize(dictionary_size + size.ok_or(io::ErrorKind::InvalidData)? as usize, 0);
         let (dictionary, code) = self.buffer.split_at_mut(dictionary_size);
-        zstd_safe::DCtx::create().decompress_using_dict(code, &frame, dictionary).map_err(zstd_error)?;
+        zstd_safe::DCtx::create()
+            .decompress_using_dict(code, &frame, dictionary)
+            .map_err(zstd_error)?;
         Ok(code)
     }
 }
@@ -186,7 +204,9 @@ fn read_index(program: &File, size: u64, count: usize) -> io::Result<Vec<IndexEn
         length: number(&entry[40..]),
     });
     let entries: Vec<IndexEntry> = entries.collect();
-    let is_inside = |entry: &IndexEntry| entry.offset.checked_add(entry.length).is_some_and(|end| end <= offset);
+    let is_inside = |entry: &IndexEntry| {
+        entry.offset.checked_add(entry.length).is_some_and(|end| end <= offset)
+    };
     if entries.iter().all(is_inside) { Ok(entries) } else { Err(invalid()) }
 }
 
@@ -200,11 +220,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let output = directory.path().join("program");
         // Empty components, of which the second has a custom section.
-        let builtins = &[&b"\0asm\x0d\0\x01\0"[..], b"\0asm\x0d\0\x01\0\0\x02\x01a"].map(|bytes| Builtin {
-            name: "",
-            bytes,
-            digest: ComponentDigest::of(bytes),
-            samples: "",
+        let builtins = &[&b"\0asm\x0d\0\x01\0"[..], b"\0asm\x0d\0\x01\0\0\x02\x01a"].map(|bytes| {
+            Builtin { name: "", bytes, digest: ComponentDigest::of(bytes), samples: "" }
         });
         attach(&output, builtins).unwrap();
         let mut attached = AttachedCode::open(&output, 2).unwrap();
@@ -214,9 +231,16 @@ mod tests {
             assert_eq!(attached.index[position].digest, builtins[position].digest);
             deserialize(&engine, attached.code(position).unwrap()).unwrap();
         }
-        assert!(attached.index[1].length < attached.index[0].length / 4, "the dictionary is not used: {:?}", attached.index);
+        assert!(
+            attached.index[1].length < attached.index[0].length / 4,
+            "the dictionary is not used: {:?}",
+            attached.index
+        );
         let size = attached.program.metadata().unwrap().len();
         assert!(read_index(&attached.program, size - 1, 2).is_err(), "a truncated file");
-        assert!(AttachedCode::open(Path::new(PROGRAM), 2).is_err(), "this test has no attached code");
+        assert!(
+            AttachedCode::open(Path::new(PROGRAM), 2).is_err(),
+            "this test has no attached code"
+        );
     }
 }

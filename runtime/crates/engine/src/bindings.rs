@@ -1,7 +1,12 @@
 //! Bindings of the contract, generated from `wit/`. [`super::convert`] translates these types, and
 //! no code outside this directory uses them.
 
-#![allow(missing_docs, clippy::all, clippy::pedantic, reason = "generated code; the WIT is its documentation")]
+#![allow(
+    missing_docs,
+    clippy::all,
+    clippy::pedantic,
+    reason = "generated code; the WIT is its documentation"
+)]
 
 wasmtime::component::bindgen!({
     path: "../../../wit",

@@ -59,7 +59,9 @@ impl CodeCache {
     /// Stores a compiled component. Logs a warning if that fails.
     pub(super) fn put(&self, digest: ComponentDigest, component: &Component) {
         let result = component.serialize().map_err(|error| error.to_string());
-        let result = result.and_then(|code| write_checked(&self.path(digest), &code).map_err(|error| error.to_string()));
+        let result = result.and_then(|code| {
+            write_checked(&self.path(digest), &code).map_err(|error| error.to_string())
+        });
         if let Err(reason) = result {
             tracing::warn!(%digest, reason, "cannot store compiled code in the code cache");
         }

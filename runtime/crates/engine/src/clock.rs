@@ -23,7 +23,11 @@ pub(super) fn start_ticking(engine: EngineWeak) -> std::io::Result<()> {
 /// number of ticks, because ticks can be late on a busy machine.
 pub(super) fn set_deadline<T: 'static>(store: &mut Store<T>, deadline: Instant) {
     store.epoch_deadline_callback(move |_| {
-        Ok(if Instant::now() >= deadline { UpdateDeadline::Interrupt } else { UpdateDeadline::Continue(1) })
+        Ok(if Instant::now() >= deadline {
+            UpdateDeadline::Interrupt
+        } else {
+            UpdateDeadline::Continue(1)
+        })
     });
     store.set_epoch_deadline(1);
 }

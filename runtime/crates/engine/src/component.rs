@@ -22,7 +22,8 @@ use super::store::LifecycleState;
 type LifecycleState = ();
 
 /// Imports that definition functions can call. All other imports trap.
-const DEFINITION_IMPORTS: [&str; 2] = ["runtime:module/parameters@0.1.0", "runtime:module/catalog-view@0.1.0"];
+const DEFINITION_IMPORTS: [&str; 2] =
+    ["runtime:module/parameters@0.1.0", "runtime:module/catalog-view@0.1.0"];
 
 /// Kind of component, defined by a world in `wit/`.
 pub trait ComponentWorld: Sized + 'static {
@@ -40,7 +41,9 @@ pub trait ComponentWorld: Sized + 'static {
 
     /// Asks a component to describe itself. The inner error says why the host cannot use the
     /// description.
-    fn describe(session: &mut Session<Self>) -> Result<Result<Self::Description, String>, GuestCallError>;
+    fn describe(
+        session: &mut Session<Self>,
+    ) -> Result<Result<Self::Description, String>, GuestCallError>;
 }
 
 /// An exported interface. Its functions are looked up once for all instances.
@@ -105,7 +108,9 @@ impl<State: 'static, I: ExportedInterface> LinkedInterface<State, I> {
     }
 }
 
-fn link_definition<I: ExportedInterface>(code: &Code) -> wasmtime::Result<LinkedInterface<DefinitionState, I>> {
+fn link_definition<I: ExportedInterface>(
+    code: &Code,
+) -> wasmtime::Result<LinkedInterface<DefinitionState, I>> {
     let mut linker = Linker::new(code.engine());
     parameters::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
     catalog_view::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
@@ -114,20 +119,25 @@ fn link_definition<I: ExportedInterface>(code: &Code) -> wasmtime::Result<Linked
 }
 
 #[cfg(target_os = "linux")]
-fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
+fn link_lifecycle<I: ExportedInterface>(
+    code: &Code,
+) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
     let mut linker = Linker::new(code.engine());
     host_functions::add_to_linker(&mut linker)?;
     wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
     let component = code.component_type();
     let imports = component.imports(code.engine()).map(|(name, _)| name);
-    let linked: BTreeSet<&str> = imports.filter(|name| !DEFINITION_IMPORTS.contains(name)).collect();
+    let linked: BTreeSet<&str> =
+        imports.filter(|name| !DEFINITION_IMPORTS.contains(name)).collect();
     purity::trap_other_imports(&mut linker, code, &linked)?;
     LinkedInterface::new(&linker, code)
 }
 
 /// Only checks that the functions for the node exist. Controllers on other systems never call them.
 #[cfg(not(target_os = "linux"))]
-fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
+fn link_lifecycle<I: ExportedInterface>(
+    code: &Code,
+) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
     let mut linker = Linker::new(code.engine());
     purity::trap_other_imports(&mut linker, code, &BTreeSet::new())?;
     LinkedInterface::new(&linker, code)
@@ -148,13 +158,17 @@ impl<K: ComponentWorld> Component<K> {
             definition_deadline,
             is_builtin,
             description: OnceLock::new(),
-            is_repeatable: !code.component_type().imports(code.engine()).any(|(name, _)| is_nondeterministic(name)),
+            is_repeatable: !code
+                .component_type()
+                .imports(code.engine())
+                .any(|(name, _)| is_nondeterministic(name)),
             definition: link_definition(code).map_err(world)?,
             lifecycle: link_lifecycle(code).map_err(world)?,
         }));
         let described = on_large_stack(|| loaded.session("describe")?.describe());
         let described = described.map_err(|source| EngineError::Describe { digest, source })?;
-        let description = described.map_err(|reason| EngineError::Description { digest, reason })?;
+        let description =
+            described.map_err(|reason| EngineError::Description { digest, reason })?;
         loaded.0.description.get_or_init(|| description);
         Ok(loaded)
     }

@@ -67,7 +67,10 @@ pub struct Peer {
 
 impl fmt::Debug for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Peer").field("id", &self.id).field("claims", &self.claims).finish_non_exhaustive()
+        f.debug_struct("Peer")
+            .field("id", &self.id)
+            .field("claims", &self.claims)
+            .finish_non_exhaustive()
     }
 }
 
@@ -81,7 +84,10 @@ pub struct CompiledDeclaration {
 
 impl fmt::Debug for CompiledDeclaration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Compiled").field("desired", &RedactedJson(&self.desired)).field("assets", &self.assets).finish()
+        f.debug_struct("Compiled")
+            .field("desired", &RedactedJson(&self.desired))
+            .field("assets", &self.assets)
+            .finish()
     }
 }
 
@@ -160,7 +166,10 @@ impl fmt::Debug for TestedState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kinds: BTreeMap<&String, RedactedJson<'_>> =
             self.attributes.iter().map(|(name, value)| (name, RedactedJson(value))).collect();
-        f.debug_struct("TestedState").field("attributes", &kinds).field("content", &self.content).finish()
+        f.debug_struct("TestedState")
+            .field("attributes", &kinds)
+            .field("content", &self.content)
+            .finish()
     }
 }
 

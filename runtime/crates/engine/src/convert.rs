@@ -5,7 +5,9 @@ use host_access::text::{escape, truncate};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical;
 use runtime_model::canonical::{CanonicalJson, CanonicalJsonError};
-use runtime_model::catalog::{Claim, DeclaredProgram, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, Semantics};
+use runtime_model::catalog::{
+    Claim, DeclaredProgram, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, Semantics,
+};
 use runtime_model::description::{
     Attribute, AttributeType, Block, BlockKind, Capability, Description, Ensure, Output, Selectors,
 };
@@ -17,7 +19,8 @@ use super::bindings::exports::runtime::module::definition as wit;
 use super::bindings::runtime::module::catalog_view::Peer as WitPeer;
 use super::bindings::runtime::module::types as wit_types;
 use super::contract::{
-    AssetRequest, CompiledDeclaration, DerivedEdge, Peer, RecordedState, RequestedContent, TestedState, ValidatedState,
+    AssetRequest, CompiledDeclaration, DerivedEdge, Peer, RecordedState, RequestedContent,
+    TestedState, ValidatedState,
 };
 use super::error::{DefinitionError, ModuleDiagnostic};
 
@@ -39,7 +42,9 @@ const MAX_LIST: usize = 1_024;
 /// A message, if `json` holds an integer beyond 2^53 or nests too deep.
 pub(super) fn canonical(json: &Json) -> Result<String, String> {
     canonical::text_of_bounded(json, MAX_JSON_DEPTH).map_err(|unfit| match unfit {
-        CanonicalJsonError::TooDeep => format!("the JSON is nested deeper than {MAX_JSON_DEPTH} levels"),
+        CanonicalJsonError::TooDeep => {
+            format!("the JSON is nested deeper than {MAX_JSON_DEPTH} levels")
+        }
         other => other.to_string(),
     })
 }
@@ -63,10 +68,14 @@ pub(super) fn parse_canonical_json(text: String) -> Result<CanonicalJson, String
 /// A message that does not quote the text.
 pub(super) fn parse_json(text: &str) -> Result<Json, String> {
     if text.len() > MAX_JSON_BYTES {
-        return Err(format!("the JSON has {} bytes, which exceeds the limit of {MAX_JSON_BYTES}", text.len()));
+        return Err(format!(
+            "the JSON has {} bytes, which exceeds the limit of {MAX_JSON_BYTES}",
+            text.len()
+        ));
     }
-    let json: Json = serde_json::from_str(text)
-        .map_err(|error| format!("invalid JSON at line {}, column {}", error.line(), error.column()))?;
+    let json: Json = serde_json::from_str(text).map_err(|error| {
+        format!("invalid JSON at line {}, column {}", error.line(), error.column())
+    })?;
     if canonical(&json)? != text {
         return Err("the JSON is not canonical (RFC 8785)".into());
     }
@@ -98,7 +107,10 @@ pub(super) fn resource_id(id: &ResourceId) -> wit_types::ResourceId {
 
 pub(super) fn parse_resource_id(from: &wit_types::ResourceId) -> Result<ResourceId, String> {
     let bad = |error: runtime_model::ids::NameError| error.to_string();
-    Ok(ResourceId { type_name: from.type_name.parse().map_err(bad)?, name: from.name.parse().map_err(bad)? })
+    Ok(ResourceId {
+        type_name: from.type_name.parse().map_err(bad)?,
+        name: from.name.parse().map_err(bad)?,
+    })
 }
 
 pub(super) fn claim(from: wit_types::Claim) -> Claim {
@@ -106,7 +118,12 @@ pub(super) fn claim(from: wit_types::Claim) -> Claim {
 }
 
 fn effect(from: wit_types::Effect) -> Effect {
-    Effect { domain: from.domain, key: Key(from.key), actions: from.actions, qualifier: from.qualifier }
+    Effect {
+        domain: from.domain,
+        key: Key(from.key),
+        actions: from.actions,
+        qualifier: from.qualifier,
+    }
 }
 
 pub(super) fn wit_footprint(footprint: &Footprint) -> wit_types::Footprint {
@@ -118,7 +135,11 @@ pub(super) fn wit_footprint(footprint: &Footprint) -> wit_types::Footprint {
 }
 
 fn wit_claim(claim: &Claim) -> wit_types::Claim {
-    wit_types::Claim { domain: claim.domain.clone(), key: claim.key.0.clone(), qualifier: claim.qualifier.clone() }
+    wit_types::Claim {
+        domain: claim.domain.clone(),
+        key: claim.key.0.clone(),
+        qualifier: claim.qualifier.clone(),
+    }
 }
 
 fn wit_effect(effect: &Effect) -> wit_types::Effect {
@@ -149,11 +170,19 @@ pub(super) fn footprint(
 ) -> Result<Footprint, String> {
     let claims = claims.into_iter().map(claim).collect();
     let effects = effects.into_iter().map(effect).collect();
-    crate::footprint::normalise(type_name, claims, effects, affected_paths.into_iter().map(Key).collect())
+    crate::footprint::normalise(
+        type_name,
+        claims,
+        effects,
+        affected_paths.into_iter().map(Key).collect(),
+    )
 }
 
 pub(super) fn compiled(from: wit::Compiled) -> Result<CompiledDeclaration, String> {
-    Ok(CompiledDeclaration { desired: parse_json(&from.desired)?, assets: asset_requests(from.assets)? })
+    Ok(CompiledDeclaration {
+        desired: parse_json(&from.desired)?,
+        assets: asset_requests(from.assets)?,
+    })
 }
 
 /// Converts asset requests. Each must have its own slot.
@@ -178,18 +207,25 @@ fn asset_request(from: wit::AssetRequest) -> Result<AssetRequest, String> {
             wit::AssetSource::Local(path) => RequestedContent::Local(path),
             wit::AssetSource::Url(url) => RequestedContent::Url(url),
         },
-        checksum: checksum.map_err(|error: runtime_model::digest::TypedDigestError| error.to_string())?,
+        checksum: checksum
+            .map_err(|error: runtime_model::digest::TypedDigestError| error.to_string())?,
         checksum_error: from.checksum_error.map(|text| message(&text)),
         attribute: message(&from.attribute),
     })
 }
 
-pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<ValidatedState, String> {
+pub(super) fn validated(
+    type_name: &TypeName,
+    from: wit::Semantics,
+) -> Result<ValidatedState, String> {
     check_count("capabilities", from.capabilities.len())?;
     check_count("prerequisites", from.prerequisites.len())?;
     check_count("programs", from.programs.len())?;
     if !(1..=MAX_TIMEOUT_MS).contains(&from.timeout_ms) {
-        return Err(format!("the timeout of {} ms is not between 1 and {MAX_TIMEOUT_MS}", from.timeout_ms));
+        return Err(format!(
+            "the timeout of {} ms is not between 1 and {MAX_TIMEOUT_MS}",
+            from.timeout_ms
+        ));
     }
     let assets = asset_refs(&from.assets)?;
     Ok(ValidatedState {
@@ -209,14 +245,25 @@ pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<Va
 
 fn program(from: wit::Program) -> Result<DeclaredProgram, String> {
     if from.line.len() > MAX_ARGUMENTS + 1 {
-        return Err(format!("a program with {} arguments exceeds the limit of {MAX_ARGUMENTS}", from.line.len() - 1));
+        return Err(format!(
+            "a program with {} arguments exceeds the limit of {MAX_ARGUMENTS}",
+            from.line.len() - 1
+        ));
     }
     check_count("environment variables of a program", from.environment.len())?;
-    let wit::Program { changes, line, environment, directory, user, group, stdin, open_umask } = from;
+    let wit::Program { changes, line, environment, directory, user, group, stdin, open_umask } =
+        from;
     match line.first() {
-        Some(Some(path)) if path.starts_with('/') => {
-            Ok(DeclaredProgram { changes, line, environment, directory, user, group, stdin, open_umask })
-        }
+        Some(Some(path)) if path.starts_with('/') => Ok(DeclaredProgram {
+            changes,
+            line,
+            environment,
+            directory,
+            user,
+            group,
+            stdin,
+            open_umask,
+        }),
         _ => Err("a program does not start with an absolute path".to_owned()),
     }
 }
@@ -225,7 +272,8 @@ fn program(from: wit::Program) -> Result<DeclaredProgram, String> {
 pub(super) fn asset_refs(from: &[String]) -> Result<Vec<AssetRef>, String> {
     check_count("assets", from.len())?;
     let assets = from.iter().map(|text| text.parse()).collect::<Result<Vec<AssetRef>, _>>();
-    let mut assets = assets.map_err(|error: runtime_model::asset::AssetRefError| error.to_string())?;
+    let mut assets =
+        assets.map_err(|error: runtime_model::asset::AssetRefError| error.to_string())?;
     assets.sort();
     assets.dedup();
     Ok(assets)
@@ -237,11 +285,17 @@ pub(super) fn tested_state(from: wit::TestedState) -> Result<TestedState, String
         _ => return Err("the attributes of the test view are not a JSON object".into()),
     };
     let content = from.content.map(|text| text.parse()).transpose();
-    Ok(TestedState { attributes, content: content.map_err(|error: runtime_model::asset::AssetRefError| error.to_string())? })
+    Ok(TestedState {
+        attributes,
+        content: content.map_err(|error: runtime_model::asset::AssetRefError| error.to_string())?,
+    })
 }
 
 pub(super) fn recorded_state(from: wit::RecordedState) -> Result<RecordedState, String> {
-    Ok(RecordedState { inputs: parse_json(&from.inputs)?, outputs: from.outputs.as_deref().map(parse_json).transpose()? })
+    Ok(RecordedState {
+        inputs: parse_json(&from.inputs)?,
+        outputs: from.outputs.as_deref().map(parse_json).transpose()?,
+    })
 }
 
 pub(super) fn wit_recorded_state(recorded: &RecordedState) -> Result<wit::RecordedState, String> {
@@ -257,7 +311,10 @@ pub(super) fn sorted(mut list: Vec<String>) -> Vec<String> {
     list
 }
 
-pub(super) fn derived_edges(id: &ResourceId, from: Vec<wit::Edge>) -> Result<Vec<DerivedEdge>, String> {
+pub(super) fn derived_edges(
+    id: &ResourceId,
+    from: Vec<wit::Edge>,
+) -> Result<Vec<DerivedEdge>, String> {
     check_count("relationships", from.len())?;
     let convert = |edge: wit::Edge| {
         let derived = DerivedEdge {
@@ -272,7 +329,9 @@ pub(super) fn derived_edges(id: &ResourceId, from: Vec<wit::Edge>) -> Result<Vec
         };
         let DerivedEdge { prerequisite, dependent, .. } = &derived;
         if prerequisite != id && dependent != id {
-            return Err(format!("the order of `{prerequisite}` before `{dependent}` does not involve `{id}`"));
+            return Err(format!(
+                "the order of `{prerequisite}` before `{dependent}` does not involve `{id}`"
+            ));
         }
         if prerequisite == dependent {
             return Err(format!("`{id}` is ordered before itself"));
@@ -282,7 +341,10 @@ pub(super) fn derived_edges(id: &ResourceId, from: Vec<wit::Edge>) -> Result<Vec
     from.into_iter().map(convert).collect()
 }
 
-pub(super) fn definition_error(type_name: &TypeName, from: wit::DefinitionError) -> DefinitionError {
+pub(super) fn definition_error(
+    type_name: &TypeName,
+    from: wit::DefinitionError,
+) -> DefinitionError {
     match from {
         wit::DefinitionError::Parameter => DefinitionError::Parameter,
         wit::DefinitionError::Invalid(text) => DefinitionError::Invalid(diagnostic(text)),
@@ -299,7 +361,10 @@ pub(super) fn description(from: wit::Description) -> Result<Description, String>
     check_count("outputs", from.outputs.len())?;
     check_count("capabilities", from.capabilities.len())?;
     Ok(Description {
-        type_name: from.type_name.parse().map_err(|error: runtime_model::ids::NameError| error.to_string())?,
+        type_name: from
+            .type_name
+            .parse()
+            .map_err(|error: runtime_model::ids::NameError| error.to_string())?,
         schema_version: from.schema_version,
         summary: message(&from.summary),
         attributes: from.attributes.into_iter().map(attribute).collect::<Result<_, _>>()?,
@@ -333,7 +398,11 @@ pub(super) fn attribute(from: wit::Attribute) -> Result<Attribute, String> {
         identity: flags.contains(wit::AttributeFlags::IDENTITY),
         source: flags.contains(wit::AttributeFlags::SOURCE),
         destructive: flags.contains(wit::AttributeFlags::DESTRUCTIVE),
-        default: from.default_json.map(|text| parse_json(&text)).transpose().map_err(|error| format!("`{name}`: {error}"))?,
+        default: from
+            .default_json
+            .map(|text| parse_json(&text))
+            .transpose()
+            .map_err(|error| format!("`{name}`: {error}"))?,
         checksum_of: from.checksum_of.map(|name| message(&name)),
         doc: message(&from.doc),
         name,
@@ -386,7 +455,11 @@ pub(super) fn capability(from: wit::Capability) -> Capability {
 }
 
 pub(super) fn check_count(what: &str, count: usize) -> Result<(), String> {
-    if count > MAX_LIST { Err(format!("{count} {what} exceed the limit of {MAX_LIST}")) } else { Ok(()) }
+    if count > MAX_LIST {
+        Err(format!("{count} {what} exceed the limit of {MAX_LIST}"))
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -398,7 +471,15 @@ mod tests {
     #[test]
     fn guest_json_must_be_canonical() {
         assert_eq!(parse_json(r#"{"a":1,"b":[true]}"#).unwrap(), json!({"a": 1, "b": [true]}));
-        for bad in [r#"{"b":1,"a":1}"#, "{ }", "1.0", "nope", "9007199254740993", &"[".repeat(500), r#"{"a":1,"a":1}"#] {
+        for bad in [
+            r#"{"b":1,"a":1}"#,
+            "{ }",
+            "1.0",
+            "nope",
+            "9007199254740993",
+            &"[".repeat(500),
+            r#"{"a":1,"a":1}"#,
+        ] {
             assert!(parse_json(bad).is_err(), "{bad}");
         }
         assert!(canonical(&json!(u64::MAX)).is_err());

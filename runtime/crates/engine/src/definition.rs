@@ -59,7 +59,15 @@ impl<K: ComponentWorld> Component<K> {
         store.set_hostcall_fuel(HOSTCALL_BYTES);
         clock::set_deadline(&mut store, started + self.definition_deadline());
         match self.instantiate_definition(&mut store) {
-            Ok((instance, guest)) => Ok(Session { component: self.clone(), store, instance, guest, function, started, calls: 0 }),
+            Ok((instance, guest)) => Ok(Session {
+                component: self.clone(),
+                store,
+                instance,
+                guest,
+                function,
+                started,
+                calls: 0,
+            }),
             Err(error) => Err(failure(self, function, &store, &error, started)),
         }
     }
@@ -103,11 +111,16 @@ impl<K: ComponentWorld> Session<K> {
 
     /// Converts the result of a function that returns no error.
     pub(super) fn returned<R>(&self, answer: wasmtime::Result<R>) -> Result<R, GuestCallError> {
-        answer.map_err(|error| failure(&self.component, self.function, &self.store, &error, self.started))
+        answer.map_err(|error| {
+            failure(&self.component, self.function, &self.store, &error, self.started)
+        })
     }
 
     /// Converts the result of a function that can return an error.
-    pub(super) fn answer<R>(&self, answer: wasmtime::Result<Result<R, WitError>>) -> Result<R, DefinitionError> {
+    pub(super) fn answer<R>(
+        &self,
+        answer: wasmtime::Result<Result<R, WitError>>,
+    ) -> Result<R, DefinitionError> {
         let answer = self.returned(answer)?;
         answer.map_err(|error| convert::definition_error(self.component.type_name(), error))
     }

@@ -29,7 +29,9 @@ pub enum EngineError {
         limit: String,
     },
     /// The compiler process failed.
-    #[error("cannot compile the component {digest}: {doing} failed; try again, with more free memory if necessary")]
+    #[error(
+        "cannot compile the component {digest}: {doing} failed; try again, with more free memory if necessary"
+    )]
     Compiler {
         digest: ComponentDigest,
         /// Step that failed.
@@ -45,8 +47,14 @@ pub enum EngineError {
         source: wasmtime::Error,
     },
     /// The component is a provider, and a resource type is needed.
-    #[error("the component {digest} is not a resource type, but the provider `{provider}` of `{type_name}`")]
-    IsProvider { digest: ComponentDigest, provider: runtime_model::ids::ProviderName, type_name: TypeName },
+    #[error(
+        "the component {digest} is not a resource type, but the provider `{provider}` of `{type_name}`"
+    )]
+    IsProvider {
+        digest: ComponentDigest,
+        provider: runtime_model::ids::ProviderName,
+        type_name: TypeName,
+    },
     #[error("the component {digest} has the unsupported import `{import}`")]
     UnknownImport { digest: ComponentDigest, import: String },
     /// The host cannot use the description of its resource type or provider.
@@ -83,7 +91,9 @@ pub enum Fault {
     #[error("stack overflow")]
     Stack,
     /// A definition function called an import other than the declaration and the catalog.
-    #[error("called `{import}`, but definition functions can read only the declaration and the catalog")]
+    #[error(
+        "called `{import}`, but definition functions can read only the declaration and the catalog"
+    )]
     Impure { import: String },
     #[error("read the attribute `{attribute}`, which is not flagged as identity")]
     NotIdentity { attribute: String },
@@ -108,7 +118,11 @@ impl Fault {
             Self::Memory { limit } => Some(format!("memory {limit}B")),
             Self::Table { limit } => Some(format!("table elements {limit}")),
             Self::Stack => Some(format!("stack {}B", super::limits::WASM_STACK_BYTES)),
-            Self::Impure { .. } | Self::NotIdentity { .. } | Self::Trap { .. } | Self::Panic { .. } | Self::Answer { .. } => None,
+            Self::Impure { .. }
+            | Self::NotIdentity { .. }
+            | Self::Trap { .. }
+            | Self::Panic { .. }
+            | Self::Answer { .. } => None,
         }
     }
 

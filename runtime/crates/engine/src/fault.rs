@@ -12,13 +12,19 @@ const MAX_MESSAGE: usize = 300;
 
 /// Returns the fault that ended a call. The call began at `started` with a deadline of `limit`.
 /// `exceeded` is the limit that the store recorded.
-pub(super) fn classify(error: &wasmtime::Error, exceeded: Option<Fault>, started: Instant, limit: Duration) -> Fault {
+pub(super) fn classify(
+    error: &wasmtime::Error,
+    exceeded: Option<Fault>,
+    started: Instant,
+    limit: Duration,
+) -> Fault {
     if let Some(fault) = error.downcast_ref::<Fault>() {
         return fault.clone();
     }
     if let Some(Panic(message)) = error.downcast_ref() {
         // A guest that was refused memory may panic. The refusal is the cause.
-        return exceeded.unwrap_or_else(|| Fault::Panic { message: truncate(escape(message), MAX_MESSAGE) });
+        return exceeded
+            .unwrap_or_else(|| Fault::Panic { message: truncate(escape(message), MAX_MESSAGE) });
     }
     let trap = error.downcast_ref::<Trap>();
     if trap == Some(&Trap::Interrupt) || started.elapsed() >= limit && trap.is_none() {

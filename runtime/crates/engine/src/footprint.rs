@@ -22,12 +22,15 @@ pub(super) fn normalise(
     affected_paths: Vec<Key>,
 ) -> Result<Footprint, String> {
     if claims.len().max(effects.len()).max(affected_paths.len()) > MAX_ITEMS {
-        return Err(format!("the claims, effects or affected paths exceed the limit of {MAX_ITEMS}"));
+        return Err(format!(
+            "the claims, effects or affected paths exceed the limit of {MAX_ITEMS}"
+        ));
     }
     affected_paths.iter().try_for_each(|path| check_path(path, true))?;
     let effects = effects.into_iter().map(normal_effect).collect::<Result<BTreeSet<_>, _>>()?;
     let own = claims.into_iter().map(|claim| normal_claim(type_name, claim));
-    let derived = effects.iter().filter(|effect| is_claimed(effect)).map(|effect| Ok(claim_of(effect)));
+    let derived =
+        effects.iter().filter(|effect| is_claimed(effect)).map(|effect| Ok(claim_of(effect)));
     Ok(Footprint {
         claims: own.chain(derived).collect::<Result<BTreeSet<_>, String>>()?.into_iter().collect(),
         affected_paths: affected_paths.into_iter().collect::<BTreeSet<_>>().into_iter().collect(),
@@ -43,7 +46,11 @@ fn is_claimed(effect: &Effect) -> bool {
 
 fn claim_of(effect: &Effect) -> Claim {
     let part = effect.qualifier.as_ref().filter(|_| effect.domain == PATH);
-    Claim { domain: effect.domain.clone(), key: effect.key.clone(), qualifier: part.cloned().unwrap_or_default() }
+    Claim {
+        domain: effect.domain.clone(),
+        key: effect.key.clone(),
+        qualifier: part.cloned().unwrap_or_default(),
+    }
 }
 
 fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
@@ -54,16 +61,26 @@ fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
         None => return Err(format!("an effect has the unsupported domain `{}`", effect.domain)),
     };
     if let Some(action) = effect.actions.iter().find(|action| !actions.contains(&action.as_str())) {
-        return Err(format!("an effect has the action `{action}`, which the domain `{}` does not support", effect.domain));
+        return Err(format!(
+            "an effect has the action `{action}`, which the domain `{}` does not support",
+            effect.domain
+        ));
     }
-    // The qualifier limits the actions to one version of a package, or the claim to a part of a file. `parallel` lets
-    // a command run beside others. `home` moves the effects in the usual home of a user to the real one.
-    let is_invalid = effect.qualifier.as_ref().is_some_and(|qualifier| qualifier.is_empty() || qualifier.len() > 256);
+    // The qualifier limits the actions to one version of a package, or the claim to a part of a
+    // file. `parallel` lets a command run beside others. `home` moves the effects in the usual home
+    // of a user to the real one.
+    let is_invalid = effect
+        .qualifier
+        .as_ref()
+        .is_some_and(|qualifier| qualifier.is_empty() || qualifier.len() > 256);
     let has_qualifiers = matches!(domain, None | Some(Domain::Package))
         || (domain == Some(Domain::Process) && effect.qualifier.as_deref() == Some("parallel"))
         || (domain == Some(Domain::User) && effect.qualifier.as_deref() == Some("home"));
     if effect.actions.is_empty() || is_invalid || (effect.qualifier.is_some() && !has_qualifiers) {
-        return Err(format!("an effect in the domain `{}` has no action or an invalid qualifier", effect.domain));
+        return Err(format!(
+            "an effect in the domain `{}` has no action or an invalid qualifier",
+            effect.domain
+        ));
     }
     check_key(domain, &effect.key)?;
     effect.actions.sort();
@@ -80,7 +97,10 @@ fn normal_claim(type_name: &TypeName, mut claim: Claim) -> Result<Claim, String>
         check_key(domain, &claim.key)?;
         return Ok(claim);
     }
-    if claim.domain.parse::<TypeName>().is_err() || claim.key.0.is_empty() || claim.key.0.len() > 4_096 {
+    if claim.domain.parse::<TypeName>().is_err()
+        || claim.key.0.is_empty()
+        || claim.key.0.len() > 4_096
+    {
         return Err(
             "a claim has an invalid domain or key: a domain has lower-case letters, digits and `_`, a key 1 to 4096 bytes".into(),
         );
@@ -102,8 +122,13 @@ fn check_key(domain: Option<Domain>, key: &Key) -> Result<(), String> {
 fn check_path(key: &Key, tree: bool) -> Result<(), String> {
     let bytes = if tree { key.0.strip_suffix(b"/**").unwrap_or(&key.0) } else { &key.0 };
     let whole = bytes.is_empty() && key.0 == b"/**" || bytes == b"/";
-    let parts_ok = || bytes[1..].split(|byte| *byte == b'/').all(|part| !matches!(part, b"" | b"." | b"..") && part.len() <= 255);
-    let ok = whole || (bytes.len() <= 4_096 && bytes.starts_with(b"/") && !bytes.contains(&0) && parts_ok());
+    let parts_ok = || {
+        bytes[1..]
+            .split(|byte| *byte == b'/')
+            .all(|part| !matches!(part, b"" | b"." | b"..") && part.len() <= 255)
+    };
+    let ok = whole
+        || (bytes.len() <= 4_096 && bytes.starts_with(b"/") && !bytes.contains(&0) && parts_ok());
     if ok { Ok(()) } else { Err(format!("`{key}` is not a normalized absolute path")) }
 }
 
@@ -122,23 +147,37 @@ mod tests {
 
     #[test]
     fn changing_effects_add_claims() {
-        let footprint = normalise(vec![effect("/b", &["write", "read"]), effect("/a", &["read"])], vec![]).unwrap();
+        let footprint =
+            normalise(vec![effect("/b", &["write", "read"]), effect("/a", &["read"])], vec![])
+                .unwrap();
         assert_eq!(footprint.effects, [effect("/a", &["read"]), effect("/b", &["read", "write"])]);
-        assert_eq!(footprint.claims, [Claim { domain: "path".into(), key: "/b".into(), qualifier: String::new() }]);
+        assert_eq!(
+            footprint.claims,
+            [Claim { domain: "path".into(), key: "/b".into(), qualifier: String::new() }]
+        );
     }
 
     #[test]
     fn creating_parent_directory_adds_no_claim() {
-        let footprint = normalise(vec![effect("/srv", &["read", "make-directory"])], vec![]).unwrap();
+        let footprint =
+            normalise(vec![effect("/srv", &["read", "make-directory"])], vec![]).unwrap();
         assert_eq!(footprint.effects, [effect("/srv", &["make-directory", "read"])]);
         assert_eq!(footprint.claims, []);
     }
 
     #[test]
     fn module_domains_get_type_prefix() {
-        let claim = |domain: &str| Claim { domain: domain.into(), key: "k".into(), qualifier: String::new() };
+        let claim = |domain: &str| Claim {
+            domain: domain.into(),
+            key: "k".into(),
+            qualifier: String::new(),
+        };
         assert_eq!(normalise(vec![], vec![claim("port")]).unwrap().claims[0].domain, "thing/port");
-        assert_eq!(normalise(vec![], vec![claim("package")]).unwrap().claims[0].domain, "package", "it is the host's");
+        assert_eq!(
+            normalise(vec![], vec![claim("package")]).unwrap().claims[0].domain,
+            "package",
+            "it is the host's"
+        );
         assert!(normalise(vec![], vec![claim("process")]).is_err(), "nobody holds a program");
         assert!(normalise(vec![], vec![claim("a/b")]).is_err());
     }
@@ -149,10 +188,16 @@ mod tests {
             let effect = Effect { domain: domain.into(), ..effect(key, &[action]) };
             normalise(vec![Effect { qualifier: qualifier.map(Into::into), ..effect }], vec![])
         };
-        let claims = |footprint: Footprint| footprint.claims.into_iter().map(|claim| claim.domain).collect::<Vec<_>>();
+        let claims = |footprint: Footprint| {
+            footprint.claims.into_iter().map(|claim| claim.domain).collect::<Vec<_>>()
+        };
         assert_eq!(claims(of("package", "nginx", "install", Some("1.0-1")).unwrap()), ["package"]);
         assert_eq!(claims(of("unit", "nginx.service", "read", None).unwrap()), [""; 0]);
-        assert_eq!(claims(of("process", "/bin/true", "run", None).unwrap()), [""; 0], "nobody holds a program");
+        assert_eq!(
+            claims(of("process", "/bin/true", "run", None).unwrap()),
+            [""; 0],
+            "nobody holds a program"
+        );
         for (domain, key, action, qualifier) in [
             ("package", "nginx", "start", None),
             ("package", "-y", "install", None),

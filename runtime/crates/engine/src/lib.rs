@@ -5,7 +5,10 @@
 //! works on one resource. It calls the provider through [`selected_provider`].
 
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only nodes use it"))]
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 #[cfg(target_os = "linux")]
 mod attached_code;
@@ -39,17 +42,20 @@ mod watch;
 pub use attached_code::attach_code;
 pub use compiler::{CompileLimits, Compiler, SubprocessJob, compiler};
 pub use contract::{
-    AssetRequest, ChildBlock, CompiledDeclaration, DerivedEdge, ParameterError, Parameters, Peer, RecordedState,
-    RequestedContent, TestedState, ValidatedState,
+    AssetRequest, ChildBlock, CompiledDeclaration, DerivedEdge, ParameterError, Parameters, Peer,
+    RecordedState, RequestedContent, TestedState, ValidatedState,
 };
 pub use convert::canonical_json;
-pub use definition::{DEFINITION_MEMORY_BYTES, OneInstance, Peers, map_on_large_stacks, on_large_stack};
+pub use definition::{
+    DEFINITION_MEMORY_BYTES, OneInstance, Peers, map_on_large_stacks, on_large_stack,
+};
 pub use error::{DefinitionError, EngineError, Fault, GuestCallError, ModuleDiagnostic};
 #[cfg(target_os = "linux")]
 pub use lifecycle::{
-    ApplyOutcome, Attempt, AttemptError, AttemptLimits, CheckResult, CompositionConflict, ContentChange, GuestChange,
-    InSyncReading, InterruptedOperation, LifecycleContext, LifecycleError, NodeFootprint, OperationReason, PriorState,
-    RequiredChanges, ValidationCommand, Verification, milliseconds_left,
+    ApplyOutcome, Attempt, AttemptError, AttemptLimits, CheckResult, CompositionConflict,
+    ContentChange, GuestChange, InSyncReading, InterruptedOperation, LifecycleContext,
+    LifecycleError, NodeFootprint, OperationReason, PriorState, RequiredChanges, ValidationCommand,
+    Verification, milliseconds_left,
 };
 pub use load::{LoadedComponent, MAX_COMPONENT_BYTES};
 pub use pool::MAX_ATTEMPTS;

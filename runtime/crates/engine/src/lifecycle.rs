@@ -10,9 +10,9 @@ mod translate;
 use std::time::{Duration, Instant};
 
 pub use answers::{
-    ApplyOutcome, AttemptError, AttemptLimits, CheckResult, CompositionConflict, ContentChange, GuestChange, InSyncReading,
-    InterruptedOperation, LifecycleContext, LifecycleError, NodeFootprint, OperationReason, PriorState, RequiredChanges,
-    ValidationCommand, Verification,
+    ApplyOutcome, AttemptError, AttemptLimits, CheckResult, CompositionConflict, ContentChange,
+    GuestChange, InSyncReading, InterruptedOperation, LifecycleContext, LifecycleError,
+    NodeFootprint, OperationReason, PriorState, RequiredChanges, ValidationCommand, Verification,
 };
 use host_access::Phase;
 use host_functions::HostContext;
@@ -30,10 +30,11 @@ use super::{clock, convert, fault};
 /// Maximum number of changes or conflicts in one answer.
 const MAX_LIST: usize = 4_096;
 
-/// Converts the remaining time of an attempt for its module, in milliseconds. Rounds down to whole seconds, so that
-/// equal checks have equal arguments.
+/// Converts the remaining time of an attempt for its module, in milliseconds. Rounds down to whole
+/// seconds, so that equal checks have equal arguments.
 pub fn milliseconds_left(remaining: Duration) -> u64 {
-    let whole = if remaining.as_secs() > 0 { Duration::from_secs(remaining.as_secs()) } else { remaining };
+    let whole =
+        if remaining.as_secs() > 0 { Duration::from_secs(remaining.as_secs()) } else { remaining };
     u64::try_from(whole.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -54,7 +55,11 @@ pub struct Attempt {
 
 impl Attempt {
     /// Creates an instance of `module`. Its deadline starts now.
-    pub async fn start(module: &Module, host: HostContext, limits: AttemptLimits) -> Result<Self, GuestCallError> {
+    pub async fn start(
+        module: &Module,
+        host: HostContext,
+        limits: AttemptLimits,
+    ) -> Result<Self, GuestCallError> {
         Self::resume(module, host, limits, Instant::now()).await
     }
 
@@ -86,7 +91,11 @@ impl Attempt {
             Err(error) => {
                 let exceeded = store.data().exceeded();
                 let fault = fault::classify(&error, exceeded, started, limits.deadline);
-                Err(GuestCallError { module: module.module_name().to_string(), function: "instantiate", fault })
+                Err(GuestCallError {
+                    module: module.module_name().to_string(),
+                    function: "instantiate",
+                    fault,
+                })
             }
         }
     }
@@ -120,7 +129,12 @@ impl Attempt {
         let answer = self.guest.call_capabilities(&mut self.store).await;
         let offered = self.answer(FUNCTION, answer.map(Ok))?;
         if offered.len() > MAX_LIST {
-            return Err(self.broken(FUNCTION, format!("{} capabilities exceed the limit of {MAX_LIST}", offered.len())).into());
+            return Err(self
+                .broken(
+                    FUNCTION,
+                    format!("{} capabilities exceed the limit of {MAX_LIST}", offered.len()),
+                )
+                .into());
         }
         Ok(offered.iter().map(|word| convert::message(word)).collect())
     }
@@ -181,7 +195,10 @@ impl Attempt {
         let (_, context) = self.prepare(FUNCTION, Phase::Inspect, None, reason)?;
         let mut declared = Vec::with_capacity(group.len());
         for (id, desired) in group {
-            declared.push(wit::Declared { id: convert::resource_id(id), desired: desired.text().to_owned() });
+            declared.push(wit::Declared {
+                id: convert::resource_id(id),
+                desired: desired.text().to_owned(),
+            });
         }
         let guest = &self.guest;
         let answer = guest.call_composition_conflicts(&mut self.store, &declared, &context).await;
@@ -192,40 +209,62 @@ impl Attempt {
     }
 
     /// Compares the desired state with the node. Keeps the returned work for `apply`.
-    pub async fn check(&mut self, desired: &CanonicalJson, reason: &LifecycleContext) -> Result<CheckResult, AttemptError> {
+    pub async fn check(
+        &mut self,
+        desired: &CanonicalJson,
+        reason: &LifecycleContext,
+    ) -> Result<CheckResult, AttemptError> {
         const FUNCTION: &str = "check";
         let (desired, context) = self.prepare(FUNCTION, Phase::Check, Some(desired), reason)?;
         let guest = &self.guest;
         let answer = guest.call_check(&mut self.store, &desired, &context).await;
-        let (answer, exposed_secret) = (self.answer(FUNCTION, answer)?, self.host().exposed_secret.take());
+        let (answer, exposed_secret) =
+            (self.answer(FUNCTION, answer)?, self.host().exposed_secret.take());
         match answer {
-            wit::CheckResult::InSync(_) if let Some(message) = exposed_secret => Err(LifecycleError::exposed(message).into()),
+            wit::CheckResult::InSync(_) if let Some(message) = exposed_secret => {
+                Err(LifecycleError::exposed(message).into())
+            }
             wit::CheckResult::InSync(reading) => Ok(CheckResult::InSync(InSyncReading {
                 observed: self.observed_state(FUNCTION, reading.observed)?,
                 outputs: self.outputs(FUNCTION, reading.outputs)?,
                 refreshable: reading.refreshable,
                 validation: reading.validation.map(translate::validation),
             })),
-            wit::CheckResult::Skipped(reason) => Ok(CheckResult::Skipped(convert::message(&reason))),
-            wit::CheckResult::CannotPlan(reason) => Ok(CheckResult::CannotPlan(convert::message(&reason))),
+            wit::CheckResult::Skipped(reason) => {
+                Ok(CheckResult::Skipped(convert::message(&reason)))
+            }
+            wit::CheckResult::CannotPlan(reason) => {
+                Ok(CheckResult::CannotPlan(convert::message(&reason)))
+            }
             wit::CheckResult::NeedsApply(needed) => {
                 self.work = Some(needed.work);
                 self.deletes = needed.action == wit::Action::Delete;
                 if needed.planned.len() > MAX_LIST {
                     return Err(self
-                        .broken(FUNCTION, format!("{} planned objects exceed the limit of {MAX_LIST}", needed.planned.len()))
+                        .broken(
+                            FUNCTION,
+                            format!(
+                                "{} planned objects exceed the limit of {MAX_LIST}",
+                                needed.planned.len()
+                            ),
+                        )
                         .into());
                 }
-                let planned: Result<_, String> = needed.planned.into_iter().map(translate::planned_object).collect();
+                let planned: Result<_, String> =
+                    needed.planned.into_iter().map(translate::planned_object).collect();
                 Ok(CheckResult::NeedsApply(RequiredChanges {
                     action: translate::action(needed.action),
                     changes: self.changes(FUNCTION, needed.changes)?,
-                    incomplete_preview: needed.incomplete_preview.map(|text| convert::message(&text)),
+                    incomplete_preview: needed
+                        .incomplete_preview
+                        .map(|text| convert::message(&text)),
                     prerequisite: needed.prerequisite.map(|text| convert::message(&text)),
                     handles_refresh: needed.handles_refresh,
                     planned: planned.map_err(|message| self.broken(FUNCTION, message))?,
                     validation: needed.validation.map(translate::validation),
-                    stable_id: needed.stable_id.filter(|_| self.module.description().selectors.stable_id.is_some()),
+                    stable_id: needed
+                        .stable_id
+                        .filter(|_| self.module.description().selectors.stable_id.is_some()),
                 }))
             }
         }
@@ -247,15 +286,22 @@ impl Attempt {
     }
 
     /// Compares the desired state with the node again, after `apply`.
-    pub async fn verify(&mut self, reason: &LifecycleContext) -> Result<Verification, AttemptError> {
+    pub async fn verify(
+        &mut self,
+        reason: &LifecycleContext,
+    ) -> Result<Verification, AttemptError> {
         const FUNCTION: &str = "work.verify";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Verify, None, reason)?;
         let guest = &self.guest;
         let answer = guest.work().call_verify(&mut self.store, work, &context).await;
         match self.answer(FUNCTION, answer)? {
-            wit::Verification::Converged(observed) => Ok(Verification::Converged(self.observed_state(FUNCTION, observed)?)),
-            wit::Verification::NotConverged(changes) => Ok(Verification::NotConverged(self.changes(FUNCTION, changes)?)),
+            wit::Verification::Converged(observed) => {
+                Ok(Verification::Converged(self.observed_state(FUNCTION, observed)?))
+            }
+            wit::Verification::NotConverged(changes) => {
+                Ok(Verification::NotConverged(self.changes(FUNCTION, changes)?))
+            }
         }
     }
 
@@ -273,7 +319,8 @@ impl Attempt {
             reason: translate::operation_reason(operation.reason),
         };
         let guest = &self.guest;
-        let answer = guest.call_recover_interrupted(&mut self.store, &desired, &operation, &context).await;
+        let answer =
+            guest.call_recover_interrupted(&mut self.store, &desired, &operation, &context).await;
         self.answer(FUNCTION, answer)
     }
 
@@ -281,7 +328,11 @@ impl Attempt {
     ///
     /// # Errors
     /// See [`AttemptError`]. If the call does not return, its outcome is unknown.
-    pub async fn refresh(&mut self, desired: &CanonicalJson, reason: &LifecycleContext) -> Result<ApplyOutcome, AttemptError> {
+    pub async fn refresh(
+        &mut self,
+        desired: &CanonicalJson,
+        reason: &LifecycleContext,
+    ) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "refresh";
         let (desired, context) = self.prepare(FUNCTION, Phase::Apply, Some(desired), reason)?;
         let guest = &self.guest;
@@ -306,9 +357,13 @@ impl Attempt {
     }
 
     /// Returns the outputs of the object that `prior` describes, or `None` if it no longer exists.
-    pub async fn read(&mut self, prior: &PriorState) -> Result<Option<serde_json::Value>, AttemptError> {
+    pub async fn read(
+        &mut self,
+        prior: &PriorState,
+    ) -> Result<Option<serde_json::Value>, AttemptError> {
         const FUNCTION: &str = "read";
-        let (_, context) = self.prepare(FUNCTION, Phase::Check, None, &LifecycleContext::default())?;
+        let (_, context) =
+            self.prepare(FUNCTION, Phase::Check, None, &LifecycleContext::default())?;
         let prior = translate::prior(prior).map_err(|message| self.broken(FUNCTION, message))?;
         let guest = &self.guest;
         let answer = guest.call_read(&mut self.store, &prior, &context).await;
@@ -333,10 +388,13 @@ impl Attempt {
         reason: &LifecycleContext,
     ) -> Result<(String, wit::Context), GuestCallError> {
         if self.has_failed {
-            return Err(self.broken(function, "the instance failed before and cannot be used again".into()));
+            return Err(
+                self.broken(function, "the instance failed before and cannot be used again".into())
+            );
         }
         self.last_remaining_ms = milliseconds_left(self.remaining());
-        let context = translate::context(self.last_remaining_ms, reason).map_err(|message| self.broken(function, message))?;
+        let context = translate::context(self.last_remaining_ms, reason)
+            .map_err(|message| self.broken(function, message))?;
         self.store.data_mut().host_mut().set_phase(phase);
         Ok((desired.map(|desired| desired.text().to_owned()).unwrap_or_default(), context))
     }
@@ -373,19 +431,37 @@ impl Attempt {
     /// Ends the attempt like a trap, because an answer violates the contract.
     fn broken(&mut self, function: &'static str, message: String) -> GuestCallError {
         self.has_failed = true;
-        GuestCallError { module: self.module.module_name().to_string(), function, fault: Fault::Answer { message } }
+        GuestCallError {
+            module: self.module.module_name().to_string(),
+            function,
+            fault: Fault::Answer { message },
+        }
     }
 
     /// Checks state that the module wants to keep for the next run.
-    fn observed_state(&mut self, function: &'static str, text: Option<String>) -> Result<Option<CanonicalJson>, GuestCallError> {
-        text.map(convert::parse_canonical_json).transpose().map_err(|message| self.broken(function, message))
+    fn observed_state(
+        &mut self,
+        function: &'static str,
+        text: Option<String>,
+    ) -> Result<Option<CanonicalJson>, GuestCallError> {
+        text.map(convert::parse_canonical_json)
+            .transpose()
+            .map_err(|message| self.broken(function, message))
     }
 
-    fn changes(&mut self, function: &'static str, from: Vec<wit::Change>) -> Result<Vec<GuestChange>, GuestCallError> {
+    fn changes(
+        &mut self,
+        function: &'static str,
+        from: Vec<wit::Change>,
+    ) -> Result<Vec<GuestChange>, GuestCallError> {
         if from.len() > MAX_LIST {
-            return Err(self.broken(function, format!("{} changes exceed the limit of {MAX_LIST}", from.len())));
+            return Err(self.broken(
+                function,
+                format!("{} changes exceed the limit of {MAX_LIST}", from.len()),
+            ));
         }
-        let changes: Result<Vec<GuestChange>, String> = from.into_iter().map(translate::change).collect();
+        let changes: Result<Vec<GuestChange>, String> =
+            from.into_iter().map(translate::change).collect();
         changes.map_err(|message| self.broken(function, message))
     }
 }

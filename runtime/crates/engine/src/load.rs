@@ -17,8 +17,15 @@ pub const MAX_COMPONENT_BYTES: usize = 16 << 20;
 
 /// Namespaces from which a component may import. Toolchains add WASI imports even if a module does
 /// not use them.
-const KNOWN_NAMESPACES: [&str; 7] =
-    ["runtime:module/", "runtime:host/", "wasi:cli/", "wasi:clocks/", "wasi:filesystem/", "wasi:io/", "wasi:random/"];
+const KNOWN_NAMESPACES: [&str; 7] = [
+    "runtime:module/",
+    "runtime:host/",
+    "wasi:cli/",
+    "wasi:clocks/",
+    "wasi:filesystem/",
+    "wasi:io/",
+    "wasi:random/",
+];
 
 /// Export that only providers have.
 const PROVIDER_EXPORT: &str = "runtime:module/provider-lifecycle@0.1.0";
@@ -50,11 +57,21 @@ impl Engine {
         let digest = ComponentDigest::of(bytes);
         let component = self.compile(digest, bytes)?;
         check_imports(&component, digest)?;
-        if component.component_type().exports(&self.wasmtime).any(|(name, _)| name == PROVIDER_EXPORT) {
-            return Provider::load(digest, &component, self.definition_deadline, self.is_builtin(digest))
-                .map(LoadedComponent::Provider);
+        if component
+            .component_type()
+            .exports(&self.wasmtime)
+            .any(|(name, _)| name == PROVIDER_EXPORT)
+        {
+            return Provider::load(
+                digest,
+                &component,
+                self.definition_deadline,
+                self.is_builtin(digest),
+            )
+            .map(LoadedComponent::Provider);
         }
-        Module::load(digest, &component, self.definition_deadline, self.is_builtin(digest)).map(LoadedComponent::Type)
+        Module::load(digest, &component, self.definition_deadline, self.is_builtin(digest))
+            .map(LoadedComponent::Type)
     }
 
     fn is_builtin(&self, digest: ComponentDigest) -> bool {
@@ -63,7 +80,11 @@ impl Engine {
 
     fn compile(&self, digest: ComponentDigest, bytes: &[u8]) -> Result<Component, EngineError> {
         if bytes.len() > MAX_COMPONENT_BYTES {
-            return Err(EngineError::TooLarge { digest, size: bytes.len(), cap: MAX_COMPONENT_BYTES });
+            return Err(EngineError::TooLarge {
+                digest,
+                size: bytes.len(),
+                cap: MAX_COMPONENT_BYTES,
+            });
         }
         if wasmtime::Engine::detect_precompiled(bytes).is_some() {
             return Err(EngineError::Precompiled { digest });
@@ -73,10 +94,13 @@ impl Engine {
         if let Some(component) = attached_code::load(&self.wasmtime, self.builtins(), digest) {
             return Ok(component);
         }
-        if let Some(component) = self.cache.as_ref().and_then(|cache| cache.get(&self.wasmtime, digest)) {
+        if let Some(component) =
+            self.cache.as_ref().and_then(|cache| cache.get(&self.wasmtime, digest))
+        {
             return Ok(component);
         }
-        let component = self.compiler.compile(&self.wasmtime, digest, bytes, self.is_builtin(digest))?;
+        let component =
+            self.compiler.compile(&self.wasmtime, digest, bytes, self.is_builtin(digest))?;
         if let Some(cache) = &self.cache {
             cache.put(digest, &component);
         }
@@ -88,7 +112,9 @@ impl Engine {
 fn check_imports(component: &Component, digest: ComponentDigest) -> Result<(), EngineError> {
     let ty = component.component_type();
     let engine = component.engine();
-    let unknown = ty.imports(engine).find(|(name, _)| !KNOWN_NAMESPACES.iter().any(|known| name.starts_with(known)));
+    let unknown = ty
+        .imports(engine)
+        .find(|(name, _)| !KNOWN_NAMESPACES.iter().any(|known| name.starts_with(known)));
     match unknown {
         Some((name, _)) => Err(EngineError::UnknownImport { digest, import: escape(name) }),
         None => Ok(()),

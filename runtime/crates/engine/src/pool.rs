@@ -49,7 +49,9 @@ pub(super) fn apply(config: &mut Config, attempts: usize, reset: SlotReset) {
         .total_stacks(attempts + 2)
         .max_unused_warm_slots(8);
     if reset == SlotReset::Overwrite {
-        pool.pagemap_scan(Enabled::Yes).linear_memory_keep_resident(KEEP_RESIDENT).table_keep_resident(KEEP_RESIDENT);
+        pool.pagemap_scan(Enabled::Yes)
+            .linear_memory_keep_resident(KEEP_RESIDENT)
+            .table_keep_resident(KEEP_RESIDENT);
     }
     config.allocation_strategy(InstanceAllocationStrategy::Pooling(pool));
 }
@@ -64,7 +66,8 @@ mod tests {
 
     /// A component with one instance that has one memory: `(core module (memory 1))` and
     /// `(core instance (instantiate 0))`.
-    const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0\x01\x0d\0asm\x01\0\0\0\x05\x03\x01\0\x01\x02\x04\x01\0\0\0";
+    const COMPONENT: &[u8] =
+        b"\0asm\x0d\0\x01\0\x01\x0d\0asm\x01\0\0\0\x05\x03\x01\0\x01\x02\x04\x01\0\0\0";
 
     #[test]
     fn pool_fits_max_attempts() {
@@ -78,7 +81,9 @@ mod tests {
         for number in 1..=expected {
             let mut store = Store::new(&engine.wasmtime, ());
             store.set_epoch_deadline(1_000_000);
-            linker.instantiate(&mut store, &component).unwrap_or_else(|error| panic!("instance {number}: {error:#}"));
+            linker
+                .instantiate(&mut store, &component)
+                .unwrap_or_else(|error| panic!("instance {number}: {error:#}"));
             stores.push(store);
         }
         let slots = engine.wasmtime.pooling_allocator_metrics().unwrap();

@@ -44,7 +44,9 @@ pub(super) fn trap_other_imports<T: 'static>(
                         }
                         ComponentItem::ComponentFunc(_) => {
                             let fault = Fault::Impure { import: format!("{name}#{item}") };
-                            interface.func_new(item, move |_, _, _, _| Err(wasmtime::Error::new(fault.clone())))?;
+                            interface.func_new(item, move |_, _, _, _| {
+                                Err(wasmtime::Error::new(fault.clone()))
+                            })?;
                         }
                         ComponentItem::Resource(_) => {
                             interface.resource(item, resource_type(name, item), |_, _| Ok(()))?;
@@ -55,7 +57,9 @@ pub(super) fn trap_other_imports<T: 'static>(
             }
             ComponentItem::ComponentFunc(_) => {
                 let fault = Fault::Impure { import: name.to_owned() };
-                linker.root().func_new(name, move |_, _, _, _| Err(wasmtime::Error::new(fault.clone())))?;
+                linker
+                    .root()
+                    .func_new(name, move |_, _, _, _| Err(wasmtime::Error::new(fault.clone())))?;
             }
             _ => {}
         }
@@ -67,8 +71,12 @@ pub(super) fn trap_other_imports<T: 'static>(
 /// if the export is never called.
 fn resource_type(interface: &str, item: &str) -> ResourceType {
     match (interface.split('@').next(), item) {
-        (Some("runtime:module/parameters"), "parameters") => ResourceType::host::<ParametersHandle>(),
-        (Some("runtime:module/catalog-view"), "catalog-view") => ResourceType::host::<CatalogViewHandle>(),
+        (Some("runtime:module/parameters"), "parameters") => {
+            ResourceType::host::<ParametersHandle>()
+        }
+        (Some("runtime:module/catalog-view"), "catalog-view") => {
+            ResourceType::host::<CatalogViewHandle>()
+        }
         _ => ResourceType::host::<UnlinkedResource>(),
     }
 }

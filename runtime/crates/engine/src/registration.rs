@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use runtime_model::description::{
-    Attribute, AttributeType, Block, BlockKind, CONFIGURATION, Description, Selectors, is_secret_slot,
+    Attribute, AttributeType, Block, BlockKind, CONFIGURATION, Description, Selectors,
+    is_secret_slot,
 };
 use runtime_model::instance_key::FOR_EACH;
 use runtime_model::provider::ProviderDescription;
@@ -51,7 +52,8 @@ fn check_names(description: &Description) -> Result<(), String> {
     let outputs = description.outputs.iter().map(|output| &output.name);
     check_namespace(spellings(&description.attributes).chain(blocks).chain(outputs))?;
     description.blocks.iter().try_for_each(|block| {
-        check_namespace(spellings(&block.attributes)).map_err(|error| format!("in the block `{}`: {error}", block.name))
+        check_namespace(spellings(&block.attributes))
+            .map_err(|error| format!("in the block `{}`: {error}", block.name))
     })
 }
 
@@ -84,7 +86,10 @@ fn check_namespace<'a>(names: impl Iterator<Item = &'a String>) -> Result<(), St
 fn check_block(block: &Block) -> Result<(), String> {
     let name = &block.name;
     if let Some(exported) = block.attributes.iter().find(|attribute| attribute.exported) {
-        return Err(format!("the attribute `{}` of the block `{name}` cannot be exported", exported.name));
+        return Err(format!(
+            "the attribute `{}` of the block `{name}` cannot be exported",
+            exported.name
+        ));
     }
     check_attributes(&block.attributes).map_err(|error| format!("in the block `{name}`: {error}"))
 }
@@ -99,7 +104,9 @@ fn check_checksum(attribute: &Attribute, all: &[Attribute]) -> Result<(), String
     let Some(of) = &attribute.checksum_of else { return Ok(()) };
     let name = &attribute.name;
     if !all.iter().any(|other| other.source && other.name == *of) {
-        return Err(format!("the checksum `{name}` refers to `{of}`, which is not a source attribute at the same level"));
+        return Err(format!(
+            "the checksum `{name}` refers to `{of}`, which is not a source attribute at the same level"
+        ));
     }
     if attribute.attribute_type != AttributeType::String || attribute.sensitive {
         return Err(format!("the checksum `{name}` must be a string and not sensitive"));
@@ -115,11 +122,15 @@ fn check_attribute(attribute: &Attribute) -> Result<(), String> {
     if attribute.identity && attribute.sensitive {
         return Err(format!("the identity attribute `{name}` cannot be sensitive"));
     }
-    if attribute.source && (attribute.attribute_type != AttributeType::String || attribute.sensitive) {
+    if attribute.source
+        && (attribute.attribute_type != AttributeType::String || attribute.sensitive)
+    {
         return Err(format!("the source attribute `{name}` must be a string and not sensitive"));
     }
     match &attribute.default {
-        Some(_) if attribute.required => Err(format!("the required attribute `{name}` cannot have a default")),
+        Some(_) if attribute.required => {
+            Err(format!("the required attribute `{name}` cannot have a default"))
+        }
         Some(default) if !attribute.attribute_type.accepts(default) || holds_slot(default) => {
             Err(format!("the default of the attribute `{name}` has the wrong type"))
         }
@@ -145,25 +156,41 @@ fn check_ensure(description: &Description) -> Result<(), String> {
     if known.len() != ensure.values.len() || known.is_empty() {
         return Err("the values of `ensure` are missing or contain a duplicate".into());
     }
-    let unknown = ensure.aliases.iter().find(|(alias, word)| known.contains(alias.as_str()) || !known.contains(word.as_str()));
+    let unknown = ensure
+        .aliases
+        .iter()
+        .find(|(alias, word)| known.contains(alias.as_str()) || !known.contains(word.as_str()));
     if let Some((alias, _)) = unknown {
-        return Err(format!("the `ensure` alias `{alias}` is also a value, or refers to an unknown value"));
+        return Err(format!(
+            "the `ensure` alias `{alias}` is also a value, or refers to an unknown value"
+        ));
     }
     match &ensure.default {
-        Some(word) if !known.contains(word.as_str()) => Err(format!("the `ensure` default `{word}` is not one of its values")),
+        Some(word) if !known.contains(word.as_str()) => {
+            Err(format!("the `ensure` default `{word}` is not one of its values"))
+        }
         _ => Ok(()),
     }
 }
 
 fn check_selectors(description: &Description) -> Result<(), String> {
-    let Selectors { equality, replace, replace_when, configuration, drift, stable_id } = &description.selectors;
-    let comparable = |attributes: &[Attribute], name: &str| attributes.iter().any(|a| a.name == name && !a.sensitive);
+    let Selectors { equality, replace, replace_when, configuration, drift, stable_id } =
+        &description.selectors;
+    let comparable = |attributes: &[Attribute], name: &str| {
+        attributes.iter().any(|a| a.name == name && !a.sensitive)
+    };
     let is_unknown = |name: &&String| match name.split_once('.') {
         None => !comparable(&description.attributes, name),
         Some((outer, inner)) => match description.block(outer) {
-            Some(block) => block.kind != BlockKind::Single || outer == CONFIGURATION || !comparable(&block.attributes, inner),
+            Some(block) => {
+                block.kind != BlockKind::Single
+                    || outer == CONFIGURATION
+                    || !comparable(&block.attributes, inner)
+            }
             None => {
-                let has_keys = |it: &Attribute| matches!(it.attribute_type, AttributeType::Map(_) | AttributeType::Any);
+                let has_keys = |it: &Attribute| {
+                    matches!(it.attribute_type, AttributeType::Map(_) | AttributeType::Any)
+                };
                 inner.is_empty()
                     || !comparable(&description.attributes, outer)
                     || !description.attribute(outer).is_some_and(has_keys)
@@ -179,16 +206,24 @@ fn check_selectors(description: &Description) -> Result<(), String> {
             return Err(format!("the selectors `{outer}` and `{outer}.{inner}` overlap"));
         }
     }
-    let of_block = |name: &&String| !comparable(description.attributes_of(Some(CONFIGURATION)), name);
+    let of_block =
+        |name: &&String| !comparable(description.attributes_of(Some(CONFIGURATION)), name);
     if let Some(name) = configuration.iter().find(of_block) {
-        return Err(format!("the selector `{name}` is not an attribute of the block `{CONFIGURATION}`, or is sensitive"));
+        return Err(format!(
+            "the selector `{name}` is not an attribute of the block `{CONFIGURATION}`, or is sensitive"
+        ));
     }
     let comparable = |name: &str| description.output(name).filter(|output| !output.sensitive);
     if let Some(name) = drift.iter().find(|name| comparable(name).is_none()) {
         return Err(format!("the selector `{name}` is not an output, or is sensitive"));
     }
     let replacing: Vec<&String> = replace.iter().chain(replace_when).collect();
-    for names in [replacing, equality.iter().collect(), configuration.iter().collect(), drift.iter().collect()] {
+    for names in [
+        replacing,
+        equality.iter().collect(),
+        configuration.iter().collect(),
+        drift.iter().collect(),
+    ] {
         let mut unique_names = BTreeSet::new();
         if let Some(name) = names.into_iter().find(|name| !unique_names.insert(*name)) {
             return Err(format!("duplicate selector `{name}`"));

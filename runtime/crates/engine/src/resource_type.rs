@@ -11,7 +11,9 @@ use serde_json::Value as Json;
 
 use super::bindings::exports::runtime::module::{definition, lifecycle};
 use super::component::{Component, ComponentWorld, interface};
-use super::contract::{CompiledDeclaration, DerivedEdge, Parameters, RecordedState, TestedState, ValidatedState};
+use super::contract::{
+    CompiledDeclaration, DerivedEdge, Parameters, RecordedState, TestedState, ValidatedState,
+};
 use super::definition::{OneInstance, Peers, Session, is_identity};
 use super::error::{DefinitionError, GuestCallError};
 use super::{convert, registration};
@@ -40,13 +42,18 @@ impl ComponentWorld for ResourceTypeWorld {
         description.type_name.clone()
     }
 
-    fn describe(session: &mut Session<Self>) -> Result<Result<Description, String>, GuestCallError> {
+    fn describe(
+        session: &mut Session<Self>,
+    ) -> Result<Result<Description, String>, GuestCallError> {
         let answer = session.guest.call_describe(&mut session.store);
         let described = convert::description(session.returned(answer)?);
         Ok(described.and_then(|description| {
             registration::check(&description)?;
             match description.selectors.stable_id.is_some() && session.lacks_read() {
-                true => Err("a type with a stable id must implement `read` (in the SDK: `read_recorded`)".into()),
+                true => Err(
+                    "a type with a stable id must implement `read` (in the SDK: `read_recorded`)"
+                        .into(),
+                ),
                 false => Ok(description),
             }
         }))
@@ -54,36 +61,64 @@ impl ComponentWorld for ResourceTypeWorld {
 }
 
 impl TypeSession {
-    /// Returns true if the lifecycle function `read` answers `unsupported`. One that is implemented traps here, or rejects
-    /// its input.
+    /// Returns true if the lifecycle function `read` answers `unsupported`. One that is implemented
+    /// traps here, or rejects its input.
     fn lacks_read(&mut self) -> bool {
         use lifecycle::{Context, LifecycleError, OperationReason, Prior};
         type Answer = (Result<Option<String>, LifecycleError>,);
-        let interface = self.instance.get_export_index(&mut self.store, None, "runtime:module/lifecycle@0.1.0");
-        let Some(index) = self.instance.get_export_index(&mut self.store, interface.as_ref(), "read") else { return false };
+        let interface =
+            self.instance.get_export_index(&mut self.store, None, "runtime:module/lifecycle@0.1.0");
+        let Some(index) =
+            self.instance.get_export_index(&mut self.store, interface.as_ref(), "read")
+        else {
+            return false;
+        };
         let prior = Prior { inputs: "{}".into(), outputs: None, observed: None };
         let reason = OperationReason::Converge;
-        let context =
-            Context { remaining_ms: 0, reason, staging_name: None, prior: None, changed: Vec::new(), follows_failure: false };
+        let context = Context {
+            remaining_ms: 0,
+            reason,
+            staging_name: None,
+            prior: None,
+            changed: Vec::new(),
+            follows_failure: false,
+        };
         let read = self.instance.get_typed_func::<(Prior, Context), Answer>(&mut self.store, index);
-        matches!(read.and_then(|read| read.call(&mut self.store, (prior, context))), Ok((Err(LifecycleError::Unsupported(_)),)))
+        matches!(
+            read.and_then(|read| read.call(&mut self.store, (prior, context))),
+            Ok((Err(LifecycleError::Unsupported(_)),))
+        )
     }
 }
 
 impl Module {
     /// Returns the claims and effects of a declaration, based on its identity attributes.
-    pub fn footprint(&self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Footprint, DefinitionError> {
+    pub fn footprint(
+        &self,
+        id: &ResourceId,
+        parameters: Rc<dyn Parameters>,
+    ) -> Result<Footprint, DefinitionError> {
         OneInstance::new(self).call("identity", |session| session.footprint(id, parameters))
     }
 
     /// Compiles a declaration to its desired state.
-    pub fn compile(&self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
+    pub fn compile(
+        &self,
+        id: &ResourceId,
+        parameters: Rc<dyn Parameters>,
+    ) -> Result<CompiledDeclaration, DefinitionError> {
         OneInstance::new(self).call("compile", |session| session.compile(id, parameters))
     }
 
     /// Puts the name of an asset into the desired state.
-    pub fn assign_asset(&self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
-        OneInstance::new(self).call("assign-asset", |session| session.assign_asset(desired, slot, asset))
+    pub fn assign_asset(
+        &self,
+        desired: &Json,
+        slot: &str,
+        asset: &AssetRef,
+    ) -> Result<Json, DefinitionError> {
+        OneInstance::new(self)
+            .call("assign-asset", |session| session.assign_asset(desired, slot, asset))
     }
 
     /// Checks a desired state and returns its semantics.
@@ -98,7 +133,8 @@ impl Module {
         desired: Option<&Json>,
         peers: Arc<Peers>,
     ) -> Result<Vec<DerivedEdge>, DefinitionError> {
-        OneInstance::new(self).call("relationships", |session| session.relationships(id, desired, peers))
+        OneInstance::new(self)
+            .call("relationships", |session| session.relationships(id, desired, peers))
     }
 
     /// Returns the value of an exported attribute.
@@ -108,7 +144,8 @@ impl Module {
         attribute: &str,
         parameters: Rc<dyn Parameters>,
     ) -> Result<Json, DefinitionError> {
-        OneInstance::new(self).call("resolve-export", |session| session.resolve_export(id, attribute, parameters))
+        OneInstance::new(self)
+            .call("resolve-export", |session| session.resolve_export(id, attribute, parameters))
     }
 
     /// Returns a desired state as manifest tests see it.
@@ -120,10 +157,16 @@ impl Module {
 impl TypeSession {
     /// Returns the claims and effects of a declaration. Reading an attribute that is not flagged
     /// identity ends the call.
-    pub fn footprint(&mut self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Footprint, DefinitionError> {
+    pub fn footprint(
+        &mut self,
+        id: &ResourceId,
+        parameters: Rc<dyn Parameters>,
+    ) -> Result<Footprint, DefinitionError> {
         self.begin("identity");
         let module = self.component.clone();
-        let readable = move |block: Option<&str>, name: &str| is_identity(module.description().attributes_of(block), name);
+        let readable = move |block: Option<&str>, name: &str| {
+            is_identity(module.description().attributes_of(block), name)
+        };
         self.store.data_mut().restrict(Some(Rc::new(readable)));
         let handle = self.new_parameters_handle(parameters)?;
         let answer = self.guest.call_identity(&mut self.store, &convert::resource_id(id), handle);
@@ -138,7 +181,11 @@ impl TypeSession {
     }
 
     /// Compiles a declaration to its desired state.
-    pub fn compile(&mut self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
+    pub fn compile(
+        &mut self,
+        id: &ResourceId,
+        parameters: Rc<dyn Parameters>,
+    ) -> Result<CompiledDeclaration, DefinitionError> {
         self.begin("compile");
         let handle = self.new_parameters_handle(parameters)?;
         let answer = self.guest.call_compile(&mut self.store, &convert::resource_id(id), handle);
@@ -147,10 +194,16 @@ impl TypeSession {
     }
 
     /// Puts the name of an asset into the desired state.
-    pub fn assign_asset(&mut self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
+    pub fn assign_asset(
+        &mut self,
+        desired: &Json,
+        slot: &str,
+        asset: &AssetRef,
+    ) -> Result<Json, DefinitionError> {
         self.begin("assign-asset");
         let desired = self.argument(desired)?;
-        let answer = self.guest.call_assign_asset(&mut self.store, &desired, slot, &asset.to_string());
+        let answer =
+            self.guest.call_assign_asset(&mut self.store, &desired, slot, &asset.to_string());
         let json = self.answer(answer)?;
         self.checked(convert::parse_json(&json))
     }
@@ -178,7 +231,12 @@ impl TypeSession {
         let handle = state.new_view_handle();
         let handle = handle.map_err(|error| self.broken(error.to_string()))?;
         let guest = &self.guest;
-        let answer = guest.call_relationships(&mut self.store, &convert::resource_id(id), desired.as_ref(), handle);
+        let answer = guest.call_relationships(
+            &mut self.store,
+            &convert::resource_id(id),
+            desired.as_ref(),
+            handle,
+        );
         let edges = self.answer(answer)?;
         self.checked(convert::derived_edges(id, edges))
     }
@@ -192,7 +250,12 @@ impl TypeSession {
     ) -> Result<Json, DefinitionError> {
         self.begin("resolve-export");
         let handle = self.new_parameters_handle(parameters)?;
-        let answer = self.guest.call_resolve_export(&mut self.store, &convert::resource_id(id), attribute, handle);
+        let answer = self.guest.call_resolve_export(
+            &mut self.store,
+            &convert::resource_id(id),
+            attribute,
+            handle,
+        );
         let json = self.answer(answer)?;
         self.checked(convert::parse_json(&json))
     }
@@ -207,7 +270,11 @@ impl TypeSession {
     }
 
     /// Converts state recorded under an older schema version to the current one.
-    pub fn migrate(&mut self, from_version: u32, recorded: &RecordedState) -> Result<RecordedState, DefinitionError> {
+    pub fn migrate(
+        &mut self,
+        from_version: u32,
+        recorded: &RecordedState,
+    ) -> Result<RecordedState, DefinitionError> {
         self.begin("migrate");
         let recorded = self.checked(convert::wit_recorded_state(recorded))?;
         let answer = self.guest.call_migrate(&mut self.store, from_version, &recorded);
@@ -216,7 +283,12 @@ impl TypeSession {
     }
 
     /// Returns true if two values of an attribute are equivalent.
-    pub fn equal(&mut self, attribute: &str, left: &Json, right: &Json) -> Result<bool, DefinitionError> {
+    pub fn equal(
+        &mut self,
+        attribute: &str,
+        left: &Json,
+        right: &Json,
+    ) -> Result<bool, DefinitionError> {
         self.begin("equal");
         let (left, right) = (self.argument(left)?, self.argument(right)?);
         let answer = self.guest.call_equal(&mut self.store, attribute, &left, &right);
@@ -224,7 +296,12 @@ impl TypeSession {
     }
 
     /// Returns true if changing the attribute replaces the object.
-    pub fn must_replace(&mut self, attribute: &str, prior: &Json, desired: &Json) -> Result<bool, DefinitionError> {
+    pub fn must_replace(
+        &mut self,
+        attribute: &str,
+        prior: &Json,
+        desired: &Json,
+    ) -> Result<bool, DefinitionError> {
         self.begin("must-replace");
         let (prior, desired) = (self.argument(prior)?, self.argument(desired)?);
         let answer = self.guest.call_must_replace(&mut self.store, attribute, &prior, &desired);
@@ -232,10 +309,16 @@ impl TypeSession {
     }
 
     /// Returns true if drift of the output replaces the object.
-    pub fn must_replace_on_drift(&mut self, output: &str, recorded: &Json, observed: &Json) -> Result<bool, DefinitionError> {
+    pub fn must_replace_on_drift(
+        &mut self,
+        output: &str,
+        recorded: &Json,
+        observed: &Json,
+    ) -> Result<bool, DefinitionError> {
         self.begin("must-replace-on-drift");
         let (recorded, observed) = (self.argument(recorded)?, self.argument(observed)?);
-        let answer = self.guest.call_must_replace_on_drift(&mut self.store, output, &recorded, &observed);
+        let answer =
+            self.guest.call_must_replace_on_drift(&mut self.store, output, &recorded, &observed);
         self.answer(answer)
     }
 }

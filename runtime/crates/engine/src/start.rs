@@ -57,7 +57,11 @@ impl Engine {
     pub fn new(options: EngineOptions) -> Result<Self, EngineError> {
         let wasmtime = start(options.attempts).map_err(EngineError::Start)?;
         clock::start_ticking(wasmtime.weak()).map_err(|error| EngineError::Start(error.into()))?;
-        let cache = options.cache.as_deref().and_then(|directory| CodeCache::open(directory, &wasmtime)).map(Arc::new);
+        let cache = options
+            .cache
+            .as_deref()
+            .and_then(|directory| CodeCache::open(directory, &wasmtime))
+            .map(Arc::new);
         let EngineOptions { builtins, definition_deadline, compiler, .. } = options;
         Ok(Self { wasmtime, builtins, cache, definition_deadline, compiler })
     }
@@ -85,7 +89,9 @@ fn start(attempts: usize) -> wasmtime::Result<wasmtime::Engine> {
         pool::apply(&mut config, attempts, reset);
         match (wasmtime::Engine::new(&config), reset) {
             (Ok(engine), _) => return Ok(engine),
-            (Err(error), SlotReset::Overwrite) => tracing::debug!(%error, "the faster reset of instance slots is unavailable"),
+            (Err(error), SlotReset::Overwrite) => {
+                tracing::debug!(%error, "the faster reset of instance slots is unavailable")
+            }
             (Err(error), SlotReset::DropPages) => {
                 tracing::warn!(%error, attempts, "cannot preallocate instance slots: the run is slower, with the same results");
             }
@@ -109,7 +115,8 @@ pub(super) fn configuration() -> wasmtime::Config {
         // Only for backtraces and profilers. They would be a sixth of the compiled code.
         .generate_address_map(false)
         .debug_symbols(false)
-        // Only for debuggers, but Windows requires it. In a static program, its registration takes quadratic time.
+        // Only for debuggers, but Windows requires it. In a static program, its registration takes
+        // quadratic time.
         .native_unwind_info(cfg!(windows));
     config
 }

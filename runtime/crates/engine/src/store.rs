@@ -39,7 +39,11 @@ impl LifecycleState {
 }
 
 /// Creates a store for an instance that runs on the node. The store has no deadline yet.
-pub(super) fn new_store(engine: &wasmtime::Engine, host: HostContext, memory_bytes: usize) -> Store<LifecycleState> {
+pub(super) fn new_store(
+    engine: &wasmtime::Engine,
+    host: HostContext,
+    memory_bytes: usize,
+) -> Store<LifecycleState> {
     let mut wasi_table = ResourceTable::new();
     wasi_table.set_max_capacity(MAX_HANDLES);
     let state = LifecycleState {

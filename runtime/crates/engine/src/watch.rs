@@ -22,7 +22,11 @@ pub fn watch_memories(watch: MemoryWatch) {
 /// Adds the watch to `config`. Returns false if there is none.
 pub(super) fn apply(config: &mut Config) -> bool {
     let Some(watch) = WATCH.get() else { return false };
-    config.memory_reservation(0).memory_guard_size(0).memory_reservation_for_growth(0).memory_init_cow(false);
+    config
+        .memory_reservation(0)
+        .memory_guard_size(0)
+        .memory_reservation_for_growth(0)
+        .memory_init_cow(false);
     config.with_host_memory(Arc::new(WatchedMemoryCreator(Arc::clone(watch))));
     true
 }

@@ -79,9 +79,14 @@ impl BlockReader<'_> {
                     let span = self.header(block);
                     if !allowed.blocks.contains(&name) {
                         self.unknown(&span, name, "block", allowed);
-                    } else if let Some(first) = found.blocks.insert(name, block).filter(|_| !REPEATED.contains(&name)) {
+                    } else if let Some(first) =
+                        found.blocks.insert(name, block).filter(|_| !REPEATED.contains(&name))
+                    {
                         let first = self.header(first);
-                        let error = Diagnostic::error(&span, format!("duplicate block `{name}` in {}", allowed.block));
+                        let error = Diagnostic::error(
+                            &span,
+                            format!("duplicate block `{name}` in {}", allowed.block),
+                        );
                         self.errors.push(error.related(&first, "first defined here"));
                     } else {
                         self.labels::<0>(block);
@@ -94,16 +99,26 @@ impl BlockReader<'_> {
 
     pub fn unknown(&mut self, span: &SourceSpan, name: &str, kind: &str, allowed: &AllowedNames) {
         if allowed.later.contains(&name) {
-            self.error(span, format!("`{name}` in {} is not supported by this version", allowed.block));
+            self.error(
+                span,
+                format!("`{name}` in {} is not supported by this version", allowed.block),
+            );
             return;
         }
         let other = match kind {
-            "block" if allowed.attributes.contains(&name) => Some(format!("`{name}` is an attribute: write `{name} = …`")),
-            "attribute" if allowed.blocks.contains(&name) => Some(format!("`{name}` is a block: write `{name} {{ … }}`")),
+            "block" if allowed.attributes.contains(&name) => {
+                Some(format!("`{name}` is an attribute: write `{name} = …`"))
+            }
+            "attribute" if allowed.blocks.contains(&name) => {
+                Some(format!("`{name}` is a block: write `{name} {{ … }}`"))
+            }
             _ => None,
         };
-        let [first, second] =
-            if kind == "block" { [allowed.blocks, allowed.attributes] } else { [allowed.attributes, allowed.blocks] };
+        let [first, second] = if kind == "block" {
+            [allowed.blocks, allowed.attributes]
+        } else {
+            [allowed.attributes, allowed.blocks]
+        };
         let known = first.iter().chain(second).copied();
         let hint = other.or_else(|| suggest::one_of(name, known));
         let summary = format!("unknown {kind} `{name}` in {}", allowed.block);
@@ -119,9 +134,14 @@ impl BlockReader<'_> {
         }
         let span = self.header(block);
         let name = block.ident.as_str();
-        let example: String = ["TYPE", "NAME"].iter().skip(2 - N.min(2)).map(|label| format!(" \"{label}\"")).collect();
+        let example: String = ["TYPE", "NAME"]
+            .iter()
+            .skip(2 - N.min(2))
+            .map(|label| format!(" \"{label}\""))
+            .collect();
         let word = if N == 1 { "label" } else { "labels" };
-        let error = self.error(&span, format!("the block `{name}` needs {N} {word}, found {count}"));
+        let error =
+            self.error(&span, format!("the block `{name}` needs {N} {word}, found {count}"));
         error.hint = Some(format!("write `{name}{example} {{ … }}`"));
         None
     }
@@ -136,7 +156,8 @@ impl BlockReader<'_> {
         let names = DeclaredNames::default();
         let span = self.span(attribute.value.span());
         let mut lowering = Lowering::new(self.source, &names);
-        let value = if refers(&attribute.value) { None } else { Some(lowering.root(&attribute.value)) };
+        let value =
+            if refers(&attribute.value) { None } else { Some(lowering.root(&attribute.value)) };
         let errors = lowering.into_errors();
         if !errors.is_empty() {
             self.errors.extend(errors);
@@ -146,7 +167,10 @@ impl BlockReader<'_> {
             return Some((value, span));
         }
         let name = attribute.key.as_str();
-        let error = self.error(&span, format!("`{name}` must be a constant, without references, functions or templates"));
+        let error = self.error(
+            &span,
+            format!("`{name}` must be a constant, without references, functions or templates"),
+        );
         error.label = "not a constant".to_owned();
         None
     }
@@ -180,7 +204,9 @@ impl BlockReader<'_> {
 fn refers(expression: &Hcl) -> bool {
     match expression {
         Hcl::Variable(_) | Hcl::Traversal(_) | Hcl::FuncCall(_) | Hcl::ForExpr(_) => true,
-        Hcl::StringTemplate(template) => template.iter().any(|element| !matches!(element, Element::Literal(_))),
+        Hcl::StringTemplate(template) => {
+            template.iter().any(|element| !matches!(element, Element::Literal(_)))
+        }
         _ => false,
     }
 }

@@ -141,7 +141,12 @@ impl Diagnostic {
             snippet(&mut out, sources, span, label, '-', width);
         }
         if self.related.len() > MAX_RELATED {
-            let _ = writeln!(out, "{:width$} = note: and {} more places", "", self.related.len() - MAX_RELATED);
+            let _ = writeln!(
+                out,
+                "{:width$} = note: and {} more places",
+                "",
+                self.related.len() - MAX_RELATED
+            );
         }
         for note in &self.notes {
             let _ = writeln!(out, "{:width$} = note: {}", "", escape(note));
@@ -159,12 +164,20 @@ impl Diagnostic {
     }
 }
 
-fn snippet(out: &mut String, sources: &SourceTexts, span: &SourceSpan, label: &str, mark: char, width: usize) {
+fn snippet(
+    out: &mut String,
+    sources: &SourceTexts,
+    span: &SourceSpan,
+    label: &str,
+    mark: char,
+    width: usize,
+) {
     let _ = writeln!(out, "{:width$}--> {}", "", escape(&span.to_string()));
     let Some(source) = sources.get(&span.file) else { return };
     let column = span.column.saturating_sub(1) as usize;
     let (text, column) = window(&source.masked_line(span.line), column);
-    let length = (span.length as usize).clamp(1, text.chars().count().saturating_sub(column).max(1));
+    let length =
+        (span.length as usize).clamp(1, text.chars().count().saturating_sub(column).max(1));
     let _ = writeln!(out, "{:width$} |", "");
     let _ = writeln!(out, "{:>width$} | {}", span.line, text.trim_end());
     let marks: String = std::iter::repeat_n(mark, length).collect();
@@ -198,8 +211,12 @@ impl Diagnostics {
     /// equal messages. The remaining fields break ties, because threads add messages in any order.
     pub fn sort(&mut self) {
         self.list.sort_by(|left, right| {
-            let span = |diagnostic: &Diagnostic| (diagnostic.span.is_none(), diagnostic.span.clone());
-            span(left).cmp(&span(right)).then_with(|| left.summary.cmp(&right.summary)).then_with(|| left.cmp(right))
+            let span =
+                |diagnostic: &Diagnostic| (diagnostic.span.is_none(), diagnostic.span.clone());
+            span(left)
+                .cmp(&span(right))
+                .then_with(|| left.summary.cmp(&right.summary))
+                .then_with(|| left.cmp(right))
         });
         self.list.dedup();
     }
@@ -212,7 +229,8 @@ impl Diagnostics {
 
 impl fmt::Display for Diagnostics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let same_span = |left: &Diagnostic, right: &Diagnostic| left.span.is_some() && left.span == right.span;
+        let same_span =
+            |left: &Diagnostic, right: &Diagnostic| left.span.is_some() && left.span == right.span;
         let (mut printed, mut counted) = (0, 0);
         for group in self.list.chunk_by(same_span) {
             if printed == MAX_MESSAGES {
@@ -258,11 +276,12 @@ mod tests {
     fn message_shows_all_parts() {
         let (sources, source) = sources("a = 1\n\tb = \u{1b}[31mvar.nmae\n");
         let start = source.text().find("var").unwrap();
-        let message = Diagnostic::error(&source.span(start..start + 8), "unknown variable `nm\u{202e}ae`")
-            .label("not declared")
-            .related(&source.span(0..1), "first here")
-            .note("one note")
-            .hint("did you mean `name`?".to_owned());
+        let message =
+            Diagnostic::error(&source.span(start..start + 8), "unknown variable `nm\u{202e}ae`")
+                .label("not declared")
+                .related(&source.span(0..1), "first here")
+                .note("one note")
+                .hint("did you mean `name`?".to_owned());
         insta::assert_snapshot!(message.render(&sources), @r"
         error: unknown variable `nm\u{202e}ae`
          --> site.hcl:2:11
@@ -292,12 +311,19 @@ mod tests {
     #[test]
     fn messages_at_one_place_are_counted() {
         let (_, source) = sources("a = 1\nb = 2\n");
-        let mut list: Vec<_> = (0..9).map(|n| Diagnostic::error(&source.span(0..1), format!("message {n}"))).collect();
+        let mut list: Vec<_> =
+            (0..9).map(|n| Diagnostic::error(&source.span(0..1), format!("message {n}"))).collect();
         list.push(Diagnostic::error(&source.span(6..7), "another"));
         let text = Diagnostics { list, sources: SourceTexts::default() }.to_string();
-        let lines: Vec<&str> = text.lines().filter(|line| !line.contains("-->") && !line.is_empty()).collect();
-        let expected =
-            ["error: message 0", "error: message 1", "error: message 2", "and 6 more at the same place", "error: another"];
+        let lines: Vec<&str> =
+            text.lines().filter(|line| !line.contains("-->") && !line.is_empty()).collect();
+        let expected = [
+            "error: message 0",
+            "error: message 1",
+            "error: message 2",
+            "and 6 more at the same place",
+            "error: another",
+        ];
         assert_eq!(lines, expected);
     }
 

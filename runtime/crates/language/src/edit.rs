@@ -1,5 +1,5 @@
-//! Writes values as HCL, and changes an attribute in the text of a manifest. Each text is parsed again, because it may
-//! come from a file of another user.
+//! Writes values as HCL, and changes an attribute in the text of a manifest. Each text is parsed
+//! again, because it may come from a file of another user.
 
 use std::ops::Range;
 
@@ -30,15 +30,21 @@ pub enum EditError {
     NoValue { attribute: String },
 }
 
-/// Returns `text` with a new value for an attribute of a resource. Of an object, only the members in `value` change. For an
-/// instance of `for_each`, its entry changes.
+/// Returns `text` with a new value for an attribute of a resource. Of an object, only the members
+/// in `value` change. For an instance of `for_each`, its entry changes.
 ///
 /// # Errors
 /// If the block does not set the attribute, or sets it to an expression.
-pub fn set_attribute(text: &str, resource: &ResourceId, name: &str, value: &Json) -> Result<String, EditError> {
+pub fn set_attribute(
+    text: &str,
+    resource: &ResourceId,
+    name: &str,
+    value: &Json,
+) -> Result<String, EditError> {
     let no_block = || EditError::NoBlock(resource.clone());
     let body = hcl_edit::parser::parse_body(text).map_err(|_| no_block())?;
-    let (declared, key) = resource.split_key().map_or((resource.clone(), None), |(group, key)| (group, Some(key)));
+    let (declared, key) =
+        resource.split_key().map_or((resource.clone(), None), |(group, key)| (group, Some(key)));
     let block = body.blocks().find(|block| declares(block, &declared)).ok_or_else(no_block)?;
     if value.is_null() || name.contains('.') || block.body.has_blocks(name) {
         return Err(EditError::NoValue { attribute: name.to_owned() });
@@ -50,10 +56,12 @@ pub fn set_attribute(text: &str, resource: &ResourceId, name: &str, value: &Json
     };
     let each = block.body.get_attribute("for_each").map(|each| &each.value).zip(key.as_deref());
     let mut edits = Vec::new();
-    add_edits(&attribute.value, value, each, &mut edits).map_err(|written| match written.span() {
-        Some(_) if each.is_some() && is_literal(written) => no_block(),
-        Some(span) => EditError::Expression { attribute: name.to_owned(), line: line(span) },
-        None => no_block(),
+    add_edits(&attribute.value, value, each, &mut edits).map_err(|written| {
+        match written.span() {
+            Some(_) if each.is_some() && is_literal(written) => no_block(),
+            Some(span) => EditError::Expression { attribute: name.to_owned(), line: line(span) },
+            None => no_block(),
+        }
     })?;
     edits.sort_by_key(|(span, _)| std::cmp::Reverse(span.start));
     let mut edited = text.to_owned();
@@ -63,8 +71,9 @@ pub fn set_attribute(text: &str, resource: &ResourceId, name: &str, value: &Json
     Ok(edited)
 }
 
-/// Adds the replacements that give `written` this value. `each` is the `for_each` of the resource, with the key of the
-/// instance. Fails with the expression that is no literal, or that other instances share.
+/// Adds the replacements that give `written` this value. `each` is the `for_each` of the resource,
+/// with the key of the instance. Fails with the expression that is no literal, or that other
+/// instances share.
 fn add_edits<'e>(
     written: &'e Expression,
     value: &Json,
@@ -73,22 +82,36 @@ fn add_edits<'e>(
 ) -> Result<(), &'e Expression> {
     match (written, value, each) {
         (Expression::Traversal(traversal), _, Some((entries, key))) => {
-            let name = |operator: &'e _| if let TraversalOperator::GetAttr(name) = operator { Some(name.as_str()) } else { None };
-            let names: Option<Vec<&str>> = traversal.operators.iter().map(|operator| name(operator.value())).collect();
+            let name = |operator: &'e _| {
+                if let TraversalOperator::GetAttr(name) = operator {
+                    Some(name.as_str())
+                } else {
+                    None
+                }
+            };
+            let names: Option<Vec<&str>> =
+                traversal.operators.iter().map(|operator| name(operator.value())).collect();
             let is_each = traversal.expr.as_variable().is_some_and(|name| name.as_str() == "each");
-            let Some(["value", path @ ..]) = names.as_deref().filter(|_| is_each) else { return Err(written) };
-            add_edits([key].iter().chain(path).try_fold(entries, |object, name| member(object, name))?, value, None, edits)
+            let Some(["value", path @ ..]) = names.as_deref().filter(|_| is_each) else {
+                return Err(written);
+            };
+            add_edits(
+                [key].iter().chain(path).try_fold(entries, |object, name| member(object, name))?,
+                value,
+                None,
+                edits,
+            )
         }
-        (Expression::Object(_), Json::Object(members), _) => {
-            members.iter().try_for_each(|(name, value)| add_edits(member(written, name)?, value, each, edits))
-        }
+        (Expression::Object(_), Json::Object(members), _) => members
+            .iter()
+            .try_for_each(|(name, value)| add_edits(member(written, name)?, value, each, edits)),
         (_, _, None) if is_literal(written) => {
             // A file with lines has only texts.
             let is_bare = matches!(written, Expression::Number(_) | Expression::Bool(_));
             let parsed = value.as_str().filter(|_| is_bare).and_then(|text| {
-                text.parse::<Json>()
-                    .ok()
-                    .filter(|parsed| (parsed.is_i64() || parsed.is_boolean()) && parsed.to_string().as_str() == text)
+                text.parse::<Json>().ok().filter(|parsed| {
+                    (parsed.is_i64() || parsed.is_boolean()) && parsed.to_string().as_str() == text
+                })
             });
             edits.push((written.span().ok_or(written)?, parsed.unwrap_or_else(|| value.clone())));
             Ok(())
@@ -112,13 +135,19 @@ fn member<'e>(object: &'e Expression, name: &str) -> Result<&'e Expression, &'e 
 
 fn declares(block: &Block, resource: &ResourceId) -> bool {
     let labels: Vec<&str> = block.labels.iter().map(|label| label.as_str()).collect();
-    block.ident.as_str() == "resource" && labels == [resource.type_name.as_str(), resource.name.as_str()]
+    block.ident.as_str() == "resource"
+        && labels == [resource.type_name.as_str(), resource.name.as_str()]
 }
 
 fn is_literal(value: &Expression) -> bool {
     match value {
-        Expression::Null(_) | Expression::Bool(_) | Expression::Number(_) | Expression::String(_) => true,
-        Expression::HeredocTemplate(heredoc) => heredoc.template.iter().all(|element| matches!(element, Element::Literal(_))),
+        Expression::Null(_)
+        | Expression::Bool(_)
+        | Expression::Number(_)
+        | Expression::String(_) => true,
+        Expression::HeredocTemplate(heredoc) => {
+            heredoc.template.iter().all(|element| matches!(element, Element::Literal(_)))
+        }
         Expression::Array(items) => items.iter().all(is_literal),
         _ => false,
     }
@@ -130,15 +159,20 @@ fn indent(text: &str, offset: usize) -> &str {
     &line[..line.len() - line.trim_start().len()]
 }
 
-/// Returns a value as HCL: text of several lines as a heredoc, everything else on one line. `indent` is the
-/// white space before the attribute.
+/// Returns a value as HCL: text of several lines as a heredoc, everything else on one line.
+/// `indent` is the white space before the attribute.
 pub fn expression(value: &Json, indent: &str) -> String {
-    let is_lines = |text: &&str| text.trim_end_matches('\n').contains('\n') && text.ends_with('\n') && !has_controls(text);
+    let is_lines = |text: &&str| {
+        text.trim_end_matches('\n').contains('\n') && text.ends_with('\n') && !has_controls(text)
+    };
     let heredoc = value.as_str().filter(is_lines).map(|text| heredoc(text, indent));
-    heredoc.filter(|written| parse_constant(written).as_ref() == Some(value)).unwrap_or_else(|| on_one_line(value))
+    heredoc
+        .filter(|written| parse_constant(written).as_ref() == Some(value))
+        .unwrap_or_else(|| on_one_line(value))
 }
 
-/// Returns the value that a manifest gets from `written`. `None` if that is anything but one constant.
+/// Returns the value that a manifest gets from `written`. `None` if that is anything but one
+/// constant.
 fn parse_constant(written: &str) -> Option<Json> {
     let source = SourceText::new("", format!("value = {written}\n"));
     let body = parse::body(&source).ok().filter(|body| body.len() == 1)?;
@@ -151,10 +185,14 @@ fn parse_constant(written: &str) -> Option<Json> {
 fn on_one_line(value: &Json) -> String {
     match value {
         Json::String(text) => quoted(text),
-        Json::Array(items) => format!("[{}]", items.iter().map(on_one_line).collect::<Vec<_>>().join(", ")),
+        Json::Array(items) => {
+            format!("[{}]", items.iter().map(on_one_line).collect::<Vec<_>>().join(", "))
+        }
         Json::Object(fields) => {
-            let fields: Vec<String> =
-                fields.iter().map(|(name, value)| format!("{} = {}", quoted(name), on_one_line(value))).collect();
+            let fields: Vec<String> = fields
+                .iter()
+                .map(|(name, value)| format!("{} = {}", quoted(name), on_one_line(value)))
+                .collect();
             format!("{{ {} }}", fields.join(", "))
         }
         other => other.to_string(),
@@ -167,15 +205,21 @@ fn has_controls(text: &str) -> bool {
 
 fn heredoc(text: &str, indent: &str) -> String {
     // The parser also ends the text at a line that only begins with the word.
-    let longest = text.split("EOT").skip(1).map(|rest| rest.len() - rest.trim_start_matches('1').len() + 1).max();
+    let longest = text
+        .split("EOT")
+        .skip(1)
+        .map(|rest| rest.len() - rest.trim_start_matches('1').len() + 1)
+        .max();
     let end = format!("EOT{}", "1".repeat(longest.unwrap_or(0)));
     let text = without_templates(text);
     // `<<-` removes the indentation that all lines share, so the text must not have any of its own.
-    let is_flush = text.lines().any(|line| !line.is_empty() && !line.starts_with([' ', '\t'])) && !text.contains('\t');
+    let is_flush = text.lines().any(|line| !line.is_empty() && !line.starts_with([' ', '\t']))
+        && !text.contains('\t');
     if !is_flush {
         return format!("<<{end}\n{text}{end}");
     }
-    let indented = |line: &str| if line.is_empty() { "\n".to_owned() } else { format!("{indent}  {line}\n") };
+    let indented =
+        |line: &str| if line.is_empty() { "\n".to_owned() } else { format!("{indent}  {line}\n") };
     let lines: String = text.lines().map(indented).collect();
     format!("<<-{end}\n{lines}{indent}{end}")
 }
@@ -190,7 +234,10 @@ pub fn quoted(text: &str) -> String {
         _ => false,
     };
     let usual = Some(without_templates(&escaped(text, needs_escape))).filter(is_read_back);
-    let strict = || Some(escaped(text, |c| !c.is_ascii_alphanumeric() && !matches!(c, ' ' | '/' | '.'))).filter(is_read_back);
+    let strict = || {
+        Some(escaped(text, |c| !c.is_ascii_alphanumeric() && !matches!(c, ' ' | '/' | '.')))
+            .filter(is_read_back)
+    };
     usual.or_else(strict).expect("an escape stands for its character")
 }
 
@@ -239,7 +286,10 @@ resource "file" "motd" {
     fn only_the_value_changes() {
         let text = edited("content", &json!("one\n\n${three}\n")).unwrap();
         assert_eq!(text, SITE.replace("    one\n    two\n", "    one\n\n    $${three}\n"));
-        assert_eq!(edited("path", &json!("/etc/it")).unwrap(), SITE.replace("/etc/motd", "/etc/it"));
+        assert_eq!(
+            edited("path", &json!("/etc/it")).unwrap(),
+            SITE.replace("/etc/motd", "/etc/it")
+        );
         let list = edited("path", &json!(["${a}", { "b": 1 }])).unwrap();
         assert_eq!(list, SITE.replace("\"/etc/motd\"", "[\"$${a}\", { \"b\" = 1 }]"));
     }
@@ -261,9 +311,17 @@ resource "file" "motd" {
 
     #[test]
     fn expressions_are_not_changed() {
-        assert_eq!(edited("owner", &json!("web")), Err(EditError::NotSet { attribute: "owner".into(), line: 2 }));
-        assert_eq!(edited("mode", &json!("0600")), Err(EditError::Expression { attribute: "mode".into(), line: 9 }));
-        assert!(set_attribute(SITE, &"file.other".parse().unwrap(), "mode", &json!("0600")).is_err());
+        assert_eq!(
+            edited("owner", &json!("web")),
+            Err(EditError::NotSet { attribute: "owner".into(), line: 2 })
+        );
+        assert_eq!(
+            edited("mode", &json!("0600")),
+            Err(EditError::Expression { attribute: "mode".into(), line: 9 })
+        );
+        assert!(
+            set_attribute(SITE, &"file.other".parse().unwrap(), "mode", &json!("0600")).is_err()
+        );
         assert!(edited("mode", &Json::Null).is_err());
     }
 }

@@ -1,15 +1,15 @@
 //! Evaluates expressions: on the controller from a manifest, and on the node from a catalog.
 //!
-//! The same evaluator does both. For a value that is not known yet, the [`EvaluationScope`] returns a
-//! deferred value. Everything computed from it becomes an expression again, with the known parts
+//! The same evaluator does both. For a value that is not known yet, the [`EvaluationScope`] returns
+//! a deferred value. Everything computed from it becomes an expression again, with the known parts
 //! filled in. If the scope knows all values, nothing is deferred.
 //!
 //! Evaluating the remaining expression later gives the same value or error as evaluating the whole
 //! expression there. A part that may not be needed must therefore not fail early:
 //!
 //! - A branch with a deferred condition becomes `Kind::Fail` with its error.
-//! - A failed member of a list or object becomes `ValueData::Failed`. It is an error only where it is
-//!   used.
+//! - A failed member of a list or object becomes `ValueData::Failed`. It is an error only where it
+//!   is used.
 //!
 //! Limits, cycles and unreadable files fail at once.
 
@@ -93,51 +93,82 @@ pub trait EvaluationScope {
     /// Returns `facts.PATH`.
     fn fact(&self, path: &[String], span: &SourceSpan) -> EvaluationResult;
 
-    /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any answer of the node.
+    /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any
+    /// answer of the node.
     fn taint(&self, path: &[String]) -> Taint {
         let _ = path;
         Taint::None
     }
 
     /// Checks that a path with this taint may select the file.
-    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
+    fn check_path(
+        &self,
+        path: &str,
+        taint: Taint,
+        span: &SourceSpan,
+    ) -> Result<(), EvaluationError> {
         let _ = (path, taint, span);
         Ok(())
     }
 
     /// Renders a Jinja template.
-    fn jinja(&self, request: &jinja::RenderRequest, span: &SourceSpan) -> Result<jinja::RenderOutput, EvaluationError> {
+    fn jinja(
+        &self,
+        request: &jinja::RenderRequest,
+        span: &SourceSpan,
+    ) -> Result<jinja::RenderOutput, EvaluationError> {
         let _ = request;
         Err(EvaluationError::catchable(span, "only the controller can read templates"))
     }
 
     /// Returns an attribute of another resource. `depth` is the current depth of evaluation.
-    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, depth: u32) -> EvaluationResult;
+    fn export(
+        &self,
+        resource: &ResourceId,
+        attribute: &str,
+        span: &SourceSpan,
+        depth: u32,
+    ) -> EvaluationResult;
 
     /// Returns `secret(NAME)`. Only the node knows its value, so the default implementation defers
     /// it.
     fn secret(&self, name: &SecretName, span: &SourceSpan) -> EvaluationResult {
         let name = Expression::new(ExpressionKind::Literal(Json::String(name.to_string())), span);
-        let kind = ExpressionKind::Call { name: SECRET_FUNCTION.to_owned(), arguments: vec![name], expand: false };
+        let kind = ExpressionKind::Call {
+            name: SECRET_FUNCTION.to_owned(),
+            arguments: vec![name],
+            expand: false,
+        };
         let deferred = Value::deferred(Expression::new(kind, span), Marks::sensitive_at(span));
         deferred.map_err(|error| EvaluationError::of_value(span, error))
     }
 
     /// Returns the answer to a question about the node. `None` defers it to the node.
-    fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
+    fn query(
+        &self,
+        query: NodeQuery,
+        subject: &str,
+        span: &SourceSpan,
+    ) -> Result<Option<Json>, EvaluationError> {
         let _ = (query, subject, span);
         Ok(None)
     }
 
     /// Returns a value from the bundle's secrets layer.
     fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> EvaluationResult {
-        Err(EvaluationError::catchable(span, format!("the sensitive value `{slot}` is not available here")))
+        Err(EvaluationError::catchable(
+            span,
+            format!("the sensitive value `{slot}` is not available here"),
+        ))
     }
 
     /// Returns `var.NAME`. `depth` is the current depth of evaluation.
     fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
         let _ = depth;
-        Err(EvaluationError::catchable(span, format!("the variable `{name}` is not available here")))
+        Err(EvaluationError::catchable(
+            span,
+            format!("the variable `{name}` is not available here"),
+        ))
     }
 
     /// Returns `local.NAME`. `depth` is the current depth of evaluation.
@@ -150,7 +181,10 @@ pub trait EvaluationScope {
     /// of evaluation.
     fn group(&self, group: &ResourceId, span: &SourceSpan, depth: u32) -> EvaluationResult {
         let _ = depth;
-        Err(EvaluationError::catchable(span, format!("the instances of `{group}` are not available here")))
+        Err(EvaluationError::catchable(
+            span,
+            format!("the instances of `{group}` are not available here"),
+        ))
     }
 
     /// Returns `each.key` or `each.value`. `depth` is the current depth of evaluation.
@@ -177,7 +211,8 @@ pub trait EvaluationScope {
         Err(EvaluationError::catchable(span, "only the controller can read files"))
     }
 
-    /// Returns the paths of all files beneath a directory in the manifest's directory, relative to it.
+    /// Returns the paths of all files beneath a directory in the manifest's directory, relative to
+    /// it.
     fn files(&self, directory: &str, span: &SourceSpan) -> Result<Vec<String>, EvaluationError> {
         let _ = directory;
         Err(EvaluationError::catchable(span, "only the controller can read files"))
@@ -190,7 +225,12 @@ pub trait EvaluationScope {
     }
 
     /// Returns a template from a string.
-    fn template_string(&self, text: &str, is_sensitive: bool, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
+    fn template_string(
+        &self,
+        text: &str,
+        is_sensitive: bool,
+        span: &SourceSpan,
+    ) -> Result<Arc<Expression>, EvaluationError> {
         let _ = (text, is_sensitive);
         Err(EvaluationError::catchable(span, "only the controller can read templates"))
     }
@@ -199,8 +239,13 @@ pub trait EvaluationScope {
 /// Evaluates an expression. `depth` is the depth of the surrounding evaluation, 0 at the top.
 ///
 /// The value can have members that failed: see [`Value::failures`].
-pub fn evaluate(expression: &Expression, scope: &dyn EvaluationScope, depth: u32) -> EvaluationResult {
-    Evaluator { scope, bound: Vec::new(), in_template: false, in_try: false, depth, binders: 0 }.value(expression)
+pub fn evaluate(
+    expression: &Expression,
+    scope: &dyn EvaluationScope,
+    depth: u32,
+) -> EvaluationResult {
+    Evaluator { scope, bound: Vec::new(), in_template: false, in_try: false, depth, binders: 0 }
+        .value(expression)
 }
 
 /// Returns the value if none of its members failed.
@@ -227,7 +272,10 @@ struct Evaluator<'s> {
 impl Evaluator<'_> {
     fn value(&mut self, expression: &Expression) -> EvaluationResult {
         if self.depth >= MAX_EVALUATION_DEPTH {
-            return Err(EvaluationError::fatal(&expression.span, format!("evaluation exceeds {MAX_EVALUATION_DEPTH} levels")));
+            return Err(EvaluationError::fatal(
+                &expression.span,
+                format!("evaluation exceeds {MAX_EVALUATION_DEPTH} levels"),
+            ));
         }
         self.spend(1, &expression.span)?;
         self.depth += 1;
@@ -255,7 +303,9 @@ impl Evaluator<'_> {
             ExpressionKind::Variable(name) => self.scope.variable(name, span, self.depth),
             ExpressionKind::Local(name) => self.scope.local(name, span, self.depth),
             ExpressionKind::Fact(path) => self.scope.fact(path, span),
-            ExpressionKind::Export { resource, attribute } => self.export(resource, attribute, span),
+            ExpressionKind::Export { resource, attribute } => {
+                self.export(resource, attribute, span)
+            }
             ExpressionKind::Address(resource) => Ok(Value::resource(resource)),
             ExpressionKind::Group(group) => self.scope.group(group, span, self.depth),
             ExpressionKind::Each(part) => self.scope.each(*part, span, self.depth),
@@ -263,17 +313,25 @@ impl Evaluator<'_> {
             ExpressionKind::Get { of, name } => self.get(of, name, span),
             ExpressionKind::Index { of, key } => self.index(of, key, span),
             ExpressionKind::Splat { of, name, each } => self.splat(of, name, each, span),
-            ExpressionKind::Call { name, arguments, expand } => self.call(name, arguments, *expand, span),
-            ExpressionKind::If { condition, then, otherwise } => self.choice(condition, then, otherwise, span),
+            ExpressionKind::Call { name, arguments, expand } => {
+                self.call(name, arguments, *expand, span)
+            }
+            ExpressionKind::If { condition, then, otherwise } => {
+                self.choice(condition, then, otherwise, span)
+            }
             ExpressionKind::Not(of) => self.not(of, span),
             ExpressionKind::Negate(of) => self.negate(of, span),
-            ExpressionKind::Binary { operator, left, right } => self.binary(*operator, left, right, span),
+            ExpressionKind::Binary { operator, left, right } => {
+                self.binary(*operator, left, right, span)
+            }
             ExpressionKind::List(items) => self.list(items, span),
             ExpressionKind::Object(members) => self.object(members, span),
             ExpressionKind::For(each) => self.each(each, span),
             ExpressionKind::Hidden(value) => self.secret_value(value, span),
             ExpressionKind::Secret(slot) => self.slot(slot, span),
-            ExpressionKind::Fail(message) => Err(EvaluationError::catchable(span, message.as_str())),
+            ExpressionKind::Fail(message) => {
+                Err(EvaluationError::catchable(span, message.as_str()))
+            }
             ExpressionKind::Hole => Err(EvaluationError::Reported),
         }
     }
@@ -290,7 +348,11 @@ impl Evaluator<'_> {
     }
 
     /// Checks the size of the parts of a deferred expression before they are copied into it.
-    fn check_parts<'v>(&self, parts: impl IntoIterator<Item = &'v Value>, span: &SourceSpan) -> Result<(), EvaluationError> {
+    fn check_parts<'v>(
+        &self,
+        parts: impl IntoIterator<Item = &'v Value>,
+        span: &SourceSpan,
+    ) -> Result<(), EvaluationError> {
         let weight = parts.into_iter().map(Value::weight).fold(0, u64::saturating_add);
         check_deferred_weight(weight).map_err(|error| EvaluationError::of_value(span, error))
     }
@@ -301,7 +363,11 @@ impl Evaluator<'_> {
     }
 
     /// Evaluates a part that may not be needed. An error becomes part of the returned expression.
-    fn speculate(&mut self, expression: &Expression, marks: &mut Marks) -> Result<Expression, EvaluationError> {
+    fn speculate(
+        &mut self,
+        expression: &Expression,
+        marks: &mut Marks,
+    ) -> Result<Expression, EvaluationError> {
         match self.value(expression) {
             Ok(value) => {
                 marks.join(&value.marks());
@@ -327,7 +393,12 @@ impl Evaluator<'_> {
         Ok(self.scope.slot(slot, span)?.marked(&Marks::sensitive()))
     }
 
-    fn export(&mut self, resource: &ResourceId, attribute: &str, span: &SourceSpan) -> EvaluationResult {
+    fn export(
+        &mut self,
+        resource: &ResourceId,
+        attribute: &str,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let value = self.scope.export(resource, attribute, span, self.depth)?;
         Ok(value.marked(&Marks::resource(resource)))
     }
@@ -341,7 +412,8 @@ impl Evaluator<'_> {
             return Err(failure);
         }
         let names = self.bound.iter().map(|(bound, _)| bound.as_str());
-        let hint = suggest::one_of(name, names).unwrap_or_else(|| "this template receives no variables".to_owned());
+        let hint = suggest::one_of(name, names)
+            .unwrap_or_else(|| "this template receives no variables".to_owned());
         Err(failure.map(|message| message.label("not passed to this template").hint(hint)))
     }
 
@@ -352,17 +424,30 @@ impl Evaluator<'_> {
                 Some(member) => Ok(member.clone().marked(of.own_marks())),
                 None => Err(self.no_member(&of, name, span)),
             },
-            ValueData::Resource(resource) => Ok(self.export(resource, name, span)?.marked(of.own_marks())),
+            ValueData::Resource(resource) => {
+                Ok(self.export(resource, name, span)?.marked(of.own_marks()))
+            }
             ValueData::Deferred(_) => {
                 check_part(&of, self.scope.taint(&[]), span)?;
-                let kind = ExpressionKind::Get { of: Box::new(of.to_expression(span)), name: name.to_owned() };
+                let kind = ExpressionKind::Get {
+                    of: Box::new(of.to_expression(span)),
+                    name: name.to_owned(),
+                };
                 self.deferred(kind, span, of.marks())
             }
-            _ => Err(EvaluationError::catchable(span, format!("cannot read `{name}`: {} has no members", of.type_name()))),
+            _ => Err(EvaluationError::catchable(
+                span,
+                format!("cannot read `{name}`: {} has no members", of.type_name()),
+            )),
         }
     }
 
-    fn index(&mut self, written: &Expression, key: &Expression, span: &SourceSpan) -> EvaluationResult {
+    fn index(
+        &mut self,
+        written: &Expression,
+        key: &Expression,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let (of, at) = (self.value(written)?, self.value(key)?);
         let mut marks = of.own_marks().clone();
         marks.join(&at.marks());
@@ -377,25 +462,40 @@ impl Evaluator<'_> {
         let found = match (of.data(), at.data()) {
             (ValueData::Deferred(_), _) | (_, ValueData::Deferred(_)) => {
                 marks.join(&of.marks());
-                let kind =
-                    ExpressionKind::Index { of: Box::new(of.to_expression(span)), key: Box::new(at.to_expression(&key.span)) };
+                let kind = ExpressionKind::Index {
+                    of: Box::new(of.to_expression(span)),
+                    key: Box::new(at.to_expression(&key.span)),
+                };
                 selected(of, at.marks().taint(), span)?;
                 return self.deferred(kind, span, marks);
             }
             (ValueData::List(items), ValueData::Number(number)) => {
-                let position = (number.fract() == 0.0 && *number >= 0.0).then_some(*number as usize);
-                position.and_then(|position| items.get(position)).ok_or("the list has no element at this index")
+                let position =
+                    (number.fract() == 0.0 && *number >= 0.0).then_some(*number as usize);
+                position
+                    .and_then(|position| items.get(position))
+                    .ok_or("the list has no element at this index")
             }
             (ValueData::Object(members), ValueData::Text(key)) => {
                 members.get(key.as_ref()).ok_or("the object has no member with this key")
             }
             (ValueData::List(_), _) => Err("the index of a list must be a number"),
             (ValueData::Object(_), _) => Err("the key of an object must be a string"),
-            _ => return Err(EvaluationError::catchable(span, format!("cannot use an index on {}", of.type_name()))),
+            _ => {
+                return Err(EvaluationError::catchable(
+                    span,
+                    format!("cannot use an index on {}", of.type_name()),
+                ));
+            }
         };
         match (found, of.data()) {
-            (Ok(value), _) => Ok(selected(value.clone().marked(of.own_marks()), at.marks().taint(), span)?.marked(&marks)),
-            (Err(_), ValueData::Object(members)) if let ExpressionKind::Group(group) = &written.kind => {
+            (Ok(value), _) => {
+                Ok(selected(value.clone().marked(of.own_marks()), at.marks().taint(), span)?
+                    .marked(&marks))
+            }
+            (Err(_), ValueData::Object(members))
+                if let ExpressionKind::Group(group) = &written.kind =>
+            {
                 Err(no_instance(group, members.keys(), &at, &key.span))
             }
             (Err(_), ValueData::Object(_))
@@ -408,11 +508,15 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Returns the error for a missing member. Suggests a similar key, unless the keys are sensitive or nobody sees the error.
+    /// Returns the error for a missing member. Suggests a similar key, unless the keys are
+    /// sensitive or nobody sees the error.
     fn no_member(&self, object: &Value, name: &str, span: &SourceSpan) -> EvaluationError {
         /// Steps that the comparison with one key costs.
         const STEPS: u64 = 16;
-        let failure = EvaluationError::catchable(span, format!("the object has no member `{}`", escape(&truncate(name, 200))));
+        let failure = EvaluationError::catchable(
+            span,
+            format!("the object has no member `{}`", escape(&truncate(name, 200))),
+        );
         if self.in_try || object.own_marks().is_sensitive() {
             return failure;
         }
@@ -420,7 +524,9 @@ impl Evaluator<'_> {
         if let Err(limit) = self.spend(STEPS * members.len() as u64, span) {
             return limit;
         }
-        failure.map(|message| message.hint(suggest::did_you_mean(name, members.iter().map(|(key, _)| key.as_str()))))
+        failure.map(|message| {
+            message.hint(suggest::did_you_mean(name, members.iter().map(|(key, _)| key.as_str())))
+        })
     }
 
     fn list(&mut self, items: &[Expression], span: &SourceSpan) -> EvaluationResult {
@@ -441,6 +547,10 @@ fn no_instance<'k>(
         ValueData::Text(key) if !at.marks().is_sensitive() => key,
         _ => "",
     };
-    let failure = EvaluationError::catchable(span, format!("`{group}` has no instance with this key"));
-    failure.hint(suggest::one_of(key, keys.map(String::as_str)).unwrap_or_else(|| "`for_each` is empty".to_owned()))
+    let failure =
+        EvaluationError::catchable(span, format!("`{group}` has no instance with this key"));
+    failure.hint(
+        suggest::one_of(key, keys.map(String::as_str))
+            .unwrap_or_else(|| "`for_each` is empty".to_owned()),
+    )
 }

@@ -20,13 +20,14 @@ struct FormattedLine {
 
 /// Formats a text that [`parse::file`](super::parse::file) accepts, as `terraform fmt` does.
 ///
-/// Nested lines are indented by two spaces. The `=` of consecutive lines are aligned, and so are comments at
-/// their ends.
+/// Nested lines are indented by two spaces. The `=` of consecutive lines are aligned, and so are
+/// comments at their ends.
 pub fn format(text: &str) -> String {
     let (mark, text) = text.strip_prefix('\u{feff}').map_or(("", text), |text| ("\u{feff}", text));
     let tokens = tokens(text);
     let first = tokens.iter().find(|token| token.kind == TokenKind::NewLine);
-    let end = if first.is_some_and(|first| text[..first.start].ends_with('\r')) { "\r\n" } else { "\n" };
+    let end =
+        if first.is_some_and(|first| text[..first.start].ends_with('\r')) { "\r\n" } else { "\n" };
     let mut lines = lines(&tokens);
     append_column(&mut lines, |line| line.assignment.take());
     append_column(&mut lines, |line| line.comment.take());
@@ -37,9 +38,12 @@ fn lines(tokens: &[Token<'_>]) -> Vec<FormattedLine> {
     // For each level, the brackets that its first line has left open.
     let mut levels: Vec<isize> = Vec::new();
     let line = |tokens: &[Token<'_>]| {
-        let tokens = tokens.split(|token| token.kind == TokenKind::NewLine).next().unwrap_or_default();
+        let tokens =
+            tokens.split(|token| token.kind == TokenKind::NewLine).next().unwrap_or_default();
         let (tokens, comment) = match tokens {
-            [rest @ .., last] if last.kind == TokenKind::LineComment && !rest.is_empty() => (rest, Some(joined(&[*last]))),
+            [rest @ .., last] if last.kind == TokenKind::LineComment && !rest.is_empty() => {
+                (rest, Some(joined(&[*last])))
+            }
             all => (all, None),
         };
         let mut opened = open_brackets(tokens);
@@ -54,7 +58,11 @@ fn lines(tokens: &[Token<'_>]) -> Vec<FormattedLine> {
         let equals = tokens.iter().position(|token| token.text == "=");
         let equals = equals.filter(|index| *index > 0 && open_brackets(&tokens[*index..]) == 0);
         let (name, assignment) = tokens.split_at(equals.unwrap_or(tokens.len()));
-        FormattedLine { text: " ".repeat(indent) + &joined(name), assignment: equals.map(|_| joined(assignment)), comment }
+        FormattedLine {
+            text: " ".repeat(indent) + &joined(name),
+            assignment: equals.map(|_| joined(assignment)),
+            comment,
+        }
     };
     tokens.split_inclusive(|token| token.kind == TokenKind::NewLine).map(line).collect()
 }
@@ -70,7 +78,9 @@ fn append_column(lines: &mut [FormattedLine], take: impl Fn(&mut FormattedLine) 
     for run in lines.split_mut(|(part, _)| part.is_none()) {
         let width = run.iter().map(|(_, text)| text.chars().count()).max().unwrap_or_default();
         for (part, text) in run {
-            text.extend([" ".repeat(width + 1 - text.chars().count())].into_iter().chain(part.take()));
+            text.extend(
+                [" ".repeat(width + 1 - text.chars().count())].into_iter().chain(part.take()),
+            );
         }
     }
 }
@@ -79,7 +89,9 @@ fn append_column(lines: &mut [FormattedLine], take: impl Fn(&mut FormattedLine) 
 fn joined(tokens: &[Token<'_>]) -> String {
     let mut text = String::new();
     for (index, token) in tokens.iter().enumerate() {
-        let before = index.checked_sub(1).map(|last| (&tokens[last], last.checked_sub(1).map(|earlier| &tokens[earlier])));
+        let before = index
+            .checked_sub(1)
+            .map(|last| (&tokens[last], last.checked_sub(1).map(|earlier| &tokens[earlier])));
         if before.is_some_and(|(last, earlier)| has_space(earlier, last, token)) {
             text.push(' ');
         }
@@ -155,7 +167,8 @@ mod tests {
 
     #[test]
     fn brackets_indent_as_in_terraform() {
-        let text = "a = [{\nx = 1\n}, {\nx = 2\n}]\nb = f(g({\nx = 1\n}))\nc = f(\n1,\n[\n2,\n],\n)\n";
+        let text =
+            "a = [{\nx = 1\n}, {\nx = 2\n}]\nb = f(g({\nx = 1\n}))\nc = f(\n1,\n[\n2,\n],\n)\n";
         assert_snapshot!(format(text), @"
         a = [{
           x = 1

@@ -28,5 +28,8 @@ mod templates;
 
 pub use self::evaluate::Budget;
 pub use self::lower::{Lowering, address_hint};
-pub use self::node::{NodeEvaluationError, NodeExpressionError, NodeScope, NodeValue, check_node_expression, evaluate_on_node};
+pub use self::node::{
+    NodeEvaluationError, NodeExpressionError, NodeScope, NodeValue, check_node_expression,
+    evaluate_on_node,
+};
 pub use self::references::role_address;

@@ -5,7 +5,9 @@ use std::ops::Range;
 
 use hcl_edit::Span;
 use hcl_edit::expr::{self as hcl, BinaryOperator, UnaryOperator};
-use runtime_model::expression::{Expression, ExpressionKind, ForExpression, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan};
+use runtime_model::expression::{
+    Expression, ExpressionKind, ForExpression, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan,
+};
 use runtime_model::ids::ResourceId;
 use serde_json::{Map, Number, Value as Json};
 
@@ -37,12 +39,28 @@ pub struct Lowering<'s> {
 impl<'s> Lowering<'s> {
     /// Creates a converter for the expressions of a manifest.
     pub fn new(source: &'s SourceText, names: &'s DeclaredNames) -> Self {
-        Self { source, names: Some(names), bound: Vec::new(), here: None, each: false, roles: false, errors: Vec::new() }
+        Self {
+            source,
+            names: Some(names),
+            bound: Vec::new(),
+            here: None,
+            each: false,
+            roles: false,
+            errors: Vec::new(),
+        }
     }
 
     /// Creates a converter for a template file.
     pub fn of_template(source: &'s SourceText) -> Self {
-        Self { source, names: None, bound: Vec::new(), here: None, each: false, roles: false, errors: Vec::new() }
+        Self {
+            source,
+            names: None,
+            bound: Vec::new(),
+            here: None,
+            each: false,
+            roles: false,
+            errors: Vec::new(),
+        }
     }
 
     /// Sets the resource that the following expressions belong to. They cannot read its
@@ -89,9 +107,9 @@ impl<'s> Lowering<'s> {
                 Some(address) => ExpressionKind::Address(address),
                 None => return self.expression(expression),
             },
-            hcl::Expression::Array(items) => {
-                ExpressionKind::List(items.iter().map(|item| self.holding_addresses(item)).collect())
-            }
+            hcl::Expression::Array(items) => ExpressionKind::List(
+                items.iter().map(|item| self.holding_addresses(item)).collect(),
+            ),
             hcl::Expression::Object(object) => self.object(object, Self::holding_addresses),
             hcl::Expression::Conditional(choice) => ExpressionKind::If {
                 condition: self.boxed(&choice.cond_expr),
@@ -111,7 +129,8 @@ impl<'s> Lowering<'s> {
 
     pub(super) fn check_depth(&mut self, lowered: Expression) -> Expression {
         if lowered.depth() > MAX_EXPRESSION_DEPTH {
-            let summary = format!("the expression is nested deeper than {MAX_EXPRESSION_DEPTH} levels");
+            let summary =
+                format!("the expression is nested deeper than {MAX_EXPRESSION_DEPTH} levels");
             let hint = "move parts of the expression to a `locals` block".to_owned();
             self.errors.push(Diagnostic::error(&lowered.span, summary).hint(hint));
             return Expression::new(ExpressionKind::Hole, &lowered.span);
@@ -130,18 +149,28 @@ impl<'s> Lowering<'s> {
         let kind = match expression {
             hcl::Expression::Null(_) => ExpressionKind::Literal(Json::Null),
             hcl::Expression::Bool(value) => ExpressionKind::Literal(Json::Bool(*value.value())),
-            hcl::Expression::String(text) => ExpressionKind::Literal(Json::String(text.value().clone())),
+            hcl::Expression::String(text) => {
+                ExpressionKind::Literal(Json::String(text.value().clone()))
+            }
             hcl::Expression::Number(value) => self.number(value, &span),
-            hcl::Expression::Array(items) => ExpressionKind::List(items.iter().map(|item| self.expression(item)).collect()),
+            hcl::Expression::Array(items) => {
+                ExpressionKind::List(items.iter().map(|item| self.expression(item)).collect())
+            }
             hcl::Expression::Object(object) => self.object(object, Self::expression),
             hcl::Expression::Parenthesis(inner) => return self.expression(inner.inner()),
-            hcl::Expression::StringTemplate(template) => return self.string_template(template, &span),
+            hcl::Expression::StringTemplate(template) => {
+                return self.string_template(template, &span);
+            }
             hcl::Expression::HeredocTemplate(heredoc) => return self.heredoc(heredoc, &span),
             hcl::Expression::Variable(_) => return self.reference(expression, &[], &span),
-            hcl::Expression::Traversal(_) if self.names.is_some_and(|names| names.refers_to_invalid(expression)) => {
+            hcl::Expression::Traversal(_)
+                if self.names.is_some_and(|names| names.refers_to_invalid(expression)) =>
+            {
                 ExpressionKind::Hole
             }
-            hcl::Expression::Traversal(traversal) => return self.reference(&traversal.expr, &traversal.operators, &span),
+            hcl::Expression::Traversal(traversal) => {
+                return self.reference(&traversal.expr, &traversal.operators, &span);
+            }
             hcl::Expression::FuncCall(call) => self.call(call, &span),
             hcl::Expression::Conditional(choice) => ExpressionKind::If {
                 condition: self.boxed(&choice.cond_expr),
@@ -166,26 +195,43 @@ impl<'s> Lowering<'s> {
         Box::new(self.expression(expression))
     }
 
-    fn number(&mut self, written: &hcl_edit::Formatted<hcl_edit::Number>, span: &SourceSpan) -> ExpressionKind {
+    fn number(
+        &mut self,
+        written: &hcl_edit::Formatted<hcl_edit::Number>,
+        span: &SourceSpan,
+    ) -> ExpressionKind {
         let value = written.value();
-        let has_fraction = written.span().and_then(|range| self.source.text().get(range)).is_some_and(|text| text.contains('.'));
+        let has_fraction = written
+            .span()
+            .and_then(|range| self.source.text().get(range))
+            .is_some_and(|text| text.contains('.'));
         // Whole numbers are checked before they can be rounded.
         let exact = value.as_u64().map(Number::from).or_else(|| value.as_i64().map(Number::from));
         let exact = exact.or_else(|| value.as_f64().and_then(Number::from_f64));
         match exact.map(|exact| number::from_json(&exact).and_then(number::to_json)) {
             Some(Ok(json)) if has_fraction => ExpressionKind::Literal(json.as_f64().into()),
             Some(Ok(json)) => ExpressionKind::Literal(json),
-            _ => self.fail(Diagnostic::error(span, number::TOO_LARGE).hint("write the number as a string".to_owned())),
+            _ => self.fail(
+                Diagnostic::error(span, number::TOO_LARGE)
+                    .hint("write the number as a string".to_owned()),
+            ),
         }
     }
 
-    fn object(&mut self, object: &hcl::Object, of_member: fn(&mut Self, &hcl::Expression) -> Expression) -> ExpressionKind {
+    fn object(
+        &mut self,
+        object: &hcl::Object,
+        of_member: fn(&mut Self, &hcl::Expression) -> Expression,
+    ) -> ExpressionKind {
         let mut members = Vec::with_capacity(object.len());
         for (key, value) in object.iter() {
             let key = match key {
                 hcl::ObjectKey::Ident(name) => {
                     let span = self.span(name.span());
-                    Expression { kind: ExpressionKind::Literal(Json::String(name.as_str().to_owned())), span }
+                    Expression {
+                        kind: ExpressionKind::Literal(Json::String(name.as_str().to_owned())),
+                        span,
+                    }
                 }
                 hcl::ObjectKey::Expression(expression) => self.object_key(expression),
             };
@@ -199,9 +245,10 @@ impl<'s> Lowering<'s> {
     fn object_key(&mut self, expression: &hcl::Expression) -> Expression {
         let key = self.expression(expression);
         match &key.kind {
-            ExpressionKind::Literal(Json::Number(number)) => {
-                Expression::new(ExpressionKind::Literal(Json::String(number.to_string())), &key.span)
-            }
+            ExpressionKind::Literal(Json::Number(number)) => Expression::new(
+                ExpressionKind::Literal(Json::String(number.to_string())),
+                &key.span,
+            ),
             ExpressionKind::Literal(Json::Bool(flag)) => {
                 Expression::new(ExpressionKind::Literal(Json::String(flag.to_string())), &key.span)
             }
@@ -212,24 +259,42 @@ impl<'s> Lowering<'s> {
     fn call(&mut self, call: &hcl::FuncCall, span: &SourceSpan) -> ExpressionKind {
         let name = call.name.name.as_str().to_owned();
         let name_span = self.span(call.name.name.span());
-        let arguments: Vec<Expression> = call.args.iter().map(|argument| self.expression(argument)).collect();
+        let arguments: Vec<Expression> =
+            call.args.iter().map(|argument| self.expression(argument)).collect();
         if name == "sensitive" {
             // Messages must not quote literals that are passed to `sensitive`.
-            let literals = call.args.iter().zip(&arguments).filter(|(_, argument)| Value::of_constant(argument).is_some());
-            literals.filter_map(|(argument, _)| argument.span()).for_each(|range| self.source.hide(range));
+            let literals = call
+                .args
+                .iter()
+                .zip(&arguments)
+                .filter(|(_, argument)| Value::of_constant(argument).is_some());
+            literals
+                .filter_map(|(argument, _)| argument.span())
+                .for_each(|range| self.source.hide(range));
         }
         let expand = call.args.expand_final();
         let function = functions::find(&name).filter(|_| !call.name.is_namespaced());
         let Some(function) = function else {
-            let written: Vec<&str> = call.name.namespace.iter().chain([&call.name.name]).map(|part| part.as_str()).collect();
+            let written: Vec<&str> = call
+                .name
+                .namespace
+                .iter()
+                .chain([&call.name.name])
+                .map(|part| part.as_str())
+                .collect();
             let name = written.join("::");
             let hint = suggest::did_you_mean(&name, functions::names());
-            let hint = hint.or_else(|| Some("see docs/reference/language.md for all functions".to_owned()));
-            return self.fail(Diagnostic::error(&name_span, format!("unknown function `{name}`")).hint(hint));
+            let hint = hint
+                .or_else(|| Some("see docs/reference/language.md for all functions".to_owned()));
+            return self.fail(
+                Diagnostic::error(&name_span, format!("unknown function `{name}`")).hint(hint),
+            );
         };
         if let Err(expected) = function.check_count(arguments.len(), expand) {
             let summary = format!("`{name}` expects {expected}, found {}", arguments.len());
-            return self.fail(Diagnostic::error(span, summary).hint(format!("usage: `{}`", function.signature())));
+            return self.fail(
+                Diagnostic::error(span, summary).hint(format!("usage: `{}`", function.signature())),
+            );
         }
         ExpressionKind::Call { name, arguments, expand }
     }
@@ -241,11 +306,21 @@ impl<'s> Lowering<'s> {
         let key = intro.key_var.as_ref().map(|key| key.as_str().to_owned());
         let span = self.span(intro.value_var.span());
         let depth = self.bind(key.as_deref(), &value, &span);
-        let form = each.key_expr.as_ref().map(|key| ForForm::Object { key: self.expression(key), group: each.grouping });
+        let form = each
+            .key_expr
+            .as_ref()
+            .map(|key| ForForm::Object { key: self.expression(key), group: each.grouping });
         let body = self.expression(&each.value_expr);
         let condition = each.cond.as_ref().map(|condition| self.expression(&condition.expr));
         self.bound.truncate(depth);
-        ExpressionKind::For(Box::new(ForExpression { key, value, of, condition, form: form.unwrap_or(ForForm::List), body }))
+        ExpressionKind::For(Box::new(ForExpression {
+            key,
+            value,
+            of,
+            condition,
+            form: form.unwrap_or(ForForm::List),
+            body,
+        }))
     }
 
     /// Binds the names of a `for`. Returns the length to which the caller truncates `bound`
@@ -253,12 +328,15 @@ impl<'s> Lowering<'s> {
     pub(super) fn bind(&mut self, key: Option<&str>, value: &str, span: &SourceSpan) -> usize {
         let depth = self.bound.len();
         if key == Some(value) {
-            self.errors.push(Diagnostic::error(span, format!("duplicate name `{value}` in a `for`")));
+            self.errors
+                .push(Diagnostic::error(span, format!("duplicate name `{value}` in a `for`")));
         }
         for name in key.into_iter().chain([value]) {
             if matches!(name, "var" | "local" | "facts") {
                 let hint = "choose another name".to_owned();
-                self.errors.push(Diagnostic::error(span, format!("the name `{name}` is reserved")).hint(hint));
+                self.errors.push(
+                    Diagnostic::error(span, format!("the name `{name}` is reserved")).hint(hint),
+                );
             }
             self.bound.push(name.to_owned());
         }
@@ -268,7 +346,9 @@ impl<'s> Lowering<'s> {
 
 /// Returns advice for a resource that is used as a value.
 pub fn address_hint(id: &ResourceId) -> String {
-    format!("write `{id}.ATTRIBUTE` to read an attribute, or `meta {{ require = [{id}] }}` to order resources")
+    format!(
+        "write `{id}.ATTRIBUTE` to read an attribute, or `meta {{ require = [{id}] }}` to order resources"
+    )
 }
 
 fn operator(operator: BinaryOperator) -> Operator {
@@ -293,16 +373,24 @@ fn operator(operator: BinaryOperator) -> Operator {
 /// one step.
 fn literal_if_constant(kind: ExpressionKind) -> ExpressionKind {
     match &kind {
-        ExpressionKind::List(items) if items.iter().all(is_literal) => {
-            ExpressionKind::Literal(Json::Array(items.iter().filter_map(literal).cloned().collect()))
-        }
-        ExpressionKind::Object(members) if members.iter().all(|(key, value)| is_text(key) && is_literal(value)) => {
-            let pairs =
-                members.iter().filter_map(|(key, value)| Some((literal(key)?.as_str()?.to_owned(), literal(value)?.clone())));
+        ExpressionKind::List(items) if items.iter().all(is_literal) => ExpressionKind::Literal(
+            Json::Array(items.iter().filter_map(literal).cloned().collect()),
+        ),
+        ExpressionKind::Object(members)
+            if members.iter().all(|(key, value)| is_text(key) && is_literal(value)) =>
+        {
+            let pairs = members.iter().filter_map(|(key, value)| {
+                Some((literal(key)?.as_str()?.to_owned(), literal(value)?.clone()))
+            });
             let object: Map<String, Json> = pairs.collect();
             // A literal would lose the order of the members.
-            let is_sorted = members.iter().map(|(key, _)| literal(key).and_then(Json::as_str)).is_sorted();
-            if object.len() == members.len() && is_sorted { ExpressionKind::Literal(Json::Object(object)) } else { kind }
+            let is_sorted =
+                members.iter().map(|(key, _)| literal(key).and_then(Json::as_str)).is_sorted();
+            if object.len() == members.len() && is_sorted {
+                ExpressionKind::Literal(Json::Object(object))
+            } else {
+                kind
+            }
         }
         _ => kind,
     }

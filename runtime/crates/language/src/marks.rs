@@ -8,8 +8,8 @@ use runtime_model::ids::{ResourceId, TypeName};
 
 use super::diagnostic::Diagnostic;
 
-/// Influence of a host on a value. Only a controller that serves several hosts tracks it, because a host can
-/// lie to get what is meant for another.
+/// Influence of a host on a value. Only a controller that serves several hosts tracks it, because a
+/// host can lie to get what is meant for another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Taint {
     #[default]

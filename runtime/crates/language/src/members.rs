@@ -24,7 +24,11 @@ pub(super) enum ContainerKind {
 /// # Errors
 /// The byte offset of a part that has no end, or that only the full parser can read.
 pub(super) fn of_objects(text: &str, kind: ContainerKind) -> Result<usize, usize> {
-    let outermost = if kind == ContainerKind::Body { SyntaxContext::Body { in_value: false } } else { SyntaxContext::Text };
+    let outermost = if kind == ContainerKind::Body {
+        SyntaxContext::Body { in_value: false }
+    } else {
+        SyntaxContext::Text
+    };
     let mut reader = MemberScanner { text, at: 0, levels: vec![(outermost, 0)], members: 0 };
     reader.read()?;
     Ok(reader.members)
@@ -190,8 +194,10 @@ impl<'t> MemberScanner<'t> {
     /// Skips `length` bytes, and the rest of the last character.
     fn pass(&mut self, length: usize) {
         let end = self.at + length;
-        self.at =
-            (end..).find(|end| self.text.is_char_boundary(*end) || *end > self.text.len()).unwrap_or(end).min(self.text.len());
+        self.at = (end..)
+            .find(|end| self.text.is_char_boundary(*end) || *end > self.text.len())
+            .unwrap_or(end)
+            .min(self.text.len());
     }
 
     /// Skips to the next `end`, or to the end of the text.
@@ -205,7 +211,8 @@ impl<'t> MemberScanner<'t> {
 fn end_of_heredoc(text: &str, name: &str) -> Option<usize> {
     let line = text.strip_prefix('\n').or_else(|| text.strip_prefix("\r\n"))?;
     let after = line.trim_start_matches([' ', '\t']).strip_prefix(name)?;
-    let goes_on = after.chars().next().is_some_and(|next| Ident::try_new(format!("a{next}")).is_ok());
+    let goes_on =
+        after.chars().next().is_some_and(|next| Ident::try_new(format!("a{next}")).is_ok());
     (!goes_on).then_some(text.len() - after.len())
 }
 
@@ -219,7 +226,8 @@ mod tests {
     use super::*;
 
     fn in_body(text: &str) -> usize {
-        of_objects(text, ContainerKind::Body).unwrap_or_else(|at| panic!("not followed from {at} on: {text}"))
+        of_objects(text, ContainerKind::Body)
+            .unwrap_or_else(|at| panic!("not followed from {at} on: {text}"))
     }
 
     #[test]
@@ -282,8 +290,8 @@ mod tests {
     /// reader.
     fn expression() -> impl Strategy<Value = String> {
         let odd = prop::sample::select(vec![
-            "{", "}", "=", ":", " ", "\\\"", "\\\\", "\\", "$${", "%%{", "$", "%", "#", "//", "/*", "*/", "<<E", "E", "é", "\n",
-            "'", "[", ")", "%{",
+            "{", "}", "=", ":", " ", "\\\"", "\\\\", "\\", "$${", "%%{", "$", "%", "#", "//", "/*",
+            "*/", "<<E", "E", "é", "\n", "'", "[", ")", "%{",
         ]);
         let odd = prop::collection::vec(odd, 0..8).prop_map(|parts| parts.concat());
         let leaf = prop_oneof![
@@ -300,7 +308,8 @@ mod tests {
         leaf.prop_recursive(4, 24, 5, |inner| {
             let values = prop::collection::vec(inner.clone(), 0..5);
             let object = |values: Vec<String>| {
-                let members = values.iter().enumerate().map(|(at, value)| format!("k{at} = {value}"));
+                let members =
+                    values.iter().enumerate().map(|(at, value)| format!("k{at} = {value}"));
                 format!("{{\n{}\n}}", members.collect::<Vec<_>>().join("\n"))
             };
             prop_oneof![
@@ -314,7 +323,11 @@ mod tests {
         })
     }
 
-    fn check(text: &str, kind: ContainerKind, visit: impl FnOnce(&mut MemberCounter)) -> Result<(), TestCaseError> {
+    fn check(
+        text: &str,
+        kind: ContainerKind,
+        visit: impl FnOnce(&mut MemberCounter),
+    ) -> Result<(), TestCaseError> {
         let mut members = MemberCounter::default();
         visit(&mut members);
         // After an error there is no count to compare.

@@ -12,8 +12,10 @@ use super::references::resource_step;
 use super::suggest;
 
 /// Reserved first words of references. They cannot be names of resource types.
-pub const RESERVED: [&str; 12] =
-    ["var", "local", "facts", "path", "self", "each", "hosts", "count", "data", "module", "output", "role"];
+pub const RESERVED: [&str; 12] = [
+    "var", "local", "facts", "path", "self", "each", "hosts", "count", "data", "module", "output",
+    "role",
+];
 
 /// Members of `host`: the entry of the file of hosts for which a manifest is compiled.
 pub const HOST_MEMBERS: [&str; 4] = ["address", "labels", "name", "variables"];
@@ -71,7 +73,9 @@ impl DeclaredNames {
         if id.is_role() {
             return self.roles.contains(id.name.as_str());
         }
-        self.resources.get(id.type_name.as_str()).is_some_and(|names| names.contains(id.name.as_str()))
+        self.resources
+            .get(id.type_name.as_str())
+            .is_some_and(|names| names.contains(id.name.as_str()))
     }
 
     /// Returns true if the expression begins with the address of a resource with an invalid
@@ -80,7 +84,9 @@ impl DeclaredNames {
         let hcl::Expression::Traversal(traversal) = expression else { return false };
         let hcl::Expression::Variable(type_name) = &traversal.expr else { return false };
         let name = traversal.operators.first().and_then(resource_step);
-        name.is_some_and(|name| self.invalid_resources.contains(&(type_name.as_str().to_owned(), name.to_owned())))
+        name.is_some_and(|name| {
+            self.invalid_resources.contains(&(type_name.as_str().to_owned(), name.to_owned()))
+        })
     }
 
     /// Returns the error for a `var.NAME` that does not exist.
@@ -88,7 +94,10 @@ impl DeclaredNames {
         let names = || self.variables.iter().map(String::as_str);
         Diagnostic::error(span, format!("unknown variable `{name}`"))
             .label("not declared in this manifest")
-            .hint(suggest::one_of(name, names()).or_else(|| Some(format!("declare it: `variable \"{name}\" {{}}`"))))
+            .hint(
+                suggest::one_of(name, names())
+                    .or_else(|| Some(format!("declare it: `variable \"{name}\" {{}}`"))),
+            )
     }
 
     /// Returns the error for a `local.NAME` that does not exist.
@@ -104,12 +113,15 @@ impl DeclaredNames {
         let hint = suggest::one_of(name, self.hosts.keys().map(String::as_str));
         Diagnostic::error(span, format!("unknown host `{name}`"))
             .label("not in the file of hosts")
-            .hint(hint.or_else(|| Some("describe it in `hosts.hcl`, beside the manifest".to_owned())))
+            .hint(
+                hint.or_else(|| Some("describe it in `hosts.hcl`, beside the manifest".to_owned())),
+            )
     }
 
     /// Returns the error for a resource that does not exist.
     pub fn unknown_resource(&self, span: &SourceSpan, id: &ResourceId) -> Diagnostic {
-        let message = Diagnostic::error(span, format!("unknown resource `{id}`")).label("not declared in this manifest");
+        let message = Diagnostic::error(span, format!("unknown resource `{id}`"))
+            .label("not declared in this manifest");
         let Some(names) = self.resources.get(id.type_name.as_str()) else {
             let types = self.resources.keys().map(String::as_str);
             return message.hint(suggest::did_you_mean(id.type_name.as_str(), types));
@@ -139,9 +151,14 @@ impl DeclaredNames {
             return message.hint(format!("write `local.{name}` to read the local"));
         }
         let roots = ["var", "local", "facts"];
-        let candidates = bound.iter().map(String::as_str).chain(roots).chain(self.resources.keys().map(String::as_str));
-        message
-            .label("neither a name in a `for` nor the type of a declared resource")
-            .hint(suggest::did_you_mean(name, candidates).or_else(|| Some("write strings in double quotes".to_owned())))
+        let candidates = bound
+            .iter()
+            .map(String::as_str)
+            .chain(roots)
+            .chain(self.resources.keys().map(String::as_str));
+        message.label("neither a name in a `for` nor the type of a declared resource").hint(
+            suggest::did_you_mean(name, candidates)
+                .or_else(|| Some("write strings in double quotes".to_owned())),
+        )
     }
 }

@@ -9,7 +9,9 @@ use runtime_model::node_query::NodeQuery;
 use runtime_model::secret::SECRET_FUNCTION;
 use serde_json::Value as Json;
 
-use super::evaluate::{Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, whole};
+use super::evaluate::{
+    Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, whole,
+};
 use super::functions::{self, FunctionBody};
 use super::value::Value;
 
@@ -48,7 +50,10 @@ pub struct NodeValue {
 
 impl fmt::Debug for NodeValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settled").field("json", &RedactedJson(&self.json)).field("sensitive", &self.sensitive).finish()
+        f.debug_struct("Settled")
+            .field("json", &RedactedJson(&self.json))
+            .field("sensitive", &self.sensitive)
+            .finish()
     }
 }
 
@@ -64,11 +69,18 @@ pub struct NodeEvaluationError {
 }
 
 /// Evaluates an expression of a catalog.
-pub fn evaluate_on_node(expression: &Expression, scope: &dyn NodeScope) -> Result<NodeValue, NodeEvaluationError> {
+pub fn evaluate_on_node(
+    expression: &Expression,
+    scope: &dyn NodeScope,
+) -> Result<NodeValue, NodeEvaluationError> {
     let on_node = NodeScopeAdapter(scope);
-    let value = evaluate(expression, &on_node, 0).and_then(whole).map_err(|failure| to_error(failure, expression))?;
+    let value = evaluate(expression, &on_node, 0)
+        .and_then(whole)
+        .map_err(|failure| to_error(failure, expression))?;
     let sensitive = value.marks().is_sensitive();
-    let json = value.json().ok_or_else(|| error(&expression.span, "the value is not known on the node"))?;
+    let json = value
+        .json()
+        .ok_or_else(|| error(&expression.span, "the value is not known on the node"))?;
     Ok(NodeValue { value, json, sensitive })
 }
 
@@ -83,7 +95,9 @@ fn to_error(failure: EvaluationError, expression: &Expression) -> NodeEvaluation
             span: message.span.unwrap_or_else(|| expression.span.clone()),
             hint: message.hint,
         },
-        EvaluationError::Reported => error(&expression.span, "a value that the expression reads failed"),
+        EvaluationError::Reported => {
+            error(&expression.span, "a value that the expression reads failed")
+        }
     }
 }
 
@@ -96,11 +110,19 @@ impl EvaluationScope for NodeScopeAdapter<'_> {
 
     fn fact(&self, path: &[String], span: &SourceSpan) -> EvaluationResult {
         let json = self.0.fact(path);
-        let json = json.ok_or_else(|| EvaluationError::catchable(span, format!("the node has no fact `{}`", path.join("."))))?;
+        let json = json.ok_or_else(|| {
+            EvaluationError::catchable(span, format!("the node has no fact `{}`", path.join(".")))
+        })?;
         Value::from_json(&json).map_err(|error| EvaluationError::catchable(span, error.to_string()))
     }
 
-    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, _depth: u32) -> EvaluationResult {
+    fn export(
+        &self,
+        resource: &ResourceId,
+        attribute: &str,
+        span: &SourceSpan,
+        _depth: u32,
+    ) -> EvaluationResult {
         self.0.export(resource, attribute).map_err(|message| EvaluationError::fatal(span, message))
     }
 
@@ -109,8 +131,16 @@ impl EvaluationScope for NodeScopeAdapter<'_> {
         Value::from_json(&json).map_err(|error| EvaluationError::catchable(span, error.to_string()))
     }
 
-    fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
-        self.0.query(query, subject).map(Some).map_err(|message| EvaluationError::fatal(span, message))
+    fn query(
+        &self,
+        query: NodeQuery,
+        subject: &str,
+        span: &SourceSpan,
+    ) -> Result<Option<Json>, EvaluationError> {
+        self.0
+            .query(query, subject)
+            .map(Some)
+            .map_err(|message| EvaluationError::fatal(span, message))
     }
 
     fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> EvaluationResult {
@@ -146,7 +176,10 @@ pub fn check_node_expression(expression: &Expression) -> Result<(), NodeExpressi
     check(expression, &mut Vec::new())
 }
 
-fn check<'e>(expression: &'e Expression, bound: &mut Vec<&'e str>) -> Result<(), NodeExpressionError> {
+fn check<'e>(
+    expression: &'e Expression,
+    bound: &mut Vec<&'e str>,
+) -> Result<(), NodeExpressionError> {
     match &expression.kind {
         ExpressionKind::Iterator(name) if !bound.contains(&name.as_str()) => {
             return Err(NodeExpressionError::Unbound(name.clone()));
@@ -154,21 +187,32 @@ fn check<'e>(expression: &'e Expression, bound: &mut Vec<&'e str>) -> Result<(),
         ExpressionKind::Hidden(_) => return Err(NodeExpressionError::Hidden),
         ExpressionKind::Call { name, arguments, expand } if name == SECRET_FUNCTION => {
             return match arguments.as_slice() {
-                [Expression { kind: ExpressionKind::Literal(Json::String(name)), .. }] if !expand => {
+                [Expression { kind: ExpressionKind::Literal(Json::String(name)), .. }]
+                    if !expand =>
+                {
                     name.parse::<SecretName>().map(drop).map_err(|_| NodeExpressionError::Secret)
                 }
                 _ => Err(NodeExpressionError::Secret),
             };
         }
-        ExpressionKind::Call { name, arguments, expand } if let Some((query, subject)) = NodeQuery::of_call(name, arguments) => {
-            return subject.filter(|_| !expand).map(drop).ok_or(NodeExpressionError::Query(query.as_str()));
+        ExpressionKind::Call { name, arguments, expand }
+            if let Some((query, subject)) = NodeQuery::of_call(name, arguments) =>
+        {
+            return subject
+                .filter(|_| !expand)
+                .map(drop)
+                .ok_or(NodeExpressionError::Query(query.as_str()));
         }
         ExpressionKind::Call { name, arguments, expand } => {
-            let function = functions::find(name).ok_or_else(|| NodeExpressionError::Function(name.clone()))?;
-            if matches!(function.run, FunctionBody::Special(special) if special.needs_controller()) {
+            let function =
+                functions::find(name).ok_or_else(|| NodeExpressionError::Function(name.clone()))?;
+            if matches!(function.run, FunctionBody::Special(special) if special.needs_controller())
+            {
                 return Err(NodeExpressionError::Function(name.clone()));
             }
-            function.check_count(arguments.len(), *expand).map_err(|_| NodeExpressionError::Arguments(function.name))?;
+            function
+                .check_count(arguments.len(), *expand)
+                .map_err(|_| NodeExpressionError::Arguments(function.name))?;
         }
         ExpressionKind::Splat { of, name, each } => {
             check(of, bound)?;
@@ -221,7 +265,11 @@ mod tests {
         }
 
         fn slot(&self, slot: &SecretSlot) -> Result<Json, String> {
-            if slot.as_str() == "file.a/content#0" { Ok(json!("hunter2")) } else { Err(format!("no `{slot}`")) }
+            if slot.as_str() == "file.a/content#0" {
+                Ok(json!("hunter2"))
+            } else {
+                Err(format!("no `{slot}`"))
+            }
         }
 
         fn secret(&self, name: &SecretName) -> Result<Json, String> {
@@ -243,11 +291,16 @@ mod tests {
 
     #[test]
     fn facts_and_outputs_are_read() {
-        let settled =
-            settle(json!(["template", "a.hcl:1:1+1", ["fact", "1:3+4", "hostname"], ["export", "1:9+1", "file.a", "path"]]));
+        let settled = settle(json!([
+            "template",
+            "a.hcl:1:1+1",
+            ["fact", "1:3+4", "hostname"],
+            ["export", "1:9+1", "file.a", "path"]
+        ]));
         let settled = settled.unwrap();
         assert_eq!((settled.json, settled.sensitive), (json!("web1/x"), false));
-        let settled = settle(json!(["call", "a.hcl:1:1+1", "sensitive", ["fact", "1:3+4", "hostname"]]));
+        let settled =
+            settle(json!(["call", "a.hcl:1:1+1", "sensitive", ["fact", "1:3+4", "hostname"]]));
         assert!(settled.unwrap().sensitive);
         let failed = settle(json!(["export", "a.hcl:1:9+1", "file.a", "mode"])).unwrap_err();
         assert_eq!((failed.to_string().as_str(), failed.span.column), ("`file.a` failed", 9));
@@ -255,14 +308,21 @@ mod tests {
             settle(json!(["fact", "a.hcl:1:9+1", "no", "such"])).unwrap_err().to_string(),
             "the node has no fact `no.such`"
         );
-        assert_eq!(settle(json!(["fail", "a.hcl:1:9+1", "message"])).unwrap_err().to_string(), "message");
-        assert!(settle(json!(["call", "a.hcl:1:1+1", "file", ["literal", "1:1+1", "/etc/shadow"]])).is_err());
+        assert_eq!(
+            settle(json!(["fail", "a.hcl:1:9+1", "message"])).unwrap_err().to_string(),
+            "message"
+        );
+        assert!(
+            settle(json!(["call", "a.hcl:1:1+1", "file", ["literal", "1:1+1", "/etc/shadow"]]))
+                .is_err()
+        );
     }
 
     #[test]
     fn sensitive_output_makes_value_sensitive() {
         let token = json!(["export", "1:9+1", "exec.a", "token"]);
-        let rendered = settle(json!(["template", "a.hcl:1:1+1", token, ["literal", "1:3+4", "-x"]])).unwrap();
+        let rendered =
+            settle(json!(["template", "a.hcl:1:1+1", token, ["literal", "1:3+4", "-x"]])).unwrap();
         assert!(rendered.sensitive && rendered.json == json!("t-x"));
         let revealed = settle(json!(["call", "a.hcl:1:1+1", "nonsensitive", token])).unwrap();
         assert!(!revealed.sensitive);
@@ -278,13 +338,17 @@ mod tests {
             node
         };
         for one in [&slot, &secret] {
-            let settled = settle(json!(["template", "a.hcl:1:1+1", ["literal", "1:1+1", "x"], within(one)])).unwrap();
+            let settled =
+                settle(json!(["template", "a.hcl:1:1+1", ["literal", "1:1+1", "x"], within(one)]))
+                    .unwrap();
             assert!(settled.sensitive && settled.json.as_str().unwrap().starts_with("xhunter"));
             assert!(!format!("{settled:?}").contains("hunter"));
-            let revealed = settle(json!(["call", "a.hcl:1:1+1", "nonsensitive", within(one)])).unwrap();
+            let revealed =
+                settle(json!(["call", "a.hcl:1:1+1", "nonsensitive", within(one)])).unwrap();
             assert!(!revealed.sensitive);
         }
-        let list = settle(json!(["list", "a.hcl:1:1+1", ["literal", "1:1+1", "x"], within(&slot)])).unwrap();
+        let list = settle(json!(["list", "a.hcl:1:1+1", ["literal", "1:1+1", "x"], within(&slot)]))
+            .unwrap();
         assert!(list.sensitive && !list.value.own_marks().is_sensitive());
         let missing = json!(["call", "a.hcl:1:1+1", "secret", ["literal", "1:1+1", "no"]]);
         assert_eq!(settle(missing).unwrap_err().to_string(), "no `no`");
@@ -295,7 +359,11 @@ mod tests {
         let checked = |json| check_node_expression(&expression(json));
         let call = |argument: Json| json!(["call", "a:1:1+1", "secret", argument]);
         assert_eq!(checked(call(json!(["literal", "1:1+1", "db"]))), Ok(()));
-        for bad in [json!(["literal", "1:1+1", "../db"]), json!(["literal", "1:1+1", 1]), json!(["fact", "1:1+1", "a"])] {
+        for bad in [
+            json!(["literal", "1:1+1", "../db"]),
+            json!(["literal", "1:1+1", 1]),
+            json!(["fact", "1:1+1", "a"]),
+        ] {
             assert_eq!(checked(call(bad)), Err(NodeExpressionError::Secret));
         }
     }
@@ -304,8 +372,15 @@ mod tests {
     fn node_answers_queries() {
         let call = |argument: Json| json!(["call", "a:1:1+1", "path_exists", argument]);
         assert_eq!(settle(call(json!(["literal", "1:1+1", "/etc"]))).unwrap().json, json!(true));
-        for bad in [json!(["literal", "1:1+1", "etc"]), json!(["literal", "1:1+1", 1]), json!(["fact", "1:1+1", "a"])] {
-            assert_eq!(check_node_expression(&expression(call(bad))), Err(NodeExpressionError::Query("path_exists")));
+        for bad in [
+            json!(["literal", "1:1+1", "etc"]),
+            json!(["literal", "1:1+1", 1]),
+            json!(["fact", "1:1+1", "a"]),
+        ] {
+            assert_eq!(
+                check_node_expression(&expression(call(bad))),
+                Err(NodeExpressionError::Query("path_exists"))
+            );
         }
     }
 
@@ -317,7 +392,9 @@ mod tests {
             inner = json!(["for_list", "1:1+1", null, format!("x{depth}"), numbers, null, inner]);
         }
         inner[1] = json!("a.hcl:1:1+1");
-        assert!(settle(inner).unwrap_err().to_string().contains("exceeds the limit of 20000000 steps"));
+        assert!(
+            settle(inner).unwrap_err().to_string().contains("exceeds the limit of 20000000 steps")
+        );
     }
 
     #[test]

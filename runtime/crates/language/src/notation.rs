@@ -37,8 +37,11 @@ impl fmt::Debug for Notation {
 }
 
 impl Value {
-    /// Creates an object that remembers the order of its members. A repeated key keeps its first place and its last value.
-    pub fn ordered_object(members: impl IntoIterator<Item = (String, Value)>) -> Result<Self, ValueError> {
+    /// Creates an object that remembers the order of its members. A repeated key keeps its first
+    /// place and its last value.
+    pub fn ordered_object(
+        members: impl IntoIterator<Item = (String, Value)>,
+    ) -> Result<Self, ValueError> {
         let (mut sorted, mut order) = (BTreeMap::new(), Vec::new());
         for (key, value) in members {
             order.extend(sorted.insert(key.clone(), value).is_none().then_some(key));
@@ -61,7 +64,8 @@ impl Value {
         }
     }
 
-    /// Returns true if the value or a part of it has a notation that JSON values and expressions of the catalog lose.
+    /// Returns true if the value or a part of it has a notation that JSON values and expressions of
+    /// the catalog lose.
     pub fn has_notation(&self) -> bool {
         match (self.data(), &self.notation) {
             (_, Notation::Float | Notation::Order(_)) => true,
@@ -71,8 +75,8 @@ impl Value {
         }
     }
 
-    /// Returns a whole number or a boolean as a string, if the attribute takes only that. `1.10` would lose a digit, and a mode
-    /// could be meant as decimal, so these stay numbers.
+    /// Returns a whole number or a boolean as a string, if the attribute takes only that. `1.10`
+    /// would lose a digit, and a mode could be meant as decimal, so these stay numbers.
     #[must_use]
     pub fn converted_for(self, attribute: &Attribute) -> Self {
         let is_exact = matches!(self.notation, Notation::Usual)
@@ -84,7 +88,9 @@ impl Value {
                 && !attribute.name.ends_with("mode")
                 && attribute.name != "umask"
         };
-        let is_converted = matches!(self.data(), ValueData::Number(_) | ValueData::Bool(_)) && is_exact && needs_text();
+        let is_converted = matches!(self.data(), ValueData::Number(_) | ValueData::Bool(_))
+            && is_exact
+            && needs_text();
         let text = is_converted.then(|| Self::text(self.json()?.to_string()).ok()).flatten();
         text.map(|text| text.marked(self.own_marks())).unwrap_or(self)
     }
@@ -92,13 +98,19 @@ impl Value {
     /// Returns the value of an expression that has only literals.
     pub fn of_constant(expression: &Expression) -> Option<Self> {
         let member = |(key, value): &(Expression, Expression)| match &key.kind {
-            ExpressionKind::Literal(Json::String(key)) => Some((key.clone(), Self::of_constant(value)?)),
+            ExpressionKind::Literal(Json::String(key)) => {
+                Some((key.clone(), Self::of_constant(value)?))
+            }
             _ => None,
         };
         match &expression.kind {
             ExpressionKind::Literal(json) => Self::from_json(json).ok(),
-            ExpressionKind::List(items) => Self::list(items.iter().map(Self::of_constant).collect::<Option<_>>()?).ok(),
-            ExpressionKind::Object(members) => Self::ordered_object(members.iter().map(member).collect::<Option<Vec<_>>>()?).ok(),
+            ExpressionKind::List(items) => {
+                Self::list(items.iter().map(Self::of_constant).collect::<Option<_>>()?).ok()
+            }
+            ExpressionKind::Object(members) => {
+                Self::ordered_object(members.iter().map(member).collect::<Option<Vec<_>>>()?).ok()
+            }
             _ => None,
         }
     }
@@ -112,10 +124,14 @@ impl Serialize for WithNotation<'_> {
         match (self.0.data(), &self.0.notation) {
             (ValueData::Number(number), Notation::Float) => serializer.serialize_f64(*number),
             (ValueData::List(items), _) => serializer.collect_seq(items.iter().map(WithNotation)),
-            (ValueData::Object(_), _) => {
-                serializer.collect_map(self.0.ordered_members().into_iter().map(|(key, value)| (key, WithNotation(value))))
-            }
-            _ => self.0.json().ok_or_else(|| S::Error::custom("the value is not known"))?.serialize(serializer),
+            (ValueData::Object(_), _) => serializer.collect_map(
+                self.0.ordered_members().into_iter().map(|(key, value)| (key, WithNotation(value))),
+            ),
+            _ => self
+                .0
+                .json()
+                .ok_or_else(|| S::Error::custom("the value is not known"))?
+                .serialize(serializer),
         }
     }
 }
@@ -157,14 +173,16 @@ impl<'de> Visitor<'de> for DocumentVisitor {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Self::Value, A::Error> {
-        let items: Vec<DecodedValue> = std::iter::from_fn(|| access.next_element().transpose()).collect::<Result<_, _>>()?;
+        let items: Vec<DecodedValue> =
+            std::iter::from_fn(|| access.next_element().transpose()).collect::<Result<_, _>>()?;
         Ok(items.into_iter().map(|item| item.0).collect::<Result<_, _>>().and_then(Value::list))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Self::Value, A::Error> {
         let members: Vec<(String, DecodedValue)> =
             std::iter::from_fn(|| access.next_entry().transpose()).collect::<Result<_, _>>()?;
-        let members: Result<Vec<_>, _> = members.into_iter().map(|(key, value)| Ok((key, value.0?))).collect();
+        let members: Result<Vec<_>, _> =
+            members.into_iter().map(|(key, value)| Ok((key, value.0?))).collect();
         Ok(members.and_then(Value::ordered_object))
     }
 }

@@ -54,7 +54,12 @@ mod tests {
         let exact = json!(9_007_199_254_740_992_u64);
         let Json::Number(number) = &exact else { unreachable!() };
         assert_eq!(to_json(from_json(number).unwrap()).unwrap(), exact);
-        for large in [json!(9_007_199_254_740_993_u64), json!(-9_007_199_254_740_993_i64), json!(u64::MAX), json!(1e300)] {
+        for large in [
+            json!(9_007_199_254_740_993_u64),
+            json!(-9_007_199_254_740_993_i64),
+            json!(u64::MAX),
+            json!(1e300),
+        ] {
             let Json::Number(number) = &large else { unreachable!() };
             assert_eq!(from_json(number), Err(TOO_LARGE), "{large}");
         }

@@ -40,29 +40,42 @@ pub fn file(source: &Arc<SourceText>) -> Result<(Body, SourceTexts), Diagnostics
 pub fn body(source: &SourceText) -> Result<Body, Box<Diagnostic>> {
     check_size(source)?;
     check_members(source, ContainerKind::Body)?;
-    let parsed = parse_body(source.text()).or_else(|error| match error.message().contains("nesting depth") {
-        true => Err(error),
-        false => parse_body(&with_one_line_loops(source.text())).map_err(|_| error),
+    let parsed = parse_body(source.text()).or_else(|error| {
+        match error.message().contains("nesting depth") {
+            true => Err(error),
+            false => parse_body(&with_one_line_loops(source.text())).map_err(|_| error),
+        }
     });
     parsed.map_err(|error| Box::new(syntax_error(source, &error)))
 }
 
-/// Returns the text with spaces in place of the line breaks and comments in each `{ for … }`. HCL ignores these, but the
-/// parser does so only in some places. All offsets stay the same.
+/// Returns the text with spaces in place of the line breaks and comments in each `{ for … }`. HCL
+/// ignores these, but the parser does so only in some places. All offsets stay the same.
 fn with_one_line_loops(text: &str) -> String {
     let tokens = tokens(text);
-    let is_blank = |token: &Token<'_>| matches!(token.kind, TokenKind::NewLine | TokenKind::LineComment);
+    let is_blank =
+        |token: &Token<'_>| matches!(token.kind, TokenKind::NewLine | TokenKind::LineComment);
     let (mut joined, mut open) = (text.to_owned(), Vec::new());
     for (index, token) in tokens.iter().enumerate() {
         if token.opens() {
             let mut next = tokens[index + 1..].iter().filter(|token| !is_blank(token));
             let is_loop = next.next().is_some_and(|first| first.text == "for");
-            open.push(token.text == "{" && is_loop && next.next().is_some_and(|second| second.kind == TokenKind::Word));
+            open.push(
+                token.text == "{"
+                    && is_loop
+                    && next.next().is_some_and(|second| second.kind == TokenKind::Word),
+            );
         } else if token.closes() {
             open.pop();
-        } else if is_blank(token) && open.last() == Some(&true) && tokens[index - 1].kind != TokenKind::Heredoc {
+        } else if is_blank(token)
+            && open.last() == Some(&true)
+            && tokens[index - 1].kind != TokenKind::Heredoc
+        {
             let start = token.start - usize::from(text[..token.start].ends_with('\r'));
-            joined.replace_range(start..token.start + token.text.len(), &" ".repeat(token.start + token.text.len() - start));
+            joined.replace_range(
+                start..token.start + token.text.len(),
+                &" ".repeat(token.start + token.text.len() - start),
+            );
         }
     }
     joined
@@ -92,14 +105,21 @@ fn check_members(source: &SourceText, kind: ContainerKind) -> Result<(), Box<Dia
     match members::of_objects(source.text(), kind) {
         Ok(members) if members <= MAX_MEMBERS => Ok(()),
         Ok(_) => {
-            let summary = format!("the objects in `{}` have more than {MAX_MEMBERS} members", source.name());
+            let summary =
+                format!("the objects in `{}` have more than {MAX_MEMBERS} members", source.name());
             let hint = "read large tables with `jsondecode(file(\"...\"))`, and move large texts to separate files".to_owned();
             Err(Box::new(Diagnostic::general(summary).hint(hint)))
         }
         Err(offset) => {
-            let summary = format!("cannot parse this part of a text with more than {MAX_MEMBERS} `=` and `:`");
+            let summary = format!(
+                "cannot parse this part of a text with more than {MAX_MEMBERS} `=` and `:`"
+            );
             let hint = "close this part; a text of this size cannot have `%{` in strings and heredocs, or empty heredocs";
-            Err(Box::new(Diagnostic::error(&source.span(offset..offset), summary).label("here").hint(hint.to_owned())))
+            Err(Box::new(
+                Diagnostic::error(&source.span(offset..offset), summary)
+                    .label("here")
+                    .hint(hint.to_owned()),
+            ))
         }
     }
 }
@@ -108,10 +128,16 @@ fn syntax_error(source: &SourceText, error: &Error) -> Diagnostic {
     // The parser can stop within a character.
     let offset = source.text().floor_char_boundary(error.location().offset());
     if source.text().contains("sensitive") {
-        // Nothing is known yet about the values in the text, so the message shows none of this line.
+        // Nothing is known yet about the values in the text, so the message shows none of this
+        // line.
         let start = source.text()[..offset].rfind('\n').map_or(0, |end| end + 1);
-        let end = source.text()[offset..].find('\n').map_or(source.text().len(), |length| offset + length);
-        source.text()[start..end].find('"').into_iter().for_each(|quote| source.hide(start + quote..end));
+        let end = source.text()[offset..]
+            .find('\n')
+            .map_or(source.text().len(), |length| offset + length);
+        source.text()[start..end]
+            .find('"')
+            .into_iter()
+            .for_each(|quote| source.hide(start + quote..end));
     }
     let span = source.span(offset..offset + 1);
     let message = error.message();
@@ -139,9 +165,14 @@ fn hint(source: &SourceText, offset: usize) -> Option<String> {
     }
     let line = rest.lines().next().unwrap_or_default();
     if line.replace("\\\"", "").matches('"').count() % 2 == 1 {
-        return Some("close the string on the same line, or write several lines as a heredoc, `<<EOT`".to_owned());
+        return Some(
+            "close the string on the same line, or write several lines as a heredoc, `<<EOT`"
+                .to_owned(),
+        );
     }
-    rest.trim().is_empty().then(|| "the text ends too early: check that every `{` is closed".to_owned())
+    rest.trim()
+        .is_empty()
+        .then(|| "the text ends too early: check that every `{` is closed".to_owned())
 }
 
 #[cfg(test)]
@@ -155,12 +186,18 @@ mod tests {
 
     #[test]
     fn syntax_error_hides_values_beside_sensitive() {
-        let source = SourceText::new("site.hcl", "variable \"pw\" { sensitive = true, default = \"hunter2\" }\n".to_owned());
+        let source = SourceText::new(
+            "site.hcl",
+            "variable \"pw\" { sensitive = true, default = \"hunter2\" }\n".to_owned(),
+        );
         let error = body(&source).unwrap_err();
         let mut sources = SourceTexts::default();
         sources.add(Arc::new(source));
         let message = Diagnostics { list: vec![*error], sources }.to_string();
-        assert!(message.contains("invalid HCL syntax") && !message.contains("hunter2"), "{message}");
+        assert!(
+            message.contains("invalid HCL syntax") && !message.contains("hunter2"),
+            "{message}"
+        );
     }
 
     #[test]
@@ -172,9 +209,14 @@ mod tests {
     #[test]
     fn only_object_members_are_limited() {
         let blocks = "x \"y\" {\n  a = 1\n  b = 2\n  c = 3\n}\n".repeat(MAX_MEMBERS / 2);
-        assert_eq!(body(&SourceText::new("site.hcl", blocks.clone())).unwrap().len(), MAX_MEMBERS / 2);
+        assert_eq!(
+            body(&SourceText::new("site.hcl", blocks.clone())).unwrap().len(),
+            MAX_MEMBERS / 2
+        );
         let objects = format!("{blocks}z = [{}]\n", "{ a = 1 }, ".repeat(MAX_MEMBERS + 1));
-        assert!(error_of(objects).contains("the objects in `site.hcl` have more than 100000 members"));
+        assert!(
+            error_of(objects).contains("the objects in `site.hcl` have more than 100000 members")
+        );
         let open = error_of(format!("{blocks}z = {{\n  a = 1\n"));
         assert!(open.contains("cannot parse this part"), "{open}");
         assert!(open.contains(&format!("line: {}, column: 5", MAX_MEMBERS / 2 * 5 + 1)), "{open}");
@@ -186,7 +228,10 @@ mod tests {
         assert!(template(&SourceText::new("a.tpl", text.clone())).is_ok());
         let objects = format!("{text}${{[{}]}}", "{ a = 1 }, ".repeat(MAX_MEMBERS + 1));
         let error = template(&SourceText::new("a.tpl", objects)).expect_err("it is refused");
-        assert!(error.summary.contains("the objects in `a.tpl` have more than 100000 members"), "{error:?}");
+        assert!(
+            error.summary.contains("the objects in `a.tpl` have more than 100000 members"),
+            "{error:?}"
+        );
     }
 
     #[test]

@@ -19,9 +19,15 @@ type TraversalSteps<'t> = &'t [Decorated<TraversalOperator>];
 
 impl Lowering<'_> {
     /// Converts a reference: a first word or another expression, and the steps after it.
-    pub(super) fn reference(&mut self, root: &hcl::Expression, steps: TraversalSteps<'_>, span: &SourceSpan) -> Expression {
+    pub(super) fn reference(
+        &mut self,
+        root: &hcl::Expression,
+        steps: TraversalSteps<'_>,
+        span: &SourceSpan,
+    ) -> Expression {
         if steps.len() > MAX_STEPS {
-            let error = Diagnostic::error(span, format!("the reference has more than {MAX_STEPS} parts"));
+            let error =
+                Diagnostic::error(span, format!("the reference has more than {MAX_STEPS} parts"));
             return Expression { kind: self.fail(error), span: span.clone() };
         }
         let hcl::Expression::Variable(name) = root else {
@@ -47,41 +53,61 @@ impl Lowering<'_> {
         steps: TraversalSteps<'_>,
         whole: &SourceSpan,
     ) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
-        let Some(names) = self.names else { return Ok((ExpressionKind::Iterator(name.to_owned()), 0)) };
+        let Some(names) = self.names else {
+            return Ok((ExpressionKind::Iterator(name.to_owned()), 0));
+        };
         if self.bound.iter().any(|bound| bound == name) {
             return Ok((ExpressionKind::Iterator(name.to_owned()), 0));
         }
         let member = steps.first().and_then(attribute_step);
         // `host` is also a resource type. A declared resource takes precedence.
         let is_host = name == "host"
-            && !names.resources.get(name).is_some_and(|declared| member.is_none_or(|member| declared.contains(member)))
-            && (member.is_some_and(|member| HOST_MEMBERS.contains(&member)) || !names.resources.contains_key(name));
+            && !names
+                .resources
+                .get(name)
+                .is_some_and(|declared| member.is_none_or(|member| declared.contains(member)))
+            && (member.is_some_and(|member| HOST_MEMBERS.contains(&member))
+                || !names.resources.contains_key(name));
         match (name, member) {
             _ if names.is_from_git && (is_host || name == "hosts") => {
                 let error = Diagnostic::error(at, format!("a role from git cannot read `{name}`"));
-                Err(Box::new(error.hint("declare a variable, and set it in the `role` block".to_owned())))
+                Err(Box::new(
+                    error.hint("declare a variable, and set it in the `role` block".to_owned()),
+                ))
             }
             (_, Some(member)) if is_host && HOST_MEMBERS.contains(&member) => {
                 Ok((ExpressionKind::Variable(host_member(member)), 1))
             }
             _ if is_host && steps.len() < 2 => {
-                let error = Diagnostic::error(whole, "`host` has the members `name`, `address`, `labels` and `variables`");
+                let error = Diagnostic::error(
+                    whole,
+                    "`host` has the members `name`, `address`, `labels` and `variables`",
+                );
                 Err(Box::new(error.hint("write `host.name`".to_owned())))
             }
-            ("var", Some(member)) if names.variables.contains(member) => Ok((ExpressionKind::Variable(member.to_owned()), 1)),
+            ("var", Some(member)) if names.variables.contains(member) => {
+                Ok((ExpressionKind::Variable(member.to_owned()), 1))
+            }
             ("var", Some(member)) => Err(Box::new(names.unknown_variable(whole, member))),
-            ("local", Some(member)) if names.locals.contains(member) => Ok((ExpressionKind::Local(member.to_owned()), 1)),
+            ("local", Some(member)) if names.locals.contains(member) => {
+                Ok((ExpressionKind::Local(member.to_owned()), 1))
+            }
             ("local", Some(member)) => Err(Box::new(names.unknown_local(whole, member))),
             ("var" | "local" | "facts", None) => {
                 let error = Diagnostic::error(whole, format!("`{name}` alone is not a value"));
                 Err(Box::new(error.hint(format!("write `{name}.NAME`"))))
             }
-            ("each", member) if self.each => each(member, whole).map(|part| (ExpressionKind::Each(part), 1)),
+            ("each", member) if self.each => {
+                each(member, whole).map(|part| (ExpressionKind::Each(part), 1))
+            }
             ("each", _) => Err(Box::new(names.unknown_root(at, name, &self.bound))),
             // Paths are relative to the manifest or role that contains them.
-            ("path", Some("module")) => Ok((ExpressionKind::Literal(Json::String(".".to_owned())), 1)),
+            ("path", Some("module")) => {
+                Ok((ExpressionKind::Literal(Json::String(".".to_owned())), 1))
+            }
             ("facts", _) => {
-                let path: Vec<String> = steps.iter().map_while(attribute_step).map(str::to_owned).collect();
+                let path: Vec<String> =
+                    steps.iter().map_while(attribute_step).map(str::to_owned).collect();
                 let taken = path.len();
                 Ok((ExpressionKind::Fact(path), taken))
             }
@@ -93,7 +119,9 @@ impl Lowering<'_> {
                 None => Ok((ExpressionKind::Literal(names.hosts.clone().into()), 0)),
             },
             ("role", _) => role(names, steps, whole),
-            _ if names.resources.contains_key(name) || steps.len() >= 2 => self.export(name, steps, at, whole),
+            _ if names.resources.contains_key(name) || steps.len() >= 2 => {
+                self.export(name, steps, at, whole)
+            }
             _ => Err(Box::new(names.unknown_root(at, name, &self.bound))),
         }
     }
@@ -105,7 +133,9 @@ impl Lowering<'_> {
         at: &SourceSpan,
         whole: &SourceSpan,
     ) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
-        let Some(names) = self.names else { return Err(Box::new(Diagnostic::error(at, "resources are not available here"))) };
+        let Some(names) = self.names else {
+            return Err(Box::new(Diagnostic::error(at, "resources are not available here")));
+        };
         let parsed = steps.first().and_then(resource_step).and_then(|step| address(name, step));
         let known = names.resources.contains_key(name);
         let Some(id) = parsed.filter(|id| known || names.has_resource(id)) else {
@@ -122,7 +152,10 @@ impl Lowering<'_> {
             return group(id, steps.get(1), whole);
         }
         if let Some(TraversalOperator::Index(_)) = steps.get(1).map(Decorated::value) {
-            let error = Diagnostic::error(whole, format!("`{id}` has no instances, because it has no `for_each`"));
+            let error = Diagnostic::error(
+                whole,
+                format!("`{id}` has no instances, because it has no `for_each`"),
+            );
             return Err(Box::new(error.hint(format!("write `{id}.ATTRIBUTE`, without a key"))));
         }
         let Some(attribute) = steps.get(1).and_then(attribute_step) else {
@@ -130,8 +163,11 @@ impl Lowering<'_> {
             return Err(Box::new(error.hint(super::lower::address_hint(&id))));
         };
         if self.here.as_ref() == Some(&id) {
-            let error = Diagnostic::error(whole, format!("`{id}` reads its own attribute `{attribute}`"));
-            return Err(Box::new(error.hint("define the value as a local, and use the local in both attributes".to_owned())));
+            let error =
+                Diagnostic::error(whole, format!("`{id}` reads its own attribute `{attribute}`"));
+            return Err(Box::new(error.hint(
+                "define the value as a local, and use the local in both attributes".to_owned(),
+            )));
         }
         Ok((ExpressionKind::Export { resource: id, attribute: attribute.to_owned() }, 2))
     }
@@ -144,13 +180,17 @@ impl Lowering<'_> {
             let role = role_address(traversal)?;
             return names
                 .roles
-                .contains(role.split_key().map_or_else(|| role.clone(), |(role, _)| role).name.as_str())
+                .contains(
+                    role.split_key().map_or_else(|| role.clone(), |(role, _)| role).name.as_str(),
+                )
                 .then_some(role);
         }
         let [step] = traversal.operators.as_slice() else { return None };
         let id = address(type_name.as_str(), resource_step(step)?)?;
         let is_bound = self.bound.iter().any(|bound| bound == type_name.as_str());
-        self.names.filter(|names| !is_bound && names.has_resource(&id) && !names.groups.contains(&id)).map(|_| id)
+        self.names
+            .filter(|names| !is_bound && names.has_resource(&id) && !names.groups.contains(&id))
+            .map(|_| id)
     }
 
     /// Applies the steps to `base`.
@@ -158,12 +198,21 @@ impl Lowering<'_> {
         for (index, step) in steps.iter().enumerate() {
             let span = base.span.clone();
             let kind = match step.value() {
-                TraversalOperator::GetAttr(name) => ExpressionKind::Get { of: Box::new(base), name: name.as_str().to_owned() },
-                TraversalOperator::Index(key) => ExpressionKind::Index { of: Box::new(base), key: self.boxed(key) },
-                TraversalOperator::LegacyIndex(position) => self.legacy_index(base, *position.value()),
+                TraversalOperator::GetAttr(name) => {
+                    ExpressionKind::Get { of: Box::new(base), name: name.as_str().to_owned() }
+                }
+                TraversalOperator::Index(key) => {
+                    ExpressionKind::Index { of: Box::new(base), key: self.boxed(key) }
+                }
+                TraversalOperator::LegacyIndex(position) => {
+                    self.legacy_index(base, *position.value())
+                }
                 TraversalOperator::FullSplat(_) => return self.splat(base, &steps[index + 1..]),
                 TraversalOperator::AttrSplat(_) => {
-                    let attributes = steps[index + 1..].iter().take_while(|step| attribute_step(step).is_some()).count();
+                    let attributes = steps[index + 1..]
+                        .iter()
+                        .take_while(|step| attribute_step(step).is_some())
+                        .count();
                     let end = index + 1 + attributes;
                     let splat = self.splat(base, &steps[index + 1..end]);
                     return self.steps(splat, &steps[end..]);
@@ -178,13 +227,19 @@ impl Lowering<'_> {
         let span = base.span.clone();
         let element = Expression::new(ExpressionKind::Iterator(ELEMENT.to_owned()), &span);
         let each = Box::new(self.steps(element, each));
-        Expression { kind: ExpressionKind::Splat { of: Box::new(base), name: ELEMENT.to_owned(), each }, span }
+        Expression {
+            kind: ExpressionKind::Splat { of: Box::new(base), name: ELEMENT.to_owned(), each },
+            span,
+        }
     }
 
     fn legacy_index(&mut self, base: Expression, position: u64) -> ExpressionKind {
         let span = base.span.clone();
         let key = if position <= number::MAX_WHOLE { json!(position) } else { Json::Null };
-        ExpressionKind::Index { of: Box::new(base), key: Box::new(Expression::new(ExpressionKind::Literal(key), &span)) }
+        ExpressionKind::Index {
+            of: Box::new(base),
+            key: Box::new(Expression::new(ExpressionKind::Literal(key), &span)),
+        }
     }
 
     /// Returns the span from the start of `root` to `end`.
@@ -213,22 +268,32 @@ fn role(
             Some(output) => Ok((ExpressionKind::Local(local_of(&id, &output_name(output))), 2)),
             None => {
                 let error = Diagnostic::error(whole, format!("the role `{id}` is not a value"));
-                let hint = format!("write `{id}.OUTPUT` to read an output, or `meta {{ require = [{id}] }}` to order resources");
+                let hint = format!(
+                    "write `{id}.OUTPUT` to read an output, or `meta {{ require = [{id}] }}` to order resources"
+                );
                 Err(Box::new(error.hint(hint)))
             }
         };
     }
-    let key =
-        next.and_then(
-            |step| if let TraversalOperator::Index(hcl::Expression::String(key)) = step.value() { Some(key) } else { None },
-        );
+    let key = next.and_then(|step| {
+        if let TraversalOperator::Index(hcl::Expression::String(key)) = step.value() {
+            Some(key)
+        } else {
+            None
+        }
+    });
     let instance = key.and_then(|key| id.instance(key.as_str()).ok());
     match (instance, steps.get(2).and_then(attribute_step)) {
-        (Some(instance), Some(output)) => Ok((ExpressionKind::Local(local_of(&instance, &output_name(output))), 3)),
+        (Some(instance), Some(output)) => {
+            Ok((ExpressionKind::Local(local_of(&instance, &output_name(output))), 3))
+        }
         _ => {
             let all = ExpressionKind::Local(local_of(&id, &output_name("")));
             let is_splat = |step: &Decorated<TraversalOperator>| {
-                matches!(step.value(), TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_))
+                matches!(
+                    step.value(),
+                    TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_)
+                )
             };
             let kind = match next.is_some_and(is_splat) {
                 true => ExpressionKind::Call {
@@ -249,7 +314,9 @@ pub fn role_address(traversal: &hcl::Traversal) -> Option<ResourceId> {
     let role = ResourceId::of_role(attribute_step(name)?).ok()?;
     match key {
         [] => Some(role),
-        [key] if let TraversalOperator::Index(hcl::Expression::String(key)) = key.value() => role.instance(key.as_str()).ok(),
+        [key] if let TraversalOperator::Index(hcl::Expression::String(key)) = key.value() => {
+            role.instance(key.as_str()).ok()
+        }
         _ => None,
     }
 }
@@ -262,7 +329,9 @@ fn each(member: Option<&str>, whole: &SourceSpan) -> Result<EachPart, Box<Diagno
         Some(other) => format!("`each` has no attribute `{other}`"),
         None => "`each` alone is not a value".to_owned(),
     };
-    Err(Box::new(Diagnostic::error(whole, summary).hint("write `each.key` or `each.value`".to_owned())))
+    Err(Box::new(
+        Diagnostic::error(whole, summary).hint("write `each.key` or `each.value`".to_owned()),
+    ))
 }
 
 /// Resolves a reference to a resource with `for_each`. Returns its expression and the number of
@@ -275,13 +344,23 @@ fn group(
     match next.map(Decorated::value) {
         Some(TraversalOperator::GetAttr(name)) => {
             let name = name.as_str();
-            let error = Diagnostic::error(whole, format!("`{id}` has `for_each`, so `{name}` needs the key of an instance"));
+            let error = Diagnostic::error(
+                whole,
+                format!("`{id}` has `for_each`, so `{name}` needs the key of an instance"),
+            );
             let all = format!("`{id}[*].{name}` for all instances");
             Err(Box::new(error.hint(format!("write `{id}[\"KEY\"].{name}`, or {all}"))))
         }
         Some(TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_)) => {
             let group = Expression::new(ExpressionKind::Group(id), whole);
-            Ok((ExpressionKind::Call { name: "values".to_owned(), arguments: vec![group], expand: false }, 1))
+            Ok((
+                ExpressionKind::Call {
+                    name: "values".to_owned(),
+                    arguments: vec![group],
+                    expand: false,
+                },
+                1,
+            ))
         }
         _ => Ok((ExpressionKind::Group(id), 1)),
     }

@@ -65,7 +65,12 @@ impl SlotPath {
 ///
 /// # Errors
 /// If the name of a slot is too long.
-pub fn conceal(value: &Value, sensitive: bool, path: &SlotPath, slot_values: &mut SlotValues) -> Result<Option<Json>, NameError> {
+pub fn conceal(
+    value: &Value,
+    sensitive: bool,
+    path: &SlotPath,
+    slot_values: &mut SlotValues,
+) -> Result<Option<Json>, NameError> {
     if !value.is_known() {
         return Ok(None);
     }
@@ -81,14 +86,18 @@ pub fn conceal(value: &Value, sensitive: bool, path: &SlotPath, slot_values: &mu
             Ok(Some(json))
         }
         ValueData::List(items) => {
-            let items =
-                items.iter().enumerate().map(|(at, item)| conceal(item, false, &path.member(&at.to_string()), slot_values));
+            let items = items
+                .iter()
+                .enumerate()
+                .map(|(at, item)| conceal(item, false, &path.member(&at.to_string()), slot_values));
             Ok(items.collect::<Result<Option<Vec<_>>, _>>()?.map(Json::Array))
         }
         ValueData::Object(members) => {
             let mut concealed = Map::new();
             for (name, member) in members.iter() {
-                let Some(json) = conceal(member, false, &path.member(name), slot_values)? else { return Ok(None) };
+                let Some(json) = conceal(member, false, &path.member(name), slot_values)? else {
+                    return Ok(None);
+                };
                 concealed.insert(name.clone(), json);
             }
             Ok(Some(Json::Object(concealed)))
@@ -112,25 +121,34 @@ pub fn to_node_expression(value: &Value, sensitive: bool, span: &SourceSpan) -> 
             Expression::new(ExpressionKind::List(items), span)
         }
         ValueData::Object(members) => {
-            let key = |name: &String| Expression::new(ExpressionKind::Literal(Json::String(name.clone())), span);
-            let members = members.iter().map(|(name, member)| (key(name), to_node_expression(member, false, span)));
+            let key = |name: &String| {
+                Expression::new(ExpressionKind::Literal(Json::String(name.clone())), span)
+            };
+            let members = members
+                .iter()
+                .map(|(name, member)| (key(name), to_node_expression(member, false, span)));
             Expression::new(ExpressionKind::Object(members.collect()), span)
         }
         _ => value.residual_within(span, false),
     }
 }
 
-/// Returns the value of an expression from [`travelling`] with a slot for each sensitive part. `None` if another part is
-/// known only on the node. Claims can follow from such a value, because they depend on no secret.
+/// Returns the value of an expression from [`travelling`] with a slot for each sensitive part.
+/// `None` if another part is known only on the node. Claims can follow from such a value, because
+/// they depend on no secret.
 pub fn outline(expression: &Expression) -> Option<Json> {
     let sensitive = || Some(serde_json::json!({ secret::SECRET_KEY: "sensitive" }));
     match &expression.kind {
         ExpressionKind::Literal(json) => Some(json.clone()),
         ExpressionKind::Hidden(_) | ExpressionKind::Secret(_) => sensitive(),
-        ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => sensitive(),
+        ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => {
+            sensitive()
+        }
         ExpressionKind::List(items) => items.iter().map(outline).collect(),
         ExpressionKind::Object(members) => {
-            let member = |(name, value): &(Expression, Expression)| Some((outline(name)?.as_str()?.to_owned(), outline(value)?));
+            let member = |(name, value): &(Expression, Expression)| {
+                Some((outline(name)?.as_str()?.to_owned(), outline(value)?))
+            };
             members.iter().map(member).collect::<Option<Map<_, _>>>().map(Json::Object)
         }
         _ => None,
@@ -139,9 +157,15 @@ pub fn outline(expression: &Expression) -> Option<Json> {
 
 fn marked(expression: Expression, span: &SourceSpan) -> Expression {
     match &expression.kind {
-        ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => expression,
+        ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => {
+            expression
+        }
         _ => {
-            let kind = ExpressionKind::Call { name: "sensitive".to_owned(), arguments: vec![expression], expand: false };
+            let kind = ExpressionKind::Call {
+                name: "sensitive".to_owned(),
+                arguments: vec![expression],
+                expand: false,
+            };
             Expression::new(kind, span)
         }
     }
@@ -152,7 +176,11 @@ fn marked(expression: Expression, span: &SourceSpan) -> Expression {
 ///
 /// # Errors
 /// If the name of a slot is too long.
-pub fn extract(expression: Expression, path: &SlotPath, secrets: &mut Secrets) -> Result<Expression, NameError> {
+pub fn extract(
+    expression: Expression,
+    path: &SlotPath,
+    secrets: &mut Secrets,
+) -> Result<Expression, NameError> {
     let (mut number, mut failed) = (0, None);
     let extracted = expression.map_leaves(&mut |leaf| match leaf {
         ExpressionKind::Hidden(value) => match path.part(number).slot() {
@@ -201,9 +229,13 @@ pub fn reveal(json: &Json, slot_values: &SlotValues) -> Result<Value, RevealErro
         return slot_values.get(&slot).cloned().ok_or(RevealError::MissingSlot(slot));
     }
     match json {
-        Json::Array(items) => Ok(Value::list(items.iter().map(|item| reveal(item, slot_values)).collect::<Result<_, _>>()?)?),
+        Json::Array(items) => Ok(Value::list(
+            items.iter().map(|item| reveal(item, slot_values)).collect::<Result<_, _>>()?,
+        )?),
         Json::Object(members) => {
-            let members = members.iter().map(|(name, member)| Ok((name.clone(), reveal(member, slot_values)?)));
+            let members = members
+                .iter()
+                .map(|(name, member)| Ok((name.clone(), reveal(member, slot_values)?)));
             Ok(Value::object(members.collect::<Result<_, RevealError>>()?)?)
         }
         scalar => Ok(Value::from_json(scalar)?),
@@ -229,7 +261,10 @@ mod tests {
     }
 
     fn object(members: &[(&str, Value)]) -> Value {
-        Value::object(members.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect()).unwrap()
+        Value::object(
+            members.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect(),
+        )
+        .unwrap()
     }
 
     #[test]
@@ -238,7 +273,10 @@ mod tests {
             ("plain", text("p")),
             ("a key", hidden(text("hunter2"))),
             ("null", hidden(Value::null())),
-            ("list", Value::list(vec![text("q"), hidden(object(&[("in", text("hunter3"))]))]).unwrap()),
+            (
+                "list",
+                Value::list(vec![text("q"), hidden(object(&[("in", text("hunter3"))]))]).unwrap(),
+            ),
         ]);
         let mut slot_values = SlotValues::new();
         let json = conceal(&value, false, &path(), &mut slot_values).unwrap().unwrap();
@@ -250,15 +288,26 @@ mod tests {
         assert_eq!(reveal(&json, &slot_values).unwrap().json(), value.json());
         assert!(reveal(&json, &slot_values).unwrap().marks().is_sensitive());
         let json = conceal(&text("p"), true, &path(), &mut slot_values).unwrap().unwrap();
-        assert_eq!(json, json!({"$secret": "file.motd/content"}), "a sensitive attribute hides whatever is given");
-        assert_eq!(conceal(&Value::null(), true, &path(), &mut slot_values).unwrap(), Some(Json::Null));
+        assert_eq!(
+            json,
+            json!({"$secret": "file.motd/content"}),
+            "a sensitive attribute hides whatever is given"
+        );
+        assert_eq!(
+            conceal(&Value::null(), true, &path(), &mut slot_values).unwrap(),
+            Some(Json::Null)
+        );
     }
 
     #[test]
     fn module_cannot_use_unknown_slots() {
-        let error = reveal(&json!(["x", {"$secret": "file.other/content"}]), &SlotValues::new()).unwrap_err();
+        let error = reveal(&json!(["x", {"$secret": "file.other/content"}]), &SlotValues::new())
+            .unwrap_err();
         assert_eq!(error, RevealError::MissingSlot("file.other/content".parse().unwrap()));
-        assert!(matches!(reveal(&json!({"$secret": 1}), &SlotValues::new()), Err(RevealError::Reserved(_))));
+        assert!(matches!(
+            reveal(&json!({"$secret": 1}), &SlotValues::new()),
+            Err(RevealError::Reserved(_))
+        ));
     }
 
     #[test]
@@ -266,9 +315,15 @@ mod tests {
         let span = SourceSpan { file: "site.hcl".into(), line: 1, column: 1, length: 1 };
         let fact = Expression::new(ExpressionKind::Fact(vec!["hostname".into()]), &span);
         let deferred = |marks| Value::deferred(fact.clone(), marks).unwrap();
-        let value = Value::list(vec![deferred(Marks::sensitive()), hidden(text("hunter2")), deferred(Marks::default())]).unwrap();
+        let value = Value::list(vec![
+            deferred(Marks::sensitive()),
+            hidden(text("hunter2")),
+            deferred(Marks::default()),
+        ])
+        .unwrap();
         let mut secrets = Secrets::new();
-        let expression = extract(to_node_expression(&value, false, &span), &path(), &mut secrets).unwrap();
+        let expression =
+            extract(to_node_expression(&value, false, &span), &path(), &mut secrets).unwrap();
         let expected = json!([
             "list",
             "site.hcl:1:1+1",
@@ -278,16 +333,23 @@ mod tests {
         ]);
         assert_eq!(serde_json::to_value(&expression).unwrap(), expected);
         assert_eq!(secrets[&"file.motd/content#0".parse().unwrap()].json(), json!("hunter2"));
-        let whole = extract(to_node_expression(&value, true, &span), &path(), &mut secrets).unwrap();
+        let whole =
+            extract(to_node_expression(&value, true, &span), &path(), &mut secrets).unwrap();
         assert!(matches!(&whole.kind, ExpressionKind::Call { name, .. } if name == "sensitive"));
-        let within = hidden(Value::list(vec![text("hunter3"), deferred(Marks::default())]).unwrap());
-        let whole = extract(to_node_expression(&within, false, &span), &path(), &mut secrets).unwrap();
-        assert!(!serde_json::to_string(&whole).unwrap().contains("hunter3"), "what holds it makes it sensitive");
+        let within =
+            hidden(Value::list(vec![text("hunter3"), deferred(Marks::default())]).unwrap());
+        let whole =
+            extract(to_node_expression(&within, false, &span), &path(), &mut secrets).unwrap();
+        assert!(
+            !serde_json::to_string(&whole).unwrap().contains("hunter3"),
+            "what holds it makes it sensitive"
+        );
     }
 
     #[test]
     fn block_slot_contains_block_index() {
-        let path = SlotPath::attribute(&"site.www".parse().unwrap(), &"vhost[1].page".parse().unwrap());
+        let path =
+            SlotPath::attribute(&"site.www".parse().unwrap(), &"vhost[1].page".parse().unwrap());
         assert_eq!(path.slot().unwrap().as_str(), "site.www/vhost/1/page");
     }
 

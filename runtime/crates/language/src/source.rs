@@ -40,7 +40,8 @@ impl SourceText {
         let lines = std::iter::once(0).chain(memchr_newlines(bytes)).collect();
         let mut character_counts = vec![0];
         for block in bytes.chunks(STRIDE) {
-            character_counts.push(character_counts[character_counts.len() - 1] + count_characters(block));
+            character_counts
+                .push(character_counts[character_counts.len() - 1] + count_characters(block));
         }
         Self { name: name.into(), text, lines, character_counts, hidden: Mutex::default() }
     }
@@ -63,7 +64,9 @@ impl SourceText {
         let start = line.as_ptr() as usize - self.text.as_ptr() as usize;
         let hidden = self.hidden.lock().unwrap_or_else(PoisonError::into_inner);
         let is_hidden = |at: usize| hidden.iter().any(|range| range.contains(&(start + at)));
-        line.char_indices().map(|(at, c)| if is_hidden(at) && !c.is_whitespace() { HIDDEN } else { c }).collect()
+        line.char_indices()
+            .map(|(at, c)| if is_hidden(at) && !c.is_whitespace() { HIDDEN } else { c })
+            .collect()
     }
 
     pub fn name(&self) -> &Arc<str> {
@@ -83,7 +86,12 @@ impl SourceText {
         let end = range.end.clamp(start, line_end.max(start));
         let column = self.characters_before(start) - self.characters_before(self.lines[index]) + 1;
         let length = (self.characters_before(end) - self.characters_before(start)).max(1);
-        SourceSpan { file: self.name.clone(), line: u32::try_from(index + 1).unwrap_or(u32::MAX), column, length }
+        SourceSpan {
+            file: self.name.clone(),
+            line: u32::try_from(index + 1).unwrap_or(u32::MAX),
+            column,
+            length,
+        }
     }
 
     /// Returns a line without its line end. Lines are counted from 1.
@@ -96,7 +104,8 @@ impl SourceText {
 
     fn characters_before(&self, offset: usize) -> u32 {
         let block = offset / STRIDE;
-        self.character_counts[block] + count_characters(&self.text.as_bytes()[block * STRIDE..offset])
+        self.character_counts[block]
+            + count_characters(&self.text.as_bytes()[block * STRIDE..offset])
     }
 }
 
@@ -154,7 +163,10 @@ mod tests {
         let source = SourceText::new("a", "é = \"hush\" # x\nb = 1\n".to_owned());
         let start = source.text().find("hush").unwrap();
         source.hide(start..start + 4);
-        assert_eq!((source.masked_line(1).as_str(), source.masked_line(2).as_str()), ("é = \"••••\" # x", "b = 1"));
+        assert_eq!(
+            (source.masked_line(1).as_str(), source.masked_line(2).as_str()),
+            ("é = \"••••\" # x", "b = 1")
+        );
         assert_eq!(SourceText::private("a", "a = 1\n".to_owned()).masked_line(1), "• • •");
         assert_eq!(source.masked_line(99), "");
     }
@@ -175,7 +187,11 @@ mod tests {
         assert_eq!((span.line, span.column, span.length), (2, 301, 1));
         let quote = source.text().find('"').unwrap();
         let span = source.span(quote..quote + 5);
-        assert_eq!((span.line, span.column, span.length), (2, 305, 2), "cut at the end of its first line");
+        assert_eq!(
+            (span.line, span.column, span.length),
+            (2, 305, 2),
+            "cut at the end of its first line"
+        );
         assert_eq!(source.line(1), "x = 1");
         assert_eq!(source.line(3), "z\"");
         assert_eq!((source.line(4), source.line(99)), ("", ""));

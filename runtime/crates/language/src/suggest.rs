@@ -11,7 +11,10 @@ const MAX_LISTED: usize = 24;
 
 /// Returns a hint with the most similar candidate, if one is similar enough. The first of equals
 /// is preferred.
-pub fn did_you_mean<'c>(name: &str, candidates: impl IntoIterator<Item = &'c str>) -> Option<String> {
+pub fn did_you_mean<'c>(
+    name: &str,
+    candidates: impl IntoIterator<Item = &'c str>,
+) -> Option<String> {
     closest(name, candidates).map(proposed)
 }
 
@@ -22,7 +25,10 @@ pub fn closest<'c>(name: &str, candidates: impl IntoIterator<Item = &'c str>) ->
 
 /// Returns a hint with the most similar candidate, or with a list of all candidates if none is
 /// similar enough.
-pub fn one_of<'c>(name: &str, candidates: impl IntoIterator<Item = &'c str> + Clone) -> Option<String> {
+pub fn one_of<'c>(
+    name: &str,
+    candidates: impl IntoIterator<Item = &'c str> + Clone,
+) -> Option<String> {
     did_you_mean(name, candidates.clone()).or_else(|| listed(candidates))
 }
 
@@ -33,7 +39,9 @@ pub fn one_of_addresses<'c>(
     separator: char,
     candidates: impl IntoIterator<Item = &'c str> + Clone,
 ) -> Option<String> {
-    let closest = most_like(candidates.clone(), |candidate| likeness_of_addresses(address, candidate, separator));
+    let closest = most_like(candidates.clone(), |candidate| {
+        likeness_of_addresses(address, candidate, separator)
+    });
     closest.map(proposed).or_else(|| listed(candidates))
 }
 
@@ -44,12 +52,17 @@ fn proposed(candidate: &str) -> String {
 /// Returns a hint that lists the candidates.
 pub fn listed<'c>(candidates: impl IntoIterator<Item = &'c str> + Clone) -> Option<String> {
     let all = candidates.clone().into_iter().count();
-    let names: Vec<String> = candidates.into_iter().take(MAX_LISTED).map(|candidate| format!("`{candidate}`")).collect();
-    let more = if all > MAX_LISTED { format!(" and {} more", all - MAX_LISTED) } else { String::new() };
+    let names: Vec<String> =
+        candidates.into_iter().take(MAX_LISTED).map(|candidate| format!("`{candidate}`")).collect();
+    let more =
+        if all > MAX_LISTED { format!(" and {} more", all - MAX_LISTED) } else { String::new() };
     (!names.is_empty()).then(|| format!("known here: {}{more}", names.join(", ")))
 }
 
-fn most_like<'c>(candidates: impl IntoIterator<Item = &'c str>, likeness: impl Fn(&str) -> f64) -> Option<&'c str> {
+fn most_like<'c>(
+    candidates: impl IntoIterator<Item = &'c str>,
+    likeness: impl Fn(&str) -> f64,
+) -> Option<&'c str> {
     let mut best: Option<(f64, &str)> = None;
     for candidate in candidates {
         let likeness = likeness(candidate);
@@ -72,7 +85,9 @@ fn likeness(left: &str, right: &str) -> f64 {
 /// Returns the similarity of two addresses, which is that of their less similar part. Many
 /// addresses share a type, a domain or directories, so these do not make the rest similar.
 fn likeness_of_addresses(left: &str, right: &str, separator: char) -> f64 {
-    let (Some((left, of_left)), Some((right, of_right))) = (left.split_once(separator), right.split_once(separator)) else {
+    let (Some((left, of_left)), Some((right, of_right))) =
+        (left.split_once(separator), right.split_once(separator))
+    else {
         return likeness(left, right);
     };
     let common = common_directories(of_left, of_right);
@@ -97,7 +112,10 @@ mod tests {
         assert_eq!(did_you_mean("zzz", ["path", "name"]), None);
         assert_eq!(did_you_mean(&"a".repeat(1000), ["a"]), None);
         assert_eq!(one_of("zzz", ["path", "mode"]), Some("known here: `path`, `mode`".into()));
-        assert!(one_of("zzz", ["a"; 30]).is_some_and(|hint| hint.ends_with("`a` and 6 more")), "what is left out is counted");
+        assert!(
+            one_of("zzz", ["a"; 30]).is_some_and(|hint| hint.ends_with("`a` and 6 more")),
+            "what is left out is counted"
+        );
     }
 
     fn object(name: &str, claimed: &[&str]) -> Option<String> {
@@ -111,16 +129,40 @@ mod tests {
     #[test]
     fn mistyped_addresses_are_suggested() {
         let claimed = ["path:/srv/site/index.html", "path:/srv/note", "unit:nginx.service"];
-        for slip in ["path:/srv/notes", "path:/svr/note", "pth:/srv/note", "path:/Srv/Note", "path:srv/note"] {
-            assert_eq!(object(slip, &claimed), Some("did you mean `path:/srv/note`?".into()), "{slip}");
+        for slip in [
+            "path:/srv/notes",
+            "path:/svr/note",
+            "pth:/srv/note",
+            "path:/Srv/Note",
+            "path:srv/note",
+        ] {
+            assert_eq!(
+                object(slip, &claimed),
+                Some("did you mean `path:/srv/note`?".into()),
+                "{slip}"
+            );
         }
-        assert_eq!(object("unit:ngnix.service", &claimed), Some("did you mean `unit:nginx.service`?".into()));
+        assert_eq!(
+            object("unit:ngnix.service", &claimed),
+            Some("did you mean `unit:nginx.service`?".into())
+        );
         for slip in ["file.mot", "fil.motd", "file.motdd"] {
-            assert_eq!(resource(slip, &["file.later", "file.motd"]), Some("did you mean `file.motd`?".into()), "{slip}");
+            assert_eq!(
+                resource(slip, &["file.later", "file.motd"]),
+                Some("did you mean `file.motd`?".into()),
+                "{slip}"
+            );
         }
         let deep = format!("path:/{}", "directory/".repeat(20));
-        assert!(object(&format!("{deep}notes"), &[&format!("{deep}note")]).is_some_and(|hint| hint.starts_with("did you mean")));
-        assert_eq!(object("path:/ä/ö", &["path:/ä/ü"]), Some("known here: `path:/ä/ü`".into()), "cut between letters");
+        assert!(
+            object(&format!("{deep}notes"), &[&format!("{deep}note")])
+                .is_some_and(|hint| hint.starts_with("did you mean"))
+        );
+        assert_eq!(
+            object("path:/ä/ö", &["path:/ä/ü"]),
+            Some("known here: `path:/ä/ü`".into()),
+            "cut between letters"
+        );
     }
 
     #[test]
@@ -131,10 +173,20 @@ mod tests {
             ("unit:nginx.service", "path:/srv"),
             ("user:web", "group:web"),
         ] {
-            assert_eq!(object(name, &[claimed]), Some(format!("known here: `{claimed}`")), "{name}");
+            assert_eq!(
+                object(name, &[claimed]),
+                Some(format!("known here: `{claimed}`")),
+                "{name}"
+            );
         }
-        for (name, declared) in [("file.motd", "file.later"), ("fil.motd", "file.later"), ("file.home", "file.current")] {
-            assert_eq!(resource(name, &[declared]), Some(format!("known here: `{declared}`")), "{name}");
+        for (name, declared) in
+            [("file.motd", "file.later"), ("fil.motd", "file.later"), ("file.home", "file.current")]
+        {
+            assert_eq!(
+                resource(name, &[declared]),
+                Some(format!("known here: `{declared}`")),
+                "{name}"
+            );
         }
         assert_eq!(resource("file.motd", &[]), None);
     }

@@ -10,7 +10,9 @@
 
 use hcl_edit::Span;
 use hcl_edit::parser::parse_expr;
-use hcl_edit::template::{Directive, Element, ForDirective, HeredocTemplate, IfDirective, Strip, Template};
+use hcl_edit::template::{
+    Directive, Element, ForDirective, HeredocTemplate, IfDirective, Strip, Template,
+};
 use runtime_model::expression::{Expression, ExpressionKind, ForExpression, ForForm, SourceSpan};
 use serde_json::json;
 
@@ -32,7 +34,9 @@ impl TemplatePiece {
     fn strip(&self) -> Strip {
         match self {
             Self::Text(..) => Strip::None,
-            Self::Value(_, strip) | Self::If(_, strip) | Self::Else(strip) | Self::EndIf(strip) => *strip,
+            Self::Value(_, strip) | Self::If(_, strip) | Self::Else(strip) | Self::EndIf(strip) => {
+                *strip
+            }
             Self::For { strip, .. } | Self::EndFor(strip) => *strip,
         }
     }
@@ -80,7 +84,13 @@ impl Lowering<'_> {
         self.check_depth(whole)
     }
 
-    fn lay_out(&mut self, template: &Template, text: Text, span: &SourceSpan, pieces: &mut Vec<TemplatePiece>) {
+    fn lay_out(
+        &mut self,
+        template: &Template,
+        text: Text,
+        span: &SourceSpan,
+        pieces: &mut Vec<TemplatePiece>,
+    ) {
         let nested = if matches!(text, Text::Lines) { text } else { Text::InQuotedDirective };
         for element in template.iter() {
             match element {
@@ -88,11 +98,14 @@ impl Lowering<'_> {
                     (Text::Lines, Some(range)) => self.lines(range, pieces),
                     (Text::InQuotedDirective, Some(range)) => self.unescape(range, pieces),
                     (_, range) => {
-                        let span = range.map_or_else(|| span.clone(), |range| self.source.span(range));
+                        let span =
+                            range.map_or_else(|| span.clone(), |range| self.source.span(range));
                         pieces.push(TemplatePiece::Text(literal.value().clone(), span));
                     }
                 },
-                Element::Interpolation(inner) => pieces.push(TemplatePiece::Value(self.expression(&inner.expr), inner.strip)),
+                Element::Interpolation(inner) => {
+                    pieces.push(TemplatePiece::Value(self.expression(&inner.expr), inner.strip))
+                }
                 Element::Directive(directive) => match directive.as_ref() {
                     Directive::If(directive) => self.lay_out_if(directive, nested, span, pieces),
                     Directive::For(directive) => self.lay_out_for(directive, nested, span, pieces),
@@ -124,14 +137,23 @@ impl Lowering<'_> {
             }
         }
         match parse_expr(&(quoted + "\"")) {
-            Ok(hcl_edit::expr::Expression::String(text)) => pieces.push(TemplatePiece::Text(text.value().clone(), span)),
-            _ => self
-                .errors
-                .push(Diagnostic::error(&span, "invalid escape in a string").hint("write a backslash as `\\\\`".to_owned())),
+            Ok(hcl_edit::expr::Expression::String(text)) => {
+                pieces.push(TemplatePiece::Text(text.value().clone(), span))
+            }
+            _ => self.errors.push(
+                Diagnostic::error(&span, "invalid escape in a string")
+                    .hint("write a backslash as `\\\\`".to_owned()),
+            ),
         }
     }
 
-    fn lay_out_if(&mut self, directive: &IfDirective, text: Text, span: &SourceSpan, pieces: &mut Vec<TemplatePiece>) {
+    fn lay_out_if(
+        &mut self,
+        directive: &IfDirective,
+        text: Text,
+        span: &SourceSpan,
+        pieces: &mut Vec<TemplatePiece>,
+    ) {
         let condition = self.expression(&directive.if_expr.cond_expr);
         pieces.push(TemplatePiece::If(condition, directive.if_expr.strip));
         self.lay_out(&directive.if_expr.template, text, span, pieces);
@@ -142,7 +164,13 @@ impl Lowering<'_> {
         pieces.push(TemplatePiece::EndIf(directive.endif_expr.strip));
     }
 
-    fn lay_out_for(&mut self, directive: &ForDirective, text: Text, span: &SourceSpan, pieces: &mut Vec<TemplatePiece>) {
+    fn lay_out_for(
+        &mut self,
+        directive: &ForDirective,
+        text: Text,
+        span: &SourceSpan,
+        pieces: &mut Vec<TemplatePiece>,
+    ) {
         let intro = &directive.for_expr;
         let of = self.expression(&intro.collection_expr);
         let value = intro.value_var.as_str().to_owned();
@@ -161,7 +189,8 @@ fn strip(pieces: &mut [TemplatePiece]) {
     for index in 0..pieces.len() {
         let marker = pieces[index].strip();
         if marker.strip_start()
-            && let Some(TemplatePiece::Text(text, _)) = index.checked_sub(1).map(|before| &mut pieces[before])
+            && let Some(TemplatePiece::Text(text, _)) =
+                index.checked_sub(1).map(|before| &mut pieces[before])
         {
             text.truncate(text.trim_end().len());
         }
@@ -246,7 +275,11 @@ fn build(pieces: Vec<TemplatePiece>, span: &SourceSpan) -> Expression {
 }
 
 fn push_text(parts: &mut Vec<Expression>, text: String, span: &SourceSpan) {
-    if let Some(Expression { kind: ExpressionKind::Literal(serde_json::Value::String(before)), .. }) = parts.last_mut() {
+    if let Some(Expression {
+        kind: ExpressionKind::Literal(serde_json::Value::String(before)),
+        ..
+    }) = parts.last_mut()
+    {
         before.push_str(&text);
     } else if !text.is_empty() {
         parts.push(Expression::new(ExpressionKind::Literal(json!(text)), span));
@@ -261,14 +294,25 @@ fn close(directive: OpenDirective, inner: Vec<Expression>) -> Expression {
                 Some(then) => (then, inner),
                 None => (inner, Vec::new()),
             };
-            let (then, otherwise) = (Box::new(text_of(then, &span)), Box::new(text_of(otherwise, &span)));
-            Expression { kind: ExpressionKind::If { condition: Box::new(condition), then, otherwise }, span }
+            let (then, otherwise) =
+                (Box::new(text_of(then, &span)), Box::new(text_of(otherwise, &span)));
+            Expression {
+                kind: ExpressionKind::If { condition: Box::new(condition), then, otherwise },
+                span,
+            }
         }
         OpenDirective::For { key, value, of } => {
             let span = of.span.clone();
             let body = text_of(inner, &span);
             Expression {
-                kind: ExpressionKind::For(Box::new(ForExpression { key, value, of, condition: None, form: ForForm::Text, body })),
+                kind: ExpressionKind::For(Box::new(ForExpression {
+                    key,
+                    value,
+                    of,
+                    condition: None,
+                    form: ForForm::Text,
+                    body,
+                })),
                 span,
             }
         }
@@ -277,10 +321,16 @@ fn close(directive: OpenDirective, inner: Vec<Expression>) -> Expression {
 
 /// Returns one expression that joins the parts to a text.
 fn text_of(mut parts: Vec<Expression>, span: &SourceSpan) -> Expression {
-    let literal = |part: &Expression| matches!(&part.kind, ExpressionKind::Literal(serde_json::Value::String(_)));
+    let literal = |part: &Expression| {
+        matches!(&part.kind, ExpressionKind::Literal(serde_json::Value::String(_)))
+    };
     if parts.len() == 1 && literal(&parts[0]) {
         return parts.remove(0);
     }
-    let kind = if parts.is_empty() { ExpressionKind::Literal(json!("")) } else { ExpressionKind::Template(parts) };
+    let kind = if parts.is_empty() {
+        ExpressionKind::Literal(json!(""))
+    } else {
+        ExpressionKind::Template(parts)
+    };
     Expression::new(kind, span)
 }

@@ -94,7 +94,9 @@ pub enum ValueError {
     ExpressionTooLarge,
     #[error("the value is nested deeper than {MAX_VALUE_DEPTH} levels")]
     TooDeep,
-    #[error("the expression that the node evaluates is nested deeper than {MAX_EXPRESSION_DEPTH} levels")]
+    #[error(
+        "the expression that the node evaluates is nested deeper than {MAX_EXPRESSION_DEPTH} levels"
+    )]
     ExpressionTooDeep,
     #[error("{}", number::TOO_LARGE)]
     Number,
@@ -117,7 +119,8 @@ impl Value {
     /// Creates a value that refers to a resource.
     pub fn resource(id: &ResourceId) -> Self {
         let weight = id.name.as_str().len() as u64 + 64;
-        Self { resources: true, ..Self::scalar(ValueData::Resource(id.clone()), weight) }.marked(&Marks::resource(id))
+        Self { resources: true, ..Self::scalar(ValueData::Resource(id.clone()), weight) }
+            .marked(&Marks::resource(id))
     }
 
     pub fn null() -> Self {
@@ -133,7 +136,9 @@ impl Value {
     /// # Errors
     /// If it is not finite or is beyond 2^53.
     pub fn number(number: f64) -> Result<Self, ValueError> {
-        number::check(number).map(|number| Self::scalar(ValueData::Number(number), 8)).map_err(|_| ValueError::Number)
+        number::check(number)
+            .map(|number| Self::scalar(ValueData::Number(number), 8))
+            .map_err(|_| ValueError::Number)
     }
 
     /// Creates a number from the size of a collection.
@@ -169,18 +174,38 @@ impl Value {
         check_deferred_weight(weight)?;
         let mut resources = false;
         expression.walk(&mut |part| resources |= matches!(part.kind, ExpressionKind::Address(_)));
-        Self { marks, known: false, resources, ..Self::scalar(ValueData::Deferred(Arc::new(expression)), weight) }.checked()
+        Self {
+            marks,
+            known: false,
+            resources,
+            ..Self::scalar(ValueData::Deferred(Arc::new(expression)), weight)
+        }
+        .checked()
     }
 
     /// Creates a member whose evaluation failed.
     pub fn failed(error: Diagnostic) -> Self {
         let weight = 48 + error.summary.len() as u64;
-        Self { failed: true, known: false, ..Self::scalar(ValueData::Failed(Arc::new(error)), weight) }
+        Self {
+            failed: true,
+            known: false,
+            ..Self::scalar(ValueData::Failed(Arc::new(error)), weight)
+        }
     }
 
     fn composite(measured: ValueMetrics, data: ValueData) -> Result<Self, ValueError> {
         let ValueMetrics { weight, depth, known, failed, resources } = measured;
-        Self { data, marks: Marks::default(), notation: Notation::Usual, weight, depth, known, failed, resources }.checked()
+        Self {
+            data,
+            marks: Marks::default(),
+            notation: Notation::Usual,
+            weight,
+            depth,
+            known,
+            failed,
+            resources,
+        }
+        .checked()
     }
 
     /// Creates a known value from JSON, without marks.
@@ -199,8 +224,12 @@ impl Value {
             Json::Null => Ok(Self::null()),
             Json::Bool(flag) => Ok(Self::bool(*flag)),
             Json::Number(number) => {
-                let value = Self::number(number::from_json(number).map_err(|_| ValueError::Number)?)?;
-                Ok(Self { notation: if number.is_f64() { Notation::Float } else { Notation::Usual }, ..value })
+                let value =
+                    Self::number(number::from_json(number).map_err(|_| ValueError::Number)?)?;
+                Ok(Self {
+                    notation: if number.is_f64() { Notation::Float } else { Notation::Usual },
+                    ..value
+                })
             }
             Json::String(text) => Self::text(text.as_str()),
             Json::Array(items) => {
@@ -208,7 +237,9 @@ impl Value {
                 Self::list(items.collect::<Result<_, _>>()?)
             }
             Json::Object(members) => {
-                let members = members.iter().map(|(key, value)| Ok((key.clone(), Self::from_json_at(value, depth + 1)?)));
+                let members = members
+                    .iter()
+                    .map(|(key, value)| Ok((key.clone(), Self::from_json_at(value, depth + 1)?)));
                 Self::object(members.collect::<Result<_, ValueError>>()?)
             }
         }
@@ -235,10 +266,12 @@ impl Value {
     #[must_use]
     pub fn revealed(&self) -> Self {
         let data = match &self.data {
-            ValueData::List(items) => ValueData::List(Arc::new(items.iter().map(Self::revealed).collect())),
-            ValueData::Object(members) => {
-                ValueData::Object(Arc::new(members.iter().map(|(key, value)| (key.clone(), value.revealed())).collect()))
+            ValueData::List(items) => {
+                ValueData::List(Arc::new(items.iter().map(Self::revealed).collect()))
             }
+            ValueData::Object(members) => ValueData::Object(Arc::new(
+                members.iter().map(|(key, value)| (key.clone(), value.revealed())).collect(),
+            )),
             other => other.clone(),
         };
         let Self { weight, depth, known, failed, resources, .. } = *self;
@@ -268,7 +301,9 @@ impl Value {
         let mut marks = self.marks.clone();
         match &self.data {
             ValueData::List(items) => items.iter().for_each(|item| marks.join(&item.marks())),
-            ValueData::Object(members) => members.values().for_each(|value| marks.join(&value.marks())),
+            ValueData::Object(members) => {
+                members.values().for_each(|value| marks.join(&value.marks()))
+            }
             _ => {}
         }
         marks
@@ -302,7 +337,11 @@ impl Value {
             ValueData::Deferred(expression) => {
                 let mut resources = Vec::new();
                 expression.walk(&mut |part| {
-                    resources.extend(if let ExpressionKind::Address(id) = &part.kind { Some(id) } else { None })
+                    resources.extend(if let ExpressionKind::Address(id) = &part.kind {
+                        Some(id)
+                    } else {
+                        None
+                    })
                 });
                 resources
             }
@@ -317,16 +356,22 @@ impl Value {
         let value = match &self.data {
             _ if !self.resources => return Ok(self.clone()),
             ValueData::Resource(id) => Self::text(id.to_string()),
-            ValueData::List(items) => Self::list(items.iter().map(Self::with_addresses).collect::<Result<_, _>>()?),
+            ValueData::List(items) => {
+                Self::list(items.iter().map(Self::with_addresses).collect::<Result<_, _>>()?)
+            }
             ValueData::Object(members) => {
-                let members = members.iter().map(|(key, value)| Ok((key.clone(), value.with_addresses()?)));
+                let members =
+                    members.iter().map(|(key, value)| Ok((key.clone(), value.with_addresses()?)));
                 Self::object(members.collect::<Result<_, ValueError>>()?)
             }
             ValueData::Deferred(expression) => {
-                let with_addresses = expression.as_ref().clone().map_leaves(&mut |leaf| match leaf {
-                    ExpressionKind::Address(id) => ExpressionKind::Literal(Json::String(id.to_string())),
-                    leaf => leaf,
-                });
+                let with_addresses =
+                    expression.as_ref().clone().map_leaves(&mut |leaf| match leaf {
+                        ExpressionKind::Address(id) => {
+                            ExpressionKind::Literal(Json::String(id.to_string()))
+                        }
+                        leaf => leaf,
+                    });
                 Self::deferred(with_addresses, Marks::default())
             }
             _ => return Ok(self.clone()),
@@ -355,11 +400,13 @@ impl Value {
     pub fn same(&self, other: &Value) -> bool {
         match (&self.data, &other.data) {
             (ValueData::List(left), ValueData::List(right)) => {
-                left.len() == right.len() && left.iter().zip(right.iter()).all(|(left, right)| left.same(right))
+                left.len() == right.len()
+                    && left.iter().zip(right.iter()).all(|(left, right)| left.same(right))
             }
             (ValueData::Object(left), ValueData::Object(right)) => {
                 let pairs = || left.iter().zip(right.iter());
-                left.len() == right.len() && pairs().all(|(left, right)| left.0 == right.0 && left.1.same(right.1))
+                left.len() == right.len()
+                    && pairs().all(|(left, right)| left.0 == right.0 && left.1.same(right.1))
             }
             (left, right) => left == right,
         }
@@ -377,7 +424,9 @@ impl Value {
             ValueData::Bool(flag) => Json::Bool(*flag),
             ValueData::Number(number) => number::to_json(*number).ok()?,
             ValueData::Text(text) => Json::String(text.to_string()),
-            ValueData::List(items) => Json::Array(items.iter().map(Self::json).collect::<Option<_>>()?),
+            ValueData::List(items) => {
+                Json::Array(items.iter().map(Self::json).collect::<Option<_>>()?)
+            }
             ValueData::Object(members) => {
                 let members = members.iter().map(|(key, value)| Some((key.clone(), value.json()?)));
                 Json::Object(members.collect::<Option<Map<_, _>>>()?)
@@ -400,19 +449,25 @@ impl Value {
         }
         match &self.data {
             ValueData::List(items) => {
-                let items = items.iter().map(|item| item.residual_within(span, sensitive)).collect();
+                let items =
+                    items.iter().map(|item| item.residual_within(span, sensitive)).collect();
                 Expression::new(ExpressionKind::List(items), span)
             }
             ValueData::Object(members) => {
-                let key = |key: &String| Expression::new(ExpressionKind::Literal(Json::String(key.clone())), span);
-                let member = |(name, value): (&String, &Value)| (key(name), value.residual_within(span, sensitive));
+                let key = |key: &String| {
+                    Expression::new(ExpressionKind::Literal(Json::String(key.clone())), span)
+                };
+                let member = |(name, value): (&String, &Value)| {
+                    (key(name), value.residual_within(span, sensitive))
+                };
                 Expression::new(ExpressionKind::Object(members.iter().map(member).collect()), span)
             }
             ValueData::Resource(id) => Expression::new(ExpressionKind::Address(id.clone()), span),
             ValueData::Deferred(expression) => expression.as_ref().clone(),
-            ValueData::Failed(error) => {
-                Expression::new(ExpressionKind::Fail(error.summary.clone()), error.span.as_ref().unwrap_or(span))
-            }
+            ValueData::Failed(error) => Expression::new(
+                ExpressionKind::Fail(error.summary.clone()),
+                error.span.as_ref().unwrap_or(span),
+            ),
             _ => Expression::new(self.known_kind(sensitive), span),
         }
     }
@@ -436,7 +491,8 @@ struct ValueMetrics {
 }
 
 fn measure<'v>(values: impl Iterator<Item = &'v Value>, start: u64) -> ValueMetrics {
-    let empty = ValueMetrics { weight: start + 2, depth: 1, known: true, failed: false, resources: false };
+    let empty =
+        ValueMetrics { weight: start + 2, depth: 1, known: true, failed: false, resources: false };
     values.fold(empty, |sum, value| ValueMetrics {
         weight: sum.weight.saturating_add(value.weight + 1),
         depth: sum.depth.max(value.depth + 1),
@@ -469,7 +525,12 @@ fn json_weight(json: &Json) -> u64 {
     match json {
         Json::String(text) => text.len() as u64 + 2,
         Json::Array(items) => 2 + items.iter().map(|item| json_weight(item) + 1).sum::<u64>(),
-        Json::Object(members) => 2 + members.iter().map(|(key, value)| key.len() as u64 + 4 + json_weight(value)).sum::<u64>(),
+        Json::Object(members) => {
+            2 + members
+                .iter()
+                .map(|(key, value)| key.len() as u64 + 4 + json_weight(value))
+                .sum::<u64>()
+        }
         _ => 8,
     }
 }
@@ -498,7 +559,10 @@ mod tests {
         assert!(!list.own_marks().is_sensitive());
         assert!(list.marks().is_sensitive());
         assert_eq!(list.marks().resources().collect::<Vec<_>>(), [&id]);
-        assert_eq!(list.marks().modules().into_iter().map(TypeName::as_str).collect::<Vec<_>>(), ["file"]);
+        assert_eq!(
+            list.marks().modules().into_iter().map(TypeName::as_str).collect::<Vec<_>>(),
+            ["file"]
+        );
         let revealed = list.revealed();
         assert!(!revealed.marks().is_sensitive());
         assert_eq!(revealed.marks().resources().count(), 1, "only sensitivity is taken away");
@@ -506,9 +570,13 @@ mod tests {
 
     #[test]
     fn debug_output_hides_values() {
-        let value = Value::from_json(&json!({"hush": ["hush", 4711]})).unwrap().marked(&Marks::sensitive());
+        let value =
+            Value::from_json(&json!({"hush": ["hush", 4711]})).unwrap().marked(&Marks::sensitive());
         let span = SourceSpan { file: "a".into(), line: 1, column: 1, length: 1 };
-        let (left_over, all) = (value.to_expression(&span), [value.clone(), Value::list(vec![value.clone()]).unwrap()]);
+        let (left_over, all) = (
+            value.to_expression(&span),
+            [value.clone(), Value::list(vec![value.clone()]).unwrap()],
+        );
         let deferred = Value::deferred(left_over.clone(), Marks::default()).unwrap();
         let debug = format!("{value:?} {all:?} {left_over:?} {deferred:?} {:?}", value.data());
         assert!(!debug.contains("hush") && !debug.contains("4711"), "{debug}");
@@ -521,8 +589,13 @@ mod tests {
         for _ in 0..5 {
             value = Value::list(vec![value.clone(), value]).unwrap();
         }
-        assert_eq!(Value::list(vec![value.clone(), value.clone(), value]), Err(ValueError::TooLarge));
-        let deep = (0..MAX_VALUE_DEPTH).try_fold(Value::null(), |inner, _| Value::list(vec![inner])).unwrap();
+        assert_eq!(
+            Value::list(vec![value.clone(), value.clone(), value]),
+            Err(ValueError::TooLarge)
+        );
+        let deep = (0..MAX_VALUE_DEPTH)
+            .try_fold(Value::null(), |inner, _| Value::list(vec![inner]))
+            .unwrap();
         assert_eq!(Value::list(vec![deep]), Err(ValueError::TooDeep));
     }
 }

@@ -27,7 +27,9 @@ impl AssetRef {
     /// Returns a stand-in for the asset of `slot` until its bytes are acquired. Each slot has a
     /// different digest, which matches no real bytes.
     pub fn placeholder(slot: &str) -> Self {
-        Self::Plain(AssetDigest::of(format!("runtime: the asset of the slot {slot:?} is not acquired yet").as_bytes()))
+        Self::Plain(AssetDigest::of(
+            format!("runtime: the asset of the slot {slot:?} is not acquired yet").as_bytes(),
+        ))
     }
 
     /// Returns the digest, or `None` for sensitive bytes.

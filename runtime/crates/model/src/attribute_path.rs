@@ -50,7 +50,11 @@ impl FromStr for AttributePath {
 
 fn name(text: &str) -> Result<String, AttributePathError> {
     let is_part = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
-    if !text.is_empty() && text.len() <= 127 && text.bytes().all(is_part) { Ok(text.to_owned()) } else { Err(AttributePathError) }
+    if !text.is_empty() && text.len() <= 127 && text.bytes().all(is_part) {
+        Ok(text.to_owned())
+    } else {
+        Err(AttributePathError)
+    }
 }
 
 #[cfg(test)]
@@ -62,8 +66,21 @@ mod tests {
         for good in ["content", "vhost[0].page", "vhost[12]"] {
             assert_eq!(good.parse::<AttributePath>().unwrap().to_string(), good);
         }
-        for bad in ["", "a.b", "a[", "a[]", "a[x].b", "a[01].b", "a[+1].b", "a[0]b", "a[0].", "[0].a", "A", "a[0].b[0].c", "a b"]
-        {
+        for bad in [
+            "",
+            "a.b",
+            "a[",
+            "a[]",
+            "a[x].b",
+            "a[01].b",
+            "a[+1].b",
+            "a[0]b",
+            "a[0].",
+            "[0].a",
+            "A",
+            "a[0].b[0].c",
+            "a b",
+        ] {
             assert_eq!(bad.parse::<AttributePath>(), Err(AttributePathError), "{bad}");
         }
     }

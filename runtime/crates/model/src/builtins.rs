@@ -43,6 +43,8 @@ impl Builtins {
     /// Returns the type that the provider `name` serves. Providers are named `TYPE_PROVIDER`.
     pub fn type_of_provider(self, name: &str) -> Option<&'static str> {
         let mut names = self.iter().map(|builtin| builtin.name);
-        names.find(|type_name| name.strip_prefix(type_name).is_some_and(|rest| rest.starts_with('_')))
+        names.find(|type_name| {
+            name.strip_prefix(type_name).is_some_and(|rest| rest.starts_with('_'))
+        })
     }
 }

@@ -56,20 +56,26 @@ pub fn text_of_read<T: Serialize>(value: &T) -> Result<String, serde_json::Error
 fn is_canonical_as_written(json: &Json, levels: usize) -> Result<bool, CanonicalJsonError> {
     match json {
         Json::Null | Json::Bool(_) | Json::String(_) => Ok(true),
-        Json::Number(number) => match number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs)) {
-            Some(size) if size > MAX_EXACT_INTEGER => Err(CanonicalJsonError::Inexact),
-            size => Ok(size.is_some()),
-        },
+        Json::Number(number) => {
+            match number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs)) {
+                Some(size) if size > MAX_EXACT_INTEGER => Err(CanonicalJsonError::Inexact),
+                size => Ok(size.is_some()),
+            }
+        }
         Json::Array(items) => all_canonical_as_written(items, levels),
         Json::Object(members) => {
             // Byte order equals UTF-16 order while all names are ASCII.
-            let is_sorted = members.keys().all(|name| name.is_ascii()) && members.keys().is_sorted_by(|left, right| left < right);
+            let is_sorted = members.keys().all(|name| name.is_ascii())
+                && members.keys().is_sorted_by(|left, right| left < right);
             Ok(all_canonical_as_written(members.values(), levels)? && is_sorted)
         }
     }
 }
 
-fn all_canonical_as_written<'j>(members: impl IntoIterator<Item = &'j Json>, levels: usize) -> Result<bool, CanonicalJsonError> {
+fn all_canonical_as_written<'j>(
+    members: impl IntoIterator<Item = &'j Json>,
+    levels: usize,
+) -> Result<bool, CanonicalJsonError> {
     members.into_iter().try_fold(true, |all, member| {
         let levels = levels.checked_sub(1).ok_or(CanonicalJsonError::TooDeep)?;
         Ok(is_canonical_as_written(member, levels)? && all)
@@ -149,7 +155,8 @@ mod tests {
             let name = prop_oneof!["[\u{0}-\u{7f}]{0,4}", any::<String>()];
             prop_oneof![
                 prop::collection::vec(inner.clone(), 0..6).prop_map(Json::from),
-                prop::collection::btree_map(name, inner, 0..6).prop_map(|members| members.into_iter().collect()),
+                prop::collection::btree_map(name, inner, 0..6)
+                    .prop_map(|members| members.into_iter().collect()),
             ]
         })
     }
@@ -169,15 +176,22 @@ mod tests {
         assert_eq!(canonical.json(), json);
         assert!(!format!("{canonical:?}").contains("motd"));
         assert_eq!(serde_json::to_value(&canonical).unwrap(), json);
-        let read: CanonicalJson =
-            serde_json::from_str(" {\"path\":\"/etc/m\\u006ftd\", \"mode\":4.2e2, \"a\":[true,null,1.5]}").unwrap();
+        let read: CanonicalJson = serde_json::from_str(
+            " {\"path\":\"/etc/m\\u006ftd\", \"mode\":4.2e2, \"a\":[true,null,1.5]}",
+        )
+        .unwrap();
         assert_eq!(read.text(), canonical.text(), "whatever form it is read from");
     }
 
     #[test]
     fn plain_writer_skips_noncanonical_values() {
-        for json in [json!({"\u{10000}": 1, "\u{ffff}": 2}), json!(1e21), json!(1.0), json!([u64::MAX]), json!({"a": {"é": 0}})]
-        {
+        for json in [
+            json!({"\u{10000}": 1, "\u{ffff}": 2}),
+            json!(1e21),
+            json!(1.0),
+            json!([u64::MAX]),
+            json!({"a": {"é": 0}}),
+        ] {
             assert_ne!(is_canonical_as_written(&json, usize::MAX), Ok(true), "{json}");
         }
         let plain = json!({"a": [1, -5, null, true, "\u{1}\u{7f}\"\\\n é"], "b": {}});
@@ -194,7 +208,11 @@ mod tests {
             Err(CanonicalJsonError::TooDeep),
             "also behind what is not plain"
         );
-        for inexact in [json!((1_u64 << 53) + 1), json!(-(1_i64 << 53) - 1), json!({"é": 1, "x": [1.5, u64::MAX]})] {
+        for inexact in [
+            json!((1_u64 << 53) + 1),
+            json!(-(1_i64 << 53) - 1),
+            json!({"é": 1, "x": [1.5, u64::MAX]}),
+        ] {
             assert_eq!(text_of_bounded(&inexact, 3), Err(CanonicalJsonError::Inexact), "{inexact}");
         }
         let exact = json!([1_u64 << 53, -(1_i64 << 53), 1e300, {"\u{10000}": 1, "\u{ffff}": 2}]);

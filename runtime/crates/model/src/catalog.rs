@@ -72,7 +72,8 @@ impl Catalog {
     /// Returns all modules under the names that policy uses: the resource type, or
     /// `TYPE_PROVIDER`.
     pub fn components(&self) -> Vec<(TypeName, &CatalogModule)> {
-        let mut all: Vec<(TypeName, &CatalogModule)> = self.modules.iter().map(|(name, module)| (name.clone(), module)).collect();
+        let mut all: Vec<(TypeName, &CatalogModule)> =
+            self.modules.iter().map(|(name, module)| (name.clone(), module)).collect();
         for (type_name, known) in &self.providers {
             // `bundle/read` rejects catalogs in which such a name is too long.
             let named = |(name, module)| Some((module_name(type_name, name).ok()?, module));
@@ -84,7 +85,9 @@ impl Catalog {
 
 /// Deserializes a list without spare capacity. A catalog has several lists for each resource and
 /// stays in memory for the whole run.
-fn exact<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
+fn exact<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
     let mut items = Vec::deserialize(deserializer)?;
     items.shrink_to_fit();
     Ok(items)
@@ -184,8 +187,9 @@ impl Resource {
     /// its attribute or option.
     pub fn deferred(&self) -> Vec<(&str, &Expression)> {
         let own = self.state.deferred_parts().into_iter().map(|(_, attributes)| attributes);
-        let options =
-            self.providers.iter().flat_map(|providers| providers.candidates.values().filter_map(ProviderOptions::deferred));
+        let options = self.providers.iter().flat_map(|providers| {
+            providers.candidates.values().filter_map(ProviderOptions::deferred)
+        });
         own.chain(options).flatten().map(|(name, expression)| (name.as_str(), expression)).collect()
     }
 
@@ -193,13 +197,23 @@ impl Resource {
     /// provider.
     pub fn footprint(&self) -> Footprint {
         let Self { claims, effects, affected_paths, .. } = self;
-        Footprint { claims: claims.clone(), effects: effects.clone(), affected_paths: affected_paths.clone() }
+        Footprint {
+            claims: claims.clone(),
+            effects: effects.clone(),
+            affected_paths: affected_paths.clone(),
+        }
     }
 
-    /// Returns the effect with which the resource may start any program, if it has this action: `run` or `query`.
+    /// Returns the effect with which the resource may start any program, if it has this action:
+    /// `run` or `query`.
     pub fn any_program(&self, action: &str) -> Option<&Effect> {
-        let is_any = |effect: &&Effect| effect.domain == Domain::Process.as_str() && effect.key.0 == ANY.as_bytes();
-        self.effects.iter().filter(is_any).find(|effect| effect.actions.iter().any(|other| other == action))
+        let is_any = |effect: &&Effect| {
+            effect.domain == Domain::Process.as_str() && effect.key.0 == ANY.as_bytes()
+        };
+        self.effects
+            .iter()
+            .filter(is_any)
+            .find(|effect| effect.actions.iter().any(|other| other == action))
     }
 
     /// Returns the claims of the resource and of all its possible providers.
@@ -214,7 +228,9 @@ impl Resource {
 
     /// Returns the footprint that each possible provider adds.
     pub fn added(&self) -> impl Iterator<Item = &Footprint> {
-        self.providers.iter().flat_map(|providers| providers.candidates.values().filter_map(ProviderOptions::added))
+        self.providers
+            .iter()
+            .flat_map(|providers| providers.candidates.values().filter_map(ProviderOptions::added))
     }
 }
 
@@ -294,7 +310,9 @@ impl fmt::Debug for ProviderOptions {
                 .field("sources", sources)
                 .field("added", added)
                 .finish(),
-            Self::Refused { message, .. } => f.debug_struct("Refused").field("message", message).finish_non_exhaustive(),
+            Self::Refused { message, .. } => {
+                f.debug_struct("Refused").field("message", message).finish_non_exhaustive()
+            }
         }
     }
 }
@@ -356,9 +374,11 @@ pub enum CatalogState {
 impl fmt::Debug for CatalogState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Compiled { desired, semantics } => {
-                f.debug_struct("Compiled").field("desired", desired).field("semantics", semantics).finish()
-            }
+            Self::Compiled { desired, semantics } => f
+                .debug_struct("Compiled")
+                .field("desired", desired)
+                .field("semantics", semantics)
+                .finish(),
             Self::Deferred { attributes, sources, blocks } => f
                 .debug_struct("Deferred")
                 .field("attributes", attributes)
@@ -401,7 +421,9 @@ impl CatalogState {
             Self::Compiled { .. } | Self::Skipped => Vec::new(),
             Self::Deferred { attributes, blocks, .. } => {
                 let own: DeferredPart<'_> = (None, attributes);
-                std::iter::once(own).chain(blocks.iter().map(|block| (Some(block), &block.attributes))).collect()
+                std::iter::once(own)
+                    .chain(blocks.iter().map(|block| (Some(block), &block.attributes)))
+                    .collect()
             }
         }
     }
@@ -478,7 +500,10 @@ impl Control {
 
     /// Returns true if all conditions are constants.
     pub fn is_constant(&self) -> bool {
-        self.if_.iter().chain(&self.unless).all(|condition| matches!(condition.kind, ExpressionKind::Literal(_)))
+        self.if_
+            .iter()
+            .chain(&self.unless)
+            .all(|condition| matches!(condition.kind, ExpressionKind::Literal(_)))
     }
 }
 
@@ -505,27 +530,35 @@ pub struct Claim {
     pub qualifier: String,
 }
 
-/// Qualifier of a claim on a directory tree, in which other resources of the manifest can claim objects.
+/// Qualifier of a claim on a directory tree, in which other resources of the manifest can claim
+/// objects.
 pub const REST: &str = "rest";
 
-/// Qualifier of a claim on a directory that must exist. Other resources of the manifest can set its attributes and fill it.
+/// Qualifier of a claim on a directory that must exist. Other resources of the manifest can set its
+/// attributes and fill it.
 pub const DIRECTORY: &str = "directory";
 
-/// Qualifier of a claim on the owner, group and mode that no other resource of the manifest declares.
+/// Qualifier of a claim on the owner, group and mode that no other resource of the manifest
+/// declares.
 pub const PERMISSIONS: &str = "permissions";
 
 impl Claim {
-    /// Returns true for a claim on SSH keys, or on rules of sudo in a file of their own. These go once they are no longer declared,
-    /// whoever has added or changed them.
+    /// Returns true for a claim on SSH keys, or on rules of sudo in a file of their own. These go
+    /// once they are no longer declared, whoever has added or changed them.
     pub fn gives_access(&self) -> bool {
         let path = self.key.0.as_slice();
-        let is_key = self.is_on_part_of_file() && path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys");
-        is_key || (self.domain == "path" && self.qualifier != PERMISSIONS && path.starts_with(b"/etc/sudoers.d/"))
+        let is_key = self.is_on_part_of_file()
+            && path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys");
+        is_key
+            || (self.domain == "path"
+                && self.qualifier != PERMISSIONS
+                && path.starts_with(b"/etc/sudoers.d/"))
     }
 
     /// Returns true if the claim overlaps those on all parts of the object.
     pub fn is_on_whole(&self) -> bool {
-        self.qualifier == "*" || (self.domain == PATH && matches!(self.qualifier.as_str(), "" | REST | DIRECTORY))
+        self.qualifier == "*"
+            || (self.domain == PATH && matches!(self.qualifier.as_str(), "" | REST | DIRECTORY))
     }
 
     /// Returns true for a claim on a line, a setting or another part of a file.
@@ -533,13 +566,18 @@ impl Claim {
         self.domain == PATH && !self.is_on_whole()
     }
 
-    /// Returns true if resources of one manifest can hold both claims, although they overlap: one leaves the rest of a
-    /// directory to others.
+    /// Returns true if resources of one manifest can hold both claims, although they overlap: one
+    /// leaves the rest of a directory to others.
     pub fn leaves_room(&self, other: &Claim) -> bool {
         let leaves = |outer: &Claim, inner: &Claim| {
-            let (is_inside, is_same) = (is_beneath(&inner.key.0, &outer.key.0), inner.key == outer.key);
+            let (is_inside, is_same) =
+                (is_beneath(&inner.key.0, &outer.key.0), inner.key == outer.key);
             match outer.qualifier.as_str() {
-                REST => is_inside && (!inner.key.0.ends_with(b"/**") || matches!(inner.qualifier.as_str(), REST | PERMISSIONS)),
+                REST => {
+                    is_inside
+                        && (!inner.key.0.ends_with(b"/**")
+                            || matches!(inner.qualifier.as_str(), REST | PERMISSIONS))
+                }
                 PERMISSIONS if is_same => !matches!(inner.qualifier.as_str(), "" | PERMISSIONS),
                 PERMISSIONS => is_inside,
                 DIRECTORY => is_same && !inner.qualifier.is_empty(),
@@ -549,11 +587,14 @@ impl Claim {
         self.domain == PATH && other.domain == PATH && (leaves(self, other) || leaves(other, self))
     }
 
-    /// Returns true if one claim is on a whole object, and the other on a part of it. Resources of one manifest can hold both,
-    /// if the first declares [no content](super::properties::Properties::contradiction).
+    /// Returns true if one claim is on a whole object, and the other on a part of it. Resources of
+    /// one manifest can hold both, if the first declares [no
+    /// content](super::properties::Properties::contradiction).
     pub fn is_object_and_part(&self, other: &Claim) -> bool {
-        let is_same_object =
-            self.domain == PATH && other.domain == PATH && self.key == other.key && !self.key.0.ends_with(b"/**");
+        let is_same_object = self.domain == PATH
+            && other.domain == PATH
+            && self.key == other.key
+            && !self.key.0.ends_with(b"/**");
         is_same_object && self.qualifier.is_empty() != other.qualifier.is_empty()
     }
 
@@ -561,14 +602,18 @@ impl Claim {
     /// overlapping qualifiers. A `path` key that ends in `/**` overlaps everything beneath that
     /// directory.
     pub fn overlaps(&self, other: &Claim) -> bool {
-        let qualifiers = self.qualifier == other.qualifier || self.is_on_whole() || other.is_on_whole();
-        self.domain == other.domain && qualifiers && keys_overlap(&self.domain, &self.key.0, &other.key.0)
+        let qualifiers =
+            self.qualifier == other.qualifier || self.is_on_whole() || other.is_on_whole();
+        self.domain == other.domain
+            && qualifiers
+            && keys_overlap(&self.domain, &self.key.0, &other.key.0)
     }
 
     /// Returns true if this claim includes `other`.
     pub fn covers(&self, other: &Claim) -> bool {
         let qualifier = self.qualifier == other.qualifier || self.is_on_whole();
-        let key = self.key == other.key || (self.domain == "path" && is_beneath(&other.key.0, &self.key.0));
+        let key = self.key == other.key
+            || (self.domain == "path" && is_beneath(&other.key.0, &self.key.0));
         self.domain == other.domain && qualifier && key
     }
 }
@@ -580,7 +625,8 @@ fn keys_overlap(domain: &str, left: &[u8], right: &[u8]) -> bool {
 /// Returns true if `path` lies beneath `tree`, which has the form `DIR/**`. `path` may have that
 /// form too.
 fn is_beneath(path: &[u8], tree: &[u8]) -> bool {
-    tree.strip_suffix(b"**").is_some_and(|directory| directory.ends_with(b"/") && path.starts_with(directory))
+    tree.strip_suffix(b"**")
+        .is_some_and(|directory| directory.ends_with(b"/") && path.starts_with(directory))
 }
 
 /// An object that a resource may touch, with the actions on it.
@@ -647,7 +693,9 @@ impl EdgeReason {
     pub fn is_derived(&self) -> bool {
         match self {
             Self::Derived(_) | Self::Action(_) | Self::Refresh => true,
-            Self::Require | Self::Before | Self::Subscribe | Self::Notify | Self::Reference => false,
+            Self::Require | Self::Before | Self::Subscribe | Self::Notify | Self::Reference => {
+                false
+            }
         }
     }
 
@@ -717,14 +765,22 @@ mod tests {
             prerequisites: vec![],
             programs: Vec::new(),
         };
-        let compiled =
-            CatalogState::Compiled { desired: CanonicalJson::new(&serde_json::json!({"content": "hush"})).unwrap(), semantics };
-        let literal: Expression = serde_json::from_value(serde_json::json!(["literal", "a:1:1+1", "hush"])).unwrap();
+        let compiled = CatalogState::Compiled {
+            desired: CanonicalJson::new(&serde_json::json!({"content": "hush"})).unwrap(),
+            semantics,
+        };
+        let literal: Expression =
+            serde_json::from_value(serde_json::json!(["literal", "a:1:1+1", "hush"])).unwrap();
         let attributes = BTreeMap::from([("content".to_owned(), literal)]);
-        let block = DeferredBlock { name: "part".into(), label: None, attributes: attributes.clone() };
-        let deferred = CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![block] };
+        let block =
+            DeferredBlock { name: "part".into(), label: None, attributes: attributes.clone() };
+        let deferred =
+            CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![block] };
         let debug = format!("{compiled:?} {deferred:?}");
-        assert!(!debug.contains("hush") && debug.contains("desired: CanonicalJson(18 bytes)"), "{debug}");
+        assert!(
+            !debug.contains("hush") && debug.contains("desired: CanonicalJson(18 bytes)"),
+            "{debug}"
+        );
     }
 
     #[test]
@@ -735,7 +791,10 @@ mod tests {
         assert!(claim("path", "/srv/**", "").overlaps(&claim("path", "/srv/x/**", "")));
         assert!(!file.overlaps(&claim("path", "/srv/x", "")), "a directory is not what it holds");
         assert!(!claim("path", "/srv/x", "").overlaps(&claim("path", "/srv/x/**", "")));
-        assert!(!claim("path", "/srv/x**", "").overlaps(&claim("path", "/srv/xy", "")), "a name that ends in `**` is no tree");
+        assert!(
+            !claim("path", "/srv/x**", "").overlaps(&claim("path", "/srv/xy", "")),
+            "a name that ends in `**` is no tree"
+        );
         assert!(!file.overlaps(&claim("unit", "/srv/x/a", "")));
         assert!(claim("path", "/a", "*").overlaps(&claim("path", "/a", "mode")));
         assert!(!claim("path", "/a", "mode").overlaps(&claim("path", "/a", "content")));
@@ -745,7 +804,10 @@ mod tests {
     fn rest_of_tree_leaves_room_for_objects() {
         let (rest, object) = (claim("path", "/srv/**", REST), claim("path", "/srv/a", ""));
         assert!(rest.overlaps(&object) && rest.leaves_room(&object) && object.leaves_room(&rest));
-        assert!(rest.overlaps(&claim("path", "/srv/a", "line x")), "another manifest cannot change a part");
+        assert!(
+            rest.overlaps(&claim("path", "/srv/a", "line x")),
+            "another manifest cannot change a part"
+        );
         for other in [claim("path", "/srv/a/**", ""), claim("path", "/srv", "")] {
             assert!(!rest.leaves_room(&other), "{other:?}");
         }
@@ -758,7 +820,9 @@ mod tests {
         for part in [&tree, &claim("path", "/srv/a", "mode"), &claim("path", "/srv/a/**", "")] {
             assert!(tree.covers(part), "{part:?}");
         }
-        for other in [claim("path", "/srv", ""), claim("path", "/**", ""), claim("unit", "/srv/a", "")] {
+        for other in
+            [claim("path", "/srv", ""), claim("path", "/**", ""), claim("unit", "/srv/a", "")]
+        {
             assert!(!tree.covers(&other), "{other:?}");
         }
         assert!(!claim("path", "/srv/a", "mode").covers(&claim("path", "/srv/a", "")));

@@ -10,7 +10,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-pub use self::attribute_type::{AttributeType, InvalidTypeError, holds_reserved_key, is_secret_slot};
+pub use self::attribute_type::{
+    AttributeType, InvalidTypeError, holds_reserved_key, is_secret_slot,
+};
 pub use self::text_form::TextForm;
 use super::ids::TypeName;
 use super::kind::RedactedJson;
@@ -52,7 +54,8 @@ impl Description {
         self.attributes.iter().filter(|attribute| attribute.names_object())
     }
 
-    /// Returns true if this attribute of the block `configuration` says where an object is. Others are credentials, for example.
+    /// Returns true if this attribute of the block `configuration` says where an object is. Others
+    /// are credentials, for example.
     pub fn locates(&self, name: &str) -> bool {
         let is_identity = |attribute: &Attribute| attribute.name == name && attribute.identity;
         self.selectors.configuration.iter().any(|it| it == name)
@@ -94,7 +97,11 @@ impl Description {
 
 /// Returns all names and aliases that a message may suggest. Destructive attributes are left out.
 pub fn suggestible_names(attributes: &[Attribute]) -> BTreeSet<&str> {
-    attributes.iter().filter(|attribute| !attribute.destructive).flat_map(Attribute::spellings).collect()
+    attributes
+        .iter()
+        .filter(|attribute| !attribute.destructive)
+        .flat_map(Attribute::spellings)
+        .collect()
 }
 
 /// Returns the attribute with this canonical name or alias.
@@ -239,7 +246,8 @@ impl fmt::Debug for Attribute {
             (self.source, "source"),
             (self.destructive, "destructive"),
         ];
-        let flags: Vec<&str> = flags.into_iter().filter(|(set, _)| *set).map(|(_, word)| word).collect();
+        let flags: Vec<&str> =
+            flags.into_iter().filter(|(set, _)| *set).map(|(_, word)| word).collect();
         f.debug_struct("Attribute")
             .field("name", &self.name)
             .field("aliases", &self.aliases)
@@ -330,20 +338,26 @@ pub struct Selectors {
 }
 
 impl Selectors {
-    /// Returns true if a change of this attribute or output can replace the object. Attributes of the
-    /// block `configuration` have its name in front: `configuration.server`.
+    /// Returns true if a change of this attribute or output can replace the object. Attributes of
+    /// the block `configuration` have its name in front: `configuration.server`.
     pub fn replaces(&self, name: &str) -> bool {
         let configured = name.strip_prefix(CONFIGURATION).and_then(|rest| rest.strip_prefix('.'));
-        let is_listed = |names: &[String], name: &str| names.iter().any(|listed| is_within(listed, name));
+        let is_listed =
+            |names: &[String], name: &str| names.iter().any(|listed| is_within(listed, name));
         match configured {
             Some(name) => is_listed(&self.configuration, name),
-            None => [&self.replace, &self.replace_when, &self.drift].iter().any(|names| is_listed(names, name)),
+            None => [&self.replace, &self.replace_when, &self.drift]
+                .iter()
+                .any(|names| is_listed(names, name)),
         }
     }
 
     /// Returns true if a change can replace the object.
     pub fn can_replace(&self) -> bool {
-        !(self.replace.is_empty() && self.replace_when.is_empty() && self.configuration.is_empty() && self.drift.is_empty())
+        !(self.replace.is_empty()
+            && self.replace_when.is_empty()
+            && self.configuration.is_empty()
+            && self.drift.is_empty())
     }
 }
 
@@ -366,7 +380,10 @@ mod tests {
         assert_eq!(attribute("string", true).check(Json::Null), Ok(None));
         assert_eq!(attribute("any", true).check(Json::Null), Ok(None));
         assert_eq!(attribute("any", false).check(Json::Null), Ok(Some(Json::Null)));
-        assert_eq!(attribute("string", false).check(Json::Null), Err(AttributeMismatch::Null { attribute: "a".into() }));
+        assert_eq!(
+            attribute("string", false).check(Json::Null),
+            Err(AttributeMismatch::Null { attribute: "a".into() })
+        );
     }
 
     #[test]

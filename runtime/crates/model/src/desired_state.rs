@@ -62,7 +62,8 @@ impl DesiredState {
             return Ok(Self { desired: recorded, provider: None });
         }
         let envelope = serde_json::from_value::<Envelope>(recorded);
-        let Envelope { provider, desired } = envelope.map_err(|_| "the recorded state has no provider".to_owned())?;
+        let Envelope { provider, desired } =
+            envelope.map_err(|_| "the recorded state has no provider".to_owned())?;
         Ok(Self { desired, provider: Some(provider) })
     }
 }
@@ -82,8 +83,14 @@ mod tests {
         let managed = DesiredState { desired: json!({"name": "nginx"}), provider: Some(provider) };
         assert!(DesiredState::read(managed.json(), true) == Ok(managed.clone()));
         let plain = DesiredState { provider: None, ..managed.clone() };
-        assert!(plain.json() == json!({"name": "nginx"}) && DesiredState::read(plain.json(), false) == Ok(plain));
-        assert!(DesiredState::read(json!({"name": "nginx"}), true).is_err(), "an older version's, without a provider");
+        assert!(
+            plain.json() == json!({"name": "nginx"})
+                && DesiredState::read(plain.json(), false) == Ok(plain)
+        );
+        assert!(
+            DesiredState::read(json!({"name": "nginx"}), true).is_err(),
+            "an older version's, without a provider"
+        );
         assert!(DesiredState::read(managed.json(), false) != Ok(managed));
     }
 }

@@ -87,7 +87,9 @@ impl<K> FromStr for TypedDigest<K> {
     type Err = TypedDigestError;
 
     fn from_str(text: &str) -> Result<Self, TypedDigestError> {
-        let hex = text.strip_prefix("sha256:").ok_or_else(|| TypedDigestError { found: truncate(text, 80) })?;
+        let hex = text
+            .strip_prefix("sha256:")
+            .ok_or_else(|| TypedDigestError { found: truncate(text, 80) })?;
         Self::from_hex(hex).map_err(|_| TypedDigestError { found: truncate(text, 80) })
     }
 }
@@ -158,7 +160,14 @@ mod tests {
     fn digest_text_round_trips() {
         let digest = AssetDigest::of(b"hello");
         assert_eq!(digest.to_string().parse::<AssetDigest>().unwrap(), digest);
-        for bad in ["", "sha256:", "SHA256:00", &digest.hex(), &digest.to_string().to_uppercase(), "sha256:zz"] {
+        for bad in [
+            "",
+            "sha256:",
+            "SHA256:00",
+            &digest.hex(),
+            &digest.to_string().to_uppercase(),
+            "sha256:zz",
+        ] {
             assert!(bad.parse::<AssetDigest>().is_err(), "{bad}");
         }
     }

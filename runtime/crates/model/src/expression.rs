@@ -116,7 +116,8 @@ pub enum ExpressionKind {
     Object(Vec<(Expression, Expression)>),
     /// `[for …]`, `{for …}` or `%{ for … }`.
     For(Box<ForExpression>),
-    /// Sensitive value that the controller knows. In a catalog it becomes [`ExpressionKind::Secret`].
+    /// Sensitive value that the controller knows. In a catalog it becomes
+    /// [`ExpressionKind::Secret`].
     Hidden(SecretValue),
     /// Sensitive value in the bundle's secrets layer.
     Secret(SecretSlot),
@@ -247,14 +248,22 @@ impl Operator {
 }
 
 impl Expression {
-    /// Returns the value of a condition, if its unknown parts cannot change it. They may still fail.
+    /// Returns the value of a condition, if its unknown parts cannot change it. They may still
+    /// fail.
     pub fn truth(&self) -> Option<bool> {
         match &self.kind {
             ExpressionKind::Literal(json) => json.as_bool(),
             ExpressionKind::Not(of) => of.truth().map(|flag| !flag),
-            ExpressionKind::If { then, otherwise, .. } => then.truth().filter(|flag| otherwise.truth() == Some(*flag)),
-            ExpressionKind::Binary { operator: operator @ (Operator::And | Operator::Or), left, right } => {
-                let (deciding, operands) = (Some(*operator == Operator::Or), [left.truth(), right.truth()]);
+            ExpressionKind::If { then, otherwise, .. } => {
+                then.truth().filter(|flag| otherwise.truth() == Some(*flag))
+            }
+            ExpressionKind::Binary {
+                operator: operator @ (Operator::And | Operator::Or),
+                left,
+                right,
+            } => {
+                let (deciding, operands) =
+                    (Some(*operator == Operator::Or), [left.truth(), right.truth()]);
                 if operands.contains(&deciding) { deciding } else { operands[0].and(operands[1]) }
             }
             _ => None,
@@ -273,17 +282,25 @@ impl Expression {
             | ExpressionKind::Local(_)
             | ExpressionKind::Fact(_)
             | ExpressionKind::Export { .. } => Vec::new(),
-            ExpressionKind::Address(_) | ExpressionKind::Group(_) | ExpressionKind::Each(_) => Vec::new(),
-            ExpressionKind::Iterator(_) | ExpressionKind::Fail(_) | ExpressionKind::Hole => Vec::new(),
+            ExpressionKind::Address(_) | ExpressionKind::Group(_) | ExpressionKind::Each(_) => {
+                Vec::new()
+            }
+            ExpressionKind::Iterator(_) | ExpressionKind::Fail(_) | ExpressionKind::Hole => {
+                Vec::new()
+            }
             ExpressionKind::Hidden(_) | ExpressionKind::Secret(_) => Vec::new(),
             ExpressionKind::Template(parts) | ExpressionKind::List(parts) => parts.iter().collect(),
             ExpressionKind::Call { arguments, .. } => arguments.iter().collect(),
-            ExpressionKind::Get { of, .. } | ExpressionKind::Not(of) | ExpressionKind::Negate(of) => vec![of],
+            ExpressionKind::Get { of, .. }
+            | ExpressionKind::Not(of)
+            | ExpressionKind::Negate(of) => vec![of],
             ExpressionKind::Index { of, key } => vec![of, key],
             ExpressionKind::Splat { of, each, .. } => vec![of, each],
             ExpressionKind::If { condition, then, otherwise } => vec![condition, then, otherwise],
             ExpressionKind::Binary { left, right, .. } => vec![left, right],
-            ExpressionKind::Object(members) => members.iter().flat_map(|(key, value)| [key, value]).collect(),
+            ExpressionKind::Object(members) => {
+                members.iter().flat_map(|(key, value)| [key, value]).collect()
+            }
             ExpressionKind::For(each) => {
                 let mut children = vec![&each.of];
                 children.extend(&each.condition);
@@ -305,11 +322,17 @@ impl Expression {
             ExpressionKind::Get { of, name } => ExpressionKind::Get { of: one(of), name },
             ExpressionKind::Not(of) => ExpressionKind::Not(one(of)),
             ExpressionKind::Negate(of) => ExpressionKind::Negate(one(of)),
-            ExpressionKind::Index { of, key } => ExpressionKind::Index { of: one(of), key: one(key) },
-            ExpressionKind::Splat { of, name, each } => ExpressionKind::Splat { of: one(of), name, each: one(each) },
-            ExpressionKind::If { condition, then, otherwise } => {
-                ExpressionKind::If { condition: one(condition), then: one(then), otherwise: one(otherwise) }
+            ExpressionKind::Index { of, key } => {
+                ExpressionKind::Index { of: one(of), key: one(key) }
             }
+            ExpressionKind::Splat { of, name, each } => {
+                ExpressionKind::Splat { of: one(of), name, each: one(each) }
+            }
+            ExpressionKind::If { condition, then, otherwise } => ExpressionKind::If {
+                condition: one(condition),
+                then: one(then),
+                otherwise: one(otherwise),
+            },
             ExpressionKind::Binary { operator, left, right } => {
                 ExpressionKind::Binary { operator, left: one(left), right: one(right) }
             }
@@ -319,7 +342,8 @@ impl Expression {
                 ExpressionKind::Call { name, arguments: map_all(arguments, change), expand }
             }
             ExpressionKind::Object(members) => {
-                let mut member = |(key, value): (Self, Self)| (key.map_leaves(change), value.map_leaves(change));
+                let mut member =
+                    |(key, value): (Self, Self)| (key.map_leaves(change), value.map_leaves(change));
                 ExpressionKind::Object(members.into_iter().map(&mut member).collect())
             }
             ExpressionKind::For(each) => ExpressionKind::For(Box::new(each.map_leaves(change))),
@@ -353,14 +377,19 @@ impl ForExpression {
         let of = of.map_leaves(change);
         let condition = condition.map(|condition| condition.map_leaves(change));
         let form = match form {
-            ForForm::Object { key, group } => ForForm::Object { key: key.map_leaves(change), group },
+            ForForm::Object { key, group } => {
+                ForForm::Object { key: key.map_leaves(change), group }
+            }
             plain => plain,
         };
         Self { key, value, of, condition, form, body: body.map_leaves(change) }
     }
 }
 
-fn map_all(parts: Vec<Expression>, change: &mut dyn FnMut(ExpressionKind) -> ExpressionKind) -> Vec<Expression> {
+fn map_all(
+    parts: Vec<Expression>,
+    change: &mut dyn FnMut(ExpressionKind) -> ExpressionKind,
+) -> Vec<Expression> {
     parts.into_iter().map(|part| part.map_leaves(change)).collect()
 }
 

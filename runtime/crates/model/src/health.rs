@@ -38,7 +38,8 @@ pub enum HealthFormat {
 }
 
 impl HealthFormat {
-    pub const ALL: [HealthFormat; 3] = [HealthFormat::Exit, HealthFormat::Nagios, HealthFormat::Goss];
+    pub const ALL: [HealthFormat; 3] =
+        [HealthFormat::Exit, HealthFormat::Nagios, HealthFormat::Goss];
 
     /// Returns the name in manifests and JSON.
     pub const fn as_str(self) -> &'static str {
@@ -98,13 +99,19 @@ pub struct HealthReport {
 impl Health {
     /// Returns the first error in the definition, as text for a message.
     pub fn problem(&self) -> Option<&'static str> {
-        let path = self.command.first().is_some_and(|program| program.starts_with('/') && program.len() > 1);
-        let texts = self.command.len() <= MAX_WORDS && self.command.iter().all(|word| !word.contains('\0'));
+        let path = self
+            .command
+            .first()
+            .is_some_and(|program| program.starts_with('/') && program.len() > 1);
+        let texts =
+            self.command.len() <= MAX_WORDS && self.command.iter().all(|word| !word.contains('\0'));
         let time = |ms: u64, least: u64| (least..=MAX_TIMEOUT_MS).contains(&ms);
         if !path {
             Some("the command of the health check must start with the absolute path of a program")
         } else if !texts {
-            Some("the command of the health check has too many arguments, or one with a NUL character")
+            Some(
+                "the command of the health check has too many arguments, or one with a NUL character",
+            )
         } else if !(1..=MAX_TRIES).contains(&self.tries) {
             Some("`tries` of the health check is out of range")
         } else if !time(self.timeout_ms, 1) || !time(self.sleep_ms, 0) {
@@ -121,7 +128,13 @@ mod tests {
 
     #[test]
     fn problem_rejects_invalid_health_checks() {
-        let good = Health { command: vec!["/bin/true".into()], format: HealthFormat::Exit, tries: 1, sleep_ms: 0, timeout_ms: 1 };
+        let good = Health {
+            command: vec!["/bin/true".into()],
+            format: HealthFormat::Exit,
+            tries: 1,
+            sleep_ms: 0,
+            timeout_ms: 1,
+        };
         assert_eq!(good.problem(), None);
         let with = |change: fn(&mut Health)| {
             let mut health = good.clone();
@@ -131,7 +144,10 @@ mod tests {
         assert!(with(|health| health.command.clear()).is_some());
         assert!(with(|health| health.command[0] = "true".into()).is_some());
         assert!(with(|health| health.command.push("\0".into())).is_some());
-        assert!(with(|health| health.tries = 0).is_some() && with(|health| health.timeout_ms = 0).is_some());
+        assert!(
+            with(|health| health.tries = 0).is_some()
+                && with(|health| health.timeout_ms = 0).is_some()
+        );
         assert!(with(|health| health.sleep_ms = u64::MAX).is_some());
     }
 }

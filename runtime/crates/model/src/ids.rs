@@ -124,7 +124,10 @@ fn split_roles(text: &str) -> (Vec<&str>, &str) {
 
 /// Returns the length of the role at the start of a text: `web` or `web["a"]`.
 fn role_length(text: &str) -> usize {
-    let name = text.len() - text.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-')).len();
+    let name = text.len()
+        - text
+            .trim_start_matches(|c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'))
+            .len();
     let Some(key) = text[name..].strip_prefix("[\"") else { return name };
     let mut is_escaped = false;
     let end = key.find(|c| {
@@ -154,7 +157,8 @@ impl ResourceName {
 
 /// Splits a name from its escaped key. A malformed key stays in the name, which is then invalid.
 fn split_instance(text: &str) -> (&str, Option<&str>) {
-    let parts = text.split_once("[\"").and_then(|(name, key)| Some((name, key.strip_suffix("\"]")?)));
+    let parts =
+        text.split_once("[\"").and_then(|(name, key)| Some((name, key.strip_suffix("\"]")?)));
     parts.map_or((text, None), |(name, key)| (name, Some(key)))
 }
 
@@ -191,7 +195,9 @@ impl SecretSlot {
         }
         match resource.split_once('#') {
             None => resource.parse().ok(),
-            Some((group, key)) => group.parse::<ResourceId>().ok()?.instance(&from_slot_text(key)?).ok(),
+            Some((group, key)) => {
+                group.parse::<ResourceId>().ok()?.instance(&from_slot_text(key)?).ok()
+            }
         }
     }
 }
@@ -200,7 +206,9 @@ impl SecretSlot {
 /// digits.
 pub fn slot_text(text: &str) -> String {
     let byte = |byte: u8| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'_' | b'-' | b'.' => char::from(byte).to_string(),
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'_' | b'-' | b'.' => {
+            char::from(byte).to_string()
+        }
         _ => format!(":{byte:02x}"),
     };
     text.bytes().map(byte).collect()
@@ -224,8 +232,8 @@ fn from_slot_text(text: &str) -> Option<String> {
 /// Type of the addresses of roles, such as `role.web`. No resource has it.
 const ROLE: &str = "role";
 
-/// Address of a resource in its catalog: `file.motd`, `file.site["www"]`, or `role.web.file.vhost` for a
-/// resource in a role.
+/// Address of a resource in its catalog: `file.motd`, `file.site["www"]`, or `role.web.file.vhost`
+/// for a resource in a role.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ResourceId {
     pub type_name: TypeName,
@@ -249,7 +257,10 @@ impl ResourceId {
         let (_, own) = split_roles(name);
         let (plain, key) = split_instance(own);
         let group = name[..name.len() - own.len() + plain.len()].parse().ok()?;
-        Some((Self { type_name: self.type_name.clone(), name: group }, instance_key::unescaped(key?)?))
+        Some((
+            Self { type_name: self.type_name.clone(), name: group },
+            instance_key::unescaped(key?)?,
+        ))
     }
 
     /// Returns the address of a role: `role.web`.
@@ -264,13 +275,19 @@ impl ResourceId {
 
     /// Returns the address that a resource of a role has in the manifest that uses the role.
     pub fn within(&self, role: &Self) -> Result<Self, NameError> {
-        Ok(Self { type_name: self.type_name.clone(), name: format!("{}/{}", role.name, self.name).parse()? })
+        Ok(Self {
+            type_name: self.type_name.clone(),
+            name: format!("{}/{}", role.name, self.name).parse()?,
+        })
     }
 
     /// Returns true if the resource is in this role, or in any of its instances.
     pub fn is_in(&self, role: &Self) -> bool {
         let rest = self.name.as_str().strip_prefix(role.name.as_str());
-        rest.is_some_and(|rest| rest.starts_with('/') || rest.starts_with('[') && rest[role_length(rest)..].starts_with('/'))
+        rest.is_some_and(|rest| {
+            rest.starts_with('/')
+                || rest.starts_with('[') && rest[role_length(rest)..].starts_with('/')
+        })
     }
 
     /// Returns the prefix of the resource's secret slots: `file.site#www`.
@@ -320,7 +337,11 @@ impl FromStr for ResourceId {
         let own: ResourceName = name.parse()?;
         if own.is_in_role() {
             // Each address has one form, and only `role.NAME` names a role in it.
-            return Err(NameError { kind: "resource name", rule: "it cannot contain `/`", found: truncate(name, 80) });
+            return Err(NameError {
+                kind: "resource name",
+                rule: "it cannot contain `/`",
+                found: truncate(name, 80),
+            });
         }
         let name = if roles.is_empty() { own } else { format!("{roles}{own}").parse()? };
         Ok(Self { type_name: type_name.parse()?, name })
@@ -361,9 +382,17 @@ mod tests {
         let (vhost, role) = (parse("file.vhost"), ResourceId::of_role("web").unwrap());
         let instance = role.instance("a").unwrap();
         assert_eq!(vhost.within(&instance).unwrap(), parse(r#"role.web["a"].file.vhost"#));
-        assert!(vhost.within(&instance).unwrap().is_in(&role) && vhost.within(&role).unwrap().is_in(&role));
-        assert!(!parse("role.web2.file.vhost").is_in(&role) && !parse(r#"file.web["a"]"#).is_in(&role));
-        assert_eq!(parse(r#"role.web.file.site["x/y"]"#).split_key(), Some((parse("role.web.file.site"), "x/y".to_owned())));
+        assert!(
+            vhost.within(&instance).unwrap().is_in(&role)
+                && vhost.within(&role).unwrap().is_in(&role)
+        );
+        assert!(
+            !parse("role.web2.file.vhost").is_in(&role) && !parse(r#"file.web["a"]"#).is_in(&role)
+        );
+        assert_eq!(
+            parse(r#"role.web.file.site["x/y"]"#).split_key(),
+            Some((parse("role.web.file.site"), "x/y".to_owned()))
+        );
         for bad in [
             "role.web.",
             "role..file.a",
@@ -390,13 +419,16 @@ mod tests {
             assert!(good.parse::<ResourceName>().is_ok(), "{good}");
         }
         let wrong_keys = r#"a[ a[""] ["a"] a["b" a["b"]c a["b"]["c"]"#.split(' ');
-        for bad in ["", "-a", ".a", "/b", "a/", "a b", "a\n", "a[\"\n\"]"].into_iter().chain(wrong_keys) {
+        for bad in
+            ["", "-a", ".a", "/b", "a/", "a b", "a\n", "a[\"\n\"]"].into_iter().chain(wrong_keys)
+        {
             assert!(bad.parse::<ResourceName>().is_err(), "{bad}");
         }
         for bad in ["", ".", "..", "a/b", "-a", ".a", "a b", "a\0", &"a".repeat(128)] {
             assert!(bad.parse::<SecretName>().is_err(), "{bad}");
         }
-        let slot = |text: &str| text.parse::<SecretSlot>().unwrap().resource().map(|id| id.to_string());
+        let slot =
+            |text: &str| text.parse::<SecretSlot>().unwrap().resource().map(|id| id.to_string());
         assert_eq!(slot("file.a.b/content/0"), Some("file.a.b".into()));
         assert_eq!((slot("file.a"), slot("/content")), (None, None));
         assert_eq!("file.a.b".parse::<ResourceId>().unwrap().name.as_str(), "a.b");

@@ -62,7 +62,9 @@ mod tests {
         assert_eq!(escaped("a/b c.é"), "a/b c.é");
         assert_eq!(escaped("\"\\\n\u{202e}"), r#"\"\\\u000a\u202e"#);
         assert_eq!(escaped("${a} $5 %{ if"), "\\u0024{a} $5 \\u0025{ if");
-        for other in ["\"", "\\", "\\a", "\\u00", "\\u0061", "\\u000A", "\n", "${", "\\u+00a", "\\uéé"] {
+        for other in
+            ["\"", "\\", "\\a", "\\u00", "\\u0061", "\\u000A", "\n", "${", "\\u+00a", "\\uéé"]
+        {
             assert_eq!(unescaped(other), None, "{other}");
         }
     }

@@ -69,7 +69,9 @@ impl<'de> Deserialize<'de> for Key {
             Form::Bytes(form) => {
                 let bytes = STANDARD.decode(&form.bytes).map_err(D::Error::custom)?;
                 if std::str::from_utf8(&bytes).is_ok() {
-                    return Err(D::Error::custom("`$bytes` contains UTF-8 text: write it as a string"));
+                    return Err(D::Error::custom(
+                        "`$bytes` contains UTF-8 text: write it as a string",
+                    ));
                 }
                 Ok(Self(bytes))
             }
@@ -89,7 +91,10 @@ mod tests {
         let json = serde_json::to_string(&bytes).unwrap();
         assert_eq!(json, r#"{"$bytes":"L/8="}"#);
         assert_eq!(serde_json::from_str::<Key>(&json).unwrap(), bytes);
-        assert!(serde_json::from_str::<Key>(r#"{"$bytes":"Lw=="}"#).is_err(), "text in the bytes form is refused");
+        assert!(
+            serde_json::from_str::<Key>(r#"{"$bytes":"Lw=="}"#).is_err(),
+            "text in the bytes form is refused"
+        );
     }
 
     #[test]

@@ -38,9 +38,13 @@ impl NodeQuery {
     /// Returns a message if it is no absolute path, or no name.
     pub fn check(self, subject: &str) -> Result<(), String> {
         match self {
-            Self::PathExists => NodePath::parse(subject.into()).map(drop).map_err(|error| error.to_string()),
+            Self::PathExists => {
+                NodePath::parse(subject.into()).map(drop).map_err(|error| error.to_string())
+            }
             Self::PackageVersion | Self::UserExists => {
-                let is_name = !subject.is_empty() && subject.len() <= MAX_NAME && !subject.contains(char::is_control);
+                let is_name = !subject.is_empty()
+                    && subject.len() <= MAX_NAME
+                    && !subject.contains(char::is_control);
                 if is_name { Ok(()) } else { Err("invalid name".to_owned()) }
             }
         }
@@ -50,7 +54,9 @@ impl NodeQuery {
     pub fn of_call<'e>(name: &str, arguments: &'e [Expression]) -> Option<(Self, Option<&'e str>)> {
         let query = Self::ALL.into_iter().find(|query| query.as_str() == name)?;
         let subject = match arguments {
-            [Expression { kind: ExpressionKind::Literal(Json::String(subject)), .. }] => Some(subject.as_str()),
+            [Expression { kind: ExpressionKind::Literal(Json::String(subject)), .. }] => {
+                Some(subject.as_str())
+            }
             _ => None,
         };
         Some((query, subject.filter(|subject| query.check(subject).is_ok())))
@@ -75,8 +81,11 @@ pub type NodeQueries<'c> = BTreeMap<(NodeQuery, &'c str), BTreeSet<&'c ResourceI
 pub fn node_queries(catalog: &Catalog) -> NodeQueries<'_> {
     let mut queries = NodeQueries::new();
     for resource in &catalog.resources {
-        let gate = resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless));
-        for expression in resource.deferred().into_iter().map(|(_, expression)| expression).chain(gate) {
+        let gate =
+            resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless));
+        for expression in
+            resource.deferred().into_iter().map(|(_, expression)| expression).chain(gate)
+        {
             expression.walk(&mut |part| {
                 if let ExpressionKind::Call { name, arguments, .. } = &part.kind
                     && let Some((query, Some(subject))) = NodeQuery::of_call(name, arguments)
@@ -106,7 +115,9 @@ impl NodeState {
     pub fn answer(&self, query: NodeQuery, subject: &str) -> Json {
         match query {
             NodeQuery::PathExists => Json::Bool(self.paths.contains(subject)),
-            NodeQuery::PackageVersion => self.packages.get(subject).cloned().map_or(Json::Null, Json::String),
+            NodeQuery::PackageVersion => {
+                self.packages.get(subject).cloned().map_or(Json::Null, Json::String)
+            }
             NodeQuery::UserExists => Json::Bool(self.users.contains(subject)),
         }
     }

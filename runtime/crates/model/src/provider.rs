@@ -71,7 +71,10 @@ impl ProviderDescription {
 }
 
 /// Returns the name of a provider's module, for example `package_apt`.
-pub fn module_name(type_name: &TypeName, provider: &ProviderName) -> Result<TypeName, super::ids::NameError> {
+pub fn module_name(
+    type_name: &TypeName,
+    provider: &ProviderName,
+) -> Result<TypeName, super::ids::NameError> {
     format!("{type_name}_{provider}").parse()
 }
 
@@ -117,10 +120,12 @@ impl FromStr for Condition {
 
     fn from_str(text: &str) -> Result<Self, ConditionError> {
         let is_word = |name: &&str| {
-            (1..=63).contains(&name.len()) && name.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'.'))
+            (1..=63).contains(&name.len())
+                && name.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'.'))
         };
         let name = text.strip_prefix("init:").filter(is_word);
-        name.map(|name| Self::Init(name.to_owned())).ok_or_else(|| ConditionError { found: truncate(text, 80) })
+        name.map(|name| Self::Init(name.to_owned()))
+            .ok_or_else(|| ConditionError { found: truncate(text, 80) })
     }
 }
 
@@ -151,15 +156,28 @@ mod tests {
     #[test]
     fn condition_parses_init_system() {
         let condition: Condition = "init:systemd".parse().unwrap();
-        assert_eq!((condition.to_string().as_str(), condition.needs().as_str()), ("init:systemd", "systemd as the init system"));
-        for bad in ["", "init:", "init", "systemd", "init:a b", "init:A", "kernel:6", &format!("init:{}", "a".repeat(64))] {
+        assert_eq!(
+            (condition.to_string().as_str(), condition.needs().as_str()),
+            ("init:systemd", "systemd as the init system")
+        );
+        for bad in [
+            "",
+            "init:",
+            "init",
+            "systemd",
+            "init:a b",
+            "init:A",
+            "kernel:6",
+            &format!("init:{}", "a".repeat(64)),
+        ] {
             assert!(bad.parse::<Condition>().is_err(), "{bad}");
         }
     }
 
     #[test]
     fn module_name_joins_type_and_provider() {
-        let name = |provider: &str| module_name(&"package".parse().unwrap(), &provider.parse().unwrap());
+        let name =
+            |provider: &str| module_name(&"package".parse().unwrap(), &provider.parse().unwrap());
         assert_eq!(name("apt").unwrap().as_str(), "package_apt");
         assert!(name(&"a".repeat(60)).is_err(), "too long for one name");
     }

@@ -140,17 +140,28 @@ pub struct ResourceReport {
 }
 
 impl ResourceReport {
-    /// Returns the report of an object that is no longer declared, and should have gone. `claim` names it for `runtime release`.
-    pub fn undeleted(id: ResourceId, why: &str, owner: &OwnerName, claim: Option<&super::catalog::Claim>) -> Self {
+    /// Returns the report of an object that is no longer declared, and should have gone. `claim`
+    /// names it for `runtime release`.
+    pub fn undeleted(
+        id: ResourceId,
+        why: &str,
+        owner: &OwnerName,
+        claim: Option<&super::catalog::Claim>,
+    ) -> Self {
         let way_out = match claim {
-            Some(claim) => format!("remove it by hand, or keep it with `runtime release {owner} {}:{}`", claim.domain, claim.key),
-            None => "to keep it, declare it for one more run with `meta { removed = \"keep\" }`".to_owned(),
+            Some(claim) => format!(
+                "remove it by hand, or keep it with `runtime release {owner} {}:{}`",
+                claim.domain, claim.key
+            ),
+            None => "to keep it, declare it for one more run with `meta { removed = \"keep\" }`"
+                .to_owned(),
         };
         let reason = Some(format!("it is no longer declared, but {why}; {way_out}"));
         Self { outcome: Outcome::Kept, action: Action::Skip, reason, ..Self::untouched(id) }
     }
 
-    /// Returns true if an apply would try a change. That includes a deletion at which the last one has failed.
+    /// Returns true if an apply would try a change. That includes a deletion at which the last one
+    /// has failed.
     pub fn is_planned(&self) -> bool {
         self.outcome == Outcome::WouldChange || self.is_failed_deletion()
     }
@@ -284,7 +295,10 @@ pub enum Outcome {
 impl Outcome {
     /// Returns true if dependent resources may run.
     pub fn meets_requirement(self) -> bool {
-        matches!(self, Self::Unchanged | Self::Changed | Self::WouldChange | Self::Skipped | Self::Kept)
+        matches!(
+            self,
+            Self::Unchanged | Self::Changed | Self::WouldChange | Self::Skipped | Self::Kept
+        )
     }
 
     /// Returns the name in reports and JSON.

@@ -19,7 +19,8 @@ pub struct SavedPlan {
     pub plan_version: u32,
     /// Digest of the node's machine ID.
     pub machine: Option<String>,
-    /// Identity of the manifest with its files and variables. Unlike the digest of a bundle, it is the same for each compilation.
+    /// Identity of the manifest with its files and variables. Unlike the digest of a bundle, it is
+    /// the same for each compilation.
     pub release: String,
     /// Newest undo of the manifest. An undo restores records, so they do not show it.
     pub last_undo: Option<RunId>,
@@ -39,14 +40,21 @@ pub struct Premises {
     pub inputs: BTreeMap<String, String>,
     /// Stable id of the object.
     pub stable_id: Option<String>,
-    /// Objects that get another content or are deleted, each with a text that differs after any change of it.
+    /// Objects that get another content or are deleted, each with a text that differs after any
+    /// change of it.
     pub files: Vec<(Key, Option<String>)>,
 }
 
-/// Returns the reason why the `planned` change does not permit the `needed` one, or `None` if it does. `selectors` are
-/// those of the type.
-pub fn difference(planned: &ResourceReport, needed: &ResourceReport, selectors: &Selectors) -> Option<String> {
-    if let Some(provider) = planned.provider.as_ref().filter(|_| planned.provider != needed.provider) {
+/// Returns the reason why the `planned` change does not permit the `needed` one, or `None` if it
+/// does. `selectors` are those of the type.
+pub fn difference(
+    planned: &ResourceReport,
+    needed: &ResourceReport,
+    selectors: &Selectors,
+) -> Option<String> {
+    if let Some(provider) =
+        planned.provider.as_ref().filter(|_| planned.provider != needed.provider)
+    {
         return Some(format!("the saved plan has the provider `{provider}` for this resource"));
     }
     let has_pending = !planned.pending.is_empty();
@@ -55,15 +63,31 @@ pub fn difference(planned: &ResourceReport, needed: &ResourceReport, selectors: 
         let mut pending = planned.pending.iter().chain(&planned.may_replace);
         // A pending list of files does not announce the deletion of one.
         let deletes = change.after.as_ref().is_some_and(|after| after == ABSENT);
-        pending.any(|name| *name == change.attribute || (is_within(&change.attribute, name) && !deletes))
+        pending.any(|name| {
+            *name == change.attribute || (is_within(&change.attribute, name) && !deletes)
+        })
     };
     // The file has no difference between null and no value.
-    let values = |change: &Change| [&change.before, &change.after].map(|value| value.clone().unwrap_or_default());
-    let is_planned =
-        |change: &Change| planned.changes.iter().any(|it| it.attribute == change.attribute && values(it) == values(change));
-    let mut replacing = needed.changes.iter().filter(|it| needed.action == Action::Replace && selectors.replaces(&it.attribute));
-    if let Some(other) = replacing.find(|it| !(is_pending(it) || planned.action == Action::Replace && is_planned(it))) {
-        return Some(format!("the saved plan does not say that `{}` can replace the object", other.attribute));
+    let values = |change: &Change| {
+        [&change.before, &change.after].map(|value| value.clone().unwrap_or_default())
+    };
+    let is_planned = |change: &Change| {
+        planned
+            .changes
+            .iter()
+            .any(|it| it.attribute == change.attribute && values(it) == values(change))
+    };
+    let mut replacing = needed
+        .changes
+        .iter()
+        .filter(|it| needed.action == Action::Replace && selectors.replaces(&it.attribute));
+    if let Some(other) = replacing
+        .find(|it| !(is_pending(it) || planned.action == Action::Replace && is_planned(it)))
+    {
+        return Some(format!(
+            "the saved plan does not say that `{}` can replace the object",
+            other.attribute
+        ));
     }
     let permits_action = match (planned.action, needed.action) {
         (Action::Skip, _) if is_open => true,
@@ -74,9 +98,15 @@ pub fn difference(planned: &ResourceReport, needed: &ResourceReport, selectors: 
     if !permits_action {
         return Some("the saved plan has another action for this resource".to_owned());
     }
-    // A file that is made from several attributes changes under the name of one. The premises cover its old content.
-    let may_follow =
-        |it: &Change| has_pending && (needed.action == Action::Create || (it.before.is_none() && it.after.is_none()));
-    let other = needed.changes.iter().find(|it| !(is_open || is_planned(it) || is_pending(it) || may_follow(it)))?;
+    // A file that is made from several attributes changes under the name of one. The premises cover
+    // its old content.
+    let may_follow = |it: &Change| {
+        has_pending
+            && (needed.action == Action::Create || (it.before.is_none() && it.after.is_none()))
+    };
+    let other = needed
+        .changes
+        .iter()
+        .find(|it| !(is_open || is_planned(it) || is_pending(it) || may_follow(it)))?;
     Some(format!("the saved plan does not have this change of `{}`", other.attribute))
 }

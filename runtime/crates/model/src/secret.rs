@@ -27,7 +27,8 @@ impl SecretValue {
     /// # Panics
     /// Never: such values hold no number that JSON cannot express.
     pub fn of(json: &Json) -> Self {
-        let text = serde_jcs::to_string(json).expect("a value of the manifest language has a JSON form");
+        let text =
+            serde_jcs::to_string(json).expect("a value of the manifest language has a JSON form");
         Self(Arc::new(Zeroizing::new(text)))
     }
 
@@ -46,7 +47,9 @@ impl SecretValue {
             match json {
                 Json::String(text) => texts.push(Zeroizing::new(text)),
                 Json::Array(items) => items.into_iter().for_each(|item| add(item, texts)),
-                Json::Object(members) => members.into_iter().for_each(|(_, member)| add(member, texts)),
+                Json::Object(members) => {
+                    members.into_iter().for_each(|(_, member)| add(member, texts))
+                }
                 Json::Null | Json::Bool(_) | Json::Number(_) => {}
             }
         }
@@ -82,14 +85,18 @@ pub fn placeholder(slot: &SecretSlot) -> Json {
 /// # Errors
 /// If it has the reserved key but is not of the form `{"$secret":"SLOT"}`.
 pub fn slot_of(json: &Json) -> Result<Option<SecretSlot>, ReservedKey> {
-    let Some(members) = json.as_object().filter(|members| members.contains_key(SECRET_KEY)) else { return Ok(None) };
+    let Some(members) = json.as_object().filter(|members| members.contains_key(SECRET_KEY)) else {
+        return Ok(None);
+    };
     let slot = members.get(SECRET_KEY).filter(|_| members.len() == 1).and_then(Json::as_str);
     slot.and_then(|slot| slot.parse().ok()).map(Some).ok_or(ReservedKey)
 }
 
 /// Error for an object that has the reserved key `$secret` but is not a valid slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the key `$secret` is reserved for sensitive values in the form `{{\"$secret\":\"SLOT\"}}`")]
+#[error(
+    "the key `$secret` is reserved for sensitive values in the form `{{\"$secret\":\"SLOT\"}}`"
+)]
 pub struct ReservedKey;
 
 /// Adds every slot that `json` refers to.
@@ -109,7 +116,10 @@ pub fn add_slots(json: &Json, slots: &mut BTreeSet<SecretSlot>) -> Result<(), Re
 }
 
 /// Adds every slot that `json` refers to. The text is parsed only if it contains the reserved key.
-pub fn add_slots_of_text(json: &CanonicalJson, slots: &mut BTreeSet<SecretSlot>) -> Result<(), ReservedKey> {
+pub fn add_slots_of_text(
+    json: &CanonicalJson,
+    slots: &mut BTreeSet<SecretSlot>,
+) -> Result<(), ReservedKey> {
     // Canonical JSON never escapes this key.
     if json.text().contains(SECRET_KEY) { add_slots(&json.json(), slots) } else { Ok(()) }
 }
@@ -172,7 +182,11 @@ mod tests {
         let mut slots = BTreeSet::new();
         add_slots(&json!({"a": [{"$secret": "file.a/x"}], "b": "$secret"}), &mut slots).unwrap();
         assert_eq!(slots.len(), 1);
-        for bad in [json!({"$secret": 1}), json!([{"$secret": "a", "b": 1}]), json!({"x": {"$secret": "a b"}})] {
+        for bad in [
+            json!({"$secret": 1}),
+            json!([{"$secret": "a", "b": 1}]),
+            json!({"x": {"$secret": "a b"}}),
+        ] {
             assert_eq!(add_slots(&bad, &mut slots), Err(ReservedKey), "{bad}");
         }
     }

@@ -42,7 +42,17 @@ mod tests {
         assert_eq!(milliseconds("2h"), Some(7_200_000));
         assert_eq!(bytes("64KiB"), Some(64 << 10));
         assert_eq!(bytes("3GiB"), Some(3 << 30));
-        for bad in ["", "s", "90", "-1s", "1.5s", "1 s", "1d", "99999999999999999999s", "18446744073709551615h"] {
+        for bad in [
+            "",
+            "s",
+            "90",
+            "-1s",
+            "1.5s",
+            "1 s",
+            "1d",
+            "99999999999999999999s",
+            "18446744073709551615h",
+        ] {
             assert_eq!(milliseconds(bad), None, "{bad}");
         }
         for bad in ["", "KiB", "5", "5kB", "5 MiB", "18446744073709551615KiB"] {

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runtime_controller::manifest::{
-    Declaration, DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, NoFiles, VariableInputs,
+    Declaration, DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue,
+    Exports, NoFiles, VariableInputs,
 };
 use runtime_controller::{ControllerError, manifest, read_text};
 use runtime_engine::{Engine, EngineOptions};
@@ -70,10 +71,14 @@ fn file_name(path: &Path) -> String {
 /// facts, files or other resources.
 pub fn read_samples(name: &str, text: String) -> Result<Vec<Sample>, ControllerError> {
     let manifest = Arc::new(manifest::read(name, text).map_err(ControllerError::Manifest)?);
-    let evaluation =
-        Evaluation::new(manifest, &VariableInputs::default(), None, Arc::new(NoFiles)).map_err(ControllerError::Manifest)?;
-    let samples: Vec<Option<Sample>> =
-        evaluation.manifest().resources.iter().map(|declaration| sample(&evaluation, declaration)).collect();
+    let evaluation = Evaluation::new(manifest, &VariableInputs::default(), None, Arc::new(NoFiles))
+        .map_err(ControllerError::Manifest)?;
+    let samples: Vec<Option<Sample>> = evaluation
+        .manifest()
+        .resources
+        .iter()
+        .map(|declaration| sample(&evaluation, declaration))
+        .collect();
     let diagnostics = evaluation.diagnostics();
     match samples.into_iter().collect() {
         Some(samples) if !diagnostics.has_errors() => Ok(samples),
@@ -101,7 +106,10 @@ fn child(evaluation: &Evaluation, declaration: &Declaration, index: usize) -> Op
         [] => None,
         [(label, _)] => Some(label.clone()),
         [_, (_, second), ..] => {
-            evaluation.add(Diagnostic::error(second, format!("unexpected second label of the block `{}`", block.name)));
+            evaluation.add(Diagnostic::error(
+                second,
+                format!("unexpected second label of the block `{}`", block.name),
+            ));
             return None;
         }
     };
@@ -113,20 +121,32 @@ fn child(evaluation: &Evaluation, declaration: &Declaration, index: usize) -> Op
 }
 
 /// Returns the values of all attributes of a part, or `None` if one has no value.
-fn attributes(evaluation: &Evaluation, declaration: &Declaration, part: DeclarationPart) -> Option<BTreeMap<String, Json>> {
+fn attributes(
+    evaluation: &Evaluation,
+    declaration: &Declaration,
+    part: DeclarationPart,
+) -> Option<BTreeMap<String, Json>> {
     let attributes = declaration.attributes_of(part)?;
     let values: Vec<Option<(String, Json)>> = attributes
         .iter()
         .map(|(spelling, attribute)| {
-            let value =
-                evaluation.attribute(&declaration.id, part, spelling, &EvaluationStack::default(), &NoExports).ok().flatten()?;
+            let value = evaluation
+                .attribute(&declaration.id, part, spelling, &EvaluationStack::default(), &NoExports)
+                .ok()
+                .flatten()?;
             let value = value.with_addresses().ok()?;
             if value.marks().is_sensitive() {
-                return Some((spelling.clone(), crate::slot(&slot_text(declaration.id.name.as_str()), spelling)));
+                return Some((
+                    spelling.clone(),
+                    crate::slot(&slot_text(declaration.id.name.as_str()), spelling),
+                ));
             }
             let json = value.json();
             if json.is_none() {
-                let message = Diagnostic::error(&attribute.value.span, format!("`{spelling}` is known only on the node"));
+                let message = Diagnostic::error(
+                    &attribute.value.span,
+                    format!("`{spelling}` is known only on the node"),
+                );
                 evaluation.add(message.hint("use constant values to check a module".to_owned()));
             }
             Some((spelling.clone(), json?))
@@ -145,7 +165,9 @@ impl Exports for NoExports {
         _attribute: &str,
         _stack: &EvaluationStack,
     ) -> Result<ExportedValue, ExportReadError> {
-        Err(ExportReadError::Refused("declarations that check a module cannot read other resources".to_owned()))
+        Err(ExportReadError::Refused(
+            "declarations that check a module cannot read other resources".to_owned(),
+        ))
     }
 }
 
@@ -162,9 +184,13 @@ mod tests {
         let samples = read_samples("samples.hcl", text.to_owned()).unwrap();
         assert_eq!(samples.len(), 1);
         assert_eq!((samples[0].name.as_str(), samples[0].is_authored), ("a", true));
-        let attributes: Json = samples[0].attributes.clone().into_iter().collect::<serde_json::Map<_, _>>().into();
-        let part =
-            SampleBlock { name: "part".into(), label: Some("p".into()), attributes: BTreeMap::from([("x".into(), json!([1]))]) };
+        let attributes: Json =
+            samples[0].attributes.clone().into_iter().collect::<serde_json::Map<_, _>>().into();
+        let part = SampleBlock {
+            name: "part".into(),
+            label: Some("p".into()),
+            attributes: BTreeMap::from([("x".into(), json!([1]))]),
+        };
         assert_eq!(samples[0].blocks, [part]);
         assert_eq!(attributes, json!({"size": 4, "key": {"$secret": "a/key"}, "none": null}));
     }
@@ -172,11 +198,21 @@ mod tests {
     #[test]
     fn declarations_cannot_read_other_values() {
         let error_of = |value: &str| {
-            let text = format!("resource \"thing\" \"a\" {{\n  x = {value}\n}}\nresource \"thing\" \"b\" {{\n  y = 1\n}}\n");
+            let text = format!(
+                "resource \"thing\" \"a\" {{\n  x = {value}\n}}\nresource \"thing\" \"b\" {{\n  y = 1\n}}\n"
+            );
             read_samples("samples.hcl", text).unwrap_err().to_string()
         };
-        assert!(error_of("facts.hostname").contains("known only on the node"), "{}", error_of("facts.hostname"));
-        assert!(error_of("thing.b.y").contains("cannot read other resources"), "{}", error_of("thing.b.y"));
+        assert!(
+            error_of("facts.hostname").contains("known only on the node"),
+            "{}",
+            error_of("facts.hostname")
+        );
+        assert!(
+            error_of("thing.b.y").contains("cannot read other resources"),
+            "{}",
+            error_of("thing.b.y")
+        );
         assert!(error_of("file(\"x\")").contains("file not found"), "{}", error_of("file(\"x\")"));
     }
 }

@@ -33,13 +33,20 @@ fn base(description: &Description, guess: usize) -> Sample {
         name: "made".to_owned(),
         is_authored: false,
         attributes: required(&description.attributes, guess),
-        blocks: description.blocks.iter().filter(|block| block.required).map(|block| child(block, guess)).collect(),
+        blocks: description
+            .blocks
+            .iter()
+            .filter(|block| block.required)
+            .map(|block| child(block, guess))
+            .collect(),
     }
 }
 
 fn required(attributes: &[Attribute], guess: usize) -> BTreeMap<String, Json> {
     let needed = attributes.iter().filter(|attribute| attribute.required);
-    needed.filter_map(|attribute| Some((attribute.name.clone(), choice(attribute, guess)?))).collect()
+    needed
+        .filter_map(|attribute| Some((attribute.name.clone(), choice(attribute, guess)?)))
+        .collect()
 }
 
 fn choice(attribute: &Attribute, guess: usize) -> Option<Json> {
@@ -59,7 +66,8 @@ fn child(block: &Block, guess: usize) -> SampleBlock {
 pub(super) fn variations(description: &Description, base: &Sample) -> Vec<Sample> {
     let mut samples: Vec<Sample> = Vec::new();
     let mut add = |sample: Sample| {
-        let is_new = |known: &Sample| known.attributes != sample.attributes || known.blocks != sample.blocks;
+        let is_new =
+            |known: &Sample| known.attributes != sample.attributes || known.blocks != sample.blocks;
         if samples.len() < MAX_VARIATIONS && is_new(base) && samples.iter().all(is_new) {
             samples.push(Sample { is_authored: false, ..sample });
         }
@@ -96,8 +104,12 @@ mod tests {
         let description = description(vec![path, kind, attribute("note")]);
         let base = &bases(&description)[0];
         assert_eq!(base.display_json(), json!({"path": "/srv/sample"}));
-        let samples: Vec<Json> = variations(&description, base).iter().map(Sample::display_json).collect();
-        for expected in [json!({"path": "/srv/sample", "kind": "b"}), json!({"path": "/srv/sample", "note": "sample"})] {
+        let samples: Vec<Json> =
+            variations(&description, base).iter().map(Sample::display_json).collect();
+        for expected in [
+            json!({"path": "/srv/sample", "kind": "b"}),
+            json!({"path": "/srv/sample", "note": "sample"}),
+        ] {
             assert!(samples.contains(&expected), "{samples:?}");
         }
         assert!(samples.len() <= MAX_VARIATIONS);

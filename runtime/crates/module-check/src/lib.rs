@@ -1,12 +1,15 @@
 //! Checks a component against the contract.
 //!
-//! [`check`] loads a component and checks each [`ContractRule`] with the author's declarations and with
-//! generated ones. A rule that could not be checked is reported as such, and never counts as
+//! [`check`] loads a component and checks each [`ContractRule`] with the author's declarations and
+//! with generated ones. A rule that could not be checked is reported as such, and never counts as
 //! passed. Only definition functions are called, so nothing runs against a node. The caller reads
 //! the declarations from files and starts the second process whose results must be the same
 //! ([`OtherProcess`]).
 
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 mod checks;
 mod declarations;
@@ -61,42 +64,60 @@ pub fn check(
     other_process: Option<&(dyn OtherProcess + Sync)>,
 ) -> Result<CheckReport, EngineError> {
     match engine.load_any(bytes) {
-        Ok(LoadedComponent::Type(module)) => Ok(runtime_engine::on_large_stack(|| checked(&module, samples, other_process))),
-        Ok(LoadedComponent::Provider(found)) => {
-            Ok(runtime_engine::on_large_stack(|| provider::check(&found, &with_unique_names(samples), other_process)))
+        Ok(LoadedComponent::Type(module)) => {
+            Ok(runtime_engine::on_large_stack(|| checked(&module, samples, other_process)))
         }
+        Ok(LoadedComponent::Provider(found)) => Ok(runtime_engine::on_large_stack(|| {
+            provider::check(&found, &with_unique_names(samples), other_process)
+        })),
         Err(EngineError::Describe { digest, source }) => {
             Ok(undescribed(digest, describe_rule(&source), source.fault.to_string()))
         }
-        Err(EngineError::Description { digest, reason }) => Ok(undescribed(digest, ContractRule::DescribeValid, reason)),
+        Err(EngineError::Description { digest, reason }) => {
+            Ok(undescribed(digest, ContractRule::DescribeValid, reason))
+        }
         Err(error) => Err(error),
     }
 }
 
 /// Returns the component's results, for comparison with those in another process.
-pub fn transcribe(engine: &Engine, bytes: &[u8], samples: &[Sample]) -> Result<Transcript, EngineError> {
+pub fn transcribe(
+    engine: &Engine,
+    bytes: &[u8],
+    samples: &[Sample],
+) -> Result<Transcript, EngineError> {
     let module = match engine.load_any(bytes)? {
         LoadedComponent::Type(module) => module,
         LoadedComponent::Provider(found) => {
-            return Ok(runtime_engine::on_large_stack(|| provider::transcribe(&found, &with_unique_names(samples))));
+            return Ok(runtime_engine::on_large_stack(|| {
+                provider::transcribe(&found, &with_unique_names(samples))
+            }));
         }
     };
     Ok(runtime_engine::on_large_stack(|| {
         let ledger = Ledger::default();
         let subjects = subject::gather(&Probe::new(&module, &ledger), &with_unique_names(samples));
         // Reversed, so that the calls happen in another order, too.
-        let samples: Vec<Sample> = subjects.into_iter().rev().map(|subject| subject.sample).collect();
+        let samples: Vec<Sample> =
+            subjects.into_iter().rev().map(|subject| subject.sample).collect();
         Transcript::of(&module, &samples, InstanceReuse::Fresh)
     }))
 }
 
-fn checked(module: &Module, samples: &[Sample], other_process: Option<&(dyn OtherProcess + Sync)>) -> CheckReport {
+fn checked(
+    module: &Module,
+    samples: &[Sample],
+    other_process: Option<&(dyn OtherProcess + Sync)>,
+) -> CheckReport {
     let ledger = Ledger::default();
     ledger.tried(ContractRule::DescribeTotal);
     ledger.tried(ContractRule::DescribeValid);
     let samples = with_unique_names(samples);
     if samples.is_empty() {
-        ledger.not_tried(ContractRule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
+        ledger.not_tried(
+            ContractRule::SamplesAccepted,
+            "no declaration: pass a file with `--declaration`",
+        );
     }
     let probe = Probe::new(module, &ledger);
     let subjects = subject::gather(&probe, &samples);
@@ -144,7 +165,10 @@ fn undescribed(component: ComponentDigest, rule: ContractRule, what: String) -> 
     if rule == ContractRule::DescribeValid {
         ledger.tried(ContractRule::DescribeTotal);
     }
-    ledger.find(rule, Finding { severity: FindingSeverity::Failure, what, sample: None, input: None });
+    ledger.find(
+        rule,
+        Finding { severity: FindingSeverity::Failure, what, sample: None, input: None },
+    );
     let rules = ledger.conclude("the component has no valid description");
     CheckReport { component, type_name: None, authored: 0, generated: 0, rules }
 }
@@ -164,7 +188,10 @@ mod tests {
             blocks: vec![],
         };
         let unique = with_unique_names(&vec![sample; 3]);
-        assert_eq!(unique.iter().map(|sample| sample.name.as_str()).collect::<Vec<_>>(), ["a", "a:2", "a:3"]);
+        assert_eq!(
+            unique.iter().map(|sample| sample.name.as_str()).collect::<Vec<_>>(),
+            ["a", "a:2", "a:3"]
+        );
         assert_eq!(with_unique_names(&vec![unique[0].clone(); 100]).len(), MAX_SAMPLES);
     }
 }

@@ -51,7 +51,11 @@ pub(super) fn all(state: &Json) -> Vec<Mutation> {
         let Some(here) = get(state, &path) else { continue };
         let mut add = |kind, done: &str, state| {
             if mutations.len() < MAX_MUTATIONS {
-                mutations.push(Mutation { kind, what: format!("`{}` {done}", display_path(&path)), state });
+                mutations.push(Mutation {
+                    kind,
+                    what: format!("`{}` {done}", display_path(&path)),
+                    state,
+                });
             }
         };
         if let Json::Object(map) = here
@@ -59,14 +63,27 @@ pub(super) fn all(state: &Json) -> Vec<Mutation> {
         {
             let mut more = map.clone();
             more.insert(NO_NAME.to_owned(), json!(1));
-            add(MutationKind::Unknown, "has an unknown field", put(state, &path, &Json::Object(more)));
+            add(
+                MutationKind::Unknown,
+                "has an unknown field",
+                put(state, &path, &Json::Object(more)),
+            );
         }
         if !path.is_empty() {
             add(MutationKind::Removed, "is removed", removed(state, &path));
         }
-        values_of_other_types(here).iter().for_each(|(done, value)| add(MutationKind::Type, done, put(state, &path, value)));
-        values_of_same_type(here).iter().for_each(|(done, value)| add(MutationKind::Value, done, put(state, &path, value)));
-        pending.extend(members(here).into_iter().rev().map(|segment| path.iter().cloned().chain([segment]).collect()));
+        values_of_other_types(here)
+            .iter()
+            .for_each(|(done, value)| add(MutationKind::Type, done, put(state, &path, value)));
+        values_of_same_type(here)
+            .iter()
+            .for_each(|(done, value)| add(MutationKind::Value, done, put(state, &path, value)));
+        pending.extend(
+            members(here)
+                .into_iter()
+                .rev()
+                .map(|segment| path.iter().cloned().chain([segment]).collect()),
+        );
     }
     mutations
 }
@@ -82,7 +99,9 @@ fn display_path(path: &[PathSegment]) -> String {
 
 fn members(value: &Json) -> Vec<PathSegment> {
     match value {
-        Json::Object(map) if !is_secret_slot(value) => map.keys().cloned().map(PathSegment::Field).collect(),
+        Json::Object(map) if !is_secret_slot(value) => {
+            map.keys().cloned().map(PathSegment::Field).collect()
+        }
         Json::Array(list) => (0..list.len()).map(PathSegment::Member).collect(),
         _ => Vec::new(),
     }
@@ -103,7 +122,9 @@ fn removed(state: &Json, path: &[PathSegment]) -> Json {
     let Some((last, parents)) = path.split_last() else { return state.clone() };
     changed(state, parents, |parent| match (last, parent) {
         (PathSegment::Field(name), Json::Object(map)) => drop(map.remove(name)),
-        (PathSegment::Member(index), Json::Array(list)) if *index < list.len() => drop(list.remove(*index)),
+        (PathSegment::Member(index), Json::Array(list)) if *index < list.len() => {
+            drop(list.remove(*index))
+        }
         _ => {}
     })
 }
@@ -129,7 +150,9 @@ fn values_of_other_types(value: &Json) -> Vec<(&'static str, Json)> {
         ("is a list", json!([MARK])),
         ("is an object", json!({ NO_NAME: MARK })),
     ];
-    all.into_iter().filter(|(_, other)| std::mem::discriminant(other) != std::mem::discriminant(value)).collect()
+    all.into_iter()
+        .filter(|(_, other)| std::mem::discriminant(other) != std::mem::discriminant(value))
+        .collect()
 }
 
 fn values_of_same_type(value: &Json) -> Vec<(&'static str, Json)> {
@@ -154,7 +177,13 @@ fn values_of_same_type(value: &Json) -> Vec<(&'static str, Json)> {
             values
         }
         Json::Array(list) if !list.is_empty() => {
-            vec![("is empty", json!([])), ("contains its members twice", Json::Array(list.iter().chain(list).cloned().collect()))]
+            vec![
+                ("is empty", json!([])),
+                (
+                    "contains its members twice",
+                    Json::Array(list.iter().chain(list).cloned().collect()),
+                ),
+            ]
         }
         _ => Vec::new(),
     }
@@ -167,7 +196,13 @@ mod tests {
     #[test]
     fn every_part_is_altered() {
         let mutations = all(&json!({"a": {"b": [1]}, "s": {"$secret": "x"}}));
-        let states = |kind| mutations.iter().filter(move |m| m.kind == kind).map(|m| m.state.to_string()).collect::<Vec<_>>();
+        let states = |kind| {
+            mutations
+                .iter()
+                .filter(move |m| m.kind == kind)
+                .map(|m| m.state.to_string())
+                .collect::<Vec<_>>()
+        };
         assert_eq!(
             states(MutationKind::Unknown),
             [
@@ -176,17 +211,27 @@ mod tests {
             ]
         );
         let removed = states(MutationKind::Removed);
-        for expected in [r#"{"s":{"$secret":"x"}}"#, r#"{"a":{},"s":{"$secret":"x"}}"#, r#"{"a":{"b":[]},"s":{"$secret":"x"}}"#] {
+        for expected in [
+            r#"{"s":{"$secret":"x"}}"#,
+            r#"{"a":{},"s":{"$secret":"x"}}"#,
+            r#"{"a":{"b":[]},"s":{"$secret":"x"}}"#,
+        ] {
             assert!(removed.contains(&expected.to_owned()), "{removed:?}");
         }
         assert!(mutations.iter().any(|m| m.what == "`.a.b[0]` is text"));
         assert!(mutations.iter().any(|m| m.what == "`.a.b[0]` is 2^53"));
-        assert!(!mutations.iter().any(|m| m.what.contains("$secret")), "a slot is altered as a whole");
+        assert!(
+            !mutations.iter().any(|m| m.what.contains("$secret")),
+            "a slot is altered as a whole"
+        );
     }
 
     #[test]
     fn number_of_mutations_is_bounded() {
-        let wide: Json = (0..5_000).map(|n| (n.to_string(), json!("x"))).collect::<serde_json::Map<_, _>>().into();
+        let wide: Json = (0..5_000)
+            .map(|n| (n.to_string(), json!("x")))
+            .collect::<serde_json::Map<_, _>>()
+            .into();
         assert_eq!(all(&wide).len(), MAX_MUTATIONS);
     }
 }

@@ -39,7 +39,11 @@ pub(super) struct SampleParameters {
 impl SampleParameters {
     /// Creates the parameters of a declaration. The attributes in `waiting` are deferred to the
     /// node.
-    pub(super) fn new(sample: &Sample, description: &Description, waiting: &[&str]) -> (Rc<Self>, Rc<ReadNames>) {
+    pub(super) fn new(
+        sample: &Sample,
+        description: &Description,
+        waiting: &[&str],
+    ) -> (Rc<Self>, Rc<ReadNames>) {
         let reads = Rc::new(ReadNames::default());
         let mut children: BTreeMap<String, Vec<LabelledBlock>> =
             description.blocks.iter().map(|block| (block.name.clone(), Vec::new())).collect();
@@ -53,7 +57,10 @@ impl SampleParameters {
                 children: BTreeMap::new(),
                 reads: Rc::clone(&reads),
             };
-            children.entry(child.name.clone()).or_default().push((child.label.clone(), Rc::new(parameters)));
+            children
+                .entry(child.name.clone())
+                .or_default()
+                .push((child.label.clone(), Rc::new(parameters)));
         }
         let parameters = Self {
             prefix: String::new(),

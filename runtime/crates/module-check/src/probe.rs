@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use runtime_engine::{
-    CompiledDeclaration, DefinitionError, Fault, GuestCallError, Module, Parameters, TestedState, ValidatedState,
+    CompiledDeclaration, DefinitionError, Fault, GuestCallError, Module, Parameters, TestedState,
+    ValidatedState,
 };
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::Footprint;
@@ -20,8 +21,12 @@ use super::sample::Sample;
 use super::values;
 
 /// Rules that apply to every call.
-const EVERY_CALL: [ContractRule; 4] =
-    [ContractRule::ImportsNone, ContractRule::LimitsKept, ContractRule::NeverTraps, ContractRule::AnswersForm];
+const EVERY_CALL: [ContractRule; 4] = [
+    ContractRule::ImportsNone,
+    ContractRule::LimitsKept,
+    ContractRule::NeverTraps,
+    ContractRule::AnswersForm,
+];
 
 /// An error that a definition function returned. The call itself succeeded.
 #[derive(Debug, Clone)]
@@ -66,7 +71,9 @@ impl<'a> Probe<'a> {
     pub(super) fn identity(&self, sample: &Sample) -> ProbeResult<Footprint> {
         let (parameters, reads) = SampleParameters::new(sample, self.description(), &[]);
         let id = sample.id(self.description());
-        let answer = self.call("identity", Some(sample), || self.module.footprint(&id, parameters as Rc<dyn Parameters>));
+        let answer = self.call("identity", Some(sample), || {
+            self.module.footprint(&id, parameters as Rc<dyn Parameters>)
+        });
         self.check_reads("identity", sample, &reads);
         if answer.is_some() {
             self.ledger.tried(ContractRule::IdentityReads);
@@ -79,15 +86,25 @@ impl<'a> Probe<'a> {
     }
 
     /// Compiles with deferred attributes. Also returns the names that were read.
-    pub(super) fn compile_waiting(&self, sample: &Sample, waiting: &[&str]) -> (ProbeResult<CompiledDeclaration>, Rc<ReadNames>) {
+    pub(super) fn compile_waiting(
+        &self,
+        sample: &Sample,
+        waiting: &[&str],
+    ) -> (ProbeResult<CompiledDeclaration>, Rc<ReadNames>) {
         let (parameters, reads) = SampleParameters::new(sample, self.description(), waiting);
         let id = sample.id(self.description());
-        let answer = self.call("compile", Some(sample), || self.module.compile(&id, parameters as Rc<dyn Parameters>));
+        let answer = self.call("compile", Some(sample), || {
+            self.module.compile(&id, parameters as Rc<dyn Parameters>)
+        });
         self.check_reads("compile", sample, &reads);
         (answer, reads)
     }
 
-    pub(super) fn export(&self, sample: &Sample, attribute: &str) -> (ProbeResult<Json>, Rc<ReadNames>) {
+    pub(super) fn export(
+        &self,
+        sample: &Sample,
+        attribute: &str,
+    ) -> (ProbeResult<Json>, Rc<ReadNames>) {
         let (parameters, reads) = SampleParameters::new(sample, self.description(), &[]);
         let id = sample.id(self.description());
         let answer = self.call("resolve-export", Some(sample), || {
@@ -97,7 +114,13 @@ impl<'a> Probe<'a> {
         (answer, reads)
     }
 
-    pub(super) fn assign(&self, sample: &Sample, desired: &Json, slot: &str, asset: &AssetRef) -> ProbeResult<Json> {
+    pub(super) fn assign(
+        &self,
+        sample: &Sample,
+        desired: &Json,
+        slot: &str,
+        asset: &AssetRef,
+    ) -> ProbeResult<Json> {
         self.call("assign-asset", Some(sample), || self.module.assign_asset(desired, slot, asset))
     }
 
@@ -144,24 +167,42 @@ impl<'a> Probe<'a> {
         self.fail(rule, sample, format!("`{}`: {}", error.function, error.fault));
     }
 
-    fn refusal(&self, function: &'static str, sample: Option<&Sample>, error: DefinitionError) -> DefinitionRefusal {
+    fn refusal(
+        &self,
+        function: &'static str,
+        sample: Option<&Sample>,
+        error: DefinitionError,
+    ) -> DefinitionRefusal {
         let text = error.to_string();
         let refusal = match error {
             DefinitionError::Invalid(message) => {
-                let all = [message.attribute.as_deref(), Some(&message.message), message.hint.as_deref()];
+                let all =
+                    [message.attribute.as_deref(), Some(&message.message), message.hint.as_deref()];
                 if all.into_iter().flatten().any(values::quotes_mark) {
-                    self.fail(ContractRule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
+                    self.fail(
+                        ContractRule::MessagesSilent,
+                        sample,
+                        format!("an error message of `{function}` quotes a value"),
+                    );
                 }
                 DefinitionRefusal { attribute: message.attribute, text, case: RefusalKind::Invalid }
             }
-            DefinitionError::Unsupported { .. } => DefinitionRefusal { attribute: None, text, case: RefusalKind::Unsupported },
-            DefinitionError::Parameter => DefinitionRefusal { attribute: None, text, case: RefusalKind::Parameter },
+            DefinitionError::Unsupported { .. } => {
+                DefinitionRefusal { attribute: None, text, case: RefusalKind::Unsupported }
+            }
+            DefinitionError::Parameter => {
+                DefinitionRefusal { attribute: None, text, case: RefusalKind::Parameter }
+            }
             DefinitionError::Other(_) | DefinitionError::Call(_) => {
                 DefinitionRefusal { attribute: None, text, case: RefusalKind::Other }
             }
         };
         if refusal.case != RefusalKind::Invalid && values::quotes_mark(&refusal.text) {
-            self.fail(ContractRule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
+            self.fail(
+                ContractRule::MessagesSilent,
+                sample,
+                format!("an error message of `{function}` quotes a value"),
+            );
         }
         self.ledger.tried(ContractRule::MessagesSilent);
         refusal
@@ -179,7 +220,12 @@ impl<'a> Probe<'a> {
     }
 
     /// Records that a rule is broken.
-    pub(super) fn fail(&self, rule: ContractRule, sample: Option<&Sample>, what: impl Into<String>) {
+    pub(super) fn fail(
+        &self,
+        rule: ContractRule,
+        sample: Option<&Sample>,
+        what: impl Into<String>,
+    ) {
         self.find(rule, FindingSeverity::Failure, sample, what, None);
     }
 
@@ -192,8 +238,12 @@ impl<'a> Probe<'a> {
         what: impl Into<String>,
         input: Option<Json>,
     ) {
-        let (name, declaration) = (sample.map(|sample| sample.name.clone()), sample.map(Sample::display_json));
-        self.ledger.find(rule, Finding { severity, what: what.into(), sample: name, input: input.or(declaration) });
+        let (name, declaration) =
+            (sample.map(|sample| sample.name.clone()), sample.map(Sample::display_json));
+        self.ledger.find(
+            rule,
+            Finding { severity, what: what.into(), sample: name, input: input.or(declaration) },
+        );
     }
 }
 
@@ -201,7 +251,9 @@ impl<'a> Probe<'a> {
 pub(super) fn broken_rule(error: &GuestCallError) -> ContractRule {
     match (&error.fault, error.function) {
         (Fault::Impure { .. }, _) => ContractRule::ImportsNone,
-        (Fault::Deadline { .. } | Fault::Memory { .. } | Fault::Table { .. } | Fault::Stack, _) => ContractRule::LimitsKept,
+        (Fault::Deadline { .. } | Fault::Memory { .. } | Fault::Table { .. } | Fault::Stack, _) => {
+            ContractRule::LimitsKept
+        }
         (Fault::NotIdentity { .. }, _) => ContractRule::IdentityReads,
         (Fault::Trap { .. } | Fault::Panic { .. }, _) => ContractRule::NeverTraps,
         (Fault::Answer { .. }, "validate") => ContractRule::ValidateSemantics,

@@ -8,7 +8,9 @@ use std::rc::Rc;
 
 use host_access::CapabilityRequest;
 use host_access::text::escape;
-use runtime_engine::{CompiledDeclaration, DefinitionError, GuestCallError, Parameters, Provider, ValidatedState};
+use runtime_engine::{
+    CompiledDeclaration, DefinitionError, GuestCallError, Parameters, Provider, ValidatedState,
+};
 use runtime_model::catalog::{Footprint, OptionsSemantics};
 use runtime_model::description::Description;
 use serde_json::{Value as Json, json};
@@ -48,9 +50,17 @@ const OF_TYPES: [ContractRule; 15] = [
 ];
 
 /// Checks a provider with the author's declarations.
-pub(super) fn check(provider: &Provider, samples: &[Sample], other_process: Option<&(dyn OtherProcess + Sync)>) -> CheckReport {
+pub(super) fn check(
+    provider: &Provider,
+    samples: &[Sample],
+    other_process: Option<&(dyn OtherProcess + Sync)>,
+) -> CheckReport {
     let ledger = Ledger::default();
-    let probe = ProviderProbe { provider, ledger: &ledger, described: provider.description().options_as_type() };
+    let probe = ProviderProbe {
+        provider,
+        ledger: &ledger,
+        described: provider.description().options_as_type(),
+    };
     ledger.tried(ContractRule::DescribeTotal);
     ledger.tried(ContractRule::DescribeValid);
     probe.description();
@@ -73,7 +83,11 @@ pub(super) fn check(provider: &Provider, samples: &[Sample], other_process: Opti
 /// Returns the provider's results, for comparison with those in another process.
 pub(super) fn transcribe(provider: &Provider, samples: &[Sample]) -> Transcript {
     let ledger = Ledger::default();
-    let probe = ProviderProbe { provider, ledger: &ledger, described: provider.description().options_as_type() };
+    let probe = ProviderProbe {
+        provider,
+        ledger: &ledger,
+        described: provider.description().options_as_type(),
+    };
     let (authored, generated) = probe.samples(samples);
     let all: Vec<Sample> = authored.into_iter().chain(generated).collect();
     // Reversed, so that the calls happen in another order, too.
@@ -91,30 +105,60 @@ impl ProviderProbe<'_> {
     fn description(&self) {
         let description = self.provider.description();
         self.ledger.tried(ContractRule::DescribeDocumented);
-        let options = description.options.iter().map(|option| (format!("the option `{}`", option.name), option.doc.as_str()));
-        for (name, text) in std::iter::once(("the provider".to_owned(), description.summary.as_str())).chain(options) {
+        let options = description
+            .options
+            .iter()
+            .map(|option| (format!("the option `{}`", option.name), option.doc.as_str()));
+        for (name, text) in
+            std::iter::once(("the provider".to_owned(), description.summary.as_str()))
+                .chain(options)
+        {
             if text.trim().is_empty() {
-                self.fail(ContractRule::DescribeDocumented, None, format!("{name} has no documentation"));
+                self.fail(
+                    ContractRule::DescribeDocumented,
+                    None,
+                    format!("{name} has no documentation"),
+                );
             }
         }
         if description.capabilities.is_empty() {
-            self.ledger.not_applicable(ContractRule::CapabilityAsks, "the provider requests no permissions");
+            self.ledger.not_applicable(
+                ContractRule::CapabilityAsks,
+                "the provider requests no permissions",
+            );
         }
         for capability in &description.capabilities {
             self.ledger.tried(ContractRule::CapabilityAsks);
-            let label = format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
-            if let Err(error) = CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope) {
-                self.fail(ContractRule::CapabilityAsks, None, format!("{label}: {}", escape(&error.to_string())));
+            let label =
+                format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
+            if let Err(error) = CapabilityRequest::parse(
+                &capability.interface,
+                &capability.action,
+                &capability.scope,
+            ) {
+                self.fail(
+                    ContractRule::CapabilityAsks,
+                    None,
+                    format!("{label}: {}", escape(&error.to_string())),
+                );
             }
             if capability.reason.trim().is_empty() {
-                self.fail(ContractRule::CapabilityAsks, None, format!("{label} is requested without a reason"));
+                self.fail(
+                    ContractRule::CapabilityAsks,
+                    None,
+                    format!("{label} is requested without a reason"),
+                );
             }
         }
         match self.provider.session("describe").and_then(|mut session| session.describe()) {
-            Ok(Ok(again)) if again == *description => self.ledger.tried(ContractRule::DescribeStable),
-            Ok(_) => {
-                self.fail(ContractRule::DescribeStable, None, "`describe` returns another result the second time".to_owned())
+            Ok(Ok(again)) if again == *description => {
+                self.ledger.tried(ContractRule::DescribeStable)
             }
+            Ok(_) => self.fail(
+                ContractRule::DescribeStable,
+                None,
+                "`describe` returns another result the second time".to_owned(),
+            ),
             Err(error) => self.broken(&error, None),
         }
     }
@@ -129,17 +173,29 @@ impl ProviderProbe<'_> {
             }
         }
         if authored.is_empty() {
-            self.ledger.not_tried(ContractRule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
+            self.ledger.not_tried(
+                ContractRule::SamplesAccepted,
+                "no declaration: pass a file with `--declaration`",
+            );
         }
         let mut generated: Vec<Sample> = Vec::new();
         for base in authored.iter().cloned().chain(generate::bases(&self.described)) {
             let variations = generate::variations(&self.described, &base);
             for sample in std::iter::once(base).chain(variations) {
                 let Ok(canonical) = sample.canonical(&self.described) else { continue };
-                let is_known = authored.iter().chain(&generated).any(|known| known.attributes == canonical.attributes);
-                if generated.len() < MAX_GENERATED && !is_known && self.compiled(&canonical).is_some_and(|answer| answer.is_ok())
+                let is_known = authored
+                    .iter()
+                    .chain(&generated)
+                    .any(|known| known.attributes == canonical.attributes);
+                if generated.len() < MAX_GENERATED
+                    && !is_known
+                    && self.compiled(&canonical).is_some_and(|answer| answer.is_ok())
                 {
-                    generated.push(Sample { name: format!("made:{}", generated.len()), is_authored: false, ..canonical });
+                    generated.push(Sample {
+                        name: format!("made:{}", generated.len()),
+                        is_authored: false,
+                        ..canonical
+                    });
                 }
             }
         }
@@ -150,11 +206,19 @@ impl ProviderProbe<'_> {
     fn options_of(&self, sample: &Sample) -> Result<Sample, String> {
         let description = self.provider.description();
         if sample.type_name != description.type_name {
-            return Err(format!("expected a declaration of `{}`, found `{}`", description.type_name, sample.type_name));
+            return Err(format!(
+                "expected a declaration of `{}`, found `{}`",
+                description.type_name, sample.type_name
+            ));
         }
         let block = sample.blocks.iter().find(|block| block.name == description.name.as_str());
         let attributes = block.map(|block| block.attributes.clone()).unwrap_or_default();
-        Ok(Sample { type_name: self.described.type_name.clone(), attributes, blocks: Vec::new(), ..sample.clone() })
+        Ok(Sample {
+            type_name: self.described.type_name.clone(),
+            attributes,
+            blocks: Vec::new(),
+            ..sample.clone()
+        })
     }
 
     /// Passes options through all functions of the provider, and checks the results.
@@ -174,28 +238,36 @@ impl ProviderProbe<'_> {
         self.ledger.tried(ContractRule::SamplesAccepted);
         let (parameters, reads) = self.parameters(sample);
         let id = sample.id(&self.described);
-        let footprint = self.call(Some(sample), || self.provider.footprint(&id, &Footprint::default(), parameters));
+        let footprint = self
+            .call(Some(sample), || self.provider.footprint(&id, &Footprint::default(), parameters));
         self.reads("identity", sample, &reads);
         self.ledger.tried(ContractRule::IdentityReads);
         let Some(options) = self.assigned(sample, &compiled) else { return };
-        let Some(validated) = self.call(Some(sample), || self.provider.validate(&options, &Footprint::default(), None)) else {
+        let Some(validated) = self
+            .call(Some(sample), || self.provider.validate(&options, &Footprint::default(), None))
+        else {
             return;
         };
         let validated = match validated {
             Ok(validated) => validated,
-            Err(error) => return self.fail(ContractRule::ValidateAccepts, Some(sample), error.to_string()),
+            Err(error) => {
+                return self.fail(ContractRule::ValidateAccepts, Some(sample), error.to_string());
+            }
         };
         self.ledger.tried(ContractRule::ValidateAccepts);
         match footprint {
             Some(Ok(footprint)) => {
                 self.ledger.tried(ContractRule::IdentityFootprint);
                 if footprint != validated.footprint {
-                    let what = "`identity` and `validate` return different claims, effects or paths";
+                    let what =
+                        "`identity` and `validate` return different claims, effects or paths";
                     self.fail(ContractRule::IdentityFootprint, Some(sample), what.to_owned());
                 }
             }
             Some(Err(error)) => {
-                let what = format!("`identity` rejects a declaration that `compile-options` accepts: {error}");
+                let what = format!(
+                    "`identity` rejects a declaration that `compile-options` accepts: {error}"
+                );
                 self.fail(ContractRule::IdentityFootprint, Some(sample), what);
             }
             None => {}
@@ -205,8 +277,13 @@ impl ProviderProbe<'_> {
 
     /// Checks that `validate` refuses unknown fields at each level.
     fn strict(&self, sample: &Sample, options: &Json) {
-        for mutation in mutate::all(options).into_iter().filter(|mutation| mutation.kind == MutationKind::Unknown) {
-            let answer = self.call(Some(sample), || self.provider.validate(&mutation.state, &Footprint::default(), None));
+        for mutation in mutate::all(options)
+            .into_iter()
+            .filter(|mutation| mutation.kind == MutationKind::Unknown)
+        {
+            let answer = self.call(Some(sample), || {
+                self.provider.validate(&mutation.state, &Footprint::default(), None)
+            });
             let Some(answer) = answer else { continue };
             self.ledger.tried(ContractRule::ValidateUnknown);
             if answer.is_ok() {
@@ -225,8 +302,9 @@ impl ProviderProbe<'_> {
             self.ledger.not_applicable(ContractRule::AssignSlots, "no options request an asset");
         }
         for asset in &compiled.assets {
-            let assigned =
-                self.call(Some(sample), || self.provider.assign_asset(&options, &asset.slot, &asset_for(&asset.slot)))?;
+            let assigned = self.call(Some(sample), || {
+                self.provider.assign_asset(&options, &asset.slot, &asset_for(&asset.slot))
+            })?;
             match assigned {
                 Ok(assigned) => options = assigned,
                 Err(error) => {
@@ -244,9 +322,13 @@ impl ProviderProbe<'_> {
     fn repeats(&self, samples: &[Sample], other_process: Option<&(dyn OtherProcess + Sync)>) {
         let own = self.transcript(samples.iter());
         let again = self.transcript(samples.iter().rev());
-        let other_process =
-            other_process.map_or_else(|| Err("no other process was started".to_owned()), |other| other.transcript());
-        for (where_, other) in [("when called again", Ok(again)), ("in another process", other_process)] {
+        let other_process = other_process.map_or_else(
+            || Err("no other process was started".to_owned()),
+            |other| other.transcript(),
+        );
+        for (where_, other) in
+            [("when called again", Ok(again)), ("in another process", other_process)]
+        {
             let other = match other {
                 Ok(other) => other,
                 Err(why) => {
@@ -258,25 +340,45 @@ impl ProviderProbe<'_> {
             self.ledger.tried(ContractRule::CompilePure);
             self.ledger.tried(ContractRule::AnswersRepeat);
             for (function, sample) in own.differences(&other) {
-                let rule = if function == "compile-options" { ContractRule::CompilePure } else { ContractRule::AnswersRepeat };
-                self.fail(rule, None, format!("`{function}` returns another result for `{}` {where_}", escape(&sample)));
+                let rule = if function == "compile-options" {
+                    ContractRule::CompilePure
+                } else {
+                    ContractRule::AnswersRepeat
+                };
+                self.fail(
+                    rule,
+                    None,
+                    format!(
+                        "`{function}` returns another result for `{}` {where_}",
+                        escape(&sample)
+                    ),
+                );
             }
         }
     }
 
     fn transcript<'s>(&self, samples: impl Iterator<Item = &'s Sample>) -> Transcript {
         let mut transcript = Transcript::empty(self.provider.digest());
-        if let Ok(description) = self.provider.session("describe").and_then(|mut session| session.describe()) {
+        if let Ok(description) =
+            self.provider.session("describe").and_then(|mut session| session.describe())
+        {
             transcript.add("describe", "", &digest(&json!(description.ok())));
         }
         for sample in samples {
             let Some(answer) = self.compiled(sample) else { continue };
-            let result = answer.as_ref().map_or_else(|error| json!({ "refused": error.to_string() }), options_json);
+            let result = answer
+                .as_ref()
+                .map_or_else(|error| json!({ "refused": error.to_string() }), options_json);
             transcript.add("compile-options", &sample.name, &digest(&result));
-            let Some(options) = answer.ok().and_then(|compiled| self.assigned(sample, &compiled)) else { continue };
-            let validated = self.call(None, || self.provider.validate(&options, &Footprint::default(), None));
-            let result =
-                validated.map(|answer| answer.map_or_else(|error| json!({ "refused": error.to_string() }), validated_json));
+            let Some(options) = answer.ok().and_then(|compiled| self.assigned(sample, &compiled))
+            else {
+                continue;
+            };
+            let validated =
+                self.call(None, || self.provider.validate(&options, &Footprint::default(), None));
+            let result = validated.map(|answer| {
+                answer.map_or_else(|error| json!({ "refused": error.to_string() }), validated_json)
+            });
             transcript.add("validate", &sample.name, &digest(&json!(result)));
         }
         transcript
@@ -317,9 +419,12 @@ impl ProviderProbe<'_> {
                 None
             }
             answer => {
-                for rule in
-                    [ContractRule::ImportsNone, ContractRule::LimitsKept, ContractRule::NeverTraps, ContractRule::AnswersForm]
-                {
+                for rule in [
+                    ContractRule::ImportsNone,
+                    ContractRule::LimitsKept,
+                    ContractRule::NeverTraps,
+                    ContractRule::AnswersForm,
+                ] {
                     self.ledger.tried(rule);
                 }
                 Some(answer)
@@ -332,8 +437,10 @@ impl ProviderProbe<'_> {
     }
 
     fn fail(&self, rule: ContractRule, sample: Option<&Sample>, what: String) {
-        let (name, input) = (sample.map(|sample| sample.name.clone()), sample.map(Sample::display_json));
-        self.ledger.find(rule, Finding { severity: FindingSeverity::Failure, what, sample: name, input });
+        let (name, input) =
+            (sample.map(|sample| sample.name.clone()), sample.map(Sample::display_json));
+        self.ledger
+            .find(rule, Finding { severity: FindingSeverity::Failure, what, sample: name, input });
     }
 }
 

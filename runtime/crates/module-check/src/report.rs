@@ -135,12 +135,16 @@ impl Ledger {
 
     /// Records that a part of the rule could not be checked. Keeps the first reason.
     pub(super) fn not_tried(&self, rule: ContractRule, reason: impl Into<String>) {
-        self.with(rule, |entry| entry.not_tried = entry.not_tried.take().or_else(|| Some(reason.into())));
+        self.with(rule, |entry| {
+            entry.not_tried = entry.not_tried.take().or_else(|| Some(reason.into()))
+        });
     }
 
     /// Records that the rule does not apply. Keeps the first reason.
     pub(super) fn not_applicable(&self, rule: ContractRule, reason: impl Into<String>) {
-        self.with(rule, |entry| entry.not_applicable = entry.not_applicable.take().or_else(|| Some(reason.into())));
+        self.with(rule, |entry| {
+            entry.not_applicable = entry.not_applicable.take().or_else(|| Some(reason.into()))
+        });
     }
 
     /// Returns true if the rule is broken.
@@ -197,7 +201,9 @@ fn verdict(entry: &RuleTally, otherwise: &str) -> RuleVerdict {
         RuleTally { failed: true, .. } => RuleVerdict::Failed,
         RuleTally { not_tried: Some(reason), .. } => RuleVerdict::NotTried(reason.clone()),
         RuleTally { tried: 1.., .. } => RuleVerdict::Passed,
-        RuleTally { not_applicable: Some(reason), .. } => RuleVerdict::NotApplicable(reason.clone()),
+        RuleTally { not_applicable: Some(reason), .. } => {
+            RuleVerdict::NotApplicable(reason.clone())
+        }
         _ => RuleVerdict::NotTried(otherwise.to_owned()),
     }
 }
@@ -221,12 +227,20 @@ mod tests {
         ledger.not_tried(ContractRule::ValidateTypes, "one");
         ledger.find(ContractRule::ValidateTypes, finding(FindingSeverity::Failure, "accepted"));
         let report = ledger.conclude("nothing got that far");
-        let of = |rule: ContractRule| report.iter().find(|report| report.rule == rule).unwrap().verdict.clone();
-        assert_eq!(of(ContractRule::EnsureWords), RuleVerdict::NotTried("no declaration with `link`".into()));
+        let of = |rule: ContractRule| {
+            report.iter().find(|report| report.rule == rule).unwrap().verdict.clone()
+        };
+        assert_eq!(
+            of(ContractRule::EnsureWords),
+            RuleVerdict::NotTried("no declaration with `link`".into())
+        );
         assert_eq!(of(ContractRule::CompilePure), RuleVerdict::Passed);
         assert_eq!(of(ContractRule::AssignSlots), RuleVerdict::NotApplicable("no assets".into()));
         assert_eq!(of(ContractRule::ValidateTypes), RuleVerdict::Failed);
-        assert_eq!(of(ContractRule::NeverTraps), RuleVerdict::NotTried("nothing got that far".into()));
+        assert_eq!(
+            of(ContractRule::NeverTraps),
+            RuleVerdict::NotTried("nothing got that far".into())
+        );
         assert_eq!(report.len(), ContractRule::ALL.len());
     }
 
@@ -234,11 +248,18 @@ mod tests {
     fn most_severe_findings_are_kept() {
         let ledger = Ledger::default();
         for number in 0..7 {
-            ledger.find(ContractRule::ValidateStrict, finding(FindingSeverity::Warning, &number.to_string()));
+            ledger.find(
+                ContractRule::ValidateStrict,
+                finding(FindingSeverity::Warning, &number.to_string()),
+            );
         }
         ledger.find(ContractRule::ValidateStrict, finding(FindingSeverity::Failure, "grave"));
         ledger.find(ContractRule::ValidateStrict, finding(FindingSeverity::Failure, "grave"));
-        let report = ledger.conclude("").into_iter().find(|report| report.rule == ContractRule::ValidateStrict).unwrap();
+        let report = ledger
+            .conclude("")
+            .into_iter()
+            .find(|report| report.rule == ContractRule::ValidateStrict)
+            .unwrap();
         assert_eq!((report.findings.len(), report.more), (MAX_FINDINGS, 4));
         assert_eq!(report.findings[0].what, "grave");
     }

@@ -93,7 +93,10 @@ mod tests {
     fn reference_explains_every_rule() {
         let page = include_str!("../../../../docs/reference/conformance.md");
         for rule in ContractRule::ALL {
-            assert!(page.contains(&format!("### `{rule}`\n")), "docs/reference/conformance.md lacks `{rule}`");
+            assert!(
+                page.contains(&format!("### `{rule}`\n")),
+                "docs/reference/conformance.md lacks `{rule}`"
+            );
         }
     }
 }

@@ -37,7 +37,10 @@ impl Sample {
     /// A message that quotes no value, if the description does not allow the declaration.
     pub(super) fn canonical(&self, description: &Description) -> Result<Self, String> {
         if self.type_name != description.type_name {
-            return Err(format!("expected a declaration of `{}`, found `{}`", description.type_name, self.type_name));
+            return Err(format!(
+                "expected a declaration of `{}`, found `{}`",
+                description.type_name, self.type_name
+            ));
         }
         let attributes = canonical(&self.attributes, &description.attributes, &self.name)?;
         let mut blocks = Vec::new();
@@ -46,9 +49,16 @@ impl Sample {
                 return Err(format!("unknown block `{}`", child.name));
             };
             if (block.kind == BlockKind::Labelled) != child.label.is_some() {
-                return Err(format!("the block `{}` has an unexpected label, or lacks a required one", child.name));
+                return Err(format!(
+                    "the block `{}` has an unexpected label, or lacks a required one",
+                    child.name
+                ));
             }
-            let attributes = canonical(&child.attributes, &block.attributes, &format!("{}.{}", self.name, child.name))?;
+            let attributes = canonical(
+                &child.attributes,
+                &block.attributes,
+                &format!("{}.{}", self.name, child.name),
+            )?;
             blocks.push(SampleBlock { attributes, ..child.clone() });
         }
         for block in &description.blocks {
@@ -59,7 +69,10 @@ impl Sample {
 
     /// Returns the address under which the sample is compiled.
     pub(super) fn id(&self, description: &Description) -> ResourceId {
-        let name = self.name.parse().unwrap_or_else(|_| "sample".parse().expect("`sample` is a valid resource name"));
+        let name = self
+            .name
+            .parse()
+            .unwrap_or_else(|_| "sample".parse().expect("`sample` is a valid resource name"));
         ResourceId { type_name: description.type_name.clone(), name }
     }
 
@@ -80,7 +93,9 @@ impl Sample {
         match block {
             None => drop(changed.attributes.remove(&name)),
             Some((block, index)) => {
-                if let Some(child) = changed.blocks.iter_mut().filter(|child| child.name == block).nth(index) {
+                if let Some(child) =
+                    changed.blocks.iter_mut().filter(|child| child.name == block).nth(index)
+                {
                     child.attributes.remove(&name);
                 }
             }
@@ -90,7 +105,8 @@ impl Sample {
 
     /// Returns the attributes and blocks for display.
     pub(super) fn display_json(&self) -> Json {
-        let mut object: serde_json::Map<String, Json> = self.attributes.clone().into_iter().collect();
+        let mut object: serde_json::Map<String, Json> =
+            self.attributes.clone().into_iter().collect();
         for child in &self.blocks {
             let list = object.entry(child.name.clone()).or_insert_with(|| json!([]));
             if let Json::Array(list) = list {
@@ -116,16 +132,21 @@ fn canonical(
 ) -> Result<BTreeMap<String, Json>, String> {
     let mut canonical = BTreeMap::new();
     for (spelling, value) in attributes {
-        let attribute = find_attribute(described, spelling).ok_or_else(|| format!("unknown attribute `{spelling}`"))?;
+        let attribute = find_attribute(described, spelling)
+            .ok_or_else(|| format!("unknown attribute `{spelling}`"))?;
         let checked = attribute.check(value.clone()).map_err(|mismatch| mismatch.to_string())?;
-        let value = checked.map(|value| if attribute.sensitive { slot(prefix, &attribute.name) } else { value });
+        let value = checked
+            .map(|value| if attribute.sensitive { slot(prefix, &attribute.name) } else { value });
         if let Some(value) = value
             && canonical.insert(attribute.name.clone(), value).is_some()
         {
             return Err(format!("`{}` is set under two names", attribute.name));
         }
     }
-    match described.iter().find(|attribute| attribute.required && !canonical.contains_key(&attribute.name)) {
+    match described
+        .iter()
+        .find(|attribute| attribute.required && !canonical.contains_key(&attribute.name))
+    {
         Some(missing) => Err(format!("the attribute `{}` is missing", missing.name)),
         None => Ok(canonical),
     }
@@ -169,12 +190,20 @@ mod tests {
         (key.sensitive, key.nullable) = (true, true);
         let path = Attribute { aliases: vec!["name".into()], required: true, ..attribute("path") };
         let description = description(vec![path, key]);
-        let canonical = |json: Json| sample(json).canonical(&description).map(|sample| sample.display_json());
-        assert_eq!(canonical(json!({"name": "/a", "key": "k"})).unwrap(), json!({"path": "/a", "key": {"$secret": "s/key"}}));
+        let canonical =
+            |json: Json| sample(json).canonical(&description).map(|sample| sample.display_json());
+        assert_eq!(
+            canonical(json!({"name": "/a", "key": "k"})).unwrap(),
+            json!({"path": "/a", "key": {"$secret": "s/key"}})
+        );
         assert_eq!(canonical(json!({"path": "/a", "key": null})).unwrap(), json!({"path": "/a"}));
         assert!(canonical(json!({"path": "/a", "name": "/a"})).unwrap_err().contains("two names"));
         assert!(canonical(json!({"key": "k"})).unwrap_err().contains("`path` is missing"));
         assert!(canonical(json!({"path": 3})).unwrap_err().contains("must be string"));
-        assert!(canonical(json!({"path": "/a", "more": 1})).unwrap_err().contains("unknown attribute `more`"));
+        assert!(
+            canonical(json!({"path": "/a", "more": 1}))
+                .unwrap_err()
+                .contains("unknown attribute `more`")
+        );
     }
 }

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use runtime_engine::{AssetRequest, CompiledDeclaration, RequestedContent, TestedState, ValidatedState};
+use runtime_engine::{
+    AssetRequest, CompiledDeclaration, RequestedContent, TestedState, ValidatedState,
+};
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::Footprint;
 use runtime_model::digest::AssetDigest;
@@ -36,10 +38,14 @@ pub(super) fn asset_for(slot: &str) -> AssetRef {
 
 /// Collects the accepted declarations, from the author and from the description.
 pub(super) fn gather(probe: &Probe<'_>, samples: &[Sample]) -> Vec<CompiledSample> {
-    let mut collector =
-        SampleCollector { probe, subjects: samples.iter().filter_map(|sample| of_author(probe, sample)).collect(), generated: 0 };
+    let mut collector = SampleCollector {
+        probe,
+        subjects: samples.iter().filter_map(|sample| of_author(probe, sample)).collect(),
+        generated: 0,
+    };
     let description = probe.description().clone();
-    let mut bases: Vec<Sample> = collector.subjects.iter().map(|subject| subject.sample.clone()).collect();
+    let mut bases: Vec<Sample> =
+        collector.subjects.iter().map(|subject| subject.sample.clone()).collect();
     bases.extend(generate::bases(&description).into_iter().filter(|base| collector.add(base)));
     // The author's declarations come first, because the module accepts their values.
     for base in &bases {
@@ -61,11 +67,14 @@ impl SampleCollector<'_> {
     /// Adds a generated declaration, and returns true if the module accepts it. Ignores
     /// duplicates, and further declarations once the maximum is reached.
     fn add(&mut self, sample: &Sample) -> bool {
-        let name = free_name("made", self.subjects.iter().map(|subject| subject.sample.name.as_str()));
+        let name =
+            free_name("made", self.subjects.iter().map(|subject| subject.sample.name.as_str()));
         let named = Sample { name, is_authored: false, ..sample.clone() };
         let Ok(canonical) = named.canonical(self.probe.description()) else { return false };
-        let is_known =
-            |known: &CompiledSample| known.sample.attributes == canonical.attributes && known.sample.blocks == canonical.blocks;
+        let is_known = |known: &CompiledSample| {
+            known.sample.attributes == canonical.attributes
+                && known.sample.blocks == canonical.blocks
+        };
         if self.generated >= MAX_GENERATED || self.subjects.iter().any(is_known) {
             return false;
         }
@@ -104,16 +113,25 @@ fn of_author(probe: &Probe<'_>, sample: &Sample) -> Option<CompiledSample> {
 pub(super) fn refusal_message(refusal: &DefinitionRefusal) -> String {
     match (&refusal.attribute, refusal.case) {
         (Some(attribute), _) => format!("`{attribute}`: {}", refusal.text),
-        (None, RefusalKind::Parameter) => "it reports an unreadable parameter, but all parameters are readable".to_owned(),
+        (None, RefusalKind::Parameter) => {
+            "it reports an unreadable parameter, but all parameters are readable".to_owned()
+        }
         (None, _) => refusal.text.clone(),
     }
 }
 
-fn probe_sample(probe: &Probe<'_>, sample: Sample, compiled: CompiledDeclaration) -> CompiledSample {
+fn probe_sample(
+    probe: &Probe<'_>,
+    sample: Sample,
+    compiled: CompiledDeclaration,
+) -> CompiledSample {
     let footprint = match probe.identity(&sample) {
         Some(Ok(footprint)) => Some(footprint),
         Some(Err(refusal)) => {
-            let what = format!("`identity` rejects a declaration that `compile` accepts: {}", refusal_message(&refusal));
+            let what = format!(
+                "`identity` rejects a declaration that `compile` accepts: {}",
+                refusal_message(&refusal)
+            );
             probe.fail(ContractRule::IdentityFootprint, Some(&sample), what);
             None
         }
@@ -121,10 +139,17 @@ fn probe_sample(probe: &Probe<'_>, sample: Sample, compiled: CompiledDeclaration
     };
     let desired = assign_all(probe, &sample, &compiled);
     let validated = desired.as_ref().and_then(|desired| validate(probe, &sample, desired));
-    let view = match desired.as_ref().filter(|_| validated.is_some()).and_then(|desired| probe.view(&sample, desired)) {
+    let view = match desired
+        .as_ref()
+        .filter(|_| validated.is_some())
+        .and_then(|desired| probe.view(&sample, desired))
+    {
         Some(Ok(view)) => Some(view),
         Some(Err(refusal)) => {
-            let what = format!("`test-view` rejects a state that `validate` accepts: {}", refusal_message(&refusal));
+            let what = format!(
+                "`test-view` rejects a state that `validate` accepts: {}",
+                refusal_message(&refusal)
+            );
             probe.fail(ContractRule::ViewDeclared, Some(&sample), what);
             None
         }
@@ -134,7 +159,11 @@ fn probe_sample(probe: &Probe<'_>, sample: Sample, compiled: CompiledDeclaration
 }
 
 /// Returns the desired state with all assets assigned.
-pub(super) fn assign_all(probe: &Probe<'_>, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
+pub(super) fn assign_all(
+    probe: &Probe<'_>,
+    sample: &Sample,
+    compiled: &CompiledDeclaration,
+) -> Option<Json> {
     let mut desired = compiled.desired.clone();
     for request in &compiled.assets {
         match probe.assign(sample, &desired, &request.slot, &asset_for(&request.slot))? {
@@ -170,14 +199,21 @@ fn validate(probe: &Probe<'_>, sample: &Sample, desired: &Json) -> Option<Valida
 fn origin(request: &AssetRequest) -> &str {
     match &request.source {
         RequestedContent::Parameter(name) => name,
-        RequestedContent::Inline(_) | RequestedContent::Local(_) | RequestedContent::Url(_) => &request.attribute,
+        RequestedContent::Inline(_) | RequestedContent::Local(_) | RequestedContent::Url(_) => {
+            &request.attribute
+        }
     }
 }
 
 /// Returns the attributes that provide the content of assets or name its source. A test view has
 /// no values for them.
 pub(super) fn asset_attributes(probe: &Probe<'_>, subjects: &[CompiledSample]) -> BTreeSet<String> {
-    let sources = probe.description().attributes.iter().filter(|a| a.source || a.checksum_of.is_some()).map(|a| a.name.clone());
+    let sources = probe
+        .description()
+        .attributes
+        .iter()
+        .filter(|a| a.source || a.checksum_of.is_some())
+        .map(|a| a.name.clone());
     let requests = subjects.iter().flat_map(|subject| &subject.compiled.assets);
     sources.chain(requests.map(|request| origin(request).to_owned())).collect()
 }

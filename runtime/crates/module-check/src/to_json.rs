@@ -1,7 +1,8 @@
 //! Converts complete results to JSON. They are only compared, and never shown.
 
 use runtime_engine::{
-    AssetRequest, CompiledDeclaration, DefinitionError, DerivedEdge, RequestedContent, TestedState, ValidatedState,
+    AssetRequest, CompiledDeclaration, DefinitionError, DerivedEdge, RequestedContent, TestedState,
+    ValidatedState,
 };
 use runtime_model::catalog::Footprint;
 use runtime_model::description::Description;
@@ -26,7 +27,11 @@ pub(super) fn result_to_json<T: ToJson>(answer: &Result<T, DefinitionError>) -> 
 
 impl ToJson for Result<Description, String> {
     fn to_json(&self) -> Json {
-        json!(self.as_ref().map_err(|why| json!({ "bad": why })).map_or_else(|bad| bad, |description| json!(description)))
+        json!(
+            self.as_ref()
+                .map_err(|why| json!({ "bad": why }))
+                .map_or_else(|bad| bad, |description| json!(description))
+        )
     }
 }
 
@@ -72,6 +77,8 @@ impl ToJson for ValidatedState {
 
 impl ToJson for Vec<DerivedEdge> {
     fn to_json(&self) -> Json {
-        self.iter().map(|edge| json!([edge.prerequisite, edge.dependent, edge.reason, edge.way_out])).collect()
+        self.iter()
+            .map(|edge| json!([edge.prerequisite, edge.dependent, edge.reason, edge.way_out]))
+            .collect()
     }
 }

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime_engine::{DefinitionError, GuestCallError, Module, Parameters, Peer, Peers, TypeSession, canonical_json};
+use runtime_engine::{
+    DefinitionError, GuestCallError, Module, Parameters, Peer, Peers, TypeSession, canonical_json,
+};
 use runtime_model::digest::ComponentDigest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -51,13 +53,21 @@ impl Transcript {
 
     /// Adds the digest of a result.
     pub(super) fn add(&mut self, function: &str, key: &str, digest: &str) {
-        self.answers.entry(function.to_owned()).or_default().insert(key.to_owned(), digest.to_owned());
+        self.answers
+            .entry(function.to_owned())
+            .or_default()
+            .insert(key.to_owned(), digest.to_owned());
     }
 
     /// Calls all functions, in the order of `samples`, which must be canonical.
     pub(super) fn of(module: &Module, samples: &[Sample], instances: InstanceReuse) -> Self {
-        let mut recorder =
-            TranscriptRecorder { module, instances, session: None, answers: BTreeMap::new(), failed: BTreeSet::new() };
+        let mut recorder = TranscriptRecorder {
+            module,
+            instances,
+            session: None,
+            answers: BTreeMap::new(),
+            failed: BTreeSet::new(),
+        };
         recorder.ask("describe", "", |session| Ok(session.describe()?));
         samples.iter().for_each(|sample| recorder.sample(sample));
         Self { component: module.digest(), answers: recorder.answers, failed: recorder.failed }
@@ -77,7 +87,11 @@ impl Transcript {
             };
             transcript.answers.iter().flat_map(of).collect()
         };
-        keys(self).union(&keys(other)).filter(|(function, key)| differs(function, key)).cloned().collect()
+        keys(self)
+            .union(&keys(other))
+            .filter(|(function, key)| differs(function, key))
+            .cloned()
+            .collect()
     }
 
     fn answer(&self, function: &str, key: &str) -> Option<&String> {
@@ -102,14 +116,21 @@ impl TranscriptRecorder<'_> {
         self.ask("identity", &sample.name, |session| session.footprint(&id, parameters()));
         for attribute in description.attributes.iter().filter(|attribute| attribute.exported) {
             let key = format!("{} {}", sample.name, attribute.name);
-            self.ask("resolve-export", &key, |session| session.resolve_export(&id, &attribute.name, parameters()));
+            self.ask("resolve-export", &key, |session| {
+                session.resolve_export(&id, &attribute.name, parameters())
+            });
         }
-        let Some(compiled) = self.ask("compile", &sample.name, |session| session.compile(&id, parameters())) else { return };
+        let Some(compiled) =
+            self.ask("compile", &sample.name, |session| session.compile(&id, parameters()))
+        else {
+            return;
+        };
         let mut desired = compiled.desired;
         for request in &compiled.assets {
             let key = format!("{} {}", sample.name, host_access::text::escape(&request.slot));
-            let assigned = self
-                .ask("assign-asset", &key, |session| session.assign_asset(&desired, &request.slot, &asset_for(&request.slot)));
+            let assigned = self.ask("assign-asset", &key, |session| {
+                session.assign_asset(&desired, &request.slot, &asset_for(&request.slot))
+            });
             let Some(assigned) = assigned else { return };
             desired = assigned;
         }
@@ -119,7 +140,11 @@ impl TranscriptRecorder<'_> {
     fn state(&mut self, sample: &Sample, desired: &Json) {
         let id = sample.id(self.module.description());
         self.ask("test-view", &sample.name, |session| session.test_view(desired));
-        let Some(validated) = self.ask("validate", &sample.name, |session| session.validate(desired)) else { return };
+        let Some(validated) =
+            self.ask("validate", &sample.name, |session| session.validate(desired))
+        else {
+            return;
+        };
         let peer = Peer {
             id: id.clone(),
             desired: canonical_json(desired).ok(),
@@ -128,7 +153,9 @@ impl TranscriptRecorder<'_> {
             affected_paths: validated.footprint.affected_paths,
         };
         let peers = Arc::new(Peers::new(vec![peer]));
-        self.ask("relationships", &sample.name, |session| session.relationships(&id, Some(desired), peers));
+        self.ask("relationships", &sample.name, |session| {
+            session.relationships(&id, Some(desired), peers)
+        });
     }
 
     /// Calls one function and stores the digest of its result. Returns `None` if there is no
@@ -146,7 +173,8 @@ impl TranscriptRecorder<'_> {
             Ok(mut session) => {
                 let answer = call(&mut session);
                 let is_usable = !matches!(answer, Err(DefinitionError::Call(_)));
-                self.session = Some(session).filter(|_| is_usable && self.instances == InstanceReuse::One);
+                self.session =
+                    Some(session).filter(|_| is_usable && self.instances == InstanceReuse::One);
                 answer
             }
             Err(error) => Err(error.into()),

@@ -21,8 +21,12 @@ pub(super) fn plausible(ty: &AttributeType) -> Vec<Json> {
 
 /// Returns values that a type accepts and that contain a mark, as far as the type allows one.
 pub(super) fn marked(ty: &AttributeType) -> Vec<Json> {
-    let texts = [json!(MARK), json!(format!("/{MARK}/../x\u{1b}[31m")), json!(format!("{MARK} {MARK}\n"))];
-    values_from(ty, &texts, &[json!(MARKED_NUMBER), json!(-MARKED_NUMBER)]).into_iter().filter(carries_mark).collect()
+    let texts =
+        [json!(MARK), json!(format!("/{MARK}/../x\u{1b}[31m")), json!(format!("{MARK} {MARK}\n"))];
+    values_from(ty, &texts, &[json!(MARKED_NUMBER), json!(-MARKED_NUMBER)])
+        .into_iter()
+        .filter(carries_mark)
+        .collect()
 }
 
 fn values_from(ty: &AttributeType, texts: &[Json], numbers: &[Json]) -> Vec<Json> {
@@ -31,11 +35,16 @@ fn values_from(ty: &AttributeType, texts: &[Json], numbers: &[Json]) -> Vec<Json
         AttributeType::Integer | AttributeType::Number => numbers.to_vec(),
         AttributeType::String | AttributeType::Any => texts.to_vec(),
         AttributeType::Resource => vec![json!("sample.other")],
-        AttributeType::List(member) => values_from(member, texts, numbers).into_iter().map(|value| json!([value])).collect(),
-        AttributeType::Map(member) => {
-            values_from(member, texts, numbers).into_iter().map(|value| json!({ "sample": value })).collect()
+        AttributeType::List(member) => {
+            values_from(member, texts, numbers).into_iter().map(|value| json!([value])).collect()
         }
-        AttributeType::Union(members) => members.iter().flat_map(|member| values_from(member, texts, numbers)).collect(),
+        AttributeType::Map(member) => values_from(member, texts, numbers)
+            .into_iter()
+            .map(|value| json!({ "sample": value }))
+            .collect(),
+        AttributeType::Union(members) => {
+            members.iter().flat_map(|member| values_from(member, texts, numbers)).collect()
+        }
         AttributeType::Text(_) => texts.iter().filter(|text| ty.accepts(text)).cloned().collect(),
         AttributeType::Enum(words) => words.iter().map(|word| json!(word)).collect(),
     }
@@ -76,7 +85,11 @@ mod tests {
         ] {
             let ty = AttributeType::parse(&json).unwrap();
             let values = plausible(&ty);
-            assert!(!values.is_empty() && values.iter().chain(&marked(&ty)).all(|value| ty.accepts(value)), "{json}");
+            assert!(
+                !values.is_empty()
+                    && values.iter().chain(&marked(&ty)).all(|value| ty.accepts(value)),
+                "{json}"
+            );
         }
     }
 

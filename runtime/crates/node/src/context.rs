@@ -22,8 +22,13 @@ use crate::request::NodeRequest;
 use crate::{admission, secrets};
 
 /// Default places of policy, secrets, facts, state and compiled code, below a root.
-const USUAL_PLACES: [&str; 5] =
-    ["etc/runtime/policy.hcl", "etc/runtime/secrets", "etc/runtime/facts.d", "var/lib/runtime", "var/cache/runtime"];
+const USUAL_PLACES: [&str; 5] = [
+    "etc/runtime/policy.hcl",
+    "etc/runtime/secrets",
+    "etc/runtime/facts.d",
+    "var/lib/runtime",
+    "var/cache/runtime",
+];
 
 /// Node, engine, policy and async runtime of a run.
 pub(crate) struct RunContext {
@@ -45,8 +50,13 @@ impl RunContext {
         Ok(context)
     }
 
-    /// Returns an object of the node for the operator. Refuses what no module may read, and files that hold a secret.
-    pub(crate) fn inspect(&self, request: &NodeRequest, path: &[u8]) -> Result<Option<InspectedObject>, HostCallError> {
+    /// Returns an object of the node for the operator. Refuses what no module may read, and files
+    /// that hold a secret.
+    pub(crate) fn inspect(
+        &self,
+        request: &NodeRequest,
+        path: &[u8],
+    ) -> Result<Option<InspectedObject>, HostCallError> {
         self.node.known_secrets().add(secrets::texts(&request.secrets_dir));
         files::inspect(&self.node, self.policy.denied_files(), path)
     }
@@ -55,11 +65,20 @@ impl RunContext {
         // No resource can access these paths. The bundle is among them because it can contain
         // secrets.
         let bundle = request.bundle.as_ref().and_then(BundleFile::path);
-        let own = [request.program.as_deref(), request.policy.as_deref(), request.cache.as_deref(), bundle];
-        let own = own.into_iter().chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
+        let own = [
+            request.program.as_deref(),
+            request.policy.as_deref(),
+            request.cache.as_deref(),
+            bundle,
+        ];
+        let own = own
+            .into_iter()
+            .chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
         // A later run on the root itself uses these, whatever the options of this run name.
-        let usual: Vec<PathBuf> = USUAL_PLACES.iter().map(|place| request.root.join(place)).collect();
-        let protected: Vec<&Path> = own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
+        let usual: Vec<PathBuf> =
+            USUAL_PLACES.iter().map(|place| request.root.join(place)).collect();
+        let protected: Vec<&Path> =
+            own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
         let options = EngineOptions {
             builtins: request.builtins,
             cache: request.cache.clone(),
@@ -72,8 +91,19 @@ impl RunContext {
         let readable = request.program.as_deref();
         let hidden = protected.iter().filter(|path| Some(**path) != readable);
         let root = real_path(&request.root);
-        node.hide(hidden.filter_map(|path| Some(Path::new("/").join(real_path(path).strip_prefix(&root).ok()?))).collect());
-        Ok(Self { node: Arc::new(node), engine: Engine::new(options)?, policy, runtime: tokio_runtime()? })
+        node.hide(
+            hidden
+                .filter_map(|path| {
+                    Some(Path::new("/").join(real_path(path).strip_prefix(&root).ok()?))
+                })
+                .collect(),
+        );
+        Ok(Self {
+            node: Arc::new(node),
+            engine: Engine::new(options)?,
+            policy,
+            runtime: tokio_runtime()?,
+        })
     }
 
     pub(crate) fn admit(&self, bundle: Bundle) -> Result<AdmittedBundle, NodeError> {
@@ -84,7 +114,9 @@ impl RunContext {
 /// Returns the absolute path, without symbolic links if the object exists.
 #[expect(clippy::disallowed_methods, reason = "resolves the program's own paths")]
 fn real_path(path: &Path) -> PathBuf {
-    std::fs::canonicalize(path).or_else(|_| std::path::absolute(path)).unwrap_or_else(|_| path.to_owned())
+    std::fs::canonicalize(path)
+        .or_else(|_| std::path::absolute(path))
+        .unwrap_or_else(|_| path.to_owned())
 }
 
 /// A bundle with valid structure and digests.
@@ -102,7 +134,9 @@ impl VerifiedBundle {
         let (file, sources) = request.bundle_file()?;
         let bundle = file.open()?;
         let digest = Digest(*bundle.digest().bytes());
-        let content = bundle.file().and_then(|file| KnownContent::new(file, &rustix::fs::fstat(file).ok()?, digest, begun));
+        let content = bundle.file().and_then(|file| {
+            KnownContent::new(file, &rustix::fs::fstat(file).ok()?, digest, begun)
+        });
         Ok(Self { bundle, content, sources })
     }
 }
@@ -117,7 +151,8 @@ pub(crate) struct OpenedParts {
 }
 
 impl OpenedParts {
-    /// Drops the context if another run has had the lock since. Its facts and caches are then outdated.
+    /// Drops the context if another run has had the lock since. Its facts and caches are then
+    /// outdated.
     pub(crate) fn drop_outdated_context(&mut self, view: &StateView) -> Result<(), StoreError> {
         if self.context.is_some() && view.runs(None, 1)? != self.newest {
             self.context = None;

@@ -11,17 +11,22 @@ use host_functions::files::KnownContent;
 use host_functions::systemd::is_read_at_reload;
 use runtime_model::catalog::{Catalog, Claim, Removed};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
-use runtime_model::report::{Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
+use runtime_model::report::{
+    Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
+};
 use runtime_model::saved_plan::Premises;
 use runtime_model::source_trace::SourceTrace;
 use runtime_state::journal::{IntendedState, Journal, JournalHandle, OpenObligation};
 use runtime_state::undo_logs::LogHeader;
-use runtime_state::{Admission, FingerprintKey, Receipt, RunEnding, RunKind, StateOrigin, StateView, Store, secret_files};
+use runtime_state::{
+    Admission, FingerprintKey, Receipt, RunEnding, RunKind, StateOrigin, StateView, Store,
+    secret_files,
+};
 
 use crate::admission::AdmittedBundle;
 use crate::apply::{
-    PlanApproval, PlannedFiles, RunObserver, SecretFingerprints, SettledIntents, SharedActions, Subscriptions, WalkOptions,
-    WalkState, walk,
+    PlanApproval, PlannedFiles, RunObserver, SecretFingerprints, SettledIntents, SharedActions,
+    Subscriptions, WalkOptions, WalkState, walk,
 };
 use crate::claims::RunClaims;
 use crate::context::{RunContext, VerifiedBundle};
@@ -99,10 +104,12 @@ impl Work for Convergence<'_> {
         self.check_origin(session.state.view())?;
         // A killed undo has left a mixture of two states, which only an apply can end.
         let completed_undo = match id {
-            Some(_) => confirm::refuse_pending(request).and_then(|()| undo::complete_interrupted(session))?,
+            Some(_) => confirm::refuse_pending(request)
+                .and_then(|()| undo::complete_interrupted(session))?,
             None => undo::refuse_interrupted(request).map(|()| None)?,
         };
-        let completed_undo = completed_undo.map(|report| undo_note("completed an interrupted undo first", &report));
+        let completed_undo =
+            completed_undo.map(|report| undo_note("completed an interrupted undo first", &report));
         self.release = undo::release_of(&self.admitted, request)?;
         if id.is_some() {
             saved_plans::check(request, session.state.view(), &self.release)?;
@@ -121,7 +128,8 @@ impl Work for Convergence<'_> {
         if let Some(id) = id {
             // This reads the newest run, so it comes before the record of this one.
             self.note_unread_files(context, state.view())?;
-            self.confirmation = Arc::new(Confirmation::of(request, id, context.policy.undo_limits().runs > 0));
+            self.confirmation =
+                Arc::new(Confirmation::of(request, id, context.policy.undo_limits().runs > 0));
         }
         Ok(())
     }
@@ -134,13 +142,20 @@ impl Work for Convergence<'_> {
     ) -> Result<PreparedWalk, NodeError> {
         let (request, context) = (self.request, &session.context);
         if let Some((store, id)) = session.state.store().zip(id) {
-            let (owner, began, release) = (self.owner().clone(), self.started.clone(), self.release.clone());
-            undo::start_log(store, context, request, LogHeader { run: id.clone(), owner, began, release, undo: None })?;
+            let (owner, began, release) =
+                (self.owner().clone(), self.started.clone(), self.release.clone());
+            undo::start_log(
+                store,
+                context,
+                request,
+                LogHeader { run: id.clone(), owner, began, release, undo: None },
+            )?;
         }
         let view = session.state.view();
         let earlier_notes = self.admitted.notes.len();
         let limits_removals = id.is_some() && !request.allow_removals && request.approved.is_none();
-        let mut kept = removals::add(&mut self.admitted, view, context, &settled.unresolved, limits_removals)?;
+        let mut kept =
+            removals::add(&mut self.admitted, view, context, &settled.unresolved, limits_removals)?;
         self.undeletable.clone_from(&kept.undeletable);
         let notes = undeclared::notes(view, &self.admitted, &settled.unresolved, &kept.noted)?;
         self.admitted.notes.extend(notes);
@@ -153,19 +168,34 @@ impl Work for Convergence<'_> {
         key.iter().for_each(|key| context.node.set_trace_key(key.for_traces()));
         let secrets = self.secrets.take().expect("`check` has read the secrets");
         let resolved = self.resolve(context, secrets)?;
-        let fingerprints = SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
+        let fingerprints =
+            SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
         let claims = RunClaims::of(&self.admitted, &resolved, &fingerprints, &context.node);
         let earlier = match (session.state.store(), id, &fingerprints.key) {
             (Some(store), Some(id), Some(key)) => {
                 let receipt = self.receipt();
                 let RunContext { policy, node, .. } = context;
-                let inputs = RunInputs { receipt: &receipt, policy, node, secrets_dir: &request.secrets_dir, key };
+                let inputs = RunInputs {
+                    receipt: &receipt,
+                    policy,
+                    node,
+                    secrets_dir: &request.secrets_dir,
+                    key,
+                };
                 let manifest = self.sources.take().map(|sources| ManifestTrace::new(sources, key));
                 // The next run has to decide again about objects that are no longer declared.
-                self.run_trace = RunTrace::new(&self.admitted, &resolved, claims.directories, &inputs)
-                    .filter(|_| self.admitted.notes.len() == earlier_notes)
-                    .map(|trace| trace.with_admission(take(&mut self.admission_notes), self.bundle_content, manifest));
-                let kept_claims = claims.retained.into_iter().chain(kept.denied.iter().cloned()).collect();
+                self.run_trace =
+                    RunTrace::new(&self.admitted, &resolved, claims.directories, &inputs)
+                        .filter(|_| self.admitted.notes.len() == earlier_notes)
+                        .map(|trace| {
+                            trace.with_admission(
+                                take(&mut self.admission_notes),
+                                self.bundle_content,
+                                manifest,
+                            )
+                        });
+                let kept_claims =
+                    claims.retained.into_iter().chain(kept.denied.iter().cloned()).collect();
                 let admission = Admission {
                     run: id.clone(),
                     receipt,
@@ -175,7 +205,9 @@ impl Work for Convergence<'_> {
                 };
                 let earlier = self.take_claims(store, node, &admission, &kept)?;
                 stored_modules::store(&self.admitted, request.builtins, &request.state_dir)?;
-                request.confirm_within.map_or(Ok(()), |within| self.confirmation.request(within))?;
+                request
+                    .confirm_within
+                    .map_or(Ok(()), |within| self.confirmation.request(within))?;
                 earlier
             }
             _ => self.preview_claims(session, claims, kept)?,
@@ -184,7 +216,12 @@ impl Work for Convergence<'_> {
         Ok(PreparedWalk { resolved, earlier, settled, claims_of_others, fingerprints })
     }
 
-    fn execute(&mut self, session: &mut Session<'_>, id: Option<&RunId>, prepared: PreparedWalk) -> Result<Report, NodeError> {
+    fn execute(
+        &mut self,
+        session: &mut Session<'_>,
+        id: Option<&RunId>,
+        prepared: PreparedWalk,
+    ) -> Result<Report, NodeError> {
         let Session { request, context, state } = session;
         let Some((store, id)) = state.take_store().zip(id) else {
             let (resources, premises) = self.walk(context, prepared, None)?;
@@ -208,19 +245,32 @@ impl Work for Convergence<'_> {
         Ok(report)
     }
 
-    fn follow_up(&mut self, session: &mut Session<'_>, report: &mut Report) -> Result<(), NodeError> {
+    fn follow_up(
+        &mut self,
+        session: &mut Session<'_>,
+        report: &mut Report,
+    ) -> Result<(), NodeError> {
         let Some(id) = report.run.clone() else { return Ok(()) };
         let has_failed = matches!(ending(report), RunEnding::Failed | RunEnding::Unresolved);
         let is_undone = self.has_changes && has_failed && self.request.undo_on_failure;
         if is_undone {
-            let (_, undo) = undo::undo_in(session, &undo::UndoRequest { run: Some(id.to_string()), packages: false })?;
-            report.notes.push(undo_note("the run has failed, so its changes are taken back", &undo));
+            let (_, undo) = undo::undo_in(
+                session,
+                &undo::UndoRequest { run: Some(id.to_string()), packages: false },
+            )?;
+            report
+                .notes
+                .push(undo_note("the run has failed, so its changes are taken back", &undo));
         }
-        report.awaits_confirmation = self.confirmation.within().is_some() && self.has_changes && !is_undone;
+        report.awaits_confirmation =
+            self.confirmation.within().is_some() && self.has_changes && !is_undone;
         match self.confirmation.within() {
             Some(within) if report.awaits_confirmation => report.notes.push(Note {
                 severity: Severity::Info,
-                message: format!("the node takes this run back unless it is confirmed within {} s", within.as_secs()),
+                message: format!(
+                    "the node takes this run back unless it is confirmed within {} s",
+                    within.as_secs()
+                ),
                 hint: Some(format!("log in again, and run `runtime confirm {id}`")),
             }),
             Some(_) => drop(confirm::confirm_run(self.request, id.as_str())?),
@@ -232,10 +282,18 @@ impl Work for Convergence<'_> {
 
 /// Returns a note about an undo that was part of this run. It names what has not returned.
 fn undo_note(message: &str, undo: &Report) -> Note {
-    let left = undo.resources.iter().filter_map(|resource| Some(format!("{}: {}", resource.id, resource.reason.as_ref()?)));
-    let details = undo.run.iter().map(|run| format!("`runtime show {run}` lists the changes of the undo"));
+    let left = undo
+        .resources
+        .iter()
+        .filter_map(|resource| Some(format!("{}: {}", resource.id, resource.reason.as_ref()?)));
+    let details =
+        undo.run.iter().map(|run| format!("`runtime show {run}` lists the changes of the undo"));
     let message = format!("{message} ({})", runtime_report::summary(undo));
-    Note { severity: Severity::Warning, message, hint: Some(left.take(20).chain(details).collect::<Vec<_>>().join("\n")) }
+    Note {
+        severity: Severity::Warning,
+        message,
+        hint: Some(left.take(20).chain(details).collect::<Vec<_>>().join("\n")),
+    }
 }
 
 impl<'r> Convergence<'r> {
@@ -256,7 +314,10 @@ impl<'r> Convergence<'r> {
             undeletable: Vec::new(),
             confirmation: Arc::default(),
             has_changes: false,
-            traces: Arc::new(Traces::new(TraceFile::read(&request.location(), &admitted.catalog.owner))),
+            traces: Arc::new(Traces::new(TraceFile::read(
+                &request.location(),
+                &admitted.catalog.owner,
+            ))),
             run_trace: None,
             admission_notes: admitted.notes.clone(),
             bundle_content: verified.content,
@@ -265,23 +326,29 @@ impl<'r> Convergence<'r> {
         })
     }
 
-    /// Fails if the manifest is for other nodes, or older than a release that the node has accepted.
+    /// Fails if the manifest is for other nodes, or older than a release that the node has
+    /// accepted.
     fn check_release(&self, context: &RunContext, view: &StateView) -> Result<(), NodeError> {
         let catalog = &self.admitted.catalog;
         let fact = |name: &str| Some(context.node.facts().get([name])?.as_str()?.to_owned());
         let names: Vec<String> = ["hostname", "fqdn"].into_iter().filter_map(fact).collect();
-        if !catalog.audience.is_empty() && !catalog.audience.iter().any(|name| names.contains(name)) {
+        if !catalog.audience.is_empty() && !catalog.audience.iter().any(|name| names.contains(name))
+        {
             return Err(NodeError::OtherAudience { audience: catalog.audience.clone(), names });
         }
         let newest = view.newest_receipt(&catalog.owner)?.map_or(0, |receipt| receipt.serial);
         if catalog.serial < newest && !self.request.allow_older {
-            return Err(NodeError::OlderSerial { owner: catalog.owner.clone(), serial: catalog.serial, newest });
+            return Err(NodeError::OlderSerial {
+                owner: catalog.owner.clone(),
+                serial: catalog.serial,
+                newest,
+            });
         }
         Ok(())
     }
 
-    /// Fails if the policy file of earlier runs is missing. Adds notes about the state and the first
-    /// run.
+    /// Fails if the policy file of earlier runs is missing. Adds notes about the state and the
+    /// first run.
     fn check_origin(&mut self, view: &StateView) -> Result<(), NodeError> {
         let StateOrigin { is_copied, .. } = view.origin(&self.request.root)?;
         self.request.require_policy(view)?;
@@ -296,7 +363,10 @@ impl<'r> Convergence<'r> {
             });
         }
         self.admitted.notes.extend(last_run::check(view, self.request)?);
-        if self.request.policy.is_none() && self.request.mode == RunMode::Apply && view.runs(None, 1)?.is_empty() {
+        if self.request.policy.is_none()
+            && self.request.mode == RunMode::Apply
+            && view.runs(None, 1)?.is_empty()
+        {
             self.admitted.notes.push(Note {
                 severity: Severity::Info,
                 message: "this node has no policy: manifests may change anything with the built-in resource types".into(),
@@ -307,25 +377,39 @@ impl<'r> Convergence<'r> {
     }
 
     fn claims_of_others(&self, view: &StateView) -> Result<Vec<Claim>, NodeError> {
-        let replaces = self.admitted.modules.values().any(|admitted| admitted.module.description().selectors.can_replace());
+        let replaces = self
+            .admitted
+            .modules
+            .values()
+            .any(|admitted| admitted.module.description().selectors.can_replace());
         let holdings = if replaces { view.holdings(None, None)? } else { Vec::new() };
-        Ok(holdings.into_iter().filter(|holding| holding.owner != *self.owner()).map(|holding| holding.held.claim).collect())
+        Ok(holdings
+            .into_iter()
+            .filter(|holding| holding.owner != *self.owner())
+            .map(|holding| holding.held.claim)
+            .collect())
     }
 
-    /// Notes the files of systemd that the last apply may have written without a reload, because it was killed or has failed.
+    /// Notes the files of systemd that the last apply may have written without a reload, because it
+    /// was killed or has failed.
     fn note_unread_files(&self, context: &RunContext, view: &StateView) -> Result<(), NodeError> {
         let last = view.runs(Some(self.owner()), 1)?.pop();
         if last.is_some_and(|last| {
-            last.kind == RunKind::Apply && !matches!(last.ending, Some(RunEnding::Converged | RunEnding::Incomplete))
+            last.kind == RunKind::Apply
+                && !matches!(last.ending, Some(RunEnding::Converged | RunEnding::Incomplete))
         }) {
             let holdings = view.holdings(Some(self.owner()), None)?;
-            let writers = holdings.iter().filter(|holding| is_read_at_reload(&holding.held.claim.key.0));
-            writers.for_each(|holding| context.node.systemd().note_unread(&holding.held.resource.to_string()));
+            let writers =
+                holdings.iter().filter(|holding| is_read_at_reload(&holding.held.claim.key.0));
+            writers.for_each(|holding| {
+                context.node.systemd().note_unread(&holding.held.resource.to_string())
+            });
         }
         Ok(())
     }
 
-    /// Makes systemd read the files that have changed since its last reload. If it does not, their resources have failed.
+    /// Makes systemd read the files that have changed since its last reload. If it does not, their
+    /// resources have failed.
     fn reload_systemd(context: &RunContext, reports: &mut [ResourceReport]) {
         const TIMEOUT: Duration = Duration::from_secs(120);
         let systemd = context.node.systemd();
@@ -334,28 +418,56 @@ impl<'r> Convergence<'r> {
             && systemd.is_init()
             && let Err(error) = systemd.daemon_reload(Instant::now() + TIMEOUT)
         {
-            let has_converged = |report: &ResourceReport| matches!(report.outcome, Outcome::Changed | Outcome::Unchanged);
-            for report in reports.iter_mut().filter(|report| has_converged(report) && writers.contains(&report.id.to_string())) {
-                (report.outcome, report.reason) =
-                    (Outcome::Failed, Some(format!("systemd has not read its files again: {error}")));
+            let has_converged = |report: &ResourceReport| {
+                matches!(report.outcome, Outcome::Changed | Outcome::Unchanged)
+            };
+            for report in reports
+                .iter_mut()
+                .filter(|report| has_converged(report) && writers.contains(&report.id.to_string()))
+            {
+                (report.outcome, report.reason) = (
+                    Outcome::Failed,
+                    Some(format!("systemd has not read its files again: {error}")),
+                );
             }
         }
     }
 
     fn read_secrets(&self, context: &RunContext) -> Result<RunSecrets, NodeError> {
-        let of_node = secrets::read(&self.request.secrets_dir, &self.admitted.catalog.node_secrets)?;
+        let of_node =
+            secrets::read(&self.request.secrets_dir, &self.admitted.catalog.node_secrets)?;
         let known = context.node.known_secrets();
         known.add(secrets::texts(&self.request.secrets_dir));
         Ok(RunSecrets::new(&self.admitted, of_node, Arc::clone(known)))
     }
 
-    fn resolve(&self, context: &RunContext, secrets: RunSecrets) -> Result<ResolvedCatalog, NodeError> {
-        let resolved = resolve(&self.admitted, secrets, &context.node, self.request.parallelism, context.runtime.handle());
-        if resolved.conflicts.is_empty() { Ok(resolved) } else { Err(NodeError::Conflicts(resolved.conflicts)) }
+    fn resolve(
+        &self,
+        context: &RunContext,
+        secrets: RunSecrets,
+    ) -> Result<ResolvedCatalog, NodeError> {
+        let resolved = resolve(
+            &self.admitted,
+            secrets,
+            &context.node,
+            self.request.parallelism,
+            context.runtime.handle(),
+        );
+        if resolved.conflicts.is_empty() {
+            Ok(resolved)
+        } else {
+            Err(NodeError::Conflicts(resolved.conflicts))
+        }
     }
 
-    /// Returns the records as an apply would have them after taking its claims. Fails if that would conflict.
-    fn preview_claims(&self, session: &Session<'_>, claims: RunClaims, kept: KeptObjects) -> Result<ClaimedRecords, NodeError> {
+    /// Returns the records as an apply would have them after taking its claims. Fails if that would
+    /// conflict.
+    fn preview_claims(
+        &self,
+        session: &Session<'_>,
+        claims: RunClaims,
+        kept: KeptObjects,
+    ) -> Result<ClaimedRecords, NodeError> {
         let view = session.state.view();
         let conflicts = view.conflicts(self.owner(), &claims.taken, &claims.retained)?;
         if !conflicts.is_empty() {
@@ -366,10 +478,15 @@ impl<'r> Convergence<'r> {
         removals::rename(&mut records.recorded, &kept.old.moved);
         removals::rename(&mut records.recorded, &renamed);
         records.recorded.extend(kept.old.parts.into_iter().map(|part| (part.id, part.recorded)));
-        let is_declared = |id: &ResourceId| self.admitted.catalog.resources.iter().any(|resource| resource.id == *id);
+        let is_declared = |id: &ResourceId| {
+            self.admitted.catalog.resources.iter().any(|resource| resource.id == *id)
+        };
         let mut obligations = view.open_obligations(self.owner())?;
         for obligation in &mut obligations {
-            if let Some((_, to)) = renamed.iter().find(|(from, _)| *from == obligation.subscriber && !is_declared(from)) {
+            if let Some((_, to)) = renamed
+                .iter()
+                .find(|(from, _)| *from == obligation.subscriber && !is_declared(from))
+            {
                 obligation.subscriber = to.clone();
             }
         }
@@ -378,7 +495,11 @@ impl<'r> Convergence<'r> {
             created_parts: BTreeSet::new(),
             interrupted_creations: view.interrupted_creations(self.owner())?,
             failed_deletions: removals::failed_deletions(view, &self.admitted.catalog)?,
-            failed: view.open_intents(Some(self.owner()))?.into_iter().map(|intent| intent.resource).collect(),
+            failed: view
+                .open_intents(Some(self.owner()))?
+                .into_iter()
+                .map(|intent| intent.resource)
+                .collect(),
             obligations,
         })
     }
@@ -397,13 +518,25 @@ impl<'r> Convergence<'r> {
         store.move_records(&admission.run, self.owner(), &renamed)?;
         store.hand_over(&kept.shared)?;
         let mut records = migration::records(store.view(), &self.admitted)?;
-        let created_parts = records.recorded.values().flat_map(|recorded| &recorded.removal.created_parts).cloned().collect();
+        let created_parts = records
+            .recorded
+            .values()
+            .flat_map(|recorded| &recorded.removal.created_parts)
+            .cloned()
+            .collect();
         undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.denied)?;
         let obligations = undeclared::open_obligations(store, &self.admitted)?;
         let mut interrupted_creations = store.view().interrupted_creations(self.owner())?;
         removals::rename(&mut interrupted_creations, &renamed);
         let (failed_deletions, failed) = (BTreeMap::new(), BTreeSet::new());
-        Ok(ClaimedRecords { records, created_parts, interrupted_creations, failed_deletions, failed, obligations })
+        Ok(ClaimedRecords {
+            records,
+            created_parts,
+            interrupted_creations,
+            failed_deletions,
+            failed,
+            obligations,
+        })
     }
 
     fn receipt(&self) -> Receipt {
@@ -412,13 +545,18 @@ impl<'r> Convergence<'r> {
             owner: catalog.owner.clone(),
             bundle: self.admitted.bundle.digest(),
             serial: catalog.serial,
-            components: catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect(),
+            components: catalog
+                .components()
+                .into_iter()
+                .map(|(name, module)| (name, module.component))
+                .collect(),
             policy: self.admitted.policy.clone(),
             at: milliseconds(),
         }
     }
 
-    /// Processes every resource. Without a journal, nothing is changed. Also returns the premises of a plan that is saved.
+    /// Processes every resource. Without a journal, nothing is changed. Also returns the premises
+    /// of a plan that is saved.
     fn walk(
         &self,
         context: &RunContext,
@@ -426,7 +564,8 @@ impl<'r> Convergence<'r> {
         journal: Option<JournalHandle>,
     ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
         let confirmation = Arc::clone(&self.confirmation);
-        let (request, catalog, runtime) = (self.request, &self.admitted.catalog, context.runtime.handle());
+        let (request, catalog, runtime) =
+            (self.request, &self.admitted.catalog, context.runtime.handle());
         let mut run = WalkState {
             mode: request.mode,
             health_only: request.health_only,
@@ -452,7 +591,9 @@ impl<'r> Convergence<'r> {
             approval: request.approved.as_ref().map(|plan| PlanApproval::new(plan, &context.node)),
             premises: request.save_plan.as_ref().map(|_| Mutex::default()),
             claims_of_others,
-            await_confirmation: Box::new(move |within| confirmation.request(within).map_err(|error| error.to_string())),
+            await_confirmation: Box::new(move |within| {
+                confirmation.request(within).map_err(|error| error.to_string())
+            }),
             shared_actions: SharedActions::default(),
             traces: Arc::clone(&self.traces),
             // A saved plan may come from `plan --full`.
@@ -463,18 +604,29 @@ impl<'r> Convergence<'r> {
             run.node.read_all_files();
         }
         run.preview = PlannedFiles::new(&run, catalog, &resolved, runtime);
-        let left_over = [undeclared::unresolved(&self.admitted, &run.unresolved), self.undeletable.clone()].concat();
+        let left_over =
+            [undeclared::unresolved(&self.admitted, &run.unresolved), self.undeletable.clone()]
+                .concat();
         self.observer.begun(resolved.resources.len() + left_over.len());
-        let options = WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
+        let options =
+            WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let run = Arc::new(run);
         let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
         left_over.iter().for_each(|report| self.observer.resource(report));
         resources.extend(left_over);
-        let premises = run.premises.as_ref().map(|saved| take(&mut *saved.lock().unwrap_or_else(PoisonError::into_inner)));
+        let premises = run
+            .premises
+            .as_ref()
+            .map(|saved| take(&mut *saved.lock().unwrap_or_else(PoisonError::into_inner)));
         Ok((resources, premises.unwrap_or_default()))
     }
 
-    fn report(&self, context: &RunContext, run: Option<RunId>, resources: Vec<ResourceReport>) -> Report {
+    fn report(
+        &self,
+        context: &RunContext,
+        run: Option<RunId>,
+        resources: Vec<ResourceReport>,
+    ) -> Report {
         let AdmittedBundle { catalog, bundle, notes, .. } = &self.admitted;
         Report {
             report_version: REPORT_VERSION,
@@ -485,7 +637,11 @@ impl<'r> Convergence<'r> {
             owner: catalog.owner.clone(),
             serial: catalog.serial,
             bundle: bundle.digest(),
-            modules: catalog.components().into_iter().map(|(name, module)| (name.to_string(), module.component)).collect(),
+            modules: catalog
+                .components()
+                .into_iter()
+                .map(|(name, module)| (name.to_string(), module.component))
+                .collect(),
             started: self.started.clone(),
             ended: now(),
             files_read: context.node.files_read(),
@@ -495,11 +651,12 @@ impl<'r> Convergence<'r> {
     }
 }
 
-/// Returns the resources that each resource requires, for those whose object is deleted once they are
-/// no longer declared.
+/// Returns the resources that each resource requires, for those whose object is deleted once they
+/// are no longer declared.
 fn requirements(catalog: &Catalog) -> BTreeMap<ResourceId, BTreeSet<ResourceId>> {
     let deletes = catalog.resources.iter().filter(|resource| resource.removed == Removed::Delete);
-    let mut requirements: BTreeMap<_, BTreeSet<_>> = deletes.map(|resource| (resource.id.clone(), BTreeSet::new())).collect();
+    let mut requirements: BTreeMap<_, BTreeSet<_>> =
+        deletes.map(|resource| (resource.id.clone(), BTreeSet::new())).collect();
     for edge in &catalog.edges {
         if let Some(required) = requirements.get_mut(&edge.dependent) {
             required.insert(edge.prerequisite.clone());

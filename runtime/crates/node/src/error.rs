@@ -89,15 +89,23 @@ pub enum NodeError {
     #[error("the saved plan cannot be applied: {reason}")]
     StalePlan { reason: String },
     /// Too many objects would be deleted for a change that nobody confirmed.
-    #[error("{removals} of the {objects} objects of `{owner}` are no longer declared and would be deleted")]
+    #[error(
+        "{removals} of the {objects} objects of `{owner}` are no longer declared and would be deleted"
+    )]
     ManyRemovals { owner: OwnerName, removals: usize, objects: usize },
-    #[error("`{resource}` cannot be deleted: another resource declares one of its files, and `{rest}` would stay")]
+    #[error(
+        "`{resource}` cannot be deleted: another resource declares one of its files, and `{rest}` would stay"
+    )]
     PartlyDeclared { owner: OwnerName, resource: ResourceId, rest: String },
     /// The node has already accepted a newer release of the manifest.
     #[error("`{owner}` has the serial {serial}, but this node has already accepted {newest}")]
     OlderSerial { owner: OwnerName, serial: u64, newest: u64 },
     /// The manifest is for other nodes.
-    #[error("the manifest is for {}, and this node {}", quoted_list(audience), hostname_clause(names))]
+    #[error(
+        "the manifest is for {}, and this node {}",
+        quoted_list(audience),
+        hostname_clause(names)
+    )]
     OtherAudience { audience: Vec<String>, names: Vec<String> },
     /// Another manifest or resource holds some of the objects.
     #[error("{0}")]
@@ -118,7 +126,9 @@ pub enum NodeError {
         runs: Vec<RunId>,
     },
     /// Another version of this program wrote the report.
-    #[error("the report of run `{run}` has version {version}, but this program reads only version {REPORT_VERSION}")]
+    #[error(
+        "the report of run `{run}` has version {version}, but this program reads only version {REPORT_VERSION}"
+    )]
     OtherReport {
         run: RunId,
         /// Version of the report.
@@ -170,24 +180,34 @@ fn conflicts(found: &[CompositionConflict]) -> String {
 }
 
 fn holders_clause(by: &[ClaimHolding]) -> String {
-    let holders = by.iter().map(|holding| format!("`{}` of `{}`", holding.held.resource, holding.owner));
+    let holders =
+        by.iter().map(|holding| format!("`{}` of `{}`", holding.held.resource, holding.owner));
     let holders = holders.collect::<Vec<_>>().join(", ");
     if holders.is_empty() { holders } else { format!(", which is claimed by {holders}") }
 }
 
 /// Returns the objects of claims in the notation of the command line.
 fn objects(claims: &[Claim]) -> Vec<String> {
-    let mut objects: Vec<String> = claims.iter().map(|claim| format!("{}:{}", escape(&claim.domain), claim.key)).collect();
+    let mut objects: Vec<String> =
+        claims.iter().map(|claim| format!("{}:{}", escape(&claim.domain), claim.key)).collect();
     objects.dedup();
     objects
 }
 
 fn hostname_clause(names: &[String]) -> String {
-    if names.is_empty() { "has no hostname".to_owned() } else { format!("is {}", quoted_list(names)) }
+    if names.is_empty() {
+        "has no hostname".to_owned()
+    } else {
+        format!("is {}", quoted_list(names))
+    }
 }
 
 fn quoted_list(names: &[impl fmt::Display]) -> String {
-    names.iter().map(|name| format!("`{}`", escape(&name.to_string()))).collect::<Vec<_>>().join(", ")
+    names
+        .iter()
+        .map(|name| format!("`{}`", escape(&name.to_string())))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 impl NodeError {
@@ -196,7 +216,9 @@ impl NodeError {
             Self::UndoInterrupted { .. } => ErrorKind::Unresolved,
             Self::HeldBack { .. } => ErrorKind::NotConverged,
             Self::AwaitsConfirmation { .. } => ErrorKind::Locked,
-            Self::UndoDisabled | Self::TooLateToConfirm { .. } | Self::CannotAwait(_) => ErrorKind::Refused,
+            Self::UndoDisabled | Self::TooLateToConfirm { .. } | Self::CannotAwait(_) => {
+                ErrorKind::Refused
+            }
             Self::NoBundle
             | Self::NothingToUndo
             | Self::NoLog { .. }

@@ -38,7 +38,8 @@ pub(crate) fn mark(view: &StateView, request: &NodeRequest, run: &RunId) -> Resu
 
 /// Returns the file of the mark. Each state has its own.
 fn file(view: &StateView, request: &NodeRequest) -> Result<Option<PathBuf>, StoreError> {
-    let cache = request.cache.as_deref().and_then(|cache| private_directory::existing(cache).ok()?);
+    let cache =
+        request.cache.as_deref().and_then(|cache| private_directory::existing(cache).ok()?);
     let Some((cache, id)) = cache.zip(view.id()?) else { return Ok(None) };
     Ok(Some(cache.join(format!("last-run-{id}"))))
 }

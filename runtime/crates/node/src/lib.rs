@@ -1,9 +1,14 @@
-//! Brings a Linux node to the state that a bundle declares, and answers questions about earlier runs.
+//! Brings a Linux node to the state that a bundle declares, and answers questions about earlier
+//! runs.
 //!
-//! Read `run.rs` first: it lists the steps of a run. A refused run ends before anything changes. Once
-//! resources are processed, all their outcomes are in the [`Report`]. This crate never reads manifests.
+//! Read `run.rs` first: it lists the steps of a run. A refused run ends before anything changes.
+//! Once resources are processed, all their outcomes are in the [`Report`]. This crate never reads
+//! manifests.
 
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 pub mod admission;
 mod apply;
@@ -35,7 +40,9 @@ pub use error::NodeError;
 use host_functions::facts::Facts;
 pub use queries::accept::{ObservedResource, observe};
 pub use queries::export::{ExportRequest, ExportedObject, export};
-pub use queries::on_record::{ReleaseRequest, ReleaseSummary, RunHistory, RunOnRecord, StateRequest, history, release, show};
+pub use queries::on_record::{
+    ReleaseRequest, ReleaseSummary, RunHistory, RunOnRecord, StateRequest, history, release, show,
+};
 pub use queries::policy_needs::PolicyNeeds;
 pub use queries::why::{ManagedObject, why};
 pub use recovery::Recovery;
@@ -55,7 +62,8 @@ use crate::converge::Convergence;
 use crate::replay::Replay;
 use crate::session::{LockedState, Session};
 
-/// Applies a bundle or a manifest. With [`RunMode::Noop`](runtime_model::report::RunMode::Noop), only plans it and writes nothing.
+/// Applies a bundle or a manifest. With [`RunMode::Noop`](runtime_model::report::RunMode::Noop),
+/// only plans it and writes nothing.
 ///
 /// The thread that writes the journal calls `journal_observer` with every entry. Tests stop the
 /// process there.
@@ -103,11 +111,15 @@ pub fn explain_policy(path: &Path, builtins: Builtins) -> Result<String, NodeErr
 }
 
 /// Settles the open changes of interrupted runs. Uses the modules of this program and those of the
-/// request's bundle, if it has one. The objects of `accepted` resources stay as they are if recovery fails.
+/// request's bundle, if it has one. The objects of `accepted` resources stay as they are if
+/// recovery fails.
 ///
 /// # Errors
 /// If the state or the bundle cannot be used.
-pub fn recover(request: &NodeRequest, accepted: &[runtime_model::ids::ResourceId]) -> Result<Recovery, NodeError> {
+pub fn recover(
+    request: &NodeRequest,
+    accepted: &[runtime_model::ids::ResourceId],
+) -> Result<Recovery, NodeError> {
     recovery::recover(request, accepted)
 }
 

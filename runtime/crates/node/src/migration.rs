@@ -19,9 +19,12 @@ pub(crate) struct MigratedRecords {
     pub(crate) incompatible: BTreeMap<ResourceId, String>,
 }
 
-/// Reads all records of the manifest, and migrates those that an older version of their module wrote.
-/// The state keeps the old form until the next change of the resource.
-pub(crate) fn records(view: &StateView, admitted: &AdmittedBundle) -> Result<MigratedRecords, NodeError> {
+/// Reads all records of the manifest, and migrates those that an older version of their module
+/// wrote. The state keeps the old form until the next change of the resource.
+pub(crate) fn records(
+    view: &StateView,
+    admitted: &AdmittedBundle,
+) -> Result<MigratedRecords, NodeError> {
     let mut recorded = view.recorded_of(&admitted.catalog.owner)?;
     let mut incompatible = BTreeMap::new();
     for (id, record) in &mut recorded {
@@ -59,10 +62,19 @@ fn migrated(module: &Module, record: &ResourceRecord) -> Result<ResourceRecord, 
     if record.schema_version > to {
         return Err("use a bundle with the newer module".to_owned());
     }
-    let desired_state = DesiredState::read(record.inputs.json(), module.description().has_providers)?;
+    let desired_state =
+        DesiredState::read(record.inputs.json(), module.description().has_providers)?;
     let state = RecordedState { inputs: desired_state.desired, outputs: record.outputs.clone() };
     let migrate = || module.session("migrate")?.migrate(record.schema_version, &state);
     let state = on_large_stack(migrate).map_err(|error: DefinitionError| error.to_string())?;
-    let inputs = canonical_json(&DesiredState { desired: state.inputs, provider: desired_state.provider }.json())?;
-    Ok(ResourceRecord { schema_version: to, inputs, outputs: state.outputs, observed: None, ..record.clone() })
+    let inputs = canonical_json(
+        &DesiredState { desired: state.inputs, provider: desired_state.provider }.json(),
+    )?;
+    Ok(ResourceRecord {
+        schema_version: to,
+        inputs,
+        outputs: state.outputs,
+        observed: None,
+        ..record.clone()
+    })
 }

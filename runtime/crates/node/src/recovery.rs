@@ -29,31 +29,54 @@ pub struct Recovery {
 
 /// Settles the open changes of all owners, with the modules of this program and of the request's
 /// bundle. Those of the `accepted` resources are settled even if their module cannot do it.
-pub(crate) fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recovery, NodeError> {
+pub(crate) fn recover(
+    request: &NodeRequest,
+    accepted: &[ResourceId],
+) -> Result<Recovery, NodeError> {
     let bundle = request.bundle.as_ref().map(BundleFile::open).transpose()?;
     let state = LockedState::Exclusive(Some(Store::open(&request.location())?));
     request.require_policy(state.view())?;
     let mut session = Session::new(request, state, OpenedParts::default())?;
     session.context.node.protect(&request.state_dir)?;
     crate::undo::complete_interrupted(&mut session)?;
-    let (mut store, context) = (session.state.take_store().expect("the lock is exclusive"), &session.context);
+    let (mut store, context) =
+        (session.state.take_store().expect("the lock is exclusive"), &session.context);
     let admitted = bundle.map(|bundle| context.admit(bundle)).transpose()?;
     let id = random_run_id();
-    store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Recover, owner: None, at: milliseconds() })?;
+    store.begin_run(&RunStart {
+        run: id.clone(),
+        kind: RunKind::Recover,
+        owner: None,
+        at: milliseconds(),
+    })?;
     let (mut store, mut recovery) = settle_open(store, &id, None, admitted.as_ref(), context)?;
-    for intent in store.view().open_intents(None)?.into_iter().filter(|intent| accepted.contains(&intent.resource)) {
-        store.resolve(&id, intent.intent, IntentResolution::Abandoned, Some("accepted by the operator"))?;
+    for intent in store
+        .view()
+        .open_intents(None)?
+        .into_iter()
+        .filter(|intent| accepted.contains(&intent.resource))
+    {
+        store.resolve(
+            &id,
+            intent.intent,
+            IntentResolution::Abandoned,
+            Some("accepted by the operator"),
+        )?;
         recovery.unresolved.remove(&intent.resource);
         recovery.recovered.push(intent.resource);
     }
-    let ending = if recovery.unresolved.is_empty() { RunEnding::Converged } else { RunEnding::Unresolved };
+    let ending =
+        if recovery.unresolved.is_empty() { RunEnding::Converged } else { RunEnding::Unresolved };
     store.end_run(&id, ending, milliseconds(), still_open(&recovery.unresolved).as_deref())?;
     Ok(Recovery { recovered: recovery.recovered, unresolved: recovery.unresolved })
 }
 
 /// Returns a line for each resource that could not be recovered, for the record of the run.
 fn still_open(unresolved: &BTreeMap<ResourceId, UnresolvedIntent>) -> Option<String> {
-    let lines: Vec<String> = unresolved.iter().map(|(id, open)| format!("`{id}` is unresolved: {}", open.reason)).collect();
+    let lines: Vec<String> = unresolved
+        .iter()
+        .map(|(id, open)| format!("`{id}` is unresolved: {}", open.reason))
+        .collect();
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
@@ -85,10 +108,12 @@ fn settle_open(
     if open.is_empty() {
         return Ok((store, apply::SettledIntents::default()));
     }
-    let known = modules_for(&open, admitted, context).map_err(|error| end_early(&mut store, id, error))?;
+    let known =
+        modules_for(&open, admitted, context).map_err(|error| end_early(&mut store, id, error))?;
     let modules = apply::RecoveryModules { types: &known.modules, providers: &known.providers };
     let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
-    let recovery = context.runtime.block_on(apply::recover(&open, &modules, &context.node, &journal.handle()));
+    let recovery =
+        context.runtime.block_on(apply::recover(&open, &modules, &context.node, &journal.handle()));
     let mut store = journal.finish()?;
     match recovery {
         Ok(recovery) => Ok((store, recovery)),
@@ -114,8 +139,9 @@ fn modules_for(
     admitted: Option<&AdmittedBundle>,
     context: &RunContext,
 ) -> Result<BuiltinModules, NodeError> {
-    let has_type =
-        |admitted: &AdmittedBundle| open.iter().all(|intent| admitted.modules.contains_key(&intent.resource.type_name));
+    let has_type = |admitted: &AdmittedBundle| {
+        open.iter().all(|intent| admitted.modules.contains_key(&intent.resource.type_name))
+    };
     let mut known = match admitted {
         Some(admitted) if has_type(admitted) => BuiltinModules::default(),
         _ => admission::builtin_modules(&context.policy, &context.engine)?,
@@ -137,5 +163,8 @@ fn lost(open: &[OpenIntent]) -> BTreeMap<ResourceId, UnresolvedIntent> {
         hint: Some("apply the bundle again, or run `runtime recover`".into()),
         has_leftover: false,
     };
-    open.iter().filter(|intent| intent.status.is_lost()).map(|intent| (intent.resource.clone(), unresolved(intent))).collect()
+    open.iter()
+        .filter(|intent| intent.status.is_lost())
+        .map(|intent| (intent.resource.clone(), unresolved(intent)))
+        .collect()
 }

@@ -17,7 +17,8 @@ use crate::error::NodeError;
 
 /// Compiles the manifest of a run. A run with nothing to do only compares its inputs.
 pub trait ManifestCompiler: fmt::Debug + Send + Sync {
-    /// Returns the bundle, and its inputs unless one cannot be read again. All calls return the same bundle.
+    /// Returns the bundle, and its inputs unless one cannot be read again. All calls return the
+    /// same bundle.
     fn compile(&self) -> Result<(BundleFile, Option<SourceTrace>), Box<dyn Error + Send + Sync>>;
 
     /// Returns [`SourceTrace::request`] as it is now. `None` if an input cannot be read twice.
@@ -99,10 +100,14 @@ impl NodeRequest {
         self.root == Path::new("/")
     }
 
-    /// Fails if this run has no policy file, but earlier ones had. An image never had one: its policy is
-    /// that of the machine that builds it.
+    /// Fails if this run has no policy file, but earlier ones had. An image never had one: its
+    /// policy is that of the machine that builds it.
     pub(crate) fn require_policy(&self, view: &StateView) -> Result<(), NodeError> {
         let is_missing = self.policy.is_none() && !self.without_policy && self.is_for_system();
-        if is_missing && view.origin(&self.root)?.had_policy { Err(NodeError::PolicyMissing) } else { Ok(()) }
+        if is_missing && view.origin(&self.root)?.had_policy {
+            Err(NodeError::PolicyMissing)
+        } else {
+            Ok(())
+        }
     }
 }

@@ -26,8 +26,8 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     // Programs and staged files of a killed run must be gone before anything reads the node.
     let settled = recovery::settle(session, id.as_ref(), work.owner(), work.admitted())?;
 
-    // All claims are taken, and the log for an undo is set up, before the first change. So a conflict
-    // ends the run while the node is as it was.
+    // All claims are taken, and the log for an undo is set up, before the first change. So a
+    // conflict ends the run while the node is as it was.
     let prepared = work.prepare(session, id.as_ref(), settled);
     let prepared = prepared.map_err(|error| record_early_end(session, id.as_ref(), error))?;
 
@@ -40,8 +40,8 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     Ok(report)
 }
 
-/// The parts of a run that depend on its purpose: [converging](crate::converge), finding [nothing to
-/// do](crate::replay), or [undoing](crate::undo). `id` is `None` in a plan.
+/// The parts of a run that depend on its purpose: [converging](crate::converge), finding [nothing
+/// to do](crate::replay), or [undoing](crate::undo). `id` is `None` in a plan.
 pub(crate) trait Work {
     const KIND: RunKind;
     /// False if the work is known to change nothing. One transaction then records the whole run.
@@ -69,17 +69,35 @@ pub(crate) trait Work {
     ) -> Result<Self::Prepared, NodeError>;
 
     /// Does it, or in a plan only reports it.
-    fn execute(&mut self, session: &mut Session<'_>, id: Option<&RunId>, prepared: Self::Prepared) -> Result<Report, NodeError>;
+    fn execute(
+        &mut self,
+        session: &mut Session<'_>,
+        id: Option<&RunId>,
+        prepared: Self::Prepared,
+    ) -> Result<Report, NodeError>;
 
     /// Acts on the result of the recorded run.
-    fn follow_up(&mut self, _session: &mut Session<'_>, _report: &mut Report) -> Result<(), NodeError> {
+    fn follow_up(
+        &mut self,
+        _session: &mut Session<'_>,
+        _report: &mut Report,
+    ) -> Result<(), NodeError> {
         Ok(())
     }
 }
 
-fn record_start<W: Work>(session: &mut Session<'_>, work: &W, id: Option<&RunId>) -> Result<Option<RunStart>, NodeError> {
+fn record_start<W: Work>(
+    session: &mut Session<'_>,
+    work: &W,
+    id: Option<&RunId>,
+) -> Result<Option<RunStart>, NodeError> {
     let Some((store, id)) = session.state.store().zip(id) else { return Ok(None) };
-    let start = RunStart { run: id.clone(), kind: W::KIND, owner: Some(work.owner().clone()), at: milliseconds() };
+    let start = RunStart {
+        run: id.clone(),
+        kind: W::KIND,
+        owner: Some(work.owner().clone()),
+        at: milliseconds(),
+    };
     if W::MAY_CHANGE {
         store.begin_run(&start)?;
         last_run::mark(store.view(), session.request, id)?;
@@ -94,7 +112,11 @@ fn record_early_end(session: &mut Session<'_>, id: Option<&RunId>, error: NodeEr
     }
 }
 
-fn record_end<W: Work>(session: &mut Session<'_>, start: Option<&RunStart>, report: &Report) -> Result<(), NodeError> {
+fn record_end<W: Work>(
+    session: &mut Session<'_>,
+    start: Option<&RunStart>,
+    report: &Report,
+) -> Result<(), NodeError> {
     let Some((store, start)) = session.state.store().zip(start) else { return Ok(()) };
     let (encoded, summary) = (stored_report::encode(report), report.summary());
     if W::MAY_CHANGE {
@@ -111,7 +133,13 @@ pub(crate) fn ending(report: &Report) -> RunEnding {
         RunEnding::Unresolved
     } else if summary.failed + summary.refused > 0 {
         RunEnding::Failed
-    } else if summary.unmet + summary.no_provider + summary.cannot_plan + summary.not_reached + summary.kept > 0 {
+    } else if summary.unmet
+        + summary.no_provider
+        + summary.cannot_plan
+        + summary.not_reached
+        + summary.kept
+        > 0
+    {
         RunEnding::Incomplete
     } else {
         RunEnding::Converged

@@ -28,9 +28,19 @@ pub(crate) fn write(
 ) -> Result<(), NodeError> {
     let Some(path) = &request.save_plan else { return Ok(()) };
     let mut runs = view.recorded_by(&report.owner)?;
-    let changing = report.resources.iter().filter(|resource| resource.is_planned()).map(|resource| &resource.id);
-    let premises =
-        changing.map(|id| (id.clone(), Premises { run: runs.remove(id), ..premises.remove(id).unwrap_or_default() })).collect();
+    let changing = report
+        .resources
+        .iter()
+        .filter(|resource| resource.is_planned())
+        .map(|resource| &resource.id);
+    let premises = changing
+        .map(|id| {
+            (
+                id.clone(),
+                Premises { run: runs.remove(id), ..premises.remove(id).unwrap_or_default() },
+            )
+        })
+        .collect();
     let plan = SavedPlan {
         plan_version: PLAN_VERSION,
         machine: machine(&request.root)?,
@@ -40,21 +50,31 @@ pub(crate) fn write(
         premises,
     };
     let text = serde_json::to_string_pretty(&plan).expect("a plan is plain data") + "\n";
-    // A new file takes the name, since another user may have put a link or a file of their own there.
+    // A new file takes the name, since another user may have put a link or a file of their own
+    // there.
     let replace = || {
-        let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(path.parent().unwrap_or(path))?;
+        let mut staged = tempfile::Builder::new()
+            .prefix(".runtime-")
+            .tempfile_in(path.parent().unwrap_or(path))?;
         staged.write_all(text.as_bytes())?;
         staged.persist(path).map(drop).map_err(|error| error.error)
     };
     let written = match path.parent() == Some(Path::new("/dev")) || path.starts_with("/dev/fd") {
-        true => OpenOptions::new().write(true).open(path).and_then(|mut device| device.write_all(text.as_bytes())),
+        true => OpenOptions::new()
+            .write(true)
+            .open(path)
+            .and_then(|mut device| device.write_all(text.as_bytes())),
         false => replace(),
     };
     written.map_err(|source| NodeError::SavePlan { path: path.clone(), source })
 }
 
 fn last_undo(view: &StateView, owner: &OwnerName) -> Result<Option<RunId>, NodeError> {
-    Ok(view.runs(Some(owner), MAX_STORED_RUNS)?.into_iter().find(|run| run.kind == RunKind::Undo).map(|run| run.run))
+    Ok(view
+        .runs(Some(owner), MAX_STORED_RUNS)?
+        .into_iter()
+        .find(|run| run.kind == RunKind::Undo)
+        .map(|run| run.run))
 }
 
 /// Reads a plan file.
@@ -77,16 +97,22 @@ pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
     }
 }
 
-/// Checks that the plan of the request was made for this release and node, and that no run has changed
-/// its resources since.
+/// Checks that the plan of the request was made for this release and node, and that no run has
+/// changed its resources since.
 ///
 /// # Errors
 /// [`NodeError::StalePlan`] if not. Also if the state cannot be read.
-pub(crate) fn check(request: &NodeRequest, view: &StateView, release: &str) -> Result<(), NodeError> {
+pub(crate) fn check(
+    request: &NodeRequest,
+    view: &StateView,
+    release: &str,
+) -> Result<(), NodeError> {
     let Some(plan) = &request.approved else { return Ok(()) };
     let stale = |reason: &str| Err(NodeError::StalePlan { reason: reason.to_owned() });
     // A node that has never had a secret has no key for their fingerprint, which comes last.
-    if plan.release != release && !(plan.release.ends_with(' ') && release.starts_with(&plan.release)) {
+    if plan.release != release
+        && !(plan.release.ends_with(' ') && release.starts_with(&plan.release))
+    {
         return stale("it was made for another manifest, or for another version of it");
     }
     if plan.machine != machine(&request.root)? {

@@ -1,4 +1,5 @@
-//! The node and its locked state, for one command. An apply and the undos that it starts share them.
+//! The node and its locked state, for one command. An apply and the undos that it starts share
+//! them.
 
 use runtime_model::report::RunMode;
 use runtime_state::{StateSnapshot, StateView, Store};
@@ -19,7 +20,9 @@ impl LockedState {
     /// Takes the lock that the mode of `request` needs.
     pub(crate) fn open(request: &NodeRequest) -> Result<Self, NodeError> {
         Ok(match request.mode {
-            RunMode::Noop => Self::Shared(StateSnapshot::open(&request.location(), &request.scratch)?),
+            RunMode::Noop => {
+                Self::Shared(StateSnapshot::open(&request.location(), &request.scratch)?)
+            }
             RunMode::Apply => Self::Exclusive(Some(Store::open(&request.location())?)),
         })
     }
@@ -27,7 +30,9 @@ impl LockedState {
     pub(crate) fn view(&self) -> &StateView {
         match self {
             Self::Shared(snapshot) => snapshot.view(),
-            Self::Exclusive(store) => store.as_ref().expect("the journal has returned the store").view(),
+            Self::Exclusive(store) => {
+                store.as_ref().expect("the journal has returned the store").view()
+            }
         }
     }
 
@@ -61,7 +66,11 @@ pub(crate) struct Session<'r> {
 
 impl<'r> Session<'r> {
     /// Opens the node, unless `opened` has it and no other run has changed it since.
-    pub(crate) fn new(request: &'r NodeRequest, state: LockedState, mut opened: OpenedParts) -> Result<Self, NodeError> {
+    pub(crate) fn new(
+        request: &'r NodeRequest,
+        state: LockedState,
+        mut opened: OpenedParts,
+    ) -> Result<Self, NodeError> {
         opened.drop_outdated_context(state.view())?;
         let context = opened.context.unwrap_or_else(|| RunContext::open(request))?;
         Ok(Self { request, context, state })

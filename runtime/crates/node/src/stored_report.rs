@@ -25,12 +25,17 @@ const GZIP: &str = "H4sI";
 const MAX_BYTES: u64 = 1_000_000_000;
 
 pub(crate) fn encode(report: &Report) -> String {
-    let text = if report.resources.len() > MAX_PLAIN { compress(report).ok() } else { serde_json::to_string(report).ok() };
+    let text = if report.resources.len() > MAX_PLAIN {
+        compress(report).ok()
+    } else {
+        serde_json::to_string(report).ok()
+    };
     text.expect("a report is plain data")
 }
 
 fn compress(report: &Report) -> io::Result<String> {
-    let mut writer = BufWriter::new(GzEncoder::new(EncoderStringWriter::new(&STANDARD), Compression::fast()));
+    let mut writer =
+        BufWriter::new(GzEncoder::new(EncoderStringWriter::new(&STANDARD), Compression::fast()));
     serde_json::to_writer(&mut writer, report)?;
     Ok(writer.into_inner()?.finish()?.into_inner())
 }
@@ -43,8 +48,17 @@ pub(crate) fn decode(run: &RunId, text: &str) -> Result<Report, NodeError> {
         report_version: u32,
     }
     let unreadable = |source| NodeError::UnreadableReport { run: run.clone(), source };
-    let decompress = || io::read_to_string(GzDecoder::new(DecoderReader::new(text.as_bytes(), &STANDARD)).take(MAX_BYTES));
-    let json = text.starts_with(GZIP).then(decompress).transpose().map_err(serde_json::Error::io).map_err(unreadable)?;
+    let decompress = || {
+        io::read_to_string(
+            GzDecoder::new(DecoderReader::new(text.as_bytes(), &STANDARD)).take(MAX_BYTES),
+        )
+    };
+    let json = text
+        .starts_with(GZIP)
+        .then(decompress)
+        .transpose()
+        .map_err(serde_json::Error::io)
+        .map_err(unreadable)?;
     let json = json.as_deref().unwrap_or(text);
     let version = serde_json::from_str::<Version>(json).map_err(unreadable)?.report_version;
     if version != REPORT_VERSION {

@@ -3,8 +3,9 @@ use std::collections::BTreeSet;
 
 use host_access::text::{escape, truncate};
 use host_access::{
-    Access, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant, GrantedLimits, HostInterface, JOIN, MAKE_DIRECTORY, NEVER,
-    ObjectGrant, PATH, PathPattern, ProgramInputs, is_read_only, needs_code,
+    Access, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant, GrantedLimits,
+    HostInterface, JOIN, MAKE_DIRECTORY, NEVER, ObjectGrant, PATH, PathPattern, ProgramInputs,
+    is_read_only, needs_code,
 };
 use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
@@ -67,7 +68,8 @@ impl RequiredAccess {
         match Domain::parse(&effect.domain) {
             Some(domain) => {
                 let name = String::from_utf8_lossy(&effect.key.0).into_owned();
-                let verbs = effect.actions.iter().filter_map(|action| domain.interface().verb(action));
+                let verbs =
+                    effect.actions.iter().filter_map(|action| domain.interface().verb(action));
                 verbs.map(|verb| Self::Object { domain, verb, name: name.clone() }).collect()
             }
             None if effect.domain == PATH => {
@@ -87,29 +89,50 @@ impl RequiredAccess {
     /// object. A claim excludes others from the object, so it requires permission to change it.
     pub fn of_claim(claim: &Claim) -> Option<Self> {
         match Domain::parse(&claim.domain) {
-            Some(domain) => Some(Self::Hold { domain, name: String::from_utf8_lossy(&claim.key.0).into_owned() }),
-            None => (claim.domain == PATH).then(|| Self::Path { access: Access::Write, path: claim.key.clone() }),
+            Some(domain) => Some(Self::Hold {
+                domain,
+                name: String::from_utf8_lossy(&claim.key.0).into_owned(),
+            }),
+            None => (claim.domain == PATH)
+                .then(|| Self::Path { access: Access::Write, path: claim.key.clone() }),
         }
     }
 
     /// Returns the access that a desired state requires, besides its effects.
     pub fn of_semantics(semantics: &Semantics) -> impl Iterator<Item = Self> {
-        let is_listed = |flag: &&str| semantics.capabilities.iter().any(|name| name.strip_prefix("files.") == Some(flag));
+        let is_listed = |flag: &&str| {
+            semantics.capabilities.iter().any(|name| name.strip_prefix("files.") == Some(flag))
+        };
         let flags = FILE_FLAGS.into_iter().filter(is_listed).map(Self::Flag);
         // The key of a shared action has the form `systemd.daemon_reload.v1`.
-        let is_requested =
-            |verb: &str| semantics.prerequisites.iter().any(|key| key.split('.').nth(1) == Some(&verb.replace('-', "_")));
-        let actions = HostInterface::ALL
-            .into_iter()
-            .flat_map(|interface| interface.maintenance().iter().map(move |verb| (interface, *verb)));
-        let actions =
-            actions.filter(move |(_, verb)| is_requested(verb)).map(|(interface, verb)| Self::Maintenance { interface, verb });
+        let is_requested = |verb: &str| {
+            semantics
+                .prerequisites
+                .iter()
+                .any(|key| key.split('.').nth(1) == Some(&verb.replace('-', "_")))
+        };
+        let actions = HostInterface::ALL.into_iter().flat_map(|interface| {
+            interface.maintenance().iter().map(move |verb| (interface, *verb))
+        });
+        let actions = actions
+            .filter(move |(_, verb)| is_requested(verb))
+            .map(|(interface, verb)| Self::Maintenance { interface, verb });
         semantics.programs.iter().map(Self::of_program).chain(flags).chain(actions)
     }
 
     fn of_program(program: &DeclaredProgram) -> Self {
-        let DeclaredProgram { changes, line, environment, directory, user, group, stdin, open_umask } = program;
-        let variables = environment.iter().cloned().map(|(name, value)| EnvironmentVariable { name, value });
+        let DeclaredProgram {
+            changes,
+            line,
+            environment,
+            directory,
+            user,
+            group,
+            stdin,
+            open_umask,
+        } = program;
+        let variables =
+            environment.iter().cloned().map(|(name, value)| EnvironmentVariable { name, value });
         // The run usually belongs to root.
         let is_other = |account: &String| !matches!(account.as_str(), "root" | "0");
         let user = user.clone().filter(is_other);
@@ -125,8 +148,8 @@ impl RequiredAccess {
         Self::Program { verb: if *changes { "run" } else { "query" }, line: line.clone(), inputs }
     }
 
-    /// Returns false if only the state of the node shows whether the access is needed. Its absence then refuses the host
-    /// call, and not the bundle.
+    /// Returns false if only the state of the node shows whether the access is needed. Its absence
+    /// then refuses the host call, and not the bundle.
     fn is_certain(&self) -> bool {
         !matches!(self, Self::Flag(_) | Self::Maintenance { .. } | Self::OwnGroup(_))
     }
@@ -135,13 +158,21 @@ impl RequiredAccess {
     pub(super) fn words(&self) -> String {
         match self {
             Self::Path { access, path } => format!("to {} `{path}`", access.as_str()),
-            Self::Object { domain, verb, name } => format!("to {verb} the {} `{}`", domain.as_str(), escape(name)),
-            Self::Hold { domain, name } => format!("to claim the {} `{}`", domain.as_str(), escape(name)),
+            Self::Object { domain, verb, name } => {
+                format!("to {verb} the {} `{}`", domain.as_str(), escape(name))
+            }
+            Self::Hold { domain, name } => {
+                format!("to claim the {} `{}`", domain.as_str(), escape(name))
+            }
             Self::Flag(flag) => format!("to use `{flag}`"),
             Self::Maintenance { verb, .. } => format!("to {verb}"),
             Self::OwnGroup(name) => format!("to join the group `{}`", escape(name)),
             Self::Program { verb, line, .. } => {
-                let words = line.iter().map(|word| word.as_deref().unwrap_or("(sensitive)")).collect::<Vec<_>>().join(" ");
+                let words = line
+                    .iter()
+                    .map(|word| word.as_deref().unwrap_or("(sensitive)"))
+                    .collect::<Vec<_>>()
+                    .join(" ");
                 format!("to {verb} `{}`", escape(&truncate(words, 200)))
             }
         }
@@ -211,8 +242,10 @@ impl Policy {
     /// Decides if `module` may run, and what it may do.
     ///
     /// - A `deny` rule overrides all others.
-    /// - A built-in module gets what the rows for its name grant, and a built-in provider also those for its type.
-    /// - Without a policy file, or in `builtins { allow }`, it gets all permissions that no row restricts.
+    /// - A built-in module gets what the rows for its name grant, and a built-in provider also
+    ///   those for its type.
+    /// - Without a policy file, or in `builtins { allow }`, it gets all permissions that no row
+    ///   restricts.
     /// - Another version of a built-in module gets the same if `builtins` lists its digest.
     /// - Any other module gets what the rows for its name and digest grant.
     ///
@@ -230,12 +263,16 @@ impl Policy {
     /// Returns the rows that none of `modules` uses. Rows of `deny` are never listed, because they
     /// are meant for modules that may come later.
     pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<UnusedRow> {
-        let is_used = |row: &ModuleRow| modules.iter().any(|(name, digest)| row.is_for(name, *digest));
+        let is_used =
+            |row: &ModuleRow| modules.iter().any(|(name, digest)| row.is_for(name, *digest));
         let rows = self.modules.iter().filter(|row| !is_used(row));
-        let rows = rows.map(|row| UnusedRow { line: row.line, row: format!("module \"{}\"", row.name) });
-        let is_in_bundle = |digest: &ComponentDigest| modules.iter().any(|(_, other)| other == digest);
+        let rows =
+            rows.map(|row| UnusedRow { line: row.line, row: format!("module \"{}\"", row.name) });
+        let is_in_bundle =
+            |digest: &ComponentDigest| modules.iter().any(|(_, other)| other == digest);
         let digests = self.other_versions.iter().filter(|(digest, _)| !is_in_bundle(digest));
-        let digests = digests.map(|(digest, line)| UnusedRow { line: *line, row: format!("builtins: {digest}") });
+        let digests = digests
+            .map(|(digest, line)| UnusedRow { line: *line, row: format!("builtins: {digest}") });
         let mut unused: Vec<_> = rows.chain(digests).collect();
         unused.sort_by_key(|unused| unused.line);
         unused
@@ -268,19 +305,32 @@ impl Policy {
 
     pub(super) fn rows(&self, module: &ModuleIdentity<'_>) -> Vec<&ModuleRow> {
         let served = self.served_type(module);
-        self.modules.iter().filter(|row| row.is_for(module.name, module.digest) || served == Some(row.name.as_str())).collect()
+        self.modules
+            .iter()
+            .filter(|row| {
+                row.is_for(module.name, module.digest) || served == Some(row.name.as_str())
+            })
+            .collect()
     }
 
     /// Returns true if the module may do whatever no row limits.
     pub(super) fn is_open(&self, module: &ModuleIdentity<'_>) -> bool {
-        let is_named = |name: &TypeName| name == module.name || self.served_type(module) == Some(name.as_str());
-        module.builtin.is_some() && self.open_builtins.as_ref().is_none_or(|names| names.iter().any(is_named))
+        let is_named = |name: &TypeName| {
+            name == module.name || self.served_type(module) == Some(name.as_str())
+        };
+        module.builtin.is_some()
+            && self.open_builtins.as_ref().is_none_or(|names| names.iter().any(is_named))
     }
 
     fn check_denied(&self, module: &ModuleIdentity<'_>) -> Result<(), Refusal> {
         let by_name = self.deny.modules.get(module.name);
-        let Some(line) = by_name.or_else(|| self.deny.digests.get(&module.digest)) else { return Ok(()) };
-        let reason = format!("the policy denies the module `{}` ({}) in line {line}", module.name, module.digest);
+        let Some(line) = by_name.or_else(|| self.deny.digests.get(&module.digest)) else {
+            return Ok(());
+        };
+        let reason = format!(
+            "the policy denies the module `{}` ({}) in line {line}",
+            module.name, module.digest
+        );
         Err(Refusal { reason, row: None })
     }
 
@@ -288,7 +338,8 @@ impl Policy {
     /// flag is granted if a row sets it to `true` and none to `false`. An open module has all
     /// permissions, unless a row lists paths.
     fn files(&self, requested: FileGrant, is_open: bool, rows: &[&ModuleRow]) -> FileGrant {
-        let lists_paths = rows.iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
+        let lists_paths =
+            rows.iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
         let everything = is_open && !lists_paths;
         let paths = |of: fn(&ModuleRow) -> &Option<Vec<PathPattern>>| {
             rows.iter().filter_map(|row| of(row).as_ref()).flatten().cloned().collect()
@@ -315,8 +366,9 @@ impl Policy {
     fn objects(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
         if is_open {
-            let is_unmentioned =
-                |interface: &HostInterface| !rows.iter().any(|row| row.objects.mentioned_interfaces.contains(interface));
+            let is_unmentioned = |interface: &HostInterface| {
+                !rows.iter().any(|row| row.objects.mentioned_interfaces.contains(interface))
+            };
             grant.everything = HostInterface::ALL.into_iter().filter(is_unmentioned).collect();
         }
         for row in rows.iter().map(|row| &row.objects) {
@@ -326,7 +378,8 @@ impl Policy {
                 grant.commands.entry(verb).or_default().extend(commands.iter().cloned());
             }
         }
-        let any_row_sets = |value| rows.iter().any(|row| row.objects.unconfined_queries == Some(value));
+        let any_row_sets =
+            |value| rows.iter().any(|row| row.objects.unconfined_queries == Some(value));
         grant.unconfined_queries = any_row_sets(true) && !any_row_sets(false);
         grant
     }
@@ -342,11 +395,17 @@ impl Policy {
         let same_digest = self.modules.iter().find(|row| row.digest == Some(module.digest));
         let more = match (same_name, same_digest) {
             (Some(row), _) => format!("; line {} allows another version", row.line),
-            (None, Some(row)) => format!("; line {} allows its digest under the name `{}`", row.line, row.name),
+            (None, Some(row)) => {
+                format!("; line {} allows its digest under the name `{}`", row.line, row.name)
+            }
             (None, None) => String::new(),
         };
-        let reason = format!("no policy row allows the module `{}` ({}){more}", module.name, module.digest);
-        Refusal { reason, row: Some(row_that_would_allow(module.name, Some(module.digest), module.required)) }
+        let reason =
+            format!("no policy row allows the module `{}` ({}){more}", module.name, module.digest);
+        Refusal {
+            reason,
+            row: Some(row_that_would_allow(module.name, Some(module.digest), module.required)),
+        }
     }
 }
 
@@ -358,35 +417,59 @@ impl ModuleRow {
 
 /// Returns a refusal if the resources of the module `name` declare access outside `grant`, or
 /// `None` if all of `required` is granted.
-pub fn outside(name: &TypeName, digest: ComponentDigest, required: &BTreeSet<RequiredAccess>, grant: &Grant) -> Option<Refusal> {
+pub fn outside(
+    name: &TypeName,
+    digest: ComponentDigest,
+    required: &BTreeSet<RequiredAccess>,
+    grant: &Grant,
+) -> Option<Refusal> {
     if let Some(refusal) = refuse_ungrantable(name, required) {
         return Some(refusal);
     }
-    if let Some((access, pattern)) = required.iter().find_map(|access| Some((access, denied_by(grant, access)?))) {
-        let reason = format!("`{name}` requires permission {}, but the policy denies `{}`", access.words(), escape(&pattern));
+    if let Some((access, pattern)) =
+        required.iter().find_map(|access| Some((access, denied_by(grant, access)?)))
+    {
+        let reason = format!(
+            "`{name}` requires permission {}, but the policy denies `{}`",
+            access.words(),
+            escape(&pattern)
+        );
         return Some(Refusal { reason, row: None });
     }
-    let missing: BTreeSet<RequiredAccess> = required.iter().filter(|access| !is_granted(grant, access)).cloned().collect();
+    let missing: BTreeSet<RequiredAccess> =
+        required.iter().filter(|access| !is_granted(grant, access)).cloned().collect();
     let mut certain = missing.iter().filter(|access| access.is_certain());
     let (first, more) = (certain.next()?, certain.count());
     if let Some(refusal) = refuse_write_and_run(name, grant, &missing) {
         return Some(refusal);
     }
     let and_more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    let input = missing_input(grant, first).map_or_else(String::new, |input| format!(" with {input}"));
-    let reason = format!("`{name}` requires permission {}{input}{and_more}, which the policy does not grant", first.words());
-    Some(Refusal { reason, row: Some(row_that_would_allow(name, (!grant.builtin).then_some(digest), &missing)) })
+    let input =
+        missing_input(grant, first).map_or_else(String::new, |input| format!(" with {input}"));
+    let reason = format!(
+        "`{name}` requires permission {}{input}{and_more}, which the policy does not grant",
+        first.words()
+    );
+    Some(Refusal {
+        reason,
+        row: Some(row_that_would_allow(name, (!grant.builtin).then_some(digest), &missing)),
+    })
 }
 
 /// Returns a refusal if `required` has access that no row can grant.
 fn refuse_ungrantable(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
     let access = required.iter().find(|access| is_never(access))?;
-    let reason = format!("`{name}` requires permission {}, which no policy can grant", access.words());
+    let reason =
+        format!("`{name}` requires permission {}, which no policy can grant", access.words());
     Some(Refusal { reason, row: None })
 }
 
 /// Returns a refusal if `required` has access that no row can grant in addition to `grant`.
-fn refuse_write_and_run(name: &TypeName, grant: &Grant, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
+fn refuse_write_and_run(
+    name: &TypeName,
+    grant: &Grant,
+    required: &BTreeSet<RequiredAccess>,
+) -> Option<Refusal> {
     let both = executable::write_run_conflict(grant, required)?;
     let reason = format!("`{name}` requires permission {both}, which no policy can grant together");
     Some(Refusal { reason, row: None })
@@ -404,23 +487,33 @@ pub fn is_denied(grant: &Grant, access: &RequiredAccess) -> bool {
 /// Returns the `deny` pattern that matches the access.
 fn denied_by(grant: &Grant, access: &RequiredAccess) -> Option<String> {
     match access {
-        RequiredAccess::Path { path, .. } => {
-            grant.files.deny.iter().find(|pattern| touches(pattern, &path.0)).map(|pattern| pattern.as_str().to_owned())
-        }
+        RequiredAccess::Path { path, .. } => grant
+            .files
+            .deny
+            .iter()
+            .find(|pattern| touches(pattern, &path.0))
+            .map(|pattern| pattern.as_str().to_owned()),
         RequiredAccess::Object { domain, name, .. } | RequiredAccess::Hold { domain, name } => {
             grant.objects.denies(*domain, name).map(|pattern| pattern.as_str().to_owned())
         }
         RequiredAccess::Program { line, .. } => {
             let program = line.first()?.as_deref()?;
-            grant.objects.denies(Domain::Process, program).map(|pattern| pattern.as_str().to_owned())
+            grant
+                .objects
+                .denies(Domain::Process, program)
+                .map(|pattern| pattern.as_str().to_owned())
         }
-        RequiredAccess::Flag(_) | RequiredAccess::Maintenance { .. } | RequiredAccess::OwnGroup(_) => None,
+        RequiredAccess::Flag(_)
+        | RequiredAccess::Maintenance { .. }
+        | RequiredAccess::OwnGroup(_) => None,
     }
 }
 
 fn other_version(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal {
-    let reason =
-        format!("the module `{}` ({}) differs from the built-in module of the same name ({ours})", module.name, module.digest);
+    let reason = format!(
+        "the module `{}` ({}) differs from the built-in module of the same name ({ours})",
+        module.name, module.digest
+    );
     Refusal { reason, row: Some(format!("builtins {{\n  digests = [\"{}\"]\n}}", module.digest)) }
 }
 
@@ -448,9 +541,13 @@ fn missing_input(grant: &Grant, access: &RequiredAccess) -> Option<String> {
 fn is_granted(grant: &Grant, access: &RequiredAccess) -> bool {
     match access {
         RequiredAccess::Path { access, path } => is_path_granted(&grant.files, *access, &path.0),
-        RequiredAccess::Object { domain: Domain::Process, verb, name } => grant.objects.may_grant_program(verb, name),
+        RequiredAccess::Object { domain: Domain::Process, verb, name } => {
+            grant.objects.may_grant_program(verb, name)
+        }
         RequiredAccess::Object { domain, verb, name } => grant.objects.grants(*domain, verb, name),
-        RequiredAccess::Hold { domain, name } => changing(*domain).any(|verb| grant.objects.grants(*domain, verb, name)),
+        RequiredAccess::Hold { domain, name } => {
+            changing(*domain).any(|verb| grant.objects.grants(*domain, verb, name))
+        }
         RequiredAccess::Program { verb, line, inputs } => {
             let line: Vec<Option<&str>> = line.iter().map(Option::as_deref).collect();
             grant.objects.check_command(verb, &line, inputs).is_ok()
@@ -458,7 +555,9 @@ fn is_granted(grant: &Grant, access: &RequiredAccess) -> bool {
         RequiredAccess::Flag("chown") => grant.files.chown,
         RequiredAccess::Flag("links") => grant.files.links,
         RequiredAccess::Flag(_) => grant.files.setuid,
-        RequiredAccess::Maintenance { interface, verb } => grant.objects.grants_maintenance(*interface, verb),
+        RequiredAccess::Maintenance { interface, verb } => {
+            grant.objects.grants_maintenance(*interface, verb)
+        }
         RequiredAccess::OwnGroup(name) => grant.objects.grants(Domain::Group, JOIN, name),
     }
 }
@@ -473,7 +572,8 @@ fn is_path_granted(files: &FileGrant, access: Access, path: &[u8]) -> bool {
         Access::Read => &files.read,
         Access::Write => &files.write,
     };
-    covers(patterns, path) && (access == Access::Read || files.code || !changes_code(patterns, path))
+    covers(patterns, path)
+        && (access == Access::Read || files.code || !changes_code(patterns, path))
 }
 
 /// Returns true if one of `patterns` matches `path`, or everything below it if it ends in `/**`.
@@ -484,7 +584,8 @@ pub(super) fn covers(patterns: &[PathPattern], path: &[u8]) -> bool {
     })
 }
 
-/// Returns true if the patterns in `write` need `code` for `path`, or for everything below it if it ends in `/**`.
+/// Returns true if the patterns in `write` need `code` for `path`, or for everything below it if it
+/// ends in `/**`.
 pub(super) fn changes_code(write: &[PathPattern], path: &[u8]) -> bool {
     needs_code(write, tree(path).unwrap_or(path), tree(path).is_some())
 }

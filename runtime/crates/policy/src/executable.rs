@@ -15,7 +15,8 @@ use super::row::pattern;
 use super::{ModuleRow, Policy, RequiredAccess};
 
 /// Advice on how to fix such a row.
-const HINT: &str = "remove the file from one of the two, or add it to `deny` in the `files` of the module";
+const HINT: &str =
+    "remove the file from one of the two, or add it to `deny` in the `files` of the module";
 
 /// Two patterns that may match the same file: writable paths, and programs that may be run or
 /// queried.
@@ -28,7 +29,11 @@ pub(super) struct WriteRunConflict<'p> {
 impl WriteRunConflict<'_> {
     /// Describes the conflict for people: "to write `/srv/**` and to run `/srv/x`".
     pub(super) fn describe(&self) -> String {
-        format!("to write `{}` and to run `{}`", escape(self.write.as_str()), escape(self.program.as_str()))
+        format!(
+            "to write `{}` and to run `{}`",
+            escape(self.write.as_str()),
+            escape(self.program.as_str())
+        )
     }
 }
 
@@ -41,12 +46,18 @@ pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<PolicyProb
         let denied = policy.modules.iter().filter(is_same).flat_map(|row| &row.files.deny);
         let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
         let before: Vec<&ModuleRow> = policy.modules[..index].iter().filter(is_same).collect();
-        let programs_so_far: Vec<NamePattern> = before.iter().chain([&row]).flat_map(|row| programs(row)).collect();
+        let programs_so_far: Vec<NamePattern> =
+            before.iter().chain([&row]).flat_map(|row| programs(row)).collect();
         let writes_before: Vec<&PathPattern> = before.iter().flat_map(|row| writes(row)).collect();
-        let (own_writes, own_programs): (Vec<_>, Vec<_>) = (writes(row).collect(), programs(row).collect());
+        let (own_writes, own_programs): (Vec<_>, Vec<_>) =
+            (writes(row).collect(), programs(row).collect());
         let conflict = first_conflict(&own_writes, &programs_so_far, &deny)
             .or_else(|| first_conflict(&writes_before, &own_programs, &deny))?;
-        let message = format!("`{}` cannot be allowed {}: both may be the same file", row.name, conflict.describe());
+        let message = format!(
+            "`{}` cannot be allowed {}: both may be the same file",
+            row.name,
+            conflict.describe()
+        );
         Some(PolicyProblem { line: row.line, column: 1, message, hint: Some(HINT.to_owned()) })
     };
     rows.filter_map(problem).collect()
@@ -54,19 +65,27 @@ pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<PolicyProb
 
 /// Describes the conflict if a module with `grant` could run what it may write once `missing` is
 /// also granted.
-pub(super) fn write_run_conflict(grant: &Grant, missing: &BTreeSet<RequiredAccess>) -> Option<String> {
+pub(super) fn write_run_conflict(
+    grant: &Grant,
+    missing: &BTreeSet<RequiredAccess>,
+) -> Option<String> {
     if grant.builtin {
         return None;
     }
-    let (mut new_writes, mut new_programs): (Vec<PathPattern>, Vec<NamePattern>) = (Vec::new(), Vec::new());
+    let (mut new_writes, mut new_programs): (Vec<PathPattern>, Vec<NamePattern>) =
+        (Vec::new(), Vec::new());
     for access in missing {
         match access {
             RequiredAccess::Path { access: Access::Write, path } => {
                 new_writes.extend(pattern(&path.0).parse::<PathPattern>().ok())
             }
-            RequiredAccess::Object { domain: Domain::Process, name, .. } => new_programs.extend(name.parse::<NamePattern>().ok()),
+            RequiredAccess::Object { domain: Domain::Process, name, .. } => {
+                new_programs.extend(name.parse::<NamePattern>().ok())
+            }
             RequiredAccess::Program { line, .. } => {
-                new_programs.extend(line.first().and_then(|program| program.as_ref()?.parse::<NamePattern>().ok()));
+                new_programs.extend(
+                    line.first().and_then(|program| program.as_ref()?.parse::<NamePattern>().ok()),
+                );
             }
             _ => {}
         }
@@ -137,11 +156,14 @@ mod tests {
     }
 
     fn granting(write: &str, run: &str) -> String {
-        row(&format!("files {{ write = [\"{write}\"] }}\n processes {{ run = [[\"{run}\", \"**\"]] }}"))
+        row(&format!(
+            "files {{ write = [\"{write}\"] }}\n processes {{ run = [[\"{run}\", \"**\"]] }}"
+        ))
     }
 
     fn messages(text: &str) -> Vec<String> {
-        let to_strings = |problems: Vec<PolicyProblem>| problems.iter().map(ToString::to_string).collect();
+        let to_strings =
+            |problems: Vec<PolicyProblem>| problems.iter().map(ToString::to_string).collect();
         parse(text, crate::tests::ONLY_FILE).map_or_else(to_strings, |_| Vec::new())
     }
 
@@ -149,25 +171,47 @@ mod tests {
     fn parse_rejects_writable_programs() {
         assert_eq!(
             messages(&granting("/srv/**", "/srv/bin/x")),
-            ["1:1: `thing` cannot be allowed to write `/srv/**` and to run `/srv/bin/x`: both may be the same file"]
+            [
+                "1:1: `thing` cannot be allowed to write `/srv/**` and to run `/srv/bin/x`: both may be the same file"
+            ]
         );
-        for (write, run) in [("/srv/x", "*"), ("/srv/*/x", "/srv/*"), ("/srv/**/x", "*/x"), ("/usr/bin/x", "/usr/bin/x")] {
+        for (write, run) in [
+            ("/srv/x", "*"),
+            ("/srv/*/x", "/srv/*"),
+            ("/srv/**/x", "*/x"),
+            ("/usr/bin/x", "/usr/bin/x"),
+        ] {
             assert_eq!(messages(&granting(write, run)).len(), 1, "{write} {run}");
         }
-        for (write, run) in
-            [("/etc/nginx/*", "/usr/sbin/nginx"), ("/opt/*/etc", "/opt/*/bin"), ("/srv/*", "/usr/*"), ("/srv", "/srv/*")]
-        {
+        for (write, run) in [
+            ("/etc/nginx/*", "/usr/sbin/nginx"),
+            ("/opt/*/etc", "/opt/*/bin"),
+            ("/srv/*", "/usr/*"),
+            ("/srv", "/srv/*"),
+        ] {
             assert_eq!(messages(&granting(write, run)), [""; 0], "{write} {run}");
         }
-        let script = "files { write = [\"/srv/**\"] }\n processes { run = [[\"/bin/sh\", \"/srv/x.sh\"]] }";
+        let script =
+            "files { write = [\"/srv/**\"] }\n processes { run = [[\"/bin/sh\", \"/srv/x.sh\"]] }";
         assert_eq!(messages(&row(script)).len(), 1, "a shell runs its argument");
-        assert_eq!(messages(&row(&script.replace("run =", "query ="))), [""; 0], "a query tests it");
+        assert_eq!(
+            messages(&row(&script.replace("run =", "query ="))),
+            [""; 0],
+            "a query tests it"
+        );
         for run in [
             r#"run = [["/bin/run-parts", "/srv"]]"#,
             r#"run = [["/bin/sed", "--file=/srv/x"]]"#,
             "run = [[\"/bin/sh\", \"x\"]]\n directories = [\"/srv\"]",
         ] {
-            assert_eq!(messages(&row(&format!("files {{ write = [\"/srv/**\"] }}\n processes {{\n{run}\n}}"))).len(), 1, "{run}");
+            assert_eq!(
+                messages(&row(&format!(
+                    "files {{ write = [\"/srv/**\"] }}\n processes {{\n{run}\n}}"
+                )))
+                .len(),
+                1,
+                "{run}"
+            );
         }
         let queried = "files { write = [\"/srv/x\"] }\n processes { query = [[\"/srv/x\"]] }";
         assert_eq!(messages(&row(queried)).len(), 1, "a query runs it too");
@@ -180,11 +224,23 @@ mod tests {
 
     #[test]
     fn rows_of_one_module_are_combined() {
-        let apart = [row("files { write = [\"/srv/**\"] }"), row("processes { run = [[\"/srv/x\"]] }")];
-        assert!(messages(&apart.concat())[0].starts_with("5:1: "), "{:?}", messages(&apart.concat()));
-        let others = apart[1].replace(&digest().to_string(), &ComponentDigest::of(b"other").to_string());
-        assert_eq!(messages(&format!("{}{others}", apart[0])), [""; 0], "another component is another module");
-        for deny in [row("files { deny = [\"/srv/x\"] }"), "deny { files = [\"/srv/*\"] }\n".to_owned()] {
+        let apart =
+            [row("files { write = [\"/srv/**\"] }"), row("processes { run = [[\"/srv/x\"]] }")];
+        assert!(
+            messages(&apart.concat())[0].starts_with("5:1: "),
+            "{:?}",
+            messages(&apart.concat())
+        );
+        let others =
+            apart[1].replace(&digest().to_string(), &ComponentDigest::of(b"other").to_string());
+        assert_eq!(
+            messages(&format!("{}{others}", apart[0])),
+            [""; 0],
+            "another component is another module"
+        );
+        for deny in
+            [row("files { deny = [\"/srv/x\"] }"), "deny { files = [\"/srv/*\"] }\n".to_owned()]
+        {
             assert_eq!(messages(&format!("{}{deny}", apart.concat())), [""; 0], "{deny}");
         }
     }
@@ -193,11 +249,20 @@ mod tests {
     fn refusal_suggests_no_conflicting_row() {
         let name: TypeName = "thing".parse().unwrap();
         let write = RequiredAccess::Path { access: Access::Write, path: Key::from("/srv/x") };
-        let run = |program: &str| RequiredAccess::Object { domain: Domain::Process, verb: "run", name: program.into() };
+        let run = |program: &str| RequiredAccess::Object {
+            domain: Domain::Process,
+            verb: "run",
+            name: program.into(),
+        };
         let decide = |text: &str, required: &[RequiredAccess]| {
             let required = required.iter().cloned().collect();
             let policy = parse(text, Default::default()).unwrap();
-            match policy.decide(&ModuleIdentity { name: &name, digest: digest(), builtin: None, required: &required }) {
+            match policy.decide(&ModuleIdentity {
+                name: &name,
+                digest: digest(),
+                builtin: None,
+                required: &required,
+            }) {
                 Decision::Granted { .. } => panic!("it is not granted"),
                 Decision::Refused(refusal) => (refusal.reason, refusal.row),
             }

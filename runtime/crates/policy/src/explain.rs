@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use host_access::text::escape;
-use host_access::{ArgumentsPattern, Domain, FileGrant, Grant, InputGrant, NamePattern, PathPattern};
+use host_access::{
+    ArgumentsPattern, Domain, FileGrant, Grant, InputGrant, NamePattern, PathPattern,
+};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
@@ -29,7 +31,10 @@ impl Policy {
         parts.extend(self.explain_other_versions());
         parts.extend(self.explain_health());
         parts.extend(self.explain_queries());
-        parts.extend(self.reads_all_files().then(|| "Every run reads all managed files, as with `--full`.\n".to_owned()));
+        parts.extend(
+            self.reads_all_files()
+                .then(|| "Every run reads all managed files, as with `--full`.\n".to_owned()),
+        );
         parts.extend(self.explain_denials());
         parts.join("\n")
     }
@@ -37,17 +42,29 @@ impl Policy {
     fn explain_module(&self, name: &TypeName, digest: Option<ComponentDigest>) -> String {
         let own = self.builtins.named(name.as_str());
         let is_builtin = own.is_some();
-        let digest = digest.or_else(|| own.map(|builtin| builtin.digest)).unwrap_or_else(|| ComponentDigest::of(b""));
+        let digest = digest
+            .or_else(|| own.map(|builtin| builtin.digest))
+            .unwrap_or_else(|| ComponentDigest::of(b""));
         let builtin = is_builtin.then_some(BuiltinVersion::Same);
-        let head = if is_builtin { format!("`{name}` (built in)") } else { format!("`{name}` ({digest})") };
+        let head = if is_builtin {
+            format!("`{name}` (built in)")
+        } else {
+            format!("`{name}` ({digest})")
+        };
         let identity = ModuleIdentity { name, digest, builtin, required: &BTreeSet::new() };
-        let lists_paths = self.rows(&identity).iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
+        let lists_paths = self
+            .rows(&identity)
+            .iter()
+            .any(|row| row.files.read.is_some() || row.files.write.is_some());
         let mut sentences = match self.grant(&identity) {
             Ok((grant, _)) => self.sentences(&grant, self.is_open(&identity) && !lists_paths),
             Err(_) => vec!["must not run".to_owned()],
         };
         if sentences.is_empty() {
-            sentences.push(if self.is_open(&identity) { "has no limits" } else { "may change nothing" }.to_owned());
+            sentences.push(
+                if self.is_open(&identity) { "has no limits" } else { "may change nothing" }
+                    .to_owned(),
+            );
         }
         format!("{head}\n{}", listed(&sentences))
     }
@@ -59,7 +76,10 @@ impl Policy {
 
     fn explain_queries(&self) -> Option<String> {
         let allowed = self.queries.as_ref().filter(|allowed| !allowed.is_empty())?;
-        Some(format!("Manifests\n{}", listed(&[format!("may ask whether files exist in {}", paths(allowed))])))
+        Some(format!(
+            "Manifests\n{}",
+            listed(&[format!("may ask whether files exist in {}", paths(allowed))])
+        ))
     }
 
     fn explain_denials(&self) -> Option<String> {
@@ -73,23 +93,40 @@ impl Policy {
             sentences.push(format!("using the {kind} {}", names(patterns)));
         }
         if !deny.modules.is_empty() {
-            sentences.push(format!("the module {}", quoted(deny.modules.keys().map(ToString::to_string))));
+            sentences.push(format!(
+                "the module {}",
+                quoted(deny.modules.keys().map(ToString::to_string))
+            ));
         }
         if !deny.digests.is_empty() {
-            sentences.push(format!("the component {}", quoted(deny.digests.keys().map(ToString::to_string))));
+            sentences.push(format!(
+                "the component {}",
+                quoted(deny.digests.keys().map(ToString::to_string))
+            ));
         }
         (!sentences.is_empty()).then(|| format!("Denied to all modules\n{}", listed(&sentences)))
     }
 
     fn explain_other_versions(&self) -> Option<String> {
         let digests = quoted(self.other_versions.keys().map(ToString::to_string));
-        (!digests.is_empty()).then(|| format!("Other versions of built-in modules\n{}", listed(&[format!("may run {digests}")])))
+        (!digests.is_empty()).then(|| {
+            format!(
+                "Other versions of built-in modules\n{}",
+                listed(&[format!("may run {digests}")])
+            )
+        })
     }
 
     /// Returns what a module may do, one sentence for each kind of object.
     fn sentences(&self, grant: &Grant, has_all_files: bool) -> Vec<String> {
         let mut sentences = files(&grant.files, has_all_files);
-        let denied: Vec<PathPattern> = grant.files.deny.iter().filter(|path| !self.deny.files.contains(path)).cloned().collect();
+        let denied: Vec<PathPattern> = grant
+            .files
+            .deny
+            .iter()
+            .filter(|path| !self.deny.files.contains(path))
+            .cloned()
+            .collect();
         if !denied.is_empty() {
             sentences.push(format!("must not read or change {}", paths(&denied)));
         }
@@ -111,10 +148,16 @@ fn objects(grant: &Grant) -> Vec<String> {
     for (verb, commands) in &objects.commands {
         let verb = match *verb {
             "query" => "may run in a private copy of the node, also in a plan:",
-            "connect" => "may make the server do whatever it accepts from those programs, also in a plan, through",
+            "connect" => {
+                "may make the server do whatever it accepts from those programs, also in a plan, through"
+            }
             _ => "may run",
         };
-        sentences.extend(commands.iter().map(|command| format!("{verb} {}{}", line(command), inputs(command.inputs()))));
+        sentences.extend(
+            commands
+                .iter()
+                .map(|command| format!("{verb} {}{}", line(command), inputs(command.inputs()))),
+        );
     }
     sentences.extend(objects.maintenance.iter().map(|(_, verb)| format!("may {verb}")));
     if objects.unconfined_queries {
@@ -133,7 +176,8 @@ fn objects(grant: &Grant) -> Vec<String> {
 fn files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
     let lists = [("read", &files.read), ("change", &files.write)];
     let lists = lists.into_iter().filter(|(_, patterns)| !patterns.is_empty() && !has_all_files);
-    let mut sentences: Vec<String> = lists.map(|(verb, patterns)| format!("may {verb} {}", paths(patterns))).collect();
+    let mut sentences: Vec<String> =
+        lists.map(|(verb, patterns)| format!("may {verb} {}", paths(patterns))).collect();
     if files.write.is_empty() {
         return sentences;
     }
@@ -147,7 +191,11 @@ fn files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
         if is_allowed && has_all_files {
             continue;
         }
-        let whats: Vec<&str> = flags.iter().filter(|(allowed, _)| *allowed == is_allowed).map(|(_, what)| *what).collect();
+        let whats: Vec<&str> = flags
+            .iter()
+            .filter(|(allowed, _)| *allowed == is_allowed)
+            .map(|(_, what)| *what)
+            .collect();
         if !whats.is_empty() {
             sentences.push(format!("{what} {}", whats.join(", ")));
         }
@@ -162,7 +210,10 @@ fn explain_secret(row: &SecretRow, builtins: runtime_model::builtins::Builtins) 
         quoted(row.modules.iter().map(ToString::to_string))
     )];
     if !row.bundles.is_empty() {
-        sentences.push(format!("only in the bundle {}", quoted(row.bundles.iter().map(ToString::to_string))));
+        sentences.push(format!(
+            "only in the bundle {}",
+            quoted(row.bundles.iter().map(ToString::to_string))
+        ));
     }
     if let Some(patterns) = &row.paths {
         sentences.push(format!("only in the file {}", paths(patterns)));
@@ -171,17 +222,22 @@ fn explain_secret(row: &SecretRow, builtins: runtime_model::builtins::Builtins) 
         sentences.push(format!("only in files with at most mode {mode:04o}"));
     }
     if !row.accounts.is_empty() {
-        sentences.push(format!("only in files of root or {}", quoted(row.accounts.iter().cloned())));
+        sentences
+            .push(format!("only in files of root or {}", quoted(row.accounts.iter().cloned())));
     }
     if row.modules.iter().any(|name| builtins.named(name.as_str()).is_none()) {
-        sentences.push("a module that may pass it to a program can learn it from the exit codes".to_owned());
+        sentences.push(
+            "a module that may pass it to a program can learn it from the exit codes".to_owned(),
+        );
     }
     format!("The secret `{}`\n{}", row.name, listed(&sentences))
 }
 
 fn inputs(inputs: &InputGrant) -> String {
     let mut with = Vec::new();
-    for (what, patterns) in [("the environment variable", &inputs.environment), ("the group", &inputs.groups)] {
+    for (what, patterns) in
+        [("the environment variable", &inputs.environment), ("the group", &inputs.groups)]
+    {
         if !patterns.is_empty() {
             with.push(format!("{what} {}", names(patterns)));
         }
@@ -195,7 +251,11 @@ fn inputs(inputs: &InputGrant) -> String {
     if inputs.stdin {
         with.push("standard input".to_owned());
     }
-    let users = if inputs.users.is_empty() { String::new() } else { format!(", only as the user {}", names(&inputs.users)) };
+    let users = if inputs.users.is_empty() {
+        String::new()
+    } else {
+        format!(", only as the user {}", names(&inputs.users))
+    };
     if with.is_empty() { users } else { format!("{users}, also with {}", with.join(", ")) }
 }
 

@@ -5,7 +5,10 @@
 //! Everything is denied by default, and a `deny` rule overrides all others. Host functions check
 //! every call against the grant. docs/reference/policy.md is the manual.
 
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 mod decide;
 mod error;
@@ -27,7 +30,10 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-pub use decide::{BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRow, is_denied, outside};
+pub use decide::{
+    BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRow, is_denied,
+    outside,
+};
 pub use error::PolicyError;
 use host_access::{ArgumentsPattern, Domain, HostInterface, NamePattern, ObjectRow, PathPattern};
 pub use load::MAX_POLICY;
@@ -69,8 +75,13 @@ impl Policy {
         Self { builtins, ..Self::default() }
     }
 
-    /// Returns the relation of a component to the built-in module of its name. `None` if there is no such module.
-    pub fn builtin_version(&self, name: &TypeName, digest: ComponentDigest) -> Option<BuiltinVersion> {
+    /// Returns the relation of a component to the built-in module of its name. `None` if there is
+    /// no such module.
+    pub fn builtin_version(
+        &self,
+        name: &TypeName,
+        digest: ComponentDigest,
+    ) -> Option<BuiltinVersion> {
         let ours = self.builtins.named(name.as_str())?.digest;
         Some(if ours == digest { BuiltinVersion::Same } else { BuiltinVersion::Other { ours } })
     }
@@ -158,7 +169,8 @@ struct ObjectRows {
     /// Command lines by verb.
     commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
     unconfined_queries: Option<bool>,
-    /// Interfaces that a row mentions. For these, even a type in `builtins { allow }` gets only what the rows grant.
+    /// Interfaces that a row mentions. For these, even a type in `builtins { allow }` gets only
+    /// what the rows grant.
     mentioned_interfaces: BTreeSet<HostInterface>,
 }
 

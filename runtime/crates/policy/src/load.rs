@@ -28,7 +28,8 @@ impl Policy {
     /// neither root nor the current user, or if other users can write or replace it.
     pub fn load(path: &Path, builtins: Builtins) -> Result<Self, PolicyError> {
         let text = read(path)?;
-        parse(&text, builtins).map_err(|problems| PolicyError::Invalid { path: path.to_owned(), problems })
+        parse(&text, builtins)
+            .map_err(|problems| PolicyError::Invalid { path: path.to_owned(), problems })
     }
 }
 
@@ -54,8 +55,10 @@ fn read(path: &Path) -> Result<String, PolicyError> {
 /// Returns the path without links, if no other user can replace the file.
 #[cfg(unix)]
 fn check_ancestors(path: &Path) -> Result<std::path::PathBuf, PolicyError> {
-    private_directory::check_ancestors(path)
-        .map_err(|source| PolicyError::Directory { path: path.to_owned(), source: Box::new(source) })
+    private_directory::check_ancestors(path).map_err(|source| PolicyError::Directory {
+        path: path.to_owned(),
+        source: Box::new(source),
+    })
 }
 
 #[cfg(unix)]
@@ -106,7 +109,12 @@ mod tests {
         let (_directory, path) = file(b"# nothing\n", 0o644);
         assert_eq!(
             Policy::load(&path, Builtins::default()).unwrap(),
-            Policy { health: Some(Vec::new()), queries: Some(Vec::new()), open_builtins: Some([].into()), ..Policy::default() }
+            Policy {
+                health: Some(Vec::new()),
+                queries: Some(Vec::new()),
+                open_builtins: Some([].into()),
+                ..Policy::default()
+            }
         );
     }
 
@@ -115,7 +123,10 @@ mod tests {
         for mode in [0o664, 0o646, 0o666, 0o620] {
             let (_directory, path) = file(b"", mode);
             let error = Policy::load(&path, Builtins::default()).unwrap_err();
-            assert!(matches!(error, PolicyError::Writable { mode: found, .. } if found == mode), "{error}");
+            assert!(
+                matches!(error, PolicyError::Writable { mode: found, .. } if found == mode),
+                "{error}"
+            );
             assert!(error.hint().unwrap().starts_with("chmod go-w /"));
         }
     }
@@ -125,7 +136,9 @@ mod tests {
         if !rustix::process::geteuid().is_root() {
             // Only root can change the owner of a file. Other users test that a file of root is
             // accepted.
-            assert!(check_file(Path::new("/"), &Path::new("/etc/passwd").metadata().unwrap()).is_ok());
+            assert!(
+                check_file(Path::new("/"), &Path::new("/etc/passwd").metadata().unwrap()).is_ok()
+            );
             return;
         }
         let (_directory, path) = file(b"", 0o644);
@@ -141,7 +154,8 @@ mod tests {
         std::fs::create_dir_all(open.join("closed")).unwrap();
         let path = open.join("closed/policy.hcl");
         std::fs::write(&path, "").unwrap();
-        let set = |mode| std::fs::set_permissions(&open, std::fs::Permissions::from_mode(mode)).unwrap();
+        let set =
+            |mode| std::fs::set_permissions(&open, std::fs::Permissions::from_mode(mode)).unwrap();
         let link = directory.path().join("link.hcl");
         std::os::unix::fs::symlink(&path, &link).unwrap();
         for mode in [0o777, 0o775] {
@@ -149,23 +163,46 @@ mod tests {
             for policy_path in [&path, &link] {
                 let error = Policy::load(policy_path, Builtins::default()).unwrap_err();
                 let PolicyError::Directory { source, .. } = &error else { panic!("{error}") };
-                assert!(source.to_string().ends_with(&format!("`{}` can be written by other users", open.display())), "{source}");
-                assert!(error.hint().unwrap().starts_with("every directory from `/` down"), "{error:?}");
+                assert!(
+                    source
+                        .to_string()
+                        .ends_with(&format!("`{}` can be written by other users", open.display())),
+                    "{source}"
+                );
+                assert!(
+                    error.hint().unwrap().starts_with("every directory from `/` down"),
+                    "{error:?}"
+                );
             }
         }
         // With the sticky bit, users cannot replace files of others in the directory.
         set(0o1777);
-        assert!(Policy::load(&path, Builtins::default()).is_ok() && Policy::load(&link, Builtins::default()).is_ok());
+        assert!(
+            Policy::load(&path, Builtins::default()).is_ok()
+                && Policy::load(&link, Builtins::default()).is_ok()
+        );
     }
 
     #[test]
     fn load_rejects_unsuitable_files() {
         let (directory, path) = file(b"\xff", 0o644);
-        assert!(matches!(Policy::load(&path, Builtins::default()), Err(PolicyError::NotText { .. })));
-        assert!(matches!(Policy::load(directory.path(), Builtins::default()), Err(PolicyError::NotAFile { .. })));
-        assert!(matches!(Policy::load(&directory.path().join("missing"), Builtins::default()), Err(PolicyError::Io { .. })));
+        assert!(matches!(
+            Policy::load(&path, Builtins::default()),
+            Err(PolicyError::NotText { .. })
+        ));
+        assert!(matches!(
+            Policy::load(directory.path(), Builtins::default()),
+            Err(PolicyError::NotAFile { .. })
+        ));
+        assert!(matches!(
+            Policy::load(&directory.path().join("missing"), Builtins::default()),
+            Err(PolicyError::Io { .. })
+        ));
         let (_directory, path) = file(&vec![b'\n'; MAX_POLICY as usize + 1], 0o644);
-        assert!(matches!(Policy::load(&path, Builtins::default()), Err(PolicyError::TooLarge { .. })));
+        assert!(matches!(
+            Policy::load(&path, Builtins::default()),
+            Err(PolicyError::TooLarge { .. })
+        ));
     }
 
     #[test]

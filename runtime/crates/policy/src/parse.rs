@@ -20,7 +20,10 @@ use runtime_model::digest::BundleDigest;
 use runtime_model::ids::TypeName;
 
 use super::decide::lies_in;
-use super::{DenyRow, FileRow, LimitRow, ModuleRow, ObjectRows, Policy, ProviderRow, SecretRow, executable, units};
+use super::{
+    DenyRow, FileRow, LimitRow, ModuleRow, ObjectRows, Policy, ProviderRow, SecretRow, executable,
+    units,
+};
 
 /// Names that later versions may support. Ignoring one would allow more than the author wants.
 const LATER: &[&str] = &["signer"];
@@ -28,7 +31,9 @@ const LATER: &[&str] = &["signer"];
 const POLICY: AllowedNames = AllowedNames {
     block: "the policy",
     attributes: &[],
-    blocks: &["module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny", "undo"],
+    blocks: &[
+        "module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny", "undo",
+    ],
     later: LATER,
 };
 
@@ -58,7 +63,8 @@ const SECRET_HINT: &str = "list the manifests in `owners`, and the resource type
 /// # Errors
 /// Returns all errors, in the order of the text.
 pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem>> {
-    let reserved: &Vec<TypeName> = &builtins.iter().filter_map(|builtin| builtin.name.parse().ok()).collect();
+    let reserved: &Vec<TypeName> =
+        &builtins.iter().filter_map(|builtin| builtin.name.parse().ok()).collect();
     let source = &SourceText::new("policy", text.to_owned());
     let body = runtime_language::parse::body(source).map_err(|error| vec![to_problem(*error)])?;
     let mut parser = PolicyParser { reader: BlockReader { source, errors: Vec::new() }, reserved };
@@ -71,10 +77,13 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
     for structure in &body {
         match structure {
             Structure::Block(block) => parser.row(block, &mut policy),
-            Structure::Attribute(attribute) => parser.unknown(attribute.key.span(), &attribute.key, "attribute", &POLICY),
+            Structure::Attribute(attribute) => {
+                parser.unknown(attribute.key.span(), &attribute.key, "attribute", &POLICY)
+            }
         }
     }
-    let mut problems: Vec<PolicyProblem> = parser.reader.errors.into_iter().map(to_problem).collect();
+    let mut problems: Vec<PolicyProblem> =
+        parser.reader.errors.into_iter().map(to_problem).collect();
     problems.extend(executable::problems(&policy, reserved));
     problems.sort_by_key(|problem| (problem.line, problem.column));
     if problems.is_empty() { Ok(policy) } else { Err(problems) }
@@ -128,13 +137,25 @@ impl PolicyParser<'_> {
         let line = self.line(block.ident.span());
         let (files, limits) = (FileRow::default(), LimitRow::default());
         let objects = ObjectRows::default();
-        let mut row = ModuleRow { name, digest: None, files, objects, accounts: None, facts: None, limits, line };
+        let mut row = ModuleRow {
+            name,
+            digest: None,
+            files,
+            objects,
+            accounts: None,
+            facts: None,
+            limits,
+            line,
+        };
         for structure in &block.body {
             match structure {
                 Structure::Attribute(attribute) if attribute.has_key("digest") => {
-                    row.digest = self.text(attribute).and_then(|(text, span)| self.parsed(&text, span));
+                    row.digest =
+                        self.text(attribute).and_then(|(text, span)| self.parsed(&text, span));
                 }
-                Structure::Attribute(attribute) => self.unknown(attribute.key.span(), &attribute.key, "attribute", &MODULE),
+                Structure::Attribute(attribute) => {
+                    self.unknown(attribute.key.span(), &attribute.key, "attribute", &MODULE)
+                }
                 Structure::Block(inner) => self.interface(inner, &mut row),
             }
         }
@@ -159,17 +180,28 @@ impl PolicyParser<'_> {
     fn check_digest(&mut self, block: &Block, row: &ModuleRow) {
         if !block.body.has_attribute("digest") && !self.reserved.contains(&row.name) {
             let message = format!("`{}` is not built in, so its row needs a `digest`", row.name);
-            self.problem(block.ident.span(), &message, Some("`runtime module inspect FILE` prints the digest"));
+            self.problem(
+                block.ident.span(),
+                &message,
+                Some("`runtime module inspect FILE` prints the digest"),
+            );
         }
     }
 
     fn files(&mut self, block: &Block, files: &mut FileRow) {
         self.reader.labels::<0>(block);
-        for attribute in self.attributes(block, &["read", "write", "deny", "secrets", "setuid", "chown", "links", "code"]) {
+        for attribute in self.attributes(
+            block,
+            &["read", "write", "deny", "secrets", "setuid", "chown", "links", "code"],
+        ) {
             match attribute.key.as_str() {
                 "read" => files.read.get_or_insert_default().extend(self.allowed_paths(attribute)),
-                "write" => files.write.get_or_insert_default().extend(self.allowed_paths(attribute)),
-                "deny" => files.deny.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
+                "write" => {
+                    files.write.get_or_insert_default().extend(self.allowed_paths(attribute))
+                }
+                "deny" => {
+                    files.deny.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern))
+                }
                 "secrets" => files.secrets.extend(self.allowed_paths(attribute)),
                 "setuid" => self.flag(attribute, &mut files.setuid),
                 "chown" => self.flag(attribute, &mut files.chown),
@@ -182,10 +214,16 @@ impl PolicyParser<'_> {
     /// Parses `read = ["*"]` for everything, or `read = []` for nothing.
     fn everything_or_nothing(&mut self, block: &Block, known: &[&str], into: &mut Option<bool>) {
         self.reader.labels::<0>(block);
-        for attribute in self.attributes(block, known).into_iter().filter(|attribute| attribute.has_key("read")) {
+        for attribute in
+            self.attributes(block, known).into_iter().filter(|attribute| attribute.has_key("read"))
+        {
             let texts = self.texts(attribute);
             if texts.iter().any(|(text, _)| text != "*") {
-                self.problem(attribute.value.span(), "`read` must be `[\"*\"]` for everything, or `[]` for nothing", None);
+                self.problem(
+                    attribute.value.span(),
+                    "`read` must be `[\"*\"]` for everything, or `[]` for nothing",
+                    None,
+                );
             }
             let everything = !texts.is_empty() && *into != Some(false);
             *into = Some(everything);
@@ -202,7 +240,8 @@ impl PolicyParser<'_> {
                     .as_number()
                     .and_then(|number| usize::try_from(number.as_u64()?).ok())
                     .filter(|runs| *runs <= 1_000);
-                let runs = runs.ok_or_else(|| "`runs` must be a whole number from 0 to 1000".to_owned());
+                let runs =
+                    runs.ok_or_else(|| "`runs` must be a whole number from 0 to 1000".to_owned());
                 limits.runs = self.amount(runs, attribute.value.span()).unwrap_or(limits.runs);
             } else if let Some((text, span)) = self.text(attribute) {
                 limits.bytes = self.amount(units::size(&text), span).unwrap_or(limits.bytes);
@@ -218,11 +257,21 @@ impl PolicyParser<'_> {
         for attribute in self.attributes(block, &["memory", "deadline"]) {
             let Some((text, span)) = self.text(attribute) else { continue };
             let twice = match attribute.key.as_str() {
-                "memory" => self.amount(units::memory(&text), span).and_then(|bytes| limits.memory.replace(bytes)).is_some(),
-                _ => self.amount(units::deadline(&text), span).and_then(|time| limits.deadline.replace(time)).is_some(),
+                "memory" => self
+                    .amount(units::memory(&text), span)
+                    .and_then(|bytes| limits.memory.replace(bytes))
+                    .is_some(),
+                _ => self
+                    .amount(units::deadline(&text), span)
+                    .and_then(|time| limits.deadline.replace(time))
+                    .is_some(),
             };
             if twice {
-                self.problem(attribute.key.span(), &format!("duplicate limit `{}`", attribute.key.as_str()), None);
+                self.problem(
+                    attribute.key.span(),
+                    &format!("duplicate limit `{}`", attribute.key.as_str()),
+                    None,
+                );
             }
         }
     }
@@ -236,7 +285,10 @@ impl PolicyParser<'_> {
             }
             for (text, span) in self.texts(attribute) {
                 match self.reserved.iter().find(|name| name.as_str() == text) {
-                    Some(name) => policy.open_builtins.iter_mut().for_each(|names| names.extend([name.clone()])),
+                    Some(name) => policy
+                        .open_builtins
+                        .iter_mut()
+                        .for_each(|names| names.extend([name.clone()])),
                     None if text == "*" => policy.open_builtins = None,
                     None => self.problem(
                         span,
@@ -251,24 +303,42 @@ impl PolicyParser<'_> {
     fn secret(&mut self, block: &Block) -> Option<SecretRow> {
         let [label] = self.reader.labels(block)?;
         let name = self.parsed(label.as_str(), label.span());
-        let (mut owners, mut modules, mut bundles) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut owners, mut modules, mut bundles) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let (mut paths, mut mode, mut accounts) = (None::<Vec<PathPattern>>, None, BTreeSet::new());
-        for attribute in self.attributes(block, &["owners", "modules", "bundles", "paths", "mode", "accounts"]) {
+        for attribute in
+            self.attributes(block, &["owners", "modules", "bundles", "paths", "mode", "accounts"])
+        {
             match attribute.key.as_str() {
                 "owners" => owners.extend(self.names(attribute)),
                 "modules" => modules.extend(self.names(attribute)),
                 "bundles" => bundles.extend(self.names::<BundleDigest>(attribute)),
-                "paths" => paths.get_or_insert_default().extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
+                "paths" => paths
+                    .get_or_insert_default()
+                    .extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
                 "accounts" => accounts.extend(self.names::<String>(attribute)),
                 _ => mode = self.mode(attribute),
             }
         }
         for (empty, word) in [(owners.is_empty(), "owners"), (modules.is_empty(), "modules")] {
             if empty {
-                self.problem(block.ident.span(), &format!("`secret` needs `{word}`"), Some(SECRET_HINT));
+                self.problem(
+                    block.ident.span(),
+                    &format!("`secret` needs `{word}`"),
+                    Some(SECRET_HINT),
+                );
             }
         }
-        Some(SecretRow { name: name?, owners, modules, bundles, paths, mode, accounts, line: self.line(block.ident.span()) })
+        Some(SecretRow {
+            name: name?,
+            owners,
+            modules,
+            bundles,
+            paths,
+            mode,
+            accounts,
+            line: self.line(block.ident.span()),
+        })
     }
 
     /// Parses the permission bits of a file.
@@ -286,7 +356,11 @@ impl PolicyParser<'_> {
         let Some([label]) = self.reader.labels(block) else { return };
         let attributes = self.attributes(block, &["use", "forbid"]);
         if attributes.is_empty() {
-            self.problem(span.clone(), "`provider` needs `use` or `forbid`", Some("write `use = \"NAME\"`"));
+            self.problem(
+                span.clone(),
+                "`provider` needs `use` or `forbid`",
+                Some("write `use = \"NAME\"`"),
+            );
         }
         let Some(type_name) = self.parsed::<TypeName>(label.as_str(), label.span()) else { return };
         let mut row = providers.remove(&type_name).unwrap_or_default();
@@ -298,14 +372,17 @@ impl PolicyParser<'_> {
                 let Some(name) = self.parsed(&text, span.clone()) else { continue };
                 match &row.use_ {
                     Some((_, first)) => {
-                        let message = format!("duplicate `use`: line {first} already selects a provider for this type");
+                        let message = format!(
+                            "duplicate `use`: line {first} already selects a provider for this type"
+                        );
                         self.problem(span, &message, None);
                     }
                     None => row.use_ = Some((name, line)),
                 }
             }
         }
-        if let Some((name, _)) = row.use_.as_ref().filter(|(name, _)| row.forbid.contains_key(name)) {
+        if let Some((name, _)) = row.use_.as_ref().filter(|(name, _)| row.forbid.contains_key(name))
+        {
             self.problem(span, &format!("`{name}` is in both `use` and `forbid`"), None);
         }
         providers.insert(type_name, row);
@@ -321,7 +398,10 @@ impl PolicyParser<'_> {
 
     fn deny(&mut self, block: &Block, deny: &mut DenyRow) {
         self.reader.labels::<0>(block);
-        let known: Vec<&str> = ["files", "modules", "digests"].into_iter().chain(DENIED.map(|(list, _)| list)).collect();
+        let known: Vec<&str> = ["files", "modules", "digests"]
+            .into_iter()
+            .chain(DENIED.map(|(list, _)| list))
+            .collect();
         for attribute in self.attributes(block, &known) {
             if let Some((_, domain)) = DENIED.iter().find(|(list, _)| attribute.has_key(list)) {
                 let names = self.names(attribute);
@@ -329,7 +409,9 @@ impl PolicyParser<'_> {
                 continue;
             }
             match attribute.key.as_str() {
-                "files" => deny.files.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
+                "files" => {
+                    deny.files.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern))
+                }
                 "modules" => self.lines(attribute, &mut deny.modules),
                 _ => self.lines(attribute, &mut deny.digests),
             }
@@ -352,7 +434,11 @@ impl PolicyParser<'_> {
         let paths = self.paths(attribute);
         for (pattern, span) in &paths {
             if NEVER.iter().any(|directory| lies_in(&pattern.literal_directory(), directory)) {
-                self.problem(span.clone(), "paths in `/proc`, `/sys` and `/dev` cannot be granted", None);
+                self.problem(
+                    span.clone(),
+                    "paths in `/proc`, `/sys` and `/dev` cannot be granted",
+                    None,
+                );
             }
         }
         paths.into_iter().map(|(pattern, _)| pattern).collect()
@@ -360,7 +446,10 @@ impl PolicyParser<'_> {
 
     fn paths(&mut self, attribute: &Attribute) -> Vec<(PathPattern, Option<Range<usize>>)> {
         let texts = self.texts(attribute);
-        texts.into_iter().filter_map(|(text, span)| Some((self.parsed(&text, span.clone())?, span))).collect()
+        texts
+            .into_iter()
+            .filter_map(|(text, span)| Some((self.parsed(&text, span.clone())?, span)))
+            .collect()
     }
 
     /// Returns the attributes of a block that are in `known`, in the order of the text. Everything
@@ -369,15 +458,27 @@ impl PolicyParser<'_> {
         let name = format!("`{}`", block.ident.as_str());
         let allowed = AllowedNames { block: &name, attributes: known, blocks: &[], later: LATER };
         self.reader.content(&block.body, &allowed);
-        block.body.attributes().filter(|attribute| known.contains(&attribute.key.as_str())).collect()
+        block
+            .body
+            .attributes()
+            .filter(|attribute| known.contains(&attribute.key.as_str()))
+            .collect()
     }
 
     fn flag(&mut self, attribute: &Attribute, into: &mut Option<bool>) {
         let Some(value) = attribute.value.as_bool() else {
-            return self.problem(attribute.value.span(), &format!("`{}` must be true or false", attribute.key.as_str()), None);
+            return self.problem(
+                attribute.value.span(),
+                &format!("`{}` must be true or false", attribute.key.as_str()),
+                None,
+            );
         };
         if into.replace(value).is_some() {
-            self.problem(attribute.key.span(), &format!("duplicate attribute `{}`", attribute.key.as_str()), None);
+            self.problem(
+                attribute.key.span(),
+                &format!("duplicate attribute `{}`", attribute.key.as_str()),
+                None,
+            );
         }
     }
 
@@ -399,7 +500,11 @@ impl PolicyParser<'_> {
         if let Some(text) = expression.as_str() {
             return Some((text.to_owned(), expression.span()));
         }
-        self.problem(expression.span(), "expected a constant string: a policy cannot contain expressions", None);
+        self.problem(
+            expression.span(),
+            "expected a constant string: a policy cannot contain expressions",
+            None,
+        );
         None
     }
 
@@ -414,7 +519,13 @@ impl PolicyParser<'_> {
         amount.map_err(|message| self.problem(span, &message, None)).ok()
     }
 
-    fn unknown(&mut self, span: Option<Range<usize>>, name: &str, kind: &str, allowed: &AllowedNames) {
+    fn unknown(
+        &mut self,
+        span: Option<Range<usize>>,
+        name: &str,
+        kind: &str,
+        allowed: &AllowedNames,
+    ) {
         self.reader.unknown(&self.reader.span(span), name, kind, allowed);
     }
 

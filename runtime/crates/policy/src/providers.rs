@@ -14,7 +14,10 @@ impl Policy {
 
     /// Returns the providers that the policy forbids for a type.
     pub fn forbidden_providers(&self, type_name: &TypeName) -> BTreeSet<ProviderName> {
-        self.providers.get(type_name).map(|row| row.forbid.keys().cloned().collect()).unwrap_or_default()
+        self.providers
+            .get(type_name)
+            .map(|row| row.forbid.keys().cloned().collect())
+            .unwrap_or_default()
     }
 
     /// Returns the `provider` rows whose type is not in `types`.
@@ -57,14 +60,21 @@ mod tests {
     #[test]
     fn parse_rejects_invalid_provider_rows() {
         let problems = |text: &str| {
-            parse(text, Default::default()).unwrap_err().iter().map(|problem| problem.message.clone()).collect::<Vec<_>>()
+            parse(text, Default::default())
+                .unwrap_err()
+                .iter()
+                .map(|problem| problem.message.clone())
+                .collect::<Vec<_>>()
         };
         assert_eq!(problems("provider {}"), ["the block `provider` needs 1 label, found 0"]);
         assert_eq!(problems("provider \"package\" {}"), ["`provider` needs `use` or `forbid`"]);
         assert_eq!(problems("provider \"package\" {\n  use = \"A\"\n}").len(), 1);
         assert_eq!(problems("provider \"package\" {\n  prefer = \"apt\"\n}").len(), 2);
         let twice = "provider \"package\" {\n  use = \"apt\"\n}\nprovider \"package\" {\n  use = \"dnf\"\n}\n";
-        assert_eq!(problems(twice), ["duplicate `use`: line 2 already selects a provider for this type"]);
+        assert_eq!(
+            problems(twice),
+            ["duplicate `use`: line 2 already selects a provider for this type"]
+        );
         let both = "provider \"package\" {\n  use = \"apt\"\n  forbid = [\"apt\"]\n}\n";
         assert_eq!(problems(both), ["`apt` is in both `use` and `forbid`"]);
     }

@@ -10,16 +10,19 @@ use super::row::{patterns, quoted_list};
 use super::{Policy, Refusal};
 
 impl Policy {
-    /// Returns a refusal for each path that `catalog` may not ask about. Without a policy file it may ask
-    /// about all, and with one only about those that it lists.
+    /// Returns a refusal for each path that `catalog` may not ask about. Without a policy file it
+    /// may ask about all, and with one only about those that it lists.
     pub fn query_refusals(&self, catalog: &Catalog) -> Vec<Refusal> {
         let queries = node_queries(catalog);
         let refuse = |path: &str| {
             let is_denied = covers(&self.deny.files, path.as_bytes());
-            if !is_denied && self.queries.as_ref().is_none_or(|allowed| covers(allowed, path.as_bytes())) {
+            if !is_denied
+                && self.queries.as_ref().is_none_or(|allowed| covers(allowed, path.as_bytes()))
+            {
                 return None;
             }
-            let reason = format!("the policy does not allow the manifest to ask whether `{path}` exists");
+            let reason =
+                format!("the policy does not allow the manifest to ask whether `{path}` exists");
             Some(Refusal { reason, row: (!is_denied).then(|| queries_row([path].into_iter())) })
         };
         paths(&queries).filter_map(refuse).collect()

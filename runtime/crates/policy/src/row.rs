@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_access::{ANY, Access, CONNECT, Domain, EnvironmentVariable, JOIN, NamePattern, ProgramInputs};
+use host_access::{
+    ANY, Access, CONNECT, Domain, EnvironmentVariable, JOIN, NamePattern, ProgramInputs,
+};
 use runtime_language::edit::quoted;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
@@ -12,13 +14,22 @@ use super::decide::{RequiredAccess, changes_code, changing};
 /// Maximum number of paths on one line.
 const PATHS_ON_LINE: usize = 4;
 
-/// Returns the row that lets the module `name` do what is in `required`. Modules that are not built in
-/// need their `digest`. The row can be added to existing rows, because all rows for one module are
-/// combined.
-pub fn row_that_would_allow(name: &TypeName, digest: Option<ComponentDigest>, required: &BTreeSet<RequiredAccess>) -> String {
+/// Returns the row that lets the module `name` do what is in `required`. Modules that are not built
+/// in need their `digest`. The row can be added to existing rows, because all rows for one module
+/// are combined.
+pub fn row_that_would_allow(
+    name: &TypeName,
+    digest: Option<ComponentDigest>,
+    required: &BTreeSet<RequiredAccess>,
+) -> String {
     let digest = digest.map(|digest| format!("  digest = \"{digest}\"\n")).unwrap_or_default();
     let settings = file_settings(required);
-    format!("module \"{name}\" {{\n{digest}{}{}{}}}", files(&settings), objects(required), commands(required))
+    format!(
+        "module \"{name}\" {{\n{digest}{}{}{}}}",
+        files(&settings),
+        objects(required),
+        commands(required)
+    )
 }
 
 /// Returns the attributes of the `files` block.
@@ -33,9 +44,18 @@ fn file_settings(required: &BTreeSet<RequiredAccess>) -> Vec<(&'static str, Stri
     let lists = [("read", list(Access::Read)), ("write", list(Access::Write))];
     let lists = lists.into_iter().filter(|(_, paths)| !paths.is_empty());
     let mut settings: Vec<_> = lists.map(|(name, paths)| (name, list_of_paths(&paths))).collect();
-    let flags = required.iter().filter_map(|access| if let RequiredAccess::Flag(flag) = access { Some(*flag) } else { None });
-    settings
-        .extend(required.iter().any(is_code).then_some("code").into_iter().chain(flags).map(|flag| (flag, "true".to_owned())));
+    let flags = required.iter().filter_map(|access| {
+        if let RequiredAccess::Flag(flag) = access { Some(*flag) } else { None }
+    });
+    settings.extend(
+        required
+            .iter()
+            .any(is_code)
+            .then_some("code")
+            .into_iter()
+            .chain(flags)
+            .map(|flag| (flag, "true".to_owned())),
+    );
     settings
 }
 
@@ -52,7 +72,10 @@ fn files(settings: &[(&str, String)]) -> String {
         [(name, value)] if !value.contains('\n') => format!("  files {{ {name} = {value} }}\n"),
         _ => {
             let width = settings.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-            let lines: String = settings.iter().map(|(name, value)| format!("    {name:width$} = {value}\n")).collect();
+            let lines: String = settings
+                .iter()
+                .map(|(name, value)| format!("    {name:width$} = {value}\n"))
+                .collect();
             format!("  files {{\n{lines}  }}\n")
         }
     }
@@ -61,19 +84,31 @@ fn files(settings: &[(&str, String)]) -> String {
 /// Returns a block for each type of object and set of verbs, and one for programs.
 fn objects(required: &BTreeSet<RequiredAccess>) -> String {
     let mut verbs: BTreeMap<(Domain, &str), BTreeSet<&str>> = BTreeMap::new();
-    let lines =
-        || required.iter().filter_map(|access| if let RequiredAccess::Program { line, .. } = access { Some(line) } else { None });
-    let has_line = |name: &str| lines().any(|line| line.first().is_some_and(|program| program.as_deref() == Some(name)));
+    let lines = || {
+        required.iter().filter_map(|access| {
+            if let RequiredAccess::Program { line, .. } = access { Some(line) } else { None }
+        })
+    };
+    let has_line = |name: &str| {
+        lines().any(|line| line.first().is_some_and(|program| program.as_deref() == Some(name)))
+    };
     let mut maintenance = String::new();
     for access in required {
         match access {
             // Exact command lines are listed instead, or a refusal names them.
-            RequiredAccess::Object { domain: Domain::Process, name, .. } if name == ANY || has_line(name) => {}
-            RequiredAccess::Object { domain, verb, name } if *verb != "read" || !domain.interface().is_public() => {
+            RequiredAccess::Object { domain: Domain::Process, name, .. }
+                if name == ANY || has_line(name) => {}
+            RequiredAccess::Object { domain, verb, name }
+                if *verb != "read" || !domain.interface().is_public() =>
+            {
                 verbs.entry((*domain, name)).or_default().insert(verb);
             }
-            RequiredAccess::Hold { domain, name } => verbs.entry((*domain, name)).or_default().extend(changing(*domain)),
-            RequiredAccess::OwnGroup(name) => verbs.entry((Domain::Group, name)).or_default().extend([JOIN]),
+            RequiredAccess::Hold { domain, name } => {
+                verbs.entry((*domain, name)).or_default().extend(changing(*domain))
+            }
+            RequiredAccess::OwnGroup(name) => {
+                verbs.entry((Domain::Group, name)).or_default().extend([JOIN])
+            }
             RequiredAccess::Maintenance { interface, verb } => {
                 maintenance += &format!("  {} {{ verbs = [\"{verb}\"] }}\n", interface.as_str());
             }
@@ -91,7 +126,11 @@ fn objects(required: &BTreeSet<RequiredAccess>) -> String {
         }
         names.entry((domain, verbs)).or_default().insert(name);
     }
-    names.into_iter().map(|((domain, verbs), names)| block(domain, &verbs, &names)).chain([maintenance]).collect()
+    names
+        .into_iter()
+        .map(|((domain, verbs), names)| block(domain, &verbs, &names))
+        .chain([maintenance])
+        .collect()
 }
 
 fn block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
@@ -105,7 +144,10 @@ fn block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> Stri
         Domain::Firewall => "tables",
     };
     let (names, verbs) = (quoted_list(names.iter().copied()), quoted_list(verbs.iter().copied()));
-    format!("  {} {{\n    {list} = [{names}]\n    verbs = [{verbs}]\n  }}\n", domain.interface().as_str())
+    format!(
+        "  {} {{\n    {list} = [{names}]\n    verbs = [{verbs}]\n  }}\n",
+        domain.interface().as_str()
+    )
 }
 
 /// Returns the `processes` block. It allows all arguments, because they are unknown until the
@@ -142,24 +184,33 @@ fn command_block(inputs: &ProgramInputs, verbs: &BTreeMap<&str, BTreeSet<String>
         };
         settings.push((verb, list));
     }
-    let exactly = |name: &Option<String>| name.iter().map(|name| NamePattern::exactly(name)).collect();
+    let exactly =
+        |name: &Option<String>| name.iter().map(|name| NamePattern::exactly(name)).collect();
     let lists: [(&str, Vec<String>); 4] = [
         ("environment", inputs.environment.iter().map(EnvironmentVariable::pattern).collect()),
-        ("directories", inputs.directory.iter().map(|path| exact_pattern(path.as_bytes())).collect()),
+        (
+            "directories",
+            inputs.directory.iter().map(|path| exact_pattern(path.as_bytes())).collect(),
+        ),
         ("users", exactly(&inputs.user)),
         ("groups", exactly(&inputs.group)),
     ];
     let lists = lists.into_iter().filter(|(_, values)| !values.is_empty());
-    settings.extend(lists.map(|(name, values)| (name, format!("[{}]", quoted_list(values.iter().map(String::as_str))))));
+    settings.extend(lists.map(|(name, values)| {
+        (name, format!("[{}]", quoted_list(values.iter().map(String::as_str))))
+    }));
     settings.extend(inputs.flags().map(|flag| (flag, "true".to_owned())));
     let width = settings.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-    let lines: String = settings.iter().map(|(name, value)| format!("    {name:width$} = {value}\n")).collect();
+    let lines: String =
+        settings.iter().map(|(name, value)| format!("    {name:width$} = {value}\n")).collect();
     format!("  processes {{\n{lines}  }}\n")
 }
 
 /// Returns the pattern of exactly this command line. `*` stands for a sensitive argument.
 pub(super) fn command_line(line: &[Option<String>]) -> String {
-    let word = |word: &Option<String>| word.as_deref().map_or_else(|| "*".to_owned(), NamePattern::exactly);
+    let word = |word: &Option<String>| {
+        word.as_deref().map_or_else(|| "*".to_owned(), NamePattern::exactly)
+    };
     let words: Vec<String> = line.iter().map(word).collect();
     format!("[{}]", quoted_list(words.iter().map(String::as_str)))
 }
@@ -183,10 +234,12 @@ pub(super) fn patterns<'w>(paths: impl Iterator<Item = &'w [u8]>) -> BTreeSet<St
 
 /// Returns the pattern of `path`, or of everything below it if it ends in `/**`.
 pub(super) fn pattern(path: &[u8]) -> String {
-    path.strip_suffix(b"/**").map_or_else(|| exact_pattern(path), |directory| exact_pattern(directory) + "/**")
+    path.strip_suffix(b"/**")
+        .map_or_else(|| exact_pattern(path), |directory| exact_pattern(directory) + "/**")
 }
 
-/// Returns the narrowest pattern that matches `path`. A wildcard stands for bytes that no pattern can contain.
+/// Returns the narrowest pattern that matches `path`. A wildcard stands for bytes that no pattern
+/// can contain.
 fn exact_pattern(path: &[u8]) -> String {
     let mut pattern = String::new();
     for c in String::from_utf8_lossy(path).chars() {

@@ -1,5 +1,5 @@
-//! Policy on the secrets of the node. Only the manifests, resource types and files in a `secret` row
-//! may use one.
+//! Policy on the secrets of the node. Only the manifests, resource types and files in a `secret`
+//! row may use one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,8 @@ impl Policy {
     pub fn secret_readers(&self, catalog: &Catalog, bundle: BundleDigest) -> SecretReaders {
         let readers = |name: &SecretName| {
             let readers = catalog.resources.iter().filter_map(|resource| {
-                let limits = self.secret_rows(name, &catalog.owner, bundle, resource).map(SecretRow::limit);
+                let limits =
+                    self.secret_rows(name, &catalog.owner, bundle, resource).map(SecretRow::limit);
                 Some((resource.id.clone(), limits.reduce(SecretLimit::union)?))
             });
             (name.clone(), readers.collect())
@@ -38,12 +39,21 @@ impl Policy {
 
     /// Returns a refusal for each secret that the manifest `owner` uses in a resource without
     /// permission.
-    pub fn secret_refusals(&self, owner: &OwnerName, bundle: BundleDigest, uses: &SecretUses<'_>) -> Vec<Refusal> {
+    pub fn secret_refusals(
+        &self,
+        owner: &OwnerName,
+        bundle: BundleDigest,
+        uses: &SecretUses<'_>,
+    ) -> Vec<Refusal> {
         let refuse = |(name, resources): (&SecretName, &Vec<&Resource>)| {
-            let lacks_row = |resource: &&&Resource| self.secret_rows(name, owner, bundle, resource).next().is_none();
+            let lacks_row = |resource: &&&Resource| {
+                self.secret_rows(name, owner, bundle, resource).next().is_none()
+            };
             let missing: Vec<&Resource> = resources.iter().filter(lacks_row).copied().collect();
             let first = &missing.first()?.id;
-            let reason = format!("no policy row allows the manifest `{owner}` to use the secret `{name}` in `{first}`");
+            let reason = format!(
+                "no policy row allows the manifest `{owner}` to use the secret `{name}` in `{first}`"
+            );
             Some(Refusal { reason, row: Some(secret_row(owner, name, &missing, &BTreeMap::new())) })
         };
         uses.iter().filter_map(refuse).collect()
@@ -51,8 +61,13 @@ impl Policy {
 
     /// Returns the rows for the manifest `owner` whose secret it does not read.
     pub fn unused_secrets(&self, owner: &OwnerName, read: &[SecretName]) -> Vec<UnusedRow> {
-        let unused = self.secrets.iter().filter(|row| row.owners.contains(owner) && !read.contains(&row.name));
-        unused.map(|row| UnusedRow { line: row.line, row: format!("secret \"{}\"", row.name) }).collect()
+        let unused = self
+            .secrets
+            .iter()
+            .filter(|row| row.owners.contains(owner) && !read.contains(&row.name));
+        unused
+            .map(|row| UnusedRow { line: row.line, row: format!("secret \"{}\"", row.name) })
+            .collect()
     }
 
     fn secret_rows<'p>(
@@ -64,19 +79,26 @@ impl Policy {
     ) -> impl Iterator<Item = &'p SecretRow> {
         let is_for = move |row: &&SecretRow| {
             let is_bundle = row.bundles.is_empty() || row.bundles.contains(&bundle);
-            row.name == *name && row.owners.contains(owner) && row.modules.contains(&resource.id.type_name) && is_bundle
+            row.name == *name
+                && row.owners.contains(owner)
+                && row.modules.contains(&resource.id.type_name)
+                && is_bundle
         };
         let holds = |row: &&SecretRow| {
-            row.paths.as_ref().is_none_or(|patterns| secret_paths(resource).all(|path| covers(patterns, path)))
+            row.paths
+                .as_ref()
+                .is_none_or(|patterns| secret_paths(resource).all(|path| covers(patterns, path)))
         };
         self.secrets.iter().filter(is_for).filter(holds)
     }
 }
 
 impl SecretRow {
-    /// A mode protects nothing if the file may have any owner, so a row with one names all accounts.
+    /// A mode protects nothing if the file may have any owner, so a row with one names all
+    /// accounts.
     fn limit(&self) -> SecretLimit {
-        let accounts = (self.mode.is_some() || !self.accounts.is_empty()).then(|| self.accounts.clone());
+        let accounts =
+            (self.mode.is_some() || !self.accounts.is_empty()).then(|| self.accounts.clone());
         SecretLimit { mode: self.mode.unwrap_or(SecretLimit::ANY_MODE), accounts }
     }
 }
@@ -84,14 +106,22 @@ impl SecretRow {
 /// Returns the paths that a resource may write a secret to. No backup of such a file is kept.
 pub fn secret_paths(resource: &Resource) -> impl Iterator<Item = &[u8]> {
     let write = |action: &String| action == Access::Write.as_str();
-    let effects = resource.effects.iter().filter(move |effect| effect.domain == PATH && effect.actions.iter().any(write));
+    let effects = resource
+        .effects
+        .iter()
+        .filter(move |effect| effect.domain == PATH && effect.actions.iter().any(write));
     effects.map(|effect| without_backup(&effect.key.0))
 }
 
 /// Returns the path of the file if `path` is one of its backups (`FILE.~0~`).
 fn without_backup(path: &[u8]) -> &[u8] {
-    let number = path.strip_suffix(b"~").and_then(|path| path.iter().rposition(|byte| *byte == b'~'));
-    match number.filter(|at| *at > 0 && path[at - 1] == b'.' && path[at + 1..path.len() - 1].iter().all(u8::is_ascii_digit)) {
+    let number =
+        path.strip_suffix(b"~").and_then(|path| path.iter().rposition(|byte| *byte == b'~'));
+    match number.filter(|at| {
+        *at > 0
+            && path[at - 1] == b'.'
+            && path[at + 1..path.len() - 1].iter().all(u8::is_ascii_digit)
+    }) {
         Some(at) => &path[..at - 1],
         None => path,
     }
@@ -99,17 +129,25 @@ fn without_backup(path: &[u8]) -> &[u8] {
 
 /// Returns the row that would allow exactly this use. It can be added to existing rows, because
 /// each row allows its own uses.
-pub(super) fn secret_row(owner: &OwnerName, name: &SecretName, resources: &[&Resource], compiled: &FileAttributes) -> String {
+pub(super) fn secret_row(
+    owner: &OwnerName,
+    name: &SecretName,
+    resources: &[&Resource],
+    compiled: &FileAttributes,
+) -> String {
     // A row allows its mode and accounts for each of its paths, so other values get another row.
     let mut by_limit: BTreeMap<String, Vec<&Resource>> = BTreeMap::new();
     for resource in resources {
-        let lines = if writes_files(resource) { limit_lines(resource, compiled) } else { String::new() };
+        let lines =
+            if writes_files(resource) { limit_lines(resource, compiled) } else { String::new() };
         by_limit.entry(lines).or_default().push(resource);
     }
     let row = |(limit, resources): (String, Vec<&Resource>)| {
-        let types: BTreeSet<&str> = resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
+        let types: BTreeSet<&str> =
+            resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
         let paths = patterns(resources.iter().flat_map(|resource| secret_paths(resource)));
-        let (types, paths) = (quoted_list(types.into_iter()), quoted_list(paths.iter().map(String::as_str)));
+        let (types, paths) =
+            (quoted_list(types.into_iter()), quoted_list(paths.iter().map(String::as_str)));
         // These names have no characters with a special meaning in HCL.
         let pad = if limit.contains("accounts") { " " } else { "" };
         format!(
@@ -119,31 +157,49 @@ pub(super) fn secret_row(owner: &OwnerName, name: &SecretName, resources: &[&Res
     by_limit.into_iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
-/// Returns false for a resource that writes no path, or only the home of the account whose password is the secret.
+/// Returns false for a resource that writes no path, or only the home of the account whose password
+/// is the secret.
 fn writes_files(resource: &Resource) -> bool {
-    secret_paths(resource).next().is_some() && resource.effects.iter().all(|effect| effect.domain != Domain::User.as_str())
+    secret_paths(resource).next().is_some()
+        && resource.effects.iter().all(|effect| effect.domain != Domain::User.as_str())
 }
 
 /// Returns the lines `mode` and `accounts` that the files of a resource need.
 fn limit_lines(resource: &Resource, compiled: &FileAttributes) -> String {
     let attribute = |name: &str| {
-        let value = compiled.get(&resource.id).map(|attributes| &attributes[name]).or_else(|| literal(resource, name))?;
+        let value = compiled
+            .get(&resource.id)
+            .map(|attributes| &attributes[name])
+            .or_else(|| literal(resource, name))?;
         value.as_str().map(str::to_owned).or_else(|| value.as_u64().map(|id| id.to_string()))
     };
-    let mode = attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).unwrap_or(0o600) & 0o777;
+    let mode =
+        attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).unwrap_or(0o600)
+            & 0o777;
     let accounts = [attribute("owner"), attribute("group").filter(|_| mode & 0o070 != 0)];
-    let accounts: BTreeSet<&str> =
-        accounts.iter().flatten().map(String::as_str).filter(|name| !matches!(*name, "root" | "0")).collect();
+    let accounts: BTreeSet<&str> = accounts
+        .iter()
+        .flatten()
+        .map(String::as_str)
+        .filter(|name| !matches!(*name, "root" | "0"))
+        .collect();
     match accounts.is_empty() {
         true => format!("  mode    = \"{mode:04o}\"\n"),
-        false => format!("  mode     = \"{mode:04o}\"\n  accounts = [{}]\n", quoted_list(accounts.into_iter())),
+        false => format!(
+            "  mode     = \"{mode:04o}\"\n  accounts = [{}]\n",
+            quoted_list(accounts.into_iter())
+        ),
     }
 }
 
 /// Returns an attribute that the manifest has as a literal.
 fn literal<'r>(resource: &'r Resource, name: &str) -> Option<&'r Json> {
     let CatalogState::Deferred { attributes, .. } = &resource.state else { return None };
-    if let ExpressionKind::Literal(value) = &attributes.get(name)?.kind { Some(value) } else { None }
+    if let ExpressionKind::Literal(value) = &attributes.get(name)?.kind {
+        Some(value)
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -158,7 +214,12 @@ mod tests {
     }
 
     fn resource(id: &str, path: &str) -> Resource {
-        let effect = Effect { domain: PATH.into(), key: path.into(), actions: vec!["write".into()], qualifier: None };
+        let effect = Effect {
+            domain: PATH.into(),
+            key: path.into(),
+            actions: vec!["write".into()],
+            qualifier: None,
+        };
         Resource {
             id: id.parse().unwrap(),
             source: SourcePosition { file: "site.hcl".into(), line: 1, column: 1 },
@@ -191,13 +252,28 @@ mod tests {
         let used = [resource("file.a", "/etc/a"), resource("user.b", "/home/b")];
         let refusals = secret_refusals(&Policy::default(), "site", &used);
         assert_eq!(refusals.len(), 1);
-        assert_eq!(refusals[0].reason, "no policy row allows the manifest `site` to use the secret `db` in `file.a`");
+        assert_eq!(
+            refusals[0].reason,
+            "no policy row allows the manifest `site` to use the secret `db` in `file.a`"
+        );
         let allowed = policy(refusals[0].row.as_ref().unwrap());
         assert_eq!(secret_refusals(&allowed, "site", &used), []);
         assert_eq!(secret_refusals(&allowed, "other", &used).len(), 1, "another manifest");
-        assert_eq!(secret_refusals(&allowed, "site", &[resource("exec.a", "/etc/a")]).len(), 1, "another type");
-        assert_eq!(secret_refusals(&allowed, "site", &[resource("file.c", "/srv/www/c")]).len(), 1, "another file");
-        assert_eq!(secret_refusals(&allowed, "site", &[resource("file.a", "/etc/a.~0~")]), [], "a backup");
+        assert_eq!(
+            secret_refusals(&allowed, "site", &[resource("exec.a", "/etc/a")]).len(),
+            1,
+            "another type"
+        );
+        assert_eq!(
+            secret_refusals(&allowed, "site", &[resource("file.c", "/srv/www/c")]).len(),
+            1,
+            "another file"
+        );
+        assert_eq!(
+            secret_refusals(&allowed, "site", &[resource("file.a", "/etc/a.~0~")]),
+            [],
+            "a backup"
+        );
     }
 
     #[test]
@@ -210,29 +286,60 @@ mod tests {
         let [file, user] = [resource("file.a", "/a"), resource("user.a", "/a")];
         assert_eq!(secret_refusals(&policy, "a", std::slice::from_ref(&file)), []);
         assert_eq!(secret_refusals(&policy, "a", std::slice::from_ref(&user)).len(), 1);
-        assert_eq!(secret_refusals(&policy, "b", std::slice::from_ref(&user)).len(), 1, "another bundle");
+        assert_eq!(
+            secret_refusals(&policy, "b", std::slice::from_ref(&user)).len(),
+            1,
+            "another bundle"
+        );
     }
 
     #[test]
     fn parse_rejects_invalid_secret_rows() {
         let problems = |text: &str| {
-            parse(text, Default::default()).unwrap_err().iter().map(|problem| problem.message.clone()).collect::<Vec<_>>()
+            parse(text, Default::default())
+                .unwrap_err()
+                .iter()
+                .map(|problem| problem.message.clone())
+                .collect::<Vec<_>>()
         };
         assert_eq!(problems("secret {}"), ["the block `secret` needs 1 label, found 0"]);
         let names = ["`secret` needs `owners`", "`secret` needs `modules`"];
         assert_eq!(problems("secret \"db\" {}"), names);
         assert_eq!(problems("secret \"db\" {\n  owners = []\n  modules = []\n}"), names);
-        assert_eq!(problems("secret \"../x\" {\n  owners = [\"a\"]\n  modules = [\"file\"]\n}").len(), 1);
-        assert_eq!(problems("secret \"x\" {\n  owners = [\"a\"]\n  modules = [\"*\"]\n}").len(), 2, "no pattern, and none named");
-        let with = |line: &str| problems(&format!("secret \"x\" {{\n  owners = [\"a\"]\n  modules = [\"f\"]\n  {line}\n}}"));
+        assert_eq!(
+            problems("secret \"../x\" {\n  owners = [\"a\"]\n  modules = [\"file\"]\n}").len(),
+            1
+        );
+        assert_eq!(
+            problems("secret \"x\" {\n  owners = [\"a\"]\n  modules = [\"*\"]\n}").len(),
+            2,
+            "no pattern, and none named"
+        );
+        let with = |line: &str| {
+            problems(&format!(
+                "secret \"x\" {{\n  owners = [\"a\"]\n  modules = [\"f\"]\n  {line}\n}}"
+            ))
+        };
         assert_eq!(with("types = []").len(), 1);
-        assert_eq!(with("mode = \"1777\""), ["`mode` must be an octal number up to 0777, such as \"0600\""]);
+        assert_eq!(
+            with("mode = \"1777\""),
+            ["`mode` must be an octal number up to 0777, such as \"0600\""]
+        );
     }
 
     #[test]
     fn unused_secret_rows_are_listed() {
         let policy = policy("secret \"db\" {\n  owners = [\"a\"]\n  modules = [\"file\"]\n}\n");
-        let unused = |owner: &str, read: &[SecretName]| policy.unused_secrets(&owner.parse().unwrap(), read).len();
-        assert_eq!((unused("a", &[]), unused("a", &["db".parse().unwrap()]), unused("b", Default::default())), (1, 0, 0));
+        let unused = |owner: &str, read: &[SecretName]| {
+            policy.unused_secrets(&owner.parse().unwrap(), read).len()
+        };
+        assert_eq!(
+            (
+                unused("a", &[]),
+                unused("a", &["db".parse().unwrap()]),
+                unused("b", Default::default())
+            ),
+            (1, 0, 0)
+        );
     }
 }

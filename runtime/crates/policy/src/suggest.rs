@@ -25,7 +25,8 @@ pub struct ModuleNeeds<'c> {
 }
 
 /// Returns a policy that allows what the bundle of `catalog` needs, and little else. Each row has a
-/// comment with the resources that need it. `unknown` are resources that depend on results of others.
+/// comment with the resources that need it. `unknown` are resources that depend on results of
+/// others.
 pub fn suggest(
     builtins: runtime_model::builtins::Builtins,
     catalog: &Catalog,
@@ -34,7 +35,8 @@ pub fn suggest(
     compiled: &FileAttributes,
     unknown: &[ResourceId],
 ) -> String {
-    let mut rows = vec![format!("# Allows what the manifest `{}` needs, and little else.", catalog.owner)];
+    let mut rows =
+        vec![format!("# Allows what the manifest `{}` needs, and little else.", catalog.owner)];
     if !unknown.is_empty() {
         rows[0] += &format!(
             "\n# The needs of {} depend on results of other resources. If the policy refuses one, the run prints the missing row.",
@@ -47,16 +49,22 @@ pub fn suggest(
             Some(_) => row_that_would_allow(name, None, required),
             None => row_that_would_allow(name, Some(*digest), required),
         };
-        let is_sensitive =
-            |access: &RequiredAccess| matches!(access, RequiredAccess::Program { line, .. } if line.iter().any(Option::is_none));
+        let is_sensitive = |access: &RequiredAccess| matches!(access, RequiredAccess::Program { line, .. } if line.iter().any(Option::is_none));
         let notes = [
             (
                 required.iter().any(is_sensitive),
                 "`*` stands for a sensitive argument, and allows any text there. A shell would run it.",
             ),
-            (required.iter().any(is_code), "With `code`, the manifest can make root run any command."),
+            (
+                required.iter().any(is_code),
+                "With `code`, the manifest can make root run any command.",
+            ),
         ];
-        let note: String = notes.iter().filter(|(applies, _)| *applies).map(|(_, note)| format!("\n# {note}")).collect();
+        let note: String = notes
+            .iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, note)| format!("\n# {note}"))
+            .collect();
         rows.push(format!("{}{note}\n{row}", comment(resources.iter().copied())));
     }
     for (name, resources) in secrets {
@@ -69,18 +77,28 @@ pub fn suggest(
     rows.extend(health(&catalog.resources));
     let queries = node_queries(catalog);
     let asking: BTreeSet<&ResourceId> = queries.values().flatten().copied().collect();
-    rows.extend(row_of_queries(&queries).map(|row| format!("{}\n{row}", comment(asking.into_iter()))));
+    rows.extend(
+        row_of_queries(&queries).map(|row| format!("{}\n{row}", comment(asking.into_iter()))),
+    );
     rows.join("\n\n") + "\n"
 }
 
 fn health(resources: &[Resource]) -> Option<String> {
-    let checked: Vec<_> =
-        resources.iter().flat_map(|resource| resource.health.iter().map(|health| (&resource.id, health))).collect();
-    let words = |command: &[String]| command_line(&command.iter().cloned().map(Some).collect::<Vec<_>>());
-    let lines: BTreeSet<String> = checked.iter().map(|(_, health)| words(&health.command)).collect();
+    let checked: Vec<_> = resources
+        .iter()
+        .flat_map(|resource| resource.health.iter().map(|health| (&resource.id, health)))
+        .collect();
+    let words =
+        |command: &[String]| command_line(&command.iter().cloned().map(Some).collect::<Vec<_>>());
+    let lines: BTreeSet<String> =
+        checked.iter().map(|(_, health)| words(&health.command)).collect();
     let list: String = lines.iter().map(|line| format!("    {line},\n")).collect();
-    (!lines.is_empty())
-        .then(|| format!("{}\nhealth {{\n  run = [\n{list}  ]\n}}", comment(checked.into_iter().map(|(id, _)| id))))
+    (!lines.is_empty()).then(|| {
+        format!(
+            "{}\nhealth {{\n  run = [\n{list}  ]\n}}",
+            comment(checked.into_iter().map(|(id, _)| id))
+        )
+    })
 }
 
 fn comment<'c>(resources: impl Iterator<Item = &'c ResourceId>) -> String {

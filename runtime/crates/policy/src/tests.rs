@@ -15,8 +15,12 @@ const DIGEST: &str = "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e730
 const OTHER: &str = "sha256:486ea46224d1bb4fb680f34f7c9ad96a8f24ec88be73ea8e5a6c65260e9cb8a7";
 
 /// A program with one built-in module.
-pub(super) const ONLY_FILE: Builtins =
-    Builtins(&[Builtin { name: "file", bytes: &[], digest: ComponentDigest::from_bytes([0; 32]), samples: "" }]);
+pub(super) const ONLY_FILE: Builtins = Builtins(&[Builtin {
+    name: "file",
+    bytes: &[],
+    digest: ComponentDigest::from_bytes([0; 32]),
+    samples: "",
+}]);
 
 fn policy(text: &str) -> Policy {
     parse(text, ONLY_FILE).unwrap_or_else(|problems| panic!("{problems:?}"))
@@ -35,9 +39,20 @@ fn access(access: Access, path: &str) -> RequiredAccess {
     RequiredAccess::Path { access, path: Key::from(path) }
 }
 
-fn decide(policy: &Policy, name: &str, digest: &str, builtin: Option<BuiltinVersion>, required: &[RequiredAccess]) -> Decision {
+fn decide(
+    policy: &Policy,
+    name: &str,
+    digest: &str,
+    builtin: Option<BuiltinVersion>,
+    required: &[RequiredAccess],
+) -> Decision {
     let (name, required) = (name.parse().unwrap(), required.iter().cloned().collect());
-    policy.decide(&ModuleIdentity { name: &name, digest: digest.parse().unwrap(), builtin, required: &required })
+    policy.decide(&ModuleIdentity {
+        name: &name,
+        digest: digest.parse().unwrap(),
+        builtin,
+        required: &required,
+    })
 }
 
 fn expect_grant(decision: Decision) -> Grant {
@@ -76,18 +91,26 @@ module "nginx_vhost" {
 
 #[test]
 fn row_grants_only_listed_permissions() {
-    let required = [access(Access::Read, "/etc/nginx/x"), access(Access::Write, "/etc/nginx/sites-enabled/a")];
+    let required =
+        [access(Access::Read, "/etc/nginx/x"), access(Access::Write, "/etc/nginx/sites-enabled/a")];
     let grant = expect_grant(decide(&policy(VHOST), "nginx_vhost", DIGEST, None, &required));
     assert!(!grant.builtin);
     assert_eq!(texts(&grant.files.read), ["/etc/nginx/**"]);
     assert_eq!(texts(&grant.files.write), ["/etc/nginx/sites-enabled/*"]);
     assert_eq!((grant.files.setuid, grant.files.chown, grant.files.links), (false, true, false));
-    assert_eq!((grant.limits.memory, grant.limits.deadline), (Some(64 << 20), Some(Duration::from_secs(30))));
+    assert_eq!(
+        (grant.limits.memory, grant.limits.deadline),
+        (Some(64 << 20), Some(Duration::from_secs(30)))
+    );
 }
 
 #[test]
 fn refusal_suggests_missing_row() {
-    let required = [access(Access::Read, "/srv/a"), access(Access::Write, "/srv/a"), access(Access::Write, "/srv/b/**")];
+    let required = [
+        access(Access::Read, "/srv/a"),
+        access(Access::Write, "/srv/a"),
+        access(Access::Write, "/srv/b/**"),
+    ];
     let refusal = expect_refusal(decide(&Policy::default(), "thing", DIGEST, None, &required));
     insta::assert_snapshot!(refusal.reason, @"no policy row allows the module `thing` (sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824)");
     let row = refusal.row.unwrap();
@@ -108,12 +131,16 @@ fn refusal_mentions_similar_rows() {
     let other_version = expect_refusal(decide(&policy(VHOST), "nginx_vhost", OTHER, None, &[]));
     assert!(other_version.reason.ends_with("; line 2 allows another version"), "{other_version}");
     let other_name = expect_refusal(decide(&policy(VHOST), "thing", DIGEST, None, &[]));
-    assert!(other_name.reason.ends_with("; line 2 allows its digest under the name `nginx_vhost`"), "{other_name}");
+    assert!(
+        other_name.reason.ends_with("; line 2 allows its digest under the name `nginx_vhost`"),
+        "{other_name}"
+    );
 }
 
 #[test]
 fn refusal_suggests_additional_row() {
-    let required = [access(Access::Write, "/etc/passwd"), access(Access::Write, "/etc/nginx/sites-enabled/a")];
+    let required =
+        [access(Access::Write, "/etc/passwd"), access(Access::Write, "/etc/nginx/sites-enabled/a")];
     let refusal = expect_refusal(decide(&policy(VHOST), "nginx_vhost", DIGEST, None, &required));
     insta::assert_snapshot!(refusal.reason, @"`nginx_vhost` requires permission to write `/etc/passwd`, which the policy does not grant");
     let both = format!("{VHOST}{}\n", refusal.row.unwrap());
@@ -129,8 +156,9 @@ fn rows_restrict_allowed_builtin() {
     assert_eq!(grant, Grant::requested(true));
 
     let open = |rows: &str| policy(&format!("builtins {{ allow = [\"file\"] }}\n{rows}"));
-    let limited =
-        open("module \"file\" {\n limits { deadline = \"1s\" }\n files {\n deny = [\"/root/**\"]\n setuid = false\n }\n}");
+    let limited = open(
+        "module \"file\" {\n limits { deadline = \"1s\" }\n files {\n deny = [\"/root/**\"]\n setuid = false\n }\n}",
+    );
     let grant = expect_grant(decide(&limited, "file", DIGEST, builtin, &required));
     assert_eq!(grant.limits.deadline, Some(Duration::from_secs(1)));
     assert_eq!(texts(&grant.files.deny), ["/root/**"]);
@@ -140,37 +168,65 @@ fn rows_restrict_allowed_builtin() {
     let restricted = open("module \"file\" {\n files { write = [\"/srv/**\"] }\n}");
     let grant = expect_grant(decide(&restricted, "file", DIGEST, builtin, &required[1..]));
     assert_eq!((texts(&grant.files.write), texts(&grant.files.read)), (vec!["/srv/**"], vec![]));
-    assert_eq!((grant.builtin, grant.files.setuid, grant.files.chown, grant.files.links), (true, false, false, false));
+    assert_eq!(
+        (grant.builtin, grant.files.setuid, grant.files.chown, grant.files.links),
+        (true, false, false, false)
+    );
     expect_refusal(decide(&restricted, "file", DIGEST, builtin, &required));
 }
 
 #[test]
 fn other_builtin_version_requires_digest() {
     let builtin = Some(BuiltinVersion::Other { ours: OTHER.parse().unwrap() });
-    let own_row = policy(&format!("module \"file\" {{\n digest = \"{DIGEST}\"\n files {{ write = [\"/**\"] }}\n}}"));
+    let own_row = policy(&format!(
+        "module \"file\" {{\n digest = \"{DIGEST}\"\n files {{ write = [\"/**\"] }}\n}}"
+    ));
     for policy in [&Policy::default(), &own_row] {
         let refusal = expect_refusal(decide(policy, "file", DIGEST, builtin, &[]));
         assert!(refusal.reason.contains(DIGEST) && refusal.reason.contains(OTHER), "{refusal}");
         let row = refusal.row.unwrap();
         assert_eq!(row, format!("builtins {{\n  digests = [\"{DIGEST}\"]\n}}"));
         let allowed = self::policy(&format!("{row}\nbuiltins {{ allow = [\"file\"] }}"));
-        assert_eq!(expect_grant(decide(&allowed, "file", DIGEST, builtin, &[])), Grant::requested(true));
+        assert_eq!(
+            expect_grant(decide(&allowed, "file", DIGEST, builtin, &[])),
+            Grant::requested(true)
+        );
     }
 }
 
 #[test]
 fn deny_beats_allow() {
-    let text = format!("{VHOST}deny {{\n files = [\"/etc/nginx/secret\"]\n modules = [\"exec\"]\n digests = [\"{OTHER}\"]\n}}");
+    let text = format!(
+        "{VHOST}deny {{\n files = [\"/etc/nginx/secret\"]\n modules = [\"exec\"]\n digests = [\"{OTHER}\"]\n}}"
+    );
     let policy = policy(&text);
-    let grant = expect_grant(decide(&policy, "nginx_vhost", DIGEST, None, &[access(Access::Read, "/etc/nginx/a")]));
+    let grant = expect_grant(decide(
+        &policy,
+        "nginx_vhost",
+        DIGEST,
+        None,
+        &[access(Access::Read, "/etc/nginx/a")],
+    ));
     assert_eq!(texts(&grant.files.deny), ["/etc/nginx/secret"]);
     for path in ["/etc/nginx/secret", "/etc/nginx/**", "/etc/**"] {
-        let refusal = expect_refusal(decide(&policy, "nginx_vhost", DIGEST, None, &[access(Access::Read, path)]));
+        let refusal = expect_refusal(decide(
+            &policy,
+            "nginx_vhost",
+            DIGEST,
+            None,
+            &[access(Access::Read, path)],
+        ));
         assert!(refusal.reason.ends_with("the policy denies `/etc/nginx/secret`"), "{refusal}");
         assert_eq!(refusal.row, None);
     }
     let builtin = Some(BuiltinVersion::Same);
-    expect_refusal(decide(&policy, "file", DIGEST, builtin, &[access(Access::Write, "/etc/nginx/secret")]));
+    expect_refusal(decide(
+        &policy,
+        "file",
+        DIGEST,
+        builtin,
+        &[access(Access::Write, "/etc/nginx/secret")],
+    ));
     let refusal = expect_refusal(decide(&policy, "exec", DIGEST, builtin, &[]));
     assert!(refusal.reason.ends_with("in line 17"), "{refusal}");
     expect_refusal(decide(&policy, "file", OTHER, builtin, &[]));
@@ -179,14 +235,31 @@ fn deny_beats_allow() {
 #[test]
 fn kernel_directories_are_never_granted() {
     for path in ["/proc/1/mem", "/sys", "/dev/**"] {
-        let refusal =
-            expect_refusal(decide(&Policy::default(), "file", DIGEST, Some(BuiltinVersion::Same), &[access(Access::Read, path)]));
+        let refusal = expect_refusal(decide(
+            &Policy::default(),
+            "file",
+            DIGEST,
+            Some(BuiltinVersion::Same),
+            &[access(Access::Read, path)],
+        ));
         assert!(refusal.reason.ends_with("which no policy can grant"), "{refusal}");
-        let refusal = expect_refusal(decide(&Policy::default(), "thing", DIGEST, None, &[access(Access::Read, path)]));
+        let refusal = expect_refusal(decide(
+            &Policy::default(),
+            "thing",
+            DIGEST,
+            None,
+            &[access(Access::Read, path)],
+        ));
         assert!(refusal.reason.ends_with("which no policy can grant"), "{refusal}");
         assert_eq!(refusal.row, None, "no row would help");
     }
-    expect_grant(decide(&Policy::default(), "file", DIGEST, Some(BuiltinVersion::Same), &[access(Access::Read, "/devices")]));
+    expect_grant(decide(
+        &Policy::default(),
+        "file",
+        DIGEST,
+        Some(BuiltinVersion::Same),
+        &[access(Access::Read, "/devices")],
+    ));
 }
 
 #[test]
@@ -213,21 +286,32 @@ fn lookups_are_allowed_by_default() {
     assert_eq!(permissions(&[row("")]), (true, true));
     assert_eq!(permissions(&[row("accounts { read = [\"*\"] }")]), (true, true));
     assert_eq!(permissions(&[row("facts { read = [] }")]), (true, false));
-    assert_eq!(permissions(&[row("accounts { read = [] }"), row("accounts { read = [\"*\"] }")]), (false, true));
+    assert_eq!(
+        permissions(&[row("accounts { read = [] }"), row("accounts { read = [\"*\"] }")]),
+        (false, true)
+    );
     assert!(problems(&row("facts { read = [\"os.id\"] }")).contains("for nothing"));
 }
 
 #[test]
 fn unused_rows_are_listed() {
-    let text = format!("{VHOST}builtins {{\n  digests = [\n    \"{DIGEST}\",\n    \"{OTHER}\",\n  ]\n}}\n");
+    let text = format!(
+        "{VHOST}builtins {{\n  digests = [\n    \"{DIGEST}\",\n    \"{OTHER}\",\n  ]\n}}\n"
+    );
     let policy = policy(&text);
     let unused = |modules: &[(&str, &str)]| -> Vec<(usize, String)> {
-        let modules: Vec<_> = modules.iter().map(|(name, digest)| (name.parse().unwrap(), digest.parse().unwrap())).collect();
+        let modules: Vec<_> = modules
+            .iter()
+            .map(|(name, digest)| (name.parse().unwrap(), digest.parse().unwrap()))
+            .collect();
         policy.unused(&modules).into_iter().map(|unused| (unused.line, unused.row)).collect()
     };
     assert_eq!(unused(&[("nginx_vhost", DIGEST), ("file", OTHER)]), []);
     let rows = unused(&[("nginx_vhost", OTHER)]);
-    assert_eq!(rows, [(2, "module \"nginx_vhost\"".to_owned()), (17, format!("builtins: {DIGEST}"))]);
+    assert_eq!(
+        rows,
+        [(2, "module \"nginx_vhost\"".to_owned()), (17, format!("builtins: {DIGEST}"))]
+    );
 }
 
 #[test]
@@ -283,7 +367,8 @@ default = true
 
 #[test]
 fn objects_require_name_and_verb() {
-    let object = |domain, verb, name: &str| RequiredAccess::Object { domain, verb, name: name.to_owned() };
+    let object =
+        |domain, verb, name: &str| RequiredAccess::Object { domain, verb, name: name.to_owned() };
     let required = [
         object(Domain::Package, "install", "nginx"),
         object(Domain::Package, "read", "nginx"),
@@ -313,8 +398,12 @@ fn objects_require_name_and_verb() {
       }
     }
     "#);
-    let grant = expect_grant(decide(&policy(&refusal.row.unwrap()), "thing", DIGEST, None, &required));
-    assert!(grant.objects.grants(Domain::Package, "remove", "nginx") && !grant.objects.grants(Domain::Package, "purge", "nginx"));
+    let grant =
+        expect_grant(decide(&policy(&refusal.row.unwrap()), "thing", DIGEST, None, &required));
+    assert!(
+        grant.objects.grants(Domain::Package, "remove", "nginx")
+            && !grant.objects.grants(Domain::Package, "purge", "nginx")
+    );
     assert!(
         !grant.objects.grants(Domain::Package, "install", "apache2")
             && !grant.objects.grants(Domain::Unit, "stop", "nginx.service")
@@ -322,8 +411,17 @@ fn objects_require_name_and_verb() {
     assert!(grant.objects.grants_command("query", &[Some("/usr/sbin/nginx"), Some("-t")]));
     assert!(!grant.objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t")]));
     let denied = policy("deny {\n packages = [\"ng*\"]\n}");
-    let refusal = expect_refusal(decide(&denied, "package", DIGEST, Some(BuiltinVersion::Same), &required[..1]));
-    assert_eq!(refusal.reason, "`package` requires permission to install the package `nginx`, but the policy denies `ng*`");
+    let refusal = expect_refusal(decide(
+        &denied,
+        "package",
+        DIGEST,
+        Some(BuiltinVersion::Same),
+        &required[..1],
+    ));
+    assert_eq!(
+        refusal.reason,
+        "`package` requires permission to install the package `nginx`, but the policy denies `ng*`"
+    );
 }
 
 #[test]
@@ -333,12 +431,27 @@ fn row_replaces_builtin_interface_defaults() {
         "module \"file\" {\n systemd {\n  units = [\"web*.service\"]\n  verbs = [\"reload\", \"daemon-reload\"]\n }\n",
         " processes { run = [[\"/usr/sbin/nginx\", \"-t\"]] }\n accounts { read = [] }\n}\n"
     ));
-    let grant = expect_grant(decide(&Policy { modules: limited.modules, ..Policy::default() }, "file", DIGEST, builtin, &[]));
+    let grant = expect_grant(decide(
+        &Policy { modules: limited.modules, ..Policy::default() },
+        "file",
+        DIGEST,
+        builtin,
+        &[],
+    ));
     let objects = &grant.objects;
-    assert_eq!(objects.everything, [HostInterface::Packages, HostInterface::Accounts, HostInterface::Kernel].into());
-    assert!(objects.grants(Domain::Unit, "reload", "web1.service") && !objects.grants(Domain::Unit, "restart", "web1.service"));
+    assert_eq!(
+        objects.everything,
+        [HostInterface::Packages, HostInterface::Accounts, HostInterface::Kernel].into()
+    );
+    assert!(
+        objects.grants(Domain::Unit, "reload", "web1.service")
+            && !objects.grants(Domain::Unit, "restart", "web1.service")
+    );
     assert!(objects.grants_maintenance(HostInterface::Systemd, "daemon-reload"));
-    assert!(objects.grants_maintenance(HostInterface::Packages, "refresh-index"), "the row does not mention packages");
+    assert!(
+        objects.grants_maintenance(HostInterface::Packages, "refresh-index"),
+        "the row does not mention packages"
+    );
     assert!(objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t")]));
     assert!(!objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t"), Some("-c")]));
     assert!(!grant.accounts, "`read` is for looking up");
@@ -406,10 +519,18 @@ fn parse_rejects_invalid_hcl() {
 
 #[test]
 fn suggested_row_lists_every_path() {
-    let required: BTreeSet<RequiredAccess> = (0..40).map(|n| access(Access::Write, &format!("/srv/one/{n}"))).collect();
-    let row = row_that_would_allow(&"thing".parse().unwrap(), Some(DIGEST.parse().unwrap()), &required);
+    let required: BTreeSet<RequiredAccess> =
+        (0..40).map(|n| access(Access::Write, &format!("/srv/one/{n}"))).collect();
+    let row =
+        row_that_would_allow(&"thing".parse().unwrap(), Some(DIGEST.parse().unwrap()), &required);
     assert!(!row.contains('*'), "{row}");
-    expect_grant(decide(&policy(&row), "thing", DIGEST, None, &required.into_iter().collect::<Vec<_>>()));
+    expect_grant(decide(
+        &policy(&row),
+        "thing",
+        DIGEST,
+        None,
+        &required.into_iter().collect::<Vec<_>>(),
+    ));
 }
 
 proptest! {

@@ -21,12 +21,15 @@ pub(super) fn memory(text: &str) -> Result<u64, String> {
 
 /// Parses a size such as `1GiB`.
 pub(super) fn size(text: &str) -> Result<u64, String> {
-    units::bytes(text).ok_or_else(|| "expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`".to_owned())
+    units::bytes(text).ok_or_else(|| {
+        "expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`".to_owned()
+    })
 }
 
 /// Parses a duration such as `30s`.
 pub(super) fn deadline(text: &str) -> Result<Duration, String> {
-    let time = units::milliseconds(text).ok_or("expected a whole number with `ms`, `s`, `m` or `h`, such as `30s`")?;
+    let time = units::milliseconds(text)
+        .ok_or("expected a whole number with `ms`, `s`, `m` or `h`, such as `30s`")?;
     let time = Some(Duration::from_millis(time));
     let time = time.filter(|time| !time.is_zero() && *time <= MAX_DEADLINE);
     time.ok_or_else(|| "`deadline` must be from 1ms to 24h".to_owned())
@@ -41,7 +44,19 @@ mod tests {
         assert_eq!(memory("64MiB"), Ok(64 << 20));
         assert_eq!(memory("64KiB"), Ok(64 << 10));
         assert_eq!(memory("4GiB"), Ok(4 << 30));
-        for bad in ["", "64", "MiB", "64MB", "64 MiB", "-1MiB", "0MiB", "5GiB", "63KiB", "99999999999999999999GiB", "1.5GiB"] {
+        for bad in [
+            "",
+            "64",
+            "MiB",
+            "64MB",
+            "64 MiB",
+            "-1MiB",
+            "0MiB",
+            "5GiB",
+            "63KiB",
+            "99999999999999999999GiB",
+            "1.5GiB",
+        ] {
             assert!(memory(bad).is_err(), "{bad}");
         }
     }
@@ -51,7 +66,9 @@ mod tests {
         assert_eq!(deadline("30s"), Ok(Duration::from_secs(30)));
         assert_eq!(deadline("1ms"), Ok(Duration::from_millis(1)));
         assert_eq!(deadline("24h"), Ok(MAX_DEADLINE));
-        for bad in ["", "30", "s", "30sec", "0s", "25h", "1441m", "18446744073709551615h", "1.5s", "1m30s"] {
+        for bad in
+            ["", "30", "s", "30sec", "0s", "25h", "1441m", "18446744073709551615h", "1.5s", "1m30s"]
+        {
             assert!(deadline(bad).is_err(), "{bad}");
         }
     }

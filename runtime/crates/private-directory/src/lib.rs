@@ -1,6 +1,9 @@
 //! Directories that no other user can change.
 
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 #[cfg(unix)]
 mod unix;

@@ -84,7 +84,9 @@ struct PathWalk {
 /// [`DirectoryError::Unsafe`] with the part that is not safe. [`DirectoryError::File`] if the
 /// directory does not exist or cannot be examined.
 pub fn check_private(directory: &Path) -> Result<(), DirectoryError> {
-    existing(directory)?.map(drop).ok_or_else(|| failed("find the directory", directory, Errno::NOENT))
+    existing(directory)?
+        .map(drop)
+        .ok_or_else(|| failed("find the directory", directory, Errno::NOENT))
 }
 
 /// Checks every directory above a file, so that no other user can replace the file. Returns its
@@ -95,7 +97,11 @@ pub fn check_private(directory: &Path) -> Result<(), DirectoryError> {
 /// does not exist or cannot be examined.
 pub fn check_ancestors(file: &Path) -> Result<PathBuf, DirectoryError> {
     let walk = walk(file, TargetKind::File)?;
-    if walk.missing.is_empty() { Ok(walk.resolved) } else { Err(failed("find the file", file, Errno::NOENT)) }
+    if walk.missing.is_empty() {
+        Ok(walk.resolved)
+    } else {
+        Err(failed("find the file", file, Errno::NOENT))
+    }
 }
 
 /// Checks a private directory. Returns its path without links, or `None` if it does not exist.
@@ -141,8 +147,11 @@ pub fn own_file(directory: &Path, path: &Path) -> Result<Option<Stat>, Directory
         Err(Errno::NOENT) => return Ok(None),
         Err(error) => return Err(failed("examine", path, error)),
     };
-    let refuse =
-        |problem: &str| DirectoryError::Unsafe { directory: directory.into(), path: path.into(), problem: problem.into() };
+    let refuse = |problem: &str| DirectoryError::Unsafe {
+        directory: directory.into(),
+        path: path.into(),
+        problem: problem.into(),
+    };
     if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
         return Err(refuse("is not a regular file"));
     }
@@ -168,9 +177,15 @@ fn is_trusted(uid: u32) -> bool {
 
 #[expect(clippy::disallowed_methods, reason = "a relative path starts at the current directory")]
 fn walk(path_argument: &Path, target_kind: TargetKind) -> Result<PathWalk, DirectoryError> {
-    let absolute = std::path::absolute(path_argument).map_err(|error| failed("resolve the path", path_argument, error))?;
-    let directory = if target_kind == TargetKind::File { absolute.parent().unwrap_or(&absolute) } else { path_argument };
-    let mut walk = PathWalk { directory: directory.into(), resolved: PathBuf::from("/"), missing: Vec::new() };
+    let absolute = std::path::absolute(path_argument)
+        .map_err(|error| failed("resolve the path", path_argument, error))?;
+    let directory = if target_kind == TargetKind::File {
+        absolute.parent().unwrap_or(&absolute)
+    } else {
+        path_argument
+    };
+    let mut walk =
+        PathWalk { directory: directory.into(), resolved: PathBuf::from("/"), missing: Vec::new() };
     let root = walk.stat(&walk.resolved)?;
     walk.check_directory(&walk.resolved, &root)?;
     let mut pending: VecDeque<OsString> = names(&absolute).collect();
@@ -213,21 +228,31 @@ fn names(path: &Path) -> impl DoubleEndedIterator<Item = OsString> + '_ {
 
 impl PathWalk {
     fn refuse(&self, path: &Path, problem: impl Into<String>) -> DirectoryError {
-        DirectoryError::Unsafe { directory: self.directory.clone(), path: path.into(), problem: problem.into() }
+        DirectoryError::Unsafe {
+            directory: self.directory.clone(),
+            path: path.into(),
+            problem: problem.into(),
+        }
     }
 
     fn stat(&self, path: &Path) -> Result<Stat, DirectoryError> {
-        rustix::fs::statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW).map_err(|error| failed("examine", path, error))
+        rustix::fs::statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW)
+            .map_err(|error| failed("examine", path, error))
     }
 
     fn read_link(&self, path: &Path, stat: &Stat, links: usize) -> Result<PathBuf, DirectoryError> {
         if !is_trusted(stat.st_uid) {
-            return Err(self.refuse(path, format!("is a link that belongs to user id {}", stat.st_uid)));
+            return Err(
+                self.refuse(path, format!("is a link that belongs to user id {}", stat.st_uid))
+            );
         }
         if links > MAX_LINKS {
-            return Err(self.refuse(path, format!("exceeds the limit of {MAX_LINKS} symbolic links")));
+            return Err(
+                self.refuse(path, format!("exceeds the limit of {MAX_LINKS} symbolic links"))
+            );
         }
-        let target = rustix::fs::readlink(path, Vec::new()).map_err(|error| failed("read the link", path, error))?;
+        let target = rustix::fs::readlink(path, Vec::new())
+            .map_err(|error| failed("read the link", path, error))?;
         Ok(PathBuf::from(OsString::from_vec(target.into_bytes())))
     }
 
@@ -253,10 +278,16 @@ impl PathWalk {
         Ok(())
     }
 
-    fn end_with_missing(mut self, first: OsString, rest: VecDeque<OsString>) -> Result<Self, DirectoryError> {
+    fn end_with_missing(
+        mut self,
+        first: OsString,
+        rest: VecDeque<OsString>,
+    ) -> Result<Self, DirectoryError> {
         self.missing = std::iter::once(first).chain(rest).collect();
         if self.missing.iter().any(|name| name == "..") {
-            return Err(self.refuse(&self.directory, "does not exist, so `..` in it cannot be resolved"));
+            return Err(
+                self.refuse(&self.directory, "does not exist, so `..` in it cannot be resolved")
+            );
         }
         Ok(self)
     }

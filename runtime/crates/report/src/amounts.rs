@@ -49,6 +49,9 @@ mod tests {
 
     #[test]
     fn sizes_are_rounded_up() {
-        assert_eq!((size(9_999), size(10_240), size(20 << 20)), ("9999 B".into(), "10 KiB".into(), "20 MiB".into()));
+        assert_eq!(
+            (size(9_999), size(10_240), size(20 << 20)),
+            ("9999 B".into(), "10 KiB".into(), "20 MiB".into())
+        );
     }
 }

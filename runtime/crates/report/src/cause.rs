@@ -17,13 +17,16 @@ pub struct FailureCause {
 /// Returns the worst outcome of a resource. If several are equally bad, returns the first in
 /// catalog order, because the others may depend on it. `None` if all went well.
 pub fn cause(report: &Report) -> Option<FailureCause> {
-    let ranked = report.resources.iter().filter_map(|resource| Some((rank(resource.outcome)?, resource)));
+    let ranked =
+        report.resources.iter().filter_map(|resource| Some((rank(resource.outcome)?, resource)));
     let (worst, first) = ranked.clone().min_by_key(|(rank, _)| *rank)?;
     let more = ranked.filter(|(rank, _)| *rank == worst).count() - 1;
     let more = if more > 0 { format!(" (and {more} more)") } else { String::new() };
     let message = format!("`{}` {}: {}{more}", first.id, words(first), describe_failure(first));
     let failure_hint = first.failure.as_ref().and_then(|failure| failure.hint.clone());
-    let hint = failure_hint.or_else(|| (first.outcome == Outcome::Unresolved).then(|| "run `runtime recover`".to_owned()));
+    let hint = failure_hint.or_else(|| {
+        (first.outcome == Outcome::Unresolved).then(|| "run `runtime recover`".to_owned())
+    });
     Some(FailureCause { message, hint })
 }
 
@@ -39,7 +42,8 @@ fn rank(outcome: Outcome) -> Option<u8> {
 }
 
 fn describe_failure(resource: &ResourceReport) -> String {
-    let message = resource.failure.as_ref().and_then(|failure| block(&failure.message).into_iter().next());
+    let message =
+        resource.failure.as_ref().and_then(|failure| block(&failure.message).into_iter().next());
     message.or_else(|| resource.reason.clone()).unwrap_or_else(|| "no reason given".to_owned())
 }
 
@@ -49,12 +53,16 @@ mod tests {
     use crate::samples;
 
     fn cause_text(resources: Vec<ResourceReport>) -> Option<String> {
-        cause(&samples::applied(resources)).map(|cause| format!("{} [{}]", cause.message, cause.hint.unwrap_or_default()))
+        cause(&samples::applied(resources))
+            .map(|cause| format!("{} [{}]", cause.message, cause.hint.unwrap_or_default()))
     }
 
     #[test]
     fn worst_outcome_is_the_cause() {
-        assert_eq!(cause_text(vec![samples::unchanged(), samples::skipped(), samples::drifted()]), None);
+        assert_eq!(
+            cause_text(vec![samples::unchanged(), samples::skipped(), samples::drifted()]),
+            None
+        );
         let failures = vec![samples::unmet(), samples::failed(), samples::refused()];
         insta::assert_snapshot!(
             cause_text(failures).unwrap(),
@@ -64,7 +72,10 @@ mod tests {
             cause_text(vec![samples::failed(), samples::unresolved()]).unwrap(),
             @"`file.open` is unresolved: run 00112233445566778899aabbccddeeff was interrupted during a change [run `runtime recover`]"
         );
-        let left = vec![samples::unmet(), samples::because("package.web", Outcome::NoProvider, "no provider serves `alpine`")];
+        let left = vec![
+            samples::unmet(),
+            samples::because("package.web", Outcome::NoProvider, "no provider serves `alpine`"),
+        ];
         insta::assert_snapshot!(cause_text(left).unwrap(), @"`package.web` has no provider: no provider serves `alpine` []");
     }
 

@@ -38,7 +38,8 @@ pub fn conclusion(report: &Report) -> Json {
 /// Converts a part of a report. Serialization cannot fail for its types: text, numbers and maps
 /// with text keys.
 fn to_json(part: &impl serde::Serialize) -> Json {
-    serde_json::to_value(part).unwrap_or_else(|error| json!({ "unserializable": error.to_string() }))
+    serde_json::to_value(part)
+        .unwrap_or_else(|error| json!({ "unserializable": error.to_string() }))
 }
 
 #[cfg(test)]

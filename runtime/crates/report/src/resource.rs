@@ -7,7 +7,9 @@ use host_access::terminal::{block, line, paragraph};
 use runtime_model::asset::AssetRef;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::health::{HealthReport, HealthStatus};
-use runtime_model::report::{Action, Change, EffectClass, Failure, Outcome, Refresh, RefreshEnding, ResourceReport, RunMode};
+use runtime_model::report::{
+    Action, Change, EffectClass, Failure, Outcome, Refresh, RefreshEnding, ResourceReport, RunMode,
+};
 use serde_json::Value as Json;
 
 use super::amounts::{duration, size};
@@ -32,14 +34,29 @@ pub(super) fn render(
     let mut lines = vec![title(resource, palette)];
     lines.extend(change_lines(resource, view));
     if let Some(reason) = &resource.incomplete_preview {
-        lines.push(labelled(palette.strong, "note:", &format!("the preview is incomplete: {reason}")));
+        lines.push(labelled(
+            palette.strong,
+            "note:",
+            &format!("the preview is incomplete: {reason}"),
+        ));
     }
-    lines.extend(resource.irreversible.iter().map(|why| labelled(palette.warning, "no undo:", why)));
+    lines
+        .extend(resource.irreversible.iter().map(|why| labelled(palette.warning, "no undo:", why)));
     for action in &resource.prerequisites {
         lines.push(labelled(palette.strong, "first:", action));
     }
-    lines.extend(resource.refresh.iter().map(|refresh| labelled(palette.strong, "refresh:", &describe_refresh(refresh, view))));
-    lines.extend(resource.health.iter().map(|health| labelled(palette.strong, "health:", &describe_health(health))));
+    lines.extend(
+        resource
+            .refresh
+            .iter()
+            .map(|refresh| labelled(palette.strong, "refresh:", &describe_refresh(refresh, view))),
+    );
+    lines.extend(
+        resource
+            .health
+            .iter()
+            .map(|health| labelled(palette.strong, "health:", &describe_health(health))),
+    );
     lines.extend(resource.failure.iter().flat_map(|failure| failure_lines(failure, mode, view)));
     if view.details {
         lines.push(labelled(palette.dim, "module:", &describe_module(resource, module)));
@@ -71,7 +88,9 @@ fn title(resource: &ResourceReport, palette: &Palette) -> String {
     let (symbol, style) = symbol(resource, palette);
     let id = paint(palette.strong, &line(&resource.id.to_string()));
     let mut title = format!("{} {id} {}", paint(style, &format!("{symbol:>3}")), words(resource));
-    if let Some(provider) = resource.provider.as_ref().filter(|_| resource.outcome == Outcome::WouldChange) {
+    if let Some(provider) =
+        resource.provider.as_ref().filter(|_| resource.outcome == Outcome::WouldChange)
+    {
         title += &paint(palette.dim, &format!(" by {provider}"));
     }
     if resource.drift {
@@ -85,13 +104,15 @@ fn title(resource: &ResourceReport, palette: &Palette) -> String {
 
 fn describe_module(resource: &ResourceReport, module: Option<&ComponentDigest>) -> String {
     let digest = module.map(|digest| format!(" {}", digest.short())).unwrap_or_default();
-    let provider = resource.provider.as_ref().map(|name| format!(", provider {name}")).unwrap_or_default();
+    let provider =
+        resource.provider.as_ref().map(|name| format!(", provider {name}")).unwrap_or_default();
     format!("{}{digest}{provider}", resource.id.type_name)
 }
 
 fn describe_refresh(refresh: &Refresh, view: &ReportStyle) -> String {
     let limit = if view.details { usize::MAX } else { MAX_TRIGGERS };
-    let named: Vec<String> = refresh.because_of.iter().take(limit).map(ToString::to_string).collect();
+    let named: Vec<String> =
+        refresh.because_of.iter().take(limit).map(ToString::to_string).collect();
     let changed = match refresh.because_of.len() - named.len() {
         0 => named.join(", "),
         more => format!("{} and {more} more, shown with -v", named.join(", ")),
@@ -117,9 +138,11 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
         Outcome::Unchanged => ("=", palette.dim),
         Outcome::Failed | Outcome::Refused | Outcome::Unresolved => ("!", palette.error),
         Outcome::Skipped => (">", palette.dim),
-        Outcome::Unmet | Outcome::NoProvider | Outcome::CannotPlan | Outcome::NotReached | Outcome::Kept => {
-            ("?", palette.warning)
-        }
+        Outcome::Unmet
+        | Outcome::NoProvider
+        | Outcome::CannotPlan
+        | Outcome::NotReached
+        | Outcome::Kept => ("?", palette.warning),
     }
 }
 
@@ -166,7 +189,8 @@ pub(super) fn words(resource: &ResourceReport) -> String {
 }
 
 fn describe_health(health: &HealthReport) -> String {
-    let tries = if health.tries > 1 { format!(" after {} tries", health.tries) } else { String::new() };
+    let tries =
+        if health.tries > 1 { format!(" after {} tries", health.tries) } else { String::new() };
     let message = health.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
     match health.status {
         HealthStatus::Pending => "checked after the change".to_owned(),
@@ -179,15 +203,28 @@ const MAX_COLUMN: usize = 80;
 
 /// Returns the changed attributes with aligned values, followed by the diffs.
 fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
-    let visible_changes: Vec<&Change> =
-        resource.changes.iter().filter(|change| view.details || !is_implied(change, resource.action)).collect();
-    let (diffs, values): (Vec<&Change>, Vec<&Change>) = visible_changes.into_iter().partition(|change| change.diff.is_some());
-    let width = values.iter().map(|change| line(&change.attribute).chars().count()).max().unwrap_or(0).min(MAX_COLUMN);
+    let visible_changes: Vec<&Change> = resource
+        .changes
+        .iter()
+        .filter(|change| view.details || !is_implied(change, resource.action))
+        .collect();
+    let (diffs, values): (Vec<&Change>, Vec<&Change>) =
+        visible_changes.into_iter().partition(|change| change.diff.is_some());
+    let width = values
+        .iter()
+        .map(|change| line(&change.attribute).chars().count())
+        .max()
+        .unwrap_or(0)
+        .min(MAX_COLUMN);
     // A new object needs no reason for its values.
     let is_explained = resource.action != Action::Create;
     let values = values.into_iter().map(|change| {
         let attribute = line(&change.attribute);
-        format!("      {attribute:width$} = {}{}", describe_change(change, resource.action), reason(change, is_explained, view))
+        format!(
+            "      {attribute:width$} = {}{}",
+            describe_change(change, resource.action),
+            reason(change, is_explained, view)
+        )
     });
     values.chain(diffs.iter().flat_map(|change| diff_lines(change, view))).collect()
 }
@@ -205,7 +242,9 @@ fn is_implied(change: &Change, action: Action) -> bool {
 }
 
 fn describe_change(change: &Change, action: Action) -> String {
-    let format_side = |side: &Option<Json>| side.as_ref().map_or_else(|| "(none)".to_owned(), |json| value(&short_digest(json)));
+    let format_side = |side: &Option<Json>| {
+        side.as_ref().map_or_else(|| "(none)".to_owned(), |json| value(&short_digest(json)))
+    };
     match (&change.before, &change.after) {
         (None, None) => "(changed)".to_owned(),
         (None, _) => format_side(&change.after),
@@ -222,14 +261,19 @@ fn reason(change: &Change, is_needed: bool, view: &ReportStyle) -> String {
 }
 
 fn diff_lines(change: &Change, view: &ReportStyle) -> Vec<String> {
-    let mut lines = vec![format!("      {}:{}", line(&change.attribute), reason(change, false, view))];
+    let mut lines =
+        vec![format!("      {}:{}", line(&change.attribute), reason(change, false, view))];
     let mut diff = block(change.diff.as_deref().unwrap_or_default());
     // The position says nothing for a new file.
     diff.retain(|text| !text.starts_with("@@ -0,0 "));
     let limit = if view.details { usize::MAX } else { MAX_DIFF_LINES };
     // A single extra line is shown, because the line that counts it would need the same space.
     let line_count = if diff.len() <= limit.saturating_add(1) { diff.len() } else { limit };
-    lines.extend(diff[..line_count].iter().map(|text| format!("        {}", paint(diff_style(text, &view.palette), text))));
+    lines.extend(
+        diff[..line_count]
+            .iter()
+            .map(|text| format!("        {}", paint(diff_style(text, &view.palette), text))),
+    );
     if line_count < diff.len() {
         let more = format!("        ({} more lines, shown with -v)", diff.len() - line_count);
         lines.push(paint(view.palette.dim, &more));
@@ -248,17 +292,28 @@ fn diff_style(text: &str, palette: &Palette) -> Style {
 
 fn failure_lines(failure: &Failure, mode: RunMode, view: &ReportStyle) -> Vec<String> {
     let palette = &view.palette;
-    let labelled_paragraph = |style, label, text: &str| paragraph(&format!("      {}", paint(style, label)), text, "        ");
-    let attribute = failure.attribute.as_ref().map(|attribute| format!("{attribute}: ")).unwrap_or_default();
-    let mut lines = labelled_paragraph(palette.error, "error:", &format!("{attribute}{}", failure.message));
-    lines.extend(failure.hint.iter().flat_map(|hint| labelled_paragraph(palette.hint, "hint:", hint)));
+    let labelled_paragraph = |style, label, text: &str| {
+        paragraph(&format!("      {}", paint(style, label)), text, "        ")
+    };
+    let attribute =
+        failure.attribute.as_ref().map(|attribute| format!("{attribute}: ")).unwrap_or_default();
+    let mut lines =
+        labelled_paragraph(palette.error, "error:", &format!("{attribute}{}", failure.message));
+    lines.extend(
+        failure.hint.iter().flat_map(|hint| labelled_paragraph(palette.hint, "hint:", hint)),
+    );
     if mode == RunMode::Apply {
         lines.push(labelled(palette.strong, "state:", describe_effect(failure.effect)));
     }
     if view.details {
-        let limit = failure.limit.as_ref().map(|limit| format!(", limit {limit}")).unwrap_or_default();
+        let limit =
+            failure.limit.as_ref().map(|limit| format!(", limit {limit}")).unwrap_or_default();
         let phase = failure.phase.as_str();
-        lines.push(labelled(palette.dim, "where:", &format!("module {}, phase {phase}{limit}", failure.module)));
+        lines.push(labelled(
+            palette.dim,
+            "where:",
+            &format!("module {}, phase {phase}{limit}", failure.module),
+        ));
     }
     lines
 }

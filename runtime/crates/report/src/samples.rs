@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::report::{
-    Action, Change, EffectClass, Failure, Outcome, REPORT_VERSION, Report, ReportedLimits, ReportedPhase, ResourceReport, RunMode,
+    Action, Change, EffectClass, Failure, Outcome, REPORT_VERSION, Report, ReportedLimits,
+    ReportedPhase, ResourceReport, RunMode,
 };
 use serde_json::json;
 
@@ -71,7 +72,13 @@ pub fn created_with_diff() -> ResourceReport {
     ResourceReport {
         changes: vec![
             change("ensure", Some(json!("absent")), Some(json!("file")), "does not exist", None),
-            change("content", None, None, "the bytes differ", Some("@@ -0,0 +1,2 @@\n+Welcome to db1\n+\tBe kind\n")),
+            change(
+                "content",
+                None,
+                None,
+                "the bytes differ",
+                Some("@@ -0,0 +1,2 @@\n+Welcome to db1\n+\tBe kind\n"),
+            ),
             change("mode", None, Some(json!("0644")), "the mode differs", None),
         ],
         ..resource("file.motd", Outcome::WouldChange, Action::Create)
@@ -86,7 +93,10 @@ pub fn mode_update() -> ResourceReport {
         reason: "the mode differs".to_owned(),
         diff: None,
     };
-    ResourceReport { changes: vec![change], ..resource("file.hosts", Outcome::WouldChange, Action::Update) }
+    ResourceReport {
+        changes: vec![change],
+        ..resource("file.hosts", Outcome::WouldChange, Action::Update)
+    }
 }
 
 pub fn drifted() -> ResourceReport {
@@ -123,12 +133,16 @@ pub fn refused() -> ResourceReport {
         phase: ReportedPhase::Check,
         effect: EffectClass::BeforeChange,
         attribute: None,
-        message: "`files.write` of `/etc/shadow` is denied: the phase `check` allows no changes".to_owned(),
+        message: "`files.write` of `/etc/shadow` is denied: the phase `check` allows no changes"
+            .to_owned(),
         hint: None,
         limit: None,
         ..failure()
     };
-    ResourceReport { failure: Some(denial), ..resource("file.sly", Outcome::Refused, Action::Update) }
+    ResourceReport {
+        failure: Some(denial),
+        ..resource("file.sly", Outcome::Refused, Action::Update)
+    }
 }
 
 pub fn because(id: &str, outcome: Outcome, reason: &str) -> ResourceReport {
@@ -144,5 +158,9 @@ pub fn unmet() -> ResourceReport {
 }
 
 pub fn unresolved() -> ResourceReport {
-    because("file.open", Outcome::Unresolved, "run 00112233445566778899aabbccddeeff was interrupted during a change")
+    because(
+        "file.open",
+        Outcome::Unresolved,
+        "run 00112233445566778899aabbccddeeff was interrupted during a change",
+    )
 }

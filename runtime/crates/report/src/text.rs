@@ -28,18 +28,29 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
         lines.extend(note_lines(note, &view.palette));
     }
     let is_visible = |resource: &&ResourceReport| {
-        resource.outcome != Outcome::Unchanged || resource.drift || resource.has_warning() || view.details
+        resource.outcome != Outcome::Unchanged
+            || resource.drift
+            || resource.has_warning()
+            || view.details
     };
     let mut was_long = true;
     let skipped_group = |each: &ResourceReport| {
-        let (group, _) = each.id.split_key().filter(|_| each.outcome == Outcome::Skipped && !view.details)?;
+        let (group, _) =
+            each.id.split_key().filter(|_| each.outcome == Outcome::Skipped && !view.details)?;
         Some((group, each.reason.clone()))
     };
     let mut skipped = BTreeMap::<_, usize>::new();
-    report.resources.iter().filter_map(skipped_group).for_each(|group| *skipped.entry(group).or_default() += 1);
+    report
+        .resources
+        .iter()
+        .filter_map(skipped_group)
+        .for_each(|group| *skipped.entry(group).or_default() += 1);
     for each in report.resources.iter().filter(is_visible) {
         // The first skipped instance of a `for_each` stands for the others.
-        let Some(count) = skipped_group(each).map_or(Some(1), |group| skipped.remove(&group)) else { continue };
+        let Some(count) = skipped_group(each).map_or(Some(1), |group| skipped.remove(&group))
+        else {
+            continue;
+        };
         let digest = report.modules.get(each.id.type_name.as_str());
         let mut resource = resource::render(each, digest, report.mode, view);
         if count > 1 {
@@ -64,7 +75,12 @@ fn heading(report: &Report, view: &ReportStyle) -> String {
         return heading;
     }
     let run = report.run.as_ref().map(|run| format!("run {run}, ")).unwrap_or_default();
-    format!("{heading} ({run}serial {}, bundle {}, files read: {})", report.serial, report.bundle.short(), report.files_read)
+    format!(
+        "{heading} ({run}serial {}, bundle {}, files read: {})",
+        report.serial,
+        report.bundle.short(),
+        report.files_read
+    )
 }
 
 fn command(report: &Report) -> &'static str {
@@ -82,7 +98,11 @@ fn note_lines(note: &Note, palette: &Palette) -> Vec<String> {
         Severity::Warning => ("warning:", palette.warning),
     };
     let mut lines = vec![format!("{} {}", paint(style, word), line(&note.message))];
-    lines.extend(note.hint.iter().flat_map(|hint| paragraph(&format!("  {}", paint(palette.hint, "hint:")), hint, "    ")));
+    lines.extend(
+        note.hint.iter().flat_map(|hint| {
+            paragraph(&format!("  {}", paint(palette.hint, "hint:")), hint, "    ")
+        }),
+    );
     lines
 }
 
@@ -92,7 +112,8 @@ pub fn summary(report: &Report) -> String {
         .into_iter()
         .filter_map(|verb| {
             let is_counted = |each: &&ResourceReport| {
-                matches!(each.outcome, Outcome::Changed | Outcome::WouldChange) && resource::verb(each) == verb
+                matches!(each.outcome, Outcome::Changed | Outcome::WouldChange)
+                    && resource::verb(each) == verb
             };
             let count = report.resources.iter().filter(is_counted).count();
             let words = match report.mode {
@@ -120,6 +141,11 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
         (counts.skipped, "skipped"),
         (counts.unchanged, "unchanged"),
     ];
-    parts.extend(others.iter().filter(|(count, _)| *count > 0).map(|(count, word)| format!("{count} {word}")));
+    parts.extend(
+        others
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, word)| format!("{count} {word}")),
+    );
     parts.join(", ")
 }

@@ -16,7 +16,9 @@ pub fn value(value: &Json) -> String {
 pub(super) fn short_digest(value: &Json) -> Json {
     let digits = value.as_str().and_then(|text| text.strip_prefix("sha256:"));
     match digits.filter(|digits| digits.len() == 64) {
-        Some(digits) => Json::String(format!("sha256:{}…", digits.chars().take(12).collect::<String>())),
+        Some(digits) => {
+            Json::String(format!("sha256:{}…", digits.chars().take(12).collect::<String>()))
+        }
         None => value.clone(),
     }
 }
@@ -26,7 +28,9 @@ fn without_secrets(value: &Json) -> Json {
     match value {
         slot if is_secret_slot(slot) => Json::String("(sensitive)".to_owned()),
         Json::Array(list) => list.iter().map(without_secrets).collect(),
-        Json::Object(map) => map.iter().map(|(key, value)| (key.clone(), without_secrets(value))).collect(),
+        Json::Object(map) => {
+            map.iter().map(|(key, value)| (key.clone(), without_secrets(value))).collect()
+        }
         plain => plain.clone(),
     }
 }

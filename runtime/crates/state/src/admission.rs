@@ -28,7 +28,8 @@ pub struct Admission {
     pub old: OldObjects,
 }
 
-/// Objects that their resources no longer name. Each gets an address of its own, under which it is deleted.
+/// Objects that their resources no longer name. Each gets an address of its own, under which it is
+/// deleted.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct OldObjects {
     /// Resources that name another object now, each with the address for the old one.
@@ -89,14 +90,18 @@ impl Store {
         batch.move_resources(&receipt.owner, &old.moved)?;
         batch.separate_parts(run, &receipt.owner, &old.parts)?;
         let failed = batch.failed("record claims");
-        let found = conflicts(batch.connection(), &receipt.owner, resources, skipped).map_err(&failed)?;
+        let found =
+            conflicts(batch.connection(), &receipt.owner, resources, skipped).map_err(&failed)?;
         if !found.is_empty() {
             return Err(StoreError::Conflicts(found));
         }
         let number = insert_receipt(batch.connection(), receipt, &failed)?;
         let bound = batch
             .connection()
-            .execute("UPDATE runs SET receipt = ?1 WHERE run = ?2 AND ending IS NULL", params![number, run.as_str()])
+            .execute(
+                "UPDATE runs SET receipt = ?1 WHERE run = ?2 AND ending IS NULL",
+                params![number, run.as_str()],
+            )
             .map_err(&failed)?;
         if bound != 1 {
             return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
@@ -127,7 +132,8 @@ impl Store {
             )
             .optional()
             .map_err(&failed)?;
-        let added = [ResourceClaims { resource: resource.clone(), claims, declared: declared.flatten() }];
+        let added =
+            [ResourceClaims { resource: resource.clone(), claims, declared: declared.flatten() }];
         let own = holders(connection, owner).map_err(&failed)?;
         let found = conflicts_with(connection, owner, &added, &own).map_err(&failed)?;
         if found.is_empty() {
@@ -147,7 +153,12 @@ fn conflicts(
     resources: &[ResourceClaims],
     skipped: &[ResourceId],
 ) -> rusqlite::Result<ClaimConflicts> {
-    conflicts_with(connection, owner, resources, &resources_keeping_claims(connection, owner, skipped)?)
+    conflicts_with(
+        connection,
+        owner,
+        resources,
+        &resources_keeping_claims(connection, owner, skipped)?,
+    )
 }
 
 /// Returns the conflicts of `resources` with each other, with claims of other owners, and with
@@ -163,7 +174,8 @@ fn conflicts_with(
     for held in of_others.query_map([owner.as_str()], owned_claim)? {
         index.insert(held?);
     }
-    let mut of_resource = connection.prepare(&format!("{SELECT_CLAIMS} WHERE owner = ?1 AND resource = ?2"))?;
+    let mut of_resource =
+        connection.prepare(&format!("{SELECT_CLAIMS} WHERE owner = ?1 AND resource = ?2"))?;
     for resource in retaining {
         for held in of_resource.query_map([owner.as_str(), &resource.to_string()], owned_claim)? {
             index.insert(held?);
@@ -187,14 +199,16 @@ fn resources_keeping_claims(
     owner: &OwnerName,
     skipped: &[ResourceId],
 ) -> rusqlite::Result<BTreeSet<ResourceId>> {
-    let mut statement = connection.prepare("SELECT resource FROM intents WHERE owner = ?1 AND status = 'intended'")?;
+    let mut statement = connection
+        .prepare("SELECT resource FROM intents WHERE owner = ?1 AND status = 'intended'")?;
     let open = statement.query_map([owner.as_str()], |row| parsed(row, "resource"))?;
     skipped.iter().cloned().map(Ok).chain(open).collect()
 }
 
 /// Returns the resources of `owner` that hold a claim.
 fn holders(connection: &Connection, owner: &OwnerName) -> rusqlite::Result<BTreeSet<ResourceId>> {
-    let mut statement = connection.prepare("SELECT DISTINCT resource FROM claims WHERE owner = ?1")?;
+    let mut statement =
+        connection.prepare("SELECT DISTINCT resource FROM claims WHERE owner = ?1")?;
     statement.query_map([owner.as_str()], |row| parsed(row, "resource"))?.collect()
 }
 
@@ -204,9 +218,10 @@ fn insert_receipt(
     failed: &impl Fn(rusqlite::Error) -> StoreError,
 ) -> Result<i64, StoreError> {
     let Receipt { owner, bundle, serial, components, policy, at } = receipt;
-    let serial = i64::try_from(*serial).map_err(|_| StoreError::TooLarge { what: "serial", value: *serial })?;
-    let components =
-        serde_json::to_string(components).map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
+    let serial = i64::try_from(*serial)
+        .map_err(|_| StoreError::TooLarge { what: "serial", value: *serial })?;
+    let components = serde_json::to_string(components)
+        .map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
     connection
         .execute(
             "INSERT INTO receipts (owner, bundle, serial, components, policy, at) VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
@@ -231,7 +246,11 @@ fn replace_claims(
     insert_claims(connection, owner, resources)
 }
 
-fn insert_claims(connection: &Connection, owner: &OwnerName, resources: &[ResourceClaims]) -> rusqlite::Result<()> {
+fn insert_claims(
+    connection: &Connection,
+    owner: &OwnerName,
+    resources: &[ResourceClaims],
+) -> rusqlite::Result<()> {
     let mut insert = connection.prepare(
         "INSERT INTO claims (domain, key, qualifier, owner, resource) VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO NOTHING",
     )?;
@@ -239,7 +258,8 @@ fn insert_claims(connection: &Connection, owner: &OwnerName, resources: &[Resour
         "INSERT INTO declared (owner, resource, attributes) VALUES (?1, ?2, ?3) \
          ON CONFLICT DO UPDATE SET attributes = excluded.attributes WHERE attributes <> excluded.attributes",
     )?;
-    let mut forget = connection.prepare("DELETE FROM declared WHERE owner = ?1 AND resource = ?2")?;
+    let mut forget =
+        connection.prepare("DELETE FROM declared WHERE owner = ?1 AND resource = ?2")?;
     for ResourceClaims { resource, claims, declared } in resources {
         let resource = resource.to_string();
         for Claim { domain, key, qualifier } in claims {
@@ -261,7 +281,11 @@ pub(super) fn forget_unheld(connection: &Connection, owner: &OwnerName) -> rusql
 
 fn owned_claim(row: &Row<'_>) -> rusqlite::Result<OwnedClaim> {
     Ok(OwnedClaim {
-        claim: Claim { domain: row.get("domain")?, key: Key(row.get("key")?), qualifier: row.get("qualifier")? },
+        claim: Claim {
+            domain: row.get("domain")?,
+            key: Key(row.get("key")?),
+            qualifier: row.get("qualifier")?,
+        },
         owner: parsed(row, "owner")?,
         resource: parsed(row, "resource")?,
         declared: canonical_json_or_null(row, "attributes")?,

@@ -13,7 +13,8 @@ use super::error::{StoreError, database};
 use super::rows::{canonical, parsed, word};
 use super::store::StateView;
 use crate::journal::entry::{
-    CommitPhase, IntentOperation, JournalEntry, JournalEvent, JournalObserver, NewIntent, ResourceRecord, Settlement,
+    CommitPhase, IntentOperation, JournalEntry, JournalEvent, JournalObserver, NewIntent,
+    ResourceRecord, Settlement,
 };
 use crate::journal::obligation::{CloseReason, ObligationEvent, ObligationStatus, next_obligation};
 use crate::journal::staging::RecordedStagingName;
@@ -42,8 +43,9 @@ impl<'s> Batch<'s> {
         observer: Option<&'s JournalObserver>,
         commits: &'s mut u64,
     ) -> Result<Self, StoreError> {
-        let transaction = Transaction::new_unchecked(&view.connection, TransactionBehavior::Immediate)
-            .map_err(view.failed("begin a transaction"))?;
+        let transaction =
+            Transaction::new_unchecked(&view.connection, TransactionBehavior::Immediate)
+                .map_err(view.failed("begin a transaction"))?;
         Ok(Self { transaction, path: &view.path, observer, commits, entries: Vec::new() })
     }
 
@@ -66,14 +68,20 @@ impl<'s> Batch<'s> {
         self.transaction.prepare_cached(sql)?.query_row(values, read)
     }
 
-    pub(super) fn failed(&self, doing: &'static str) -> impl Fn(rusqlite::Error) -> StoreError + use<> {
+    pub(super) fn failed(
+        &self,
+        doing: &'static str,
+    ) -> impl Fn(rusqlite::Error) -> StoreError + use<> {
         database(self.path.into(), doing)
     }
 
     /// Commits the transaction. Everything in it is on disk when this returns.
     pub(crate) fn commit(self) -> Result<(), StoreError> {
-        let notify =
-            |moment| self.observer.iter().for_each(|observer| self.entries.iter().for_each(|entry| observer(moment, entry)));
+        let notify = |moment| {
+            self.observer
+                .iter()
+                .for_each(|observer| self.entries.iter().for_each(|entry| observer(moment, entry)))
+        };
         notify(CommitPhase::BeforeDurable);
         self.transaction.commit().map_err(database(self.path.into(), "commit a transaction"))?;
         *self.commits += 1;
@@ -106,8 +114,21 @@ impl<'s> Batch<'s> {
 
     /// Writes an intent with its staging name and its pending refresh obligations. The recorded
     /// state of the resource no longer counts as converged.
-    pub(crate) fn intend(&mut self, run: &RunId, intention: &NewIntent) -> Result<(IntentId, RecordedStagingName), StoreError> {
-        let NewIntent { owner, resource, component, schema_version, desired, operation, subscribers, cgroup } = intention;
+    pub(crate) fn intend(
+        &mut self,
+        run: &RunId,
+        intention: &NewIntent,
+    ) -> Result<(IntentId, RecordedStagingName), StoreError> {
+        let NewIntent {
+            owner,
+            resource,
+            component,
+            schema_version,
+            desired,
+            operation,
+            subscribers,
+            cgroup,
+        } = intention;
         self.refuse_blocked(owner, resource)?;
         let failed = self.failed("write an intent");
         let staging_name = RecordedStagingName::random();
@@ -145,7 +166,12 @@ impl<'s> Batch<'s> {
         }
         if matches!(operation, IntentOperation::Perform(_)) {
             // A shared action does not change the object, so the recorded state stays valid.
-            self.log(run, Some((intent, resource)), JournalEvent::Intent(IntentEvent::Intended), None)?;
+            self.log(
+                run,
+                Some((intent, resource)),
+                JournalEvent::Intent(IntentEvent::Intended),
+                None,
+            )?;
             return Ok((intent, staging_name));
         }
         self.execute(
@@ -167,11 +193,18 @@ impl<'s> Batch<'s> {
             )
             .optional()
             .map_err(self.failed("read open intents"))?;
-        open.map_or(Ok(()), |intent| Err(StoreError::Blocked { resource: resource.clone(), intent: IntentId(intent) }))
+        open.map_or(Ok(()), |intent| {
+            Err(StoreError::Blocked { resource: resource.clone(), intent: IntentId(intent) })
+        })
     }
 
     /// Records the outcome of an intent of `run`.
-    pub(crate) fn settle(&mut self, run: &RunId, intent: IntentId, settlement: &Settlement) -> Result<(), StoreError> {
+    pub(crate) fn settle(
+        &mut self,
+        run: &RunId,
+        intent: IntentId,
+        settlement: &Settlement,
+    ) -> Result<(), StoreError> {
         let Settlement { ending, record, detail, closes } = settlement;
         let intent_row = self.intent_row(intent)?;
         if intent_row.run != *run {
@@ -181,7 +214,9 @@ impl<'s> Batch<'s> {
         for (obligation, closing) in closes {
             self.close_obligation(*obligation, *closing, None)?;
         }
-        record.as_ref().map_or(Ok(()), |record| self.record(run, &intent_row.owner, &intent_row.resource, record))
+        record.as_ref().map_or(Ok(()), |record| {
+            self.record(run, &intent_row.owner, &intent_row.resource, record)
+        })
     }
 
     /// Settles an intent that an earlier run left open.
@@ -200,14 +235,18 @@ impl<'s> Batch<'s> {
     }
 
     fn intent_row(&self, intent: IntentId) -> Result<IntentRow, StoreError> {
-        self.query_row("SELECT run, owner, resource, status FROM intents WHERE intent = ?1", [intent.0], |row| {
-            Ok(IntentRow {
-                run: parsed(row, "run")?,
-                owner: parsed(row, "owner")?,
-                resource: parsed(row, "resource")?,
-                status: word(row, "status", IntentStatus::parse)?,
-            })
-        })
+        self.query_row(
+            "SELECT run, owner, resource, status FROM intents WHERE intent = ?1",
+            [intent.0],
+            |row| {
+                Ok(IntentRow {
+                    run: parsed(row, "run")?,
+                    owner: parsed(row, "owner")?,
+                    resource: parsed(row, "resource")?,
+                    status: word(row, "status", IntentStatus::parse)?,
+                })
+            },
+        )
         .optional()
         .map_err(self.failed("read an intent"))?
         .ok_or_else(|| StoreError::NotOnRecord { what: format!("intent {intent}") })
@@ -221,7 +260,8 @@ impl<'s> Batch<'s> {
         event: IntentEvent,
         detail: Option<&str>,
     ) -> Result<(), StoreError> {
-        let status = next(Some(intent_row.status), event).map_err(|source| StoreError::IllegalOrder { intent, source })?;
+        let status = next(Some(intent_row.status), event)
+            .map_err(|source| StoreError::IllegalOrder { intent, source })?;
         let changed = self
             .execute(
                 "UPDATE intents SET status = ?1 WHERE intent = ?2 AND status = ?3",
@@ -229,26 +269,42 @@ impl<'s> Batch<'s> {
             )
             .map_err(self.failed("settle an intent"))?;
         if changed != 1 {
-            return Err(StoreError::NotOnRecord { what: format!("intent {intent} as `{}`", intent_row.status) });
+            return Err(StoreError::NotOnRecord {
+                what: format!("intent {intent} as `{}`", intent_row.status),
+            });
         }
         self.advance_obligations(intent, status)?;
         self.log(run, Some((intent, &intent_row.resource)), JournalEvent::Intent(event), detail)
     }
 
-    fn advance_obligations(&self, intent: IntentId, change: IntentStatus) -> Result<(), StoreError> {
+    fn advance_obligations(
+        &self,
+        intent: IntentId,
+        change: IntentStatus,
+    ) -> Result<(), StoreError> {
         let failed = self.failed("settle refresh obligations");
         let mut statement = self
             .transaction
             .prepare_cached("SELECT obligation, status FROM obligations WHERE intent = ?1 AND status IN ('pending', 'owed')")
             .map_err(&failed)?;
         let open = statement
-            .query_map([intent.0], |row| Ok((row.get::<_, i64>("obligation")?, word(row, "status", ObligationStatus::parse)?)))
+            .query_map([intent.0], |row| {
+                Ok((
+                    row.get::<_, i64>("obligation")?,
+                    word(row, "status", ObligationStatus::parse)?,
+                ))
+            })
             .and_then(Iterator::collect::<rusqlite::Result<Vec<_>>>)
             .map_err(&failed)?;
         for (obligation, status) in open {
-            if let Some(after) = next_obligation(status, ObligationEvent::ChangeStands(change)).filter(|after| *after != status) {
-                self.execute("UPDATE obligations SET status = ?1 WHERE obligation = ?2", params![after.as_str(), obligation])
-                    .map_err(&failed)?;
+            if let Some(after) = next_obligation(status, ObligationEvent::ChangeStands(change))
+                .filter(|after| *after != status)
+            {
+                self.execute(
+                    "UPDATE obligations SET status = ?1 WHERE obligation = ?2",
+                    params![after.as_str(), obligation],
+                )
+                .map_err(&failed)?;
             }
         }
         Ok(())
@@ -269,7 +325,11 @@ impl<'s> Batch<'s> {
                 params![after.as_str(), detail, obligation, owed.as_str()],
             )
             .map_err(self.failed("close a refresh obligation"))?;
-        if changed == 1 { Ok(()) } else { Err(StoreError::NotOnRecord { what: format!("owed obligation {obligation}") }) }
+        if changed == 1 {
+            Ok(())
+        } else {
+            Err(StoreError::NotOnRecord { what: format!("owed obligation {obligation}") })
+        }
     }
 
     /// Stores the state of a resource. Writes nothing if the same state is already stored.
@@ -280,7 +340,16 @@ impl<'s> Batch<'s> {
         resource: &ResourceId,
         record: &ResourceRecord,
     ) -> Result<(), StoreError> {
-        let ResourceRecord { component, schema_version, inputs, outputs, observed, secrets, removal, converged } = record;
+        let ResourceRecord {
+            component,
+            schema_version,
+            inputs,
+            outputs,
+            observed,
+            secrets,
+            removal,
+            converged,
+        } = record;
         let failed = self.failed("record state");
         let outputs = outputs.as_ref().map(canonical).transpose().map_err(&failed)?;
         self.execute(

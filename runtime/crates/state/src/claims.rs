@@ -32,7 +32,9 @@ impl OwnedClaim {
     /// # Errors
     /// Returns the attribute that differs, if that is the reason.
     fn share_with(&self, other: &Self) -> Result<(), Option<String>> {
-        let (Some(ours), Some(theirs)) = (&self.declared, &other.declared) else { return Err(None) };
+        let (Some(ours), Some(theirs)) = (&self.declared, &other.declared) else {
+            return Err(None);
+        };
         if self.owner == other.owner || self.resource.type_name != other.resource.type_name {
             return Err(None);
         }
@@ -41,7 +43,9 @@ impl OwnedClaim {
         }
         let (ours, theirs) = (ours.json(), theirs.json());
         let mut members = ours.as_object().into_iter().flatten();
-        let contradicts = |(name, value): &(&String, &Json)| theirs.get(name).is_some_and(|other| other != *value);
+        let contradicts = |(name, value): &(&String, &Json)| {
+            theirs.get(name).is_some_and(|other| other != *value)
+        };
         members.find(contradicts).map_or(Ok(()), |(name, _)| Err(Some(name.clone())))
     }
 }
@@ -85,7 +89,11 @@ impl fmt::Display for ClaimConflict {
 }
 
 fn describe(claim: &Claim) -> String {
-    let part = if claim.qualifier.is_empty() { String::new() } else { format!(" ({})", escape(&claim.qualifier)) };
+    let part = if claim.qualifier.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", escape(&claim.qualifier))
+    };
     format!("{} `{}`{part}", escape(&claim.domain), claim.key.display())
 }
 
@@ -168,7 +176,8 @@ impl ClaimIndex {
     }
 
     fn overlapping<'a>(&'a self, claim: &'a Claim) -> Box<dyn Iterator<Item = usize> + 'a> {
-        let of_qualifier = |qualifier: &str| self.by_qualifier.get(&(claim.domain.clone(), qualifier.to_owned()));
+        let of_qualifier =
+            |qualifier: &str| self.by_qualifier.get(&(claim.domain.clone(), qualifier.to_owned()));
         let maps = match (claim.is_on_whole(), claim.domain == PATH) {
             (true, _) => vec![self.all.get(&claim.domain)],
             (false, false) => [&claim.qualifier, "*"].map(of_qualifier).into(),
@@ -180,22 +189,33 @@ impl ClaimIndex {
 
 /// Returns the claims in `map` with the same key or with a tree around it. For a tree, also
 /// returns the claims below it.
-fn overlapping_keys<'a>(map: &'a IndexesByKey, claim: &'a Claim) -> Box<dyn Iterator<Item = usize> + 'a> {
+fn overlapping_keys<'a>(
+    map: &'a IndexesByKey,
+    claim: &'a Claim,
+) -> Box<dyn Iterator<Item = usize> + 'a> {
     let key = &claim.key.0;
     let exact = map.get(key).into_iter().flatten().copied();
     if claim.domain != "path" {
         return Box::new(exact);
     }
-    let around = key.iter().enumerate().filter(|&(_, &byte)| byte == b'/').filter_map(move |(at, _)| {
-        let tree = [&key[..=at], b"**"].concat();
-        if tree == *key { None } else { map.get(&tree) }
-    });
-    let beneath = key.strip_suffix(b"**").filter(|directory| directory.ends_with(b"/")).into_iter().flat_map(move |directory| {
-        map.range(directory.to_vec()..)
-            .take_while(move |(found, _)| found.starts_with(directory))
-            .filter(move |&(found, _)| found != key)
-    });
-    Box::new(exact.chain(around.flatten().copied()).chain(beneath.flat_map(|(_, found)| found.iter().copied())))
+    let around =
+        key.iter().enumerate().filter(|&(_, &byte)| byte == b'/').filter_map(move |(at, _)| {
+            let tree = [&key[..=at], b"**"].concat();
+            if tree == *key { None } else { map.get(&tree) }
+        });
+    let beneath =
+        key.strip_suffix(b"**").filter(|directory| directory.ends_with(b"/")).into_iter().flat_map(
+            move |directory| {
+                map.range(directory.to_vec()..)
+                    .take_while(move |(found, _)| found.starts_with(directory))
+                    .filter(move |&(found, _)| found != key)
+            },
+        );
+    Box::new(
+        exact
+            .chain(around.flatten().copied())
+            .chain(beneath.flat_map(|(_, found)| found.iter().copied())),
+    )
 }
 
 #[cfg(test)]
@@ -205,9 +225,20 @@ mod tests {
 
     use super::*;
 
-    fn held(owner: &str, resource: &str, domain: &str, key: &str, qualifier: &str, declared: Option<&str>) -> OwnedClaim {
+    fn held(
+        owner: &str,
+        resource: &str,
+        domain: &str,
+        key: &str,
+        qualifier: &str,
+        declared: Option<&str>,
+    ) -> OwnedClaim {
         OwnedClaim {
-            claim: Claim { domain: domain.into(), key: Key::from(key), qualifier: qualifier.into() },
+            claim: Claim {
+                domain: domain.into(),
+                key: Key::from(key),
+                qualifier: qualifier.into(),
+            },
             owner: owner.parse().unwrap(),
             resource: resource.parse().unwrap(),
             declared: declared.map(CanonicalJson::from_canonical),
@@ -215,7 +246,10 @@ mod tests {
     }
 
     fn claims() -> impl Strategy<Value = OwnedClaim> {
-        let keys = ["/", "/**", "/a", "/a/", "/a/**", "/a/b", "/a/b/**", "/a/bc", "/a/b**", "/ab", "**", "a"];
+        let keys = [
+            "/", "/**", "/a", "/a/", "/a/**", "/a/b", "/a/b/**", "/a/bc", "/a/b**", "/ab", "**",
+            "a",
+        ];
         let part = |words: &'static [&'static str]| prop::sample::select(words);
         let desired = prop::sample::select(vec![None, Some(r#"{"a":1}"#), Some(r#"{"a":2}"#)]);
         (
@@ -226,7 +260,9 @@ mod tests {
             part(&["", "*", "q", REST]),
             desired,
         )
-            .prop_map(|(owner, resource, domain, key, qualifier, desired)| held(owner, resource, domain, key, qualifier, desired))
+            .prop_map(|(owner, resource, domain, key, qualifier, desired)| {
+                held(owner, resource, domain, key, qualifier, desired)
+            })
     }
 
     proptest! {
@@ -251,13 +287,26 @@ mod tests {
             index.check(&held(owner, resource, "path", "/x", "", declared), &mut found);
             found.list.pop().map(|conflict| conflict.attribute)
         };
-        for shared in [r#"{"mode":"0644","owner":1}"#, r#"{"mode":"0644"}"#, r#"{"group":2,"owner":1}"#, "{}"] {
+        for shared in
+            [r#"{"mode":"0644","owner":1}"#, r#"{"mode":"0644"}"#, r#"{"group":2,"owner":1}"#, "{}"]
+        {
             assert_eq!(conflicts("two", "file.b", Some(shared)), None, "{shared}");
-            assert_eq!(conflicts("one", "file.b", Some(shared)), Some(None), "within one owner nothing is shared");
+            assert_eq!(
+                conflicts("one", "file.b", Some(shared)),
+                Some(None),
+                "within one owner nothing is shared"
+            );
             assert_eq!(conflicts("two", "exec.b", Some(shared)), Some(None), "another type");
         }
-        assert_eq!(conflicts("two", "file.b", Some(r#"{"mode":"0600","owner":1}"#)), Some(Some("mode".to_owned())));
-        assert_eq!(conflicts("two", "file.b", None), Some(None), "what is not yet known cannot be compared");
+        assert_eq!(
+            conflicts("two", "file.b", Some(r#"{"mode":"0600","owner":1}"#)),
+            Some(Some("mode".to_owned()))
+        );
+        assert_eq!(
+            conflicts("two", "file.b", None),
+            Some(None),
+            "what is not yet known cannot be compared"
+        );
     }
 
     #[test]
@@ -290,12 +339,25 @@ mod tests {
         for number in 0..100_000 {
             // All claims have the same directory and qualifier, so only the index can avoid a scan
             // of them all.
-            index.insert(held("one", "file.a", "path", &format!("/srv/d/{number}"), "theirs", None));
+            index.insert(held(
+                "one",
+                "file.a",
+                "path",
+                &format!("/srv/d/{number}"),
+                "theirs",
+                None,
+            ));
         }
         let mut found = ClaimConflicts::default();
         for number in 0..100_000 {
-            index.check(&held("two", "file.b", "path", "/srv/**", &format!("mine{number}"), None), &mut found);
-            index.check(&held("two", "file.b", "path", &format!("/srv/e/{number}"), "theirs", None), &mut found);
+            index.check(
+                &held("two", "file.b", "path", "/srv/**", &format!("mine{number}"), None),
+                &mut found,
+            );
+            index.check(
+                &held("two", "file.b", "path", &format!("/srv/e/{number}"), "theirs", None),
+                &mut found,
+            );
         }
         assert!(found.is_empty());
         index.check(&held("two", "file.b", "path", "/srv/**", "*", None), &mut found);

@@ -37,10 +37,16 @@ pub(super) fn wal_path(path: &Path) -> PathBuf {
 
 /// Opens the database for a run that holds the exclusive lock. Creates the database if it does not
 /// exist.
-pub(super) fn open_exclusive(directory: &Path, path: &Path, root: &RootIdentity) -> Result<Connection, StoreError> {
+pub(super) fn open_exclusive(
+    directory: &Path,
+    path: &Path,
+    root: &RootIdentity,
+) -> Result<Connection, StoreError> {
     create_file(directory, path)?;
     let failed = database(path.into(), "open the state");
-    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX | OpenFlags::SQLITE_OPEN_NOFOLLOW;
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
+        | OpenFlags::SQLITE_OPEN_NO_MUTEX
+        | OpenFlags::SQLITE_OPEN_NOFOLLOW;
     let mut connection = Connection::open_with_flags(path, flags).map_err(&failed)?;
     harden(&connection).map_err(&failed)?;
     lock_exclusively(&connection).map_err(&failed)?;
@@ -128,7 +134,8 @@ pub(super) fn open_to_read(
     scratch: &Path,
 ) -> Result<Option<Connection>, StoreError> {
     let size = |stat: Option<rustix::fs::Stat>| stat.map_or(0, |stat| stat.st_size);
-    let (main, log) = (size(own_file(directory, path)?), size(own_file(directory, &wal_path(path))?));
+    let (main, log) =
+        (size(own_file(directory, path)?), size(own_file(directory, &wal_path(path))?));
     let connection = match (main, log) {
         (0, 0) => return Ok(None),
         (_, 0) => open_immutable(path).map_err(database(path.into(), "open the state"))?,
@@ -136,14 +143,18 @@ pub(super) fn open_to_read(
     };
     match identify(&connection, directory, path)? {
         DatabaseContent::New => Ok(None),
-        DatabaseContent::Ours => verify(&connection, directory, path, root).map(|()| Some(connection)),
+        DatabaseContent::Ours => {
+            verify(&connection, directory, path, root).map(|()| Some(connection))
+        }
     }
 }
 
 /// Rejects a directory that has a database but no lock file.
 pub(super) fn refuse_unlocked(directory: &Path) -> Result<(), StoreError> {
     match own_file(directory, &directory.join(FILE_NAME))? {
-        Some(stat) if stat.st_size > 0 => Err(StoreError::LockFileMissing { directory: directory.into() }),
+        Some(stat) if stat.st_size > 0 => {
+            Err(StoreError::LockFileMissing { directory: directory.into() })
+        }
         _ => Ok(()),
     }
 }
@@ -154,12 +165,16 @@ fn open_immutable(path: &Path) -> rusqlite::Result<Connection> {
     let mut uri = String::from("file:");
     for &byte in path.as_os_str().as_bytes() {
         match byte {
-            b'/' | b'-' | b'_' | b'.' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' => uri.push(char::from(byte)),
+            b'/' | b'-' | b'_' | b'.' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' => {
+                uri.push(char::from(byte))
+            }
             _ => write!(uri, "%{byte:02x}").expect("writing to a string cannot fail"),
         }
     }
     uri.push_str("?immutable=1");
-    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX | OpenFlags::SQLITE_OPEN_URI;
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY
+        | OpenFlags::SQLITE_OPEN_NO_MUTEX
+        | OpenFlags::SQLITE_OPEN_URI;
     let connection = Connection::open_with_flags(uri, flags)?;
     harden(&connection)?;
     Ok(connection)
@@ -167,10 +182,18 @@ fn open_immutable(path: &Path) -> rusqlite::Result<Connection> {
 
 /// Reads the database of a lost run from a private copy, which SQLite may repair. The copy is
 /// unlinked as soon as it is open.
-fn open_copy(directory: &Path, path: &Path, root: &RootIdentity, scratch: &Path) -> Result<Connection, StoreError> {
+fn open_copy(
+    directory: &Path,
+    path: &Path,
+    root: &RootIdentity,
+    scratch: &Path,
+) -> Result<Connection, StoreError> {
     refuse_scratch_inside(directory, root, scratch)?;
     let failed_here = |error: std::io::Error| failed("copy the state to", scratch, error);
-    let private = tempfile::Builder::new().prefix("runtime-state-").tempdir_in(scratch).map_err(failed_here)?;
+    let private = tempfile::Builder::new()
+        .prefix("runtime-state-")
+        .tempdir_in(scratch)
+        .map_err(failed_here)?;
     let copy = private.path().join(FILE_NAME);
     std::fs::copy(path, &copy).map_err(failed_here)?;
     std::fs::copy(wal_path(path), wal_path(&copy)).map_err(failed_here)?;
@@ -186,12 +209,23 @@ fn open_copy(directory: &Path, path: &Path, root: &RootIdentity, scratch: &Path)
     Ok(connection)
 }
 
-fn refuse_scratch_inside(directory: &Path, root: &RootIdentity, scratch: &Path) -> Result<(), StoreError> {
-    let real = scratch.canonicalize().map_err(|error| failed("use the temporary directory", scratch, error))?;
+fn refuse_scratch_inside(
+    directory: &Path,
+    root: &RootIdentity,
+    scratch: &Path,
+) -> Result<(), StoreError> {
+    let real = scratch
+        .canonicalize()
+        .map_err(|error| failed("use the temporary directory", scratch, error))?;
     let whole_node = root.path() == Path::new("/");
-    let within = [Some(directory), (!whole_node).then(|| root.path())].into_iter().flatten().find(|path| real.starts_with(path));
+    let within = [Some(directory), (!whole_node).then(|| root.path())]
+        .into_iter()
+        .flatten()
+        .find(|path| real.starts_with(path));
     match within {
-        Some(within) => Err(StoreError::ScratchInside { scratch: scratch.into(), within: within.into() }),
+        Some(within) => {
+            Err(StoreError::ScratchInside { scratch: scratch.into(), within: within.into() })
+        }
         None => Ok(()),
     }
 }

@@ -26,7 +26,11 @@ pub enum StoreError {
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     /// The scratch directory is in a place where a dry run must not write.
-    #[error("the temporary directory `{}` is in `{}`, where a dry run must not write", show(scratch), show(within))]
+    #[error(
+        "the temporary directory `{}` is in `{}`, where a dry run must not write",
+        show(scratch),
+        show(within)
+    )]
     ScratchInside {
         scratch: PathBuf,
         /// The root or the state directory.
@@ -37,7 +41,10 @@ pub enum StoreError {
     Missing { path: PathBuf },
     #[error("the state directory `{}` has a database but no lock file", show(directory))]
     LockFileMissing { directory: PathBuf },
-    #[error("the state directory `{}` belongs to the root {recorded}, not to {requested}", show(directory))]
+    #[error(
+        "the state directory `{}` belongs to the root {recorded}, not to {requested}",
+        show(directory)
+    )]
     OtherRoot {
         directory: PathBuf,
         /// Root for which the state was created.
@@ -156,7 +163,13 @@ impl StoreError {
     /// Returns true if a request was refused before anything was written. Other requests in the
     /// same transaction are not affected.
     pub(crate) fn is_refusal(&self) -> bool {
-        matches!(self, Self::Blocked { .. } | Self::IllegalOrder { .. } | Self::WrongRun { .. } | Self::NotOnRecord { .. })
+        matches!(
+            self,
+            Self::Blocked { .. }
+                | Self::IllegalOrder { .. }
+                | Self::WrongRun { .. }
+                | Self::NotOnRecord { .. }
+        )
     }
 }
 
@@ -172,12 +185,17 @@ fn holder(pid: Option<u32>) -> String {
 fn open_note(open: Option<&(u64, u64)>) -> String {
     match open {
         Some((0, 0)) | None => String::new(),
-        Some((intents, obligations)) => format!("; it has {intents} open changes and {obligations} pending refreshes"),
+        Some((intents, obligations)) => {
+            format!("; it has {intents} open changes and {obligations} pending refreshes")
+        }
     }
 }
 
 /// Converts an error of SQLite to the matching case, for use in `map_err`.
-pub(super) fn database(path: PathBuf, doing: &'static str) -> impl Fn(rusqlite::Error) -> StoreError {
+pub(super) fn database(
+    path: PathBuf,
+    doing: &'static str,
+) -> impl Fn(rusqlite::Error) -> StoreError {
     move |source| {
         let path = path.clone();
         match source.sqlite_error_code() {
@@ -192,7 +210,9 @@ pub(super) fn database(path: PathBuf, doing: &'static str) -> impl Fn(rusqlite::
             Some(ErrorCode::SystemIoFailure) if is_short_read(&source) => {
                 StoreError::Damaged { path, detail: "the file is truncated".into() }
             }
-            None if is_unreadable_value(&source) => StoreError::Damaged { path, detail: escape(&source.to_string()) },
+            None if is_unreadable_value(&source) => {
+                StoreError::Damaged { path, detail: escape(&source.to_string()) }
+            }
             _ => StoreError::Database { path, doing, source },
         }
     }
@@ -206,6 +226,9 @@ fn is_unreadable_value(error: &rusqlite::Error) -> bool {
     use rusqlite::Error as E;
     matches!(
         error,
-        E::FromSqlConversionFailure(..) | E::IntegralValueOutOfRange(..) | E::InvalidColumnType(..) | E::Utf8Error(..)
+        E::FromSqlConversionFailure(..)
+            | E::IntegralValueOutOfRange(..)
+            | E::InvalidColumnType(..)
+            | E::Utf8Error(..)
     )
 }

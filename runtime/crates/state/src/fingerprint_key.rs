@@ -52,8 +52,12 @@ impl FingerprintKey {
     }
 
     /// Returns the fingerprint of `values`.
-    pub fn fingerprint<'s>(&self, values: impl Iterator<Item = (&'s SecretSlot, Option<SecretValue>)>) -> String {
-        let mut mac = Hmac::<Sha256>::new_from_slice(self.0.as_slice()).expect("HMAC accepts keys of any length");
+    pub fn fingerprint<'s>(
+        &self,
+        values: impl Iterator<Item = (&'s SecretSlot, Option<SecretValue>)>,
+    ) -> String {
+        let mut mac = Hmac::<Sha256>::new_from_slice(self.0.as_slice())
+            .expect("HMAC accepts keys of any length");
         for (slot, value) in values {
             let text = value.as_ref().map_or("", SecretValue::text);
             // The lengths ensure that different lists of values never give the same input.
@@ -68,8 +72,13 @@ impl FingerprintKey {
 
 impl FingerprintKey {
     /// Returns the keyed digest of `parts`, which may be sensitive. Each use has its own `purpose`.
-    pub fn digest<'p>(&self, purpose: &'p str, parts: impl IntoIterator<Item = &'p [u8]>) -> [u8; 32] {
-        let mut mac = Hmac::<Sha256>::new_from_slice(self.0.as_slice()).expect("HMAC accepts keys of any length");
+    pub fn digest<'p>(
+        &self,
+        purpose: &'p str,
+        parts: impl IntoIterator<Item = &'p [u8]>,
+    ) -> [u8; 32] {
+        let mut mac = Hmac::<Sha256>::new_from_slice(self.0.as_slice())
+            .expect("HMAC accepts keys of any length");
         // No fingerprint starts with this length.
         mac.update(&u64::MAX.to_be_bytes());
         for part in [purpose.as_bytes()].into_iter().chain(parts) {
@@ -104,28 +113,40 @@ fn read(directory: &Path) -> Result<Option<FingerprintKey>, StoreError> {
         return Err(DirectoryError::Unsafe { directory: directory.into(), path, problem }.into());
     }
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let opened = rustix::fs::open(&path, flags, Mode::empty()).map_err(|errno| failed("open", &path, errno))?;
+    let opened = rustix::fs::open(&path, flags, Mode::empty())
+        .map_err(|errno| failed("open", &path, errno))?;
     let mut bytes = Zeroizing::new(Vec::with_capacity(KEY_BYTES + 1));
-    File::from(opened).take(KEY_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(|error| failed("read", &path, error))?;
+    File::from(opened)
+        .take(KEY_BYTES as u64 + 1)
+        .read_to_end(&mut bytes)
+        .map_err(|error| failed("read", &path, error))?;
     let key = <[u8; KEY_BYTES]>::try_from(bytes.as_slice());
-    let key = key.map_err(|_| StoreError::Damaged { path, detail: format!("expected a key of {KEY_BYTES} bytes") })?;
+    let key = key.map_err(|_| StoreError::Damaged {
+        path,
+        detail: format!("expected a key of {KEY_BYTES} bytes"),
+    })?;
     Ok(Some(FingerprintKey(Zeroizing::new(key))))
 }
 
 fn make(directory: &Path) -> Result<FingerprintKey, StoreError> {
     let (path, beside) = (directory.join(FILE_NAME), directory.join("fingerprint-key.new"));
     let mut key = Zeroizing::new([0; KEY_BYTES]);
-    getrandom::fill(key.as_mut_slice()).map_err(|error| failed("generate the key for", &path, std::io::Error::other(error)))?;
+    getrandom::fill(key.as_mut_slice())
+        .map_err(|error| failed("generate the key for", &path, std::io::Error::other(error)))?;
     // Remove an incomplete file that a lost run left.
     match rustix::fs::unlink(&beside) {
         Ok(()) | Err(Errno::NOENT) => {}
         Err(errno) => return Err(failed("remove", &beside, errno)),
     }
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let opened = rustix::fs::open(&beside, flags, Mode::RUSR | Mode::WUSR).map_err(|errno| failed("create", &beside, errno))?;
+    let opened = rustix::fs::open(&beside, flags, Mode::RUSR | Mode::WUSR)
+        .map_err(|errno| failed("create", &beside, errno))?;
     let mut file = File::from(opened);
-    file.write_all(key.as_slice()).and_then(|()| file.sync_all()).map_err(|error| failed("write", &beside, error))?;
-    rustix::fs::rename(&beside, &path).map_err(|errno| failed("rename the new key to", &path, errno))?;
+    file.write_all(key.as_slice())
+        .and_then(|()| file.sync_all())
+        .map_err(|error| failed("write", &beside, error))?;
+    rustix::fs::rename(&beside, &path)
+        .map_err(|errno| failed("rename the new key to", &path, errno))?;
     private_directory::sync(directory)?;
     Ok(FingerprintKey(key))
 }
@@ -140,8 +161,10 @@ mod tests {
     use super::*;
 
     fn fingerprint(key: &FingerprintKey, values: &[(&str, &str)]) -> String {
-        let values: Vec<(SecretSlot, SecretValue)> =
-            values.iter().map(|(slot, value)| (slot.parse().unwrap(), SecretValue::of(&json!(value)))).collect();
+        let values: Vec<(SecretSlot, SecretValue)> = values
+            .iter()
+            .map(|(slot, value)| (slot.parse().unwrap(), SecretValue::of(&json!(value))))
+            .collect();
         key.fingerprint(values.iter().map(|(slot, value)| (slot, Some(value.clone()))))
     }
 
@@ -158,9 +181,16 @@ mod tests {
         let path = state.join(FILE_NAME);
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o7777, 0o600);
         let other = FingerprintKey::find_or_make(&directory.path().join("other")).unwrap();
-        assert_ne!(fingerprint(&key, &values), fingerprint(&other, &values), "another node, another key");
+        assert_ne!(
+            fingerprint(&key, &values),
+            fingerprint(&other, &values),
+            "another node, another key"
+        );
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o640)).unwrap();
-        assert!(matches!(FingerprintKey::find(&state), Err(StoreError::Directory(DirectoryError::Unsafe { .. }))));
+        assert!(matches!(
+            FingerprintKey::find(&state),
+            Err(StoreError::Directory(DirectoryError::Unsafe { .. }))
+        ));
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
         std::fs::write(&path, "short").unwrap();
         assert!(matches!(FingerprintKey::find_or_make(&state), Err(StoreError::Damaged { .. })));

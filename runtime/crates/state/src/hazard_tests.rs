@@ -31,7 +31,10 @@ pub(crate) fn look_at(directory: &Path) -> BTreeMap<PathBuf, (u32, u64, i64, i64
         if metadata.is_dir() {
             pending.extend(std::fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
         }
-        entries.insert(path, (metadata.mode(), metadata.ino(), metadata.mtime(), metadata.mtime_nsec(), content));
+        entries.insert(
+            path,
+            (metadata.mode(), metadata.ino(), metadata.mtime(), metadata.mtime_nsec(), content),
+        );
     }
     entries
 }
@@ -79,9 +82,14 @@ fn lock_error_names_holding_process() {
         .unwrap();
     let mut lines = std::io::BufRead::lines(std::io::BufReader::new(holder.stdout.take().unwrap()));
     assert!(lines.any(|line| line.unwrap().contains("held")), "the child takes the lock");
-    for error in [expect_error(Store::open(&location)), expect_error(StateSnapshot::open(&location, scratch().path()))] {
+    for error in [
+        expect_error(Store::open(&location)),
+        expect_error(StateSnapshot::open(&location, scratch().path())),
+    ] {
         assert!(error.is_locked());
-        let StoreError::Locked { pid, .. } = error else { panic!("it must say that it is locked: {error}") };
+        let StoreError::Locked { pid, .. } = error else {
+            panic!("it must say that it is locked: {error}")
+        };
         assert_eq!(pid, Some(holder.id()));
     }
     holder.kill().unwrap();
@@ -113,14 +121,18 @@ fn snapshot_of_missing_state_creates_nothing() {
     assert_eq!(look_at(base.path()), before);
     std::fs::create_dir(&location.directory).unwrap();
     let before = look_at(base.path());
-    assert_eq!(StateSnapshot::open(&location, scratch().path()).unwrap().view().runs(None, 9).unwrap(), []);
+    assert_eq!(
+        StateSnapshot::open(&location, scratch().path()).unwrap().view().runs(None, 9).unwrap(),
+        []
+    );
     assert_eq!(look_at(base.path()), before);
 }
 
 #[test]
 fn snapshot_leaves_directory_unchanged() {
     let base = tempfile::tempdir().unwrap();
-    let location = StateLocation { directory: base.path().join("state ?#%41"), ..location(base.path()) };
+    let location =
+        StateLocation { directory: base.path().join("state ?#%41"), ..location(base.path()) };
     let scratch = scratch();
     for is_lost in [false, true] {
         let mut store = Store::open(&location).unwrap();
@@ -134,8 +146,15 @@ fn snapshot_leaves_directory_unchanged() {
         assert_eq!(location.directory.join("state.db-wal").exists(), is_lost);
         let before = look_at(base.path());
         let snapshot = StateSnapshot::open(&location, scratch.path()).unwrap();
-        assert_eq!(snapshot.view().last_report(&name("site")).unwrap().unwrap().0, run, "the newest commit is seen");
-        assert!(snapshot.view().raw("DELETE FROM reports").is_err(), "a snapshot cannot be written");
+        assert_eq!(
+            snapshot.view().last_report(&name("site")).unwrap().unwrap().0,
+            run,
+            "the newest commit is seen"
+        );
+        assert!(
+            snapshot.view().raw("DELETE FROM reports").is_err(),
+            "a snapshot cannot be written"
+        );
         assert_eq!(std::fs::read_dir(scratch.path()).unwrap().count(), 0, "a copy has no name");
         drop(snapshot);
         assert_eq!(look_at(base.path()), before);
@@ -151,7 +170,10 @@ fn snapshot_rejects_scratch_inside_root() {
     std::fs::create_dir(&inside).unwrap();
     for scratch in [&inside, &location.directory] {
         let before = look_at(base.path());
-        assert!(matches!(expect_error(StateSnapshot::open(&location, scratch)), StoreError::ScratchInside { .. }));
+        assert!(matches!(
+            expect_error(StateSnapshot::open(&location, scratch)),
+            StoreError::ScratchInside { .. }
+        ));
         assert_eq!(look_at(base.path()), before);
     }
 }
@@ -165,8 +187,14 @@ fn open_rejects_other_root() {
     std::fs::create_dir(&other.root).unwrap();
     let error = expect_error(Store::open(&other));
     assert!(matches!(error, StoreError::OtherRoot { .. }), "{error}");
-    assert!(error.to_string().contains(location.root.to_str().unwrap()), "it names the recorded root: {error}");
-    assert!(matches!(expect_error(StateSnapshot::open(&other, scratch().path())), StoreError::OtherRoot { .. }));
+    assert!(
+        error.to_string().contains(location.root.to_str().unwrap()),
+        "it names the recorded root: {error}"
+    );
+    assert!(matches!(
+        expect_error(StateSnapshot::open(&other, scratch().path())),
+        StoreError::OtherRoot { .. }
+    ));
 
     let through_link = StateLocation { root: base.path().join("link"), ..location.clone() };
     symlink(&location.root, &through_link.root).unwrap();
@@ -177,7 +205,10 @@ fn open_rejects_other_root() {
     std::fs::create_dir(&location.root).unwrap();
     assert!(matches!(expect_error(Store::open(&location)), StoreError::OtherRoot { .. }));
     let missing = StateLocation { root: base.path().join("missing"), ..location };
-    assert!(matches!(expect_error(Store::open(&missing)), StoreError::Directory(DirectoryError::File { .. })));
+    assert!(matches!(
+        expect_error(Store::open(&missing)),
+        StoreError::Directory(DirectoryError::File { .. })
+    ));
 }
 
 #[test]
@@ -192,7 +223,10 @@ fn open_rejects_other_format() {
     store.view.connection.pragma_update(None, "user_version", 9).unwrap();
     simulate_crash(store);
     let before = look_at(&location.directory);
-    for error in [expect_error(Store::open(&location)), expect_error(StateSnapshot::open(&location, scratch().path()))] {
+    for error in [
+        expect_error(Store::open(&location)),
+        expect_error(StateSnapshot::open(&location, scratch().path())),
+    ] {
         let text = error.to_string().replace(&*location.directory.to_string_lossy(), "STATE");
         insta::allow_duplicates! {
             insta::assert_snapshot!(text, @"the state in `STATE` has format 9, but this program supports only format 6; it has 1 open changes and 0 pending refreshes");
@@ -216,11 +250,17 @@ fn open_rejects_damaged_and_foreign_files() {
         ("header gone", [&[0; 100], &whole[100..]].concat()),
         ("cut short", whole[..whole.len() / 2].to_vec()),
         ("a page overwritten", [&whole[..4096], &[0xff; 4096], &whole[8192..]].concat()),
-        ("one byte of the tables' text", replaced(&whole, b"CREATE TABLE claims", b"CREATE TABLE klaims")),
+        (
+            "one byte of the tables' text",
+            replaced(&whole, b"CREATE TABLE claims", b"CREATE TABLE klaims"),
+        ),
     ];
     for (what, bytes) in damage {
         std::fs::write(&path, &bytes).unwrap();
-        for error in [expect_error(Store::open(&location)), expect_error(StateSnapshot::open(&location, scratch().path()))] {
+        for error in [
+            expect_error(Store::open(&location)),
+            expect_error(StateSnapshot::open(&location, scratch().path())),
+        ] {
             assert!(matches!(error, StoreError::Damaged { .. }), "{what}: {error}");
             assert!(error.hint().is_some());
         }
@@ -229,7 +269,10 @@ fn open_rejects_damaged_and_foreign_files() {
     std::fs::remove_file(&path).unwrap();
     Connection::open(&path).unwrap().execute_batch("CREATE TABLE recipes (name TEXT)").unwrap();
     assert!(matches!(expect_error(Store::open(&location)), StoreError::Foreign { .. }));
-    assert!(matches!(expect_error(StateSnapshot::open(&location, scratch().path())), StoreError::Foreign { .. }));
+    assert!(matches!(
+        expect_error(StateSnapshot::open(&location, scratch().path())),
+        StoreError::Foreign { .. }
+    ));
 }
 
 fn replaced(bytes: &[u8], old: &[u8], new: &[u8]) -> Vec<u8> {
@@ -244,14 +287,21 @@ fn every_commit_waits_for_the_disk() {
     for what in ["created", "opened again"] {
         let store = Store::open(&location).unwrap();
         let setting = |pragma| {
-            store.view.connection.pragma_query_value(None, pragma, |row| row.get::<_, rusqlite::types::Value>(0)).unwrap()
+            store
+                .view
+                .connection
+                .pragma_query_value(None, pragma, |row| row.get::<_, rusqlite::types::Value>(0))
+                .unwrap()
         };
         assert_eq!(setting("synchronous"), rusqlite::types::Value::Integer(2), "{what}");
         assert_eq!(setting("journal_mode"), rusqlite::types::Value::Text("wal".into()), "{what}");
         assert_eq!(setting("foreign_keys"), rusqlite::types::Value::Integer(1), "{what}");
         let mut store = store;
         begin(&mut store, "site");
-        assert!(!location.directory.join("state.db-shm").exists(), "{what}: no file that a reader would have to write");
+        assert!(
+            !location.directory.join("state.db-shm").exists(),
+            "{what}: no file that a reader would have to write"
+        );
     }
 }
 
@@ -262,10 +312,16 @@ fn open_completes_interrupted_creation() {
     std::fs::create_dir(&location.directory).unwrap();
     std::fs::write(location.directory.join("lock"), "").unwrap();
     std::fs::write(location.directory.join("state.db"), "").unwrap();
-    assert_eq!(StateSnapshot::open(&location, scratch().path()).unwrap().view().runs(None, 9).unwrap(), []);
+    assert_eq!(
+        StateSnapshot::open(&location, scratch().path()).unwrap().view().runs(None, 9).unwrap(),
+        []
+    );
     begin(&mut Store::open(&location).unwrap(), "site");
     std::fs::remove_file(location.directory.join("lock")).unwrap();
-    assert!(matches!(expect_error(StateSnapshot::open(&location, scratch().path())), StoreError::LockFileMissing { .. }));
+    assert!(matches!(
+        expect_error(StateSnapshot::open(&location, scratch().path())),
+        StoreError::LockFileMissing { .. }
+    ));
     assert_eq!(Store::open(&location).unwrap().view().runs(None, 9).unwrap().len(), 1);
 }
 
@@ -277,8 +333,13 @@ fn missing_files_are_reported() {
     let file = |name: &str| location.directory.join(name);
     assert!(!file("running").exists(), "the log is gone, too");
     let is_missing = |name: &str| {
-        let errors = [expect_error(Store::open(&location)), expect_error(StateSnapshot::open(&location, scratch().path()))];
-        errors.iter().all(|error| matches!(error, StoreError::Missing { path } if *path == file(name)))
+        let errors = [
+            expect_error(Store::open(&location)),
+            expect_error(StateSnapshot::open(&location, scratch().path())),
+        ];
+        errors
+            .iter()
+            .all(|error| matches!(error, StoreError::Missing { path } if *path == file(name)))
     };
     std::fs::write(file("running"), "").unwrap();
     assert!(is_missing("state.db-wal"), "a lost run needs its log");
@@ -294,16 +355,25 @@ fn open_requires_private_directory() {
     drop(Store::open(&deep).unwrap());
     let mode = |path: &Path| std::fs::metadata(path).unwrap().mode() & 0o777;
     assert_eq!((mode(&base.path().join("a")), mode(&deep.directory)), (0o700, 0o700));
-    assert_eq!((mode(&deep.directory.join("state.db")), mode(&deep.directory.join("lock"))), (0o600, 0o600));
+    assert_eq!(
+        (mode(&deep.directory.join("state.db")), mode(&deep.directory.join("lock"))),
+        (0o600, 0o600)
+    );
 
-    let set = |path: &Path, mode| std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
+    let set = |path: &Path, mode| {
+        std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap()
+    };
     let problem = |location: &StateLocation| match expect_error(Store::open(location)) {
         StoreError::Directory(DirectoryError::Unsafe { path, problem, .. }) => (path, problem),
         other => panic!("it must be unsafe, not {other}"),
     };
     for mode in [0o770, 0o707, 0o1777] {
         set(&deep.directory, mode);
-        assert_eq!(problem(&deep), (deep.directory.clone(), "can be written by other users".into()), "{mode:o}");
+        assert_eq!(
+            problem(&deep),
+            (deep.directory.clone(), "can be written by other users".into()),
+            "{mode:o}"
+        );
     }
     set(&deep.directory, 0o755);
     set(&base.path().join("a"), 0o777);
@@ -344,7 +414,10 @@ fn open_rejects_paths_of_other_users() {
     std::fs::remove_file(&link).unwrap();
     symlink(&link, &link).unwrap();
     assert!(
-        matches!(expect_error(Store::open(&through)), StoreError::Directory(DirectoryError::Unsafe { .. })),
+        matches!(
+            expect_error(Store::open(&through)),
+            StoreError::Directory(DirectoryError::Unsafe { .. })
+        ),
         "a link to itself leads nowhere"
     );
 }
@@ -355,7 +428,11 @@ struct Mount(tempfile::TempDir);
 impl Mount {
     fn tmpfs(size: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        Self::run("mount", &["-t", "tmpfs", "-o", &format!("size={size},mode=0700"), "tmpfs"], directory.path());
+        Self::run(
+            "mount",
+            &["-t", "tmpfs", "-o", &format!("size={size},mode=0700"), "tmpfs"],
+            directory.path(),
+        );
         Self(directory)
     }
 
@@ -369,7 +446,10 @@ impl Mount {
 
     fn run(program: &str, arguments: &[&str], at: &Path) {
         let status = Command::new(program).args(arguments).arg(at).status().unwrap();
-        assert!(status.success(), "`{program}` must work here: this test needs root and the right to mount");
+        assert!(
+            status.success(),
+            "`{program}` must work here: this test needs root and the right to mount"
+        );
     }
 }
 
@@ -398,7 +478,10 @@ fn read_only_state_allows_only_snapshots() {
         assert_eq!(snapshot.view().runs(None, 9).unwrap().len(), 1 + usize::from(is_lost));
         let error = expect_error(Store::open(&location));
         assert!(
-            matches!(error, StoreError::Directory(DirectoryError::File { .. }) | StoreError::NotWritable { .. }),
+            matches!(
+                error,
+                StoreError::Directory(DirectoryError::File { .. }) | StoreError::NotWritable { .. }
+            ),
             "{error:?}"
         );
         assert!(matches!(
@@ -434,13 +517,22 @@ fn full_disk_loses_no_settlement() {
     let token = handle.intend_blocking(intention("file.before", 10)).unwrap();
     let ballast = fill(mount.path());
 
-    let Err(JournalError::Store(error)) = handle.intend_blocking(intention("file.too_big", 100_000)) else {
+    let Err(JournalError::Store(error)) =
+        handle.intend_blocking(intention("file.too_big", 100_000))
+    else {
         panic!("there is no space for it")
     };
     assert!(matches!(*error, StoreError::Full { .. }), "{error}");
     let detail = Some("y".repeat(100_000));
-    handle.settle(token, Settlement { ending: IntentOutcome::Done, record: None, detail, closes: Vec::new() }).unwrap();
-    let Err(JournalError::Store(error)) = handle.flush_blocking() else { panic!("there is no space for it") };
+    handle
+        .settle(
+            token,
+            Settlement { ending: IntentOutcome::Done, record: None, detail, closes: Vec::new() },
+        )
+        .unwrap();
+    let Err(JournalError::Store(error)) = handle.flush_blocking() else {
+        panic!("there is no space for it")
+    };
     assert!(error.to_string().contains("no space left"), "{error}");
 
     std::fs::remove_file(ballast).unwrap();
@@ -459,7 +551,10 @@ fn open_reports_full_disk() {
     let ballast = fill(mount.path());
     let error = expect_error(Store::open(&location));
     let text = format!("{error} {:?}", std::error::Error::source(&error));
-    assert!(text.contains("no space") || text.contains("No space") || text.contains("StorageFull"), "{text}");
+    assert!(
+        text.contains("no space") || text.contains("No space") || text.contains("StorageFull"),
+        "{text}"
+    );
     std::fs::remove_file(ballast).unwrap();
     drop(mount);
 }

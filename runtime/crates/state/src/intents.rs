@@ -8,7 +8,9 @@ use super::error::StoreError;
 use super::rows::{digest, parsed, word};
 use super::store::{StateView, Store};
 use crate::journal::IntendedState;
-use crate::journal::entry::{IntentAction, IntentOperation, JournalEntry, JournalEvent, OpenObligation};
+use crate::journal::entry::{
+    IntentAction, IntentOperation, JournalEntry, JournalEvent, OpenObligation,
+};
 use crate::journal::obligation::{CloseReason, ObligationStatus};
 use crate::journal::staging::RecordedStagingName;
 use crate::journal::status::{IntentId, IntentResolution, IntentStatus};
@@ -65,15 +67,20 @@ impl StateView {
                      AND (?1 IS NULL OR owner = ?1) ORDER BY intent",
             )
             .map_err(&failed)?;
-        let rows = statement.query_map([owner.map(OwnerName::as_str)], open_intent).map_err(&failed)?;
+        let rows =
+            statement.query_map([owner.map(OwnerName::as_str)], open_intent).map_err(&failed)?;
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 
-    /// Returns the resources whose last creation was interrupted or failed, each with the state that it intended.
-    /// The next run that ends has had its chance to find the object.
-    pub fn interrupted_creations(&self, owner: &OwnerName) -> Result<BTreeMap<ResourceId, IntendedState>, StoreError> {
+    /// Returns the resources whose last creation was interrupted or failed, each with the state
+    /// that it intended. The next run that ends has had its chance to find the object.
+    pub fn interrupted_creations(
+        &self,
+        owner: &OwnerName,
+    ) -> Result<BTreeMap<ResourceId, IntendedState>, StoreError> {
         let failed = self.failed("read the journal");
-        let query = format!("SELECT * FROM ({INTERRUPTED_CREATIONS}) WHERE owner = ?1 ORDER BY intent");
+        let query =
+            format!("SELECT * FROM ({INTERRUPTED_CREATIONS}) WHERE owner = ?1 ORDER BY intent");
         let mut statement = self.connection.prepare(&query).map_err(&failed)?;
         let intended = |row: &Row<'_>| {
             Ok((
@@ -96,12 +103,20 @@ impl StateView {
     }
 
     /// Returns the refreshes that `subscriber` owes, oldest first.
-    pub fn owed(&self, owner: &OwnerName, subscriber: &ResourceId) -> Result<Vec<OpenObligation>, StoreError> {
+    pub fn owed(
+        &self,
+        owner: &OwnerName,
+        subscriber: &ResourceId,
+    ) -> Result<Vec<OpenObligation>, StoreError> {
         let owed = "obligations.owner = ?1 AND subscriber = ?2 AND obligations.status = 'owed'";
         self.obligations(owed, &[owner.as_str(), &subscriber.to_string()])
     }
 
-    fn obligations(&self, condition: &str, values: &[&str]) -> Result<Vec<OpenObligation>, StoreError> {
+    fn obligations(
+        &self,
+        condition: &str,
+        values: &[&str],
+    ) -> Result<Vec<OpenObligation>, StoreError> {
         let failed = self.failed("read open obligations");
         let query = format!(
             "SELECT obligation, subscriber, obligations.status AS status, resource FROM obligations JOIN intents USING (intent) \
@@ -126,7 +141,10 @@ impl StateView {
         let count = |row: &Row<'_>, column| row.get::<_, i64>(column).map(i64::unsigned_abs);
         self.connection
             .query_row("SELECT intents, obligations FROM open_work", [], |row| {
-                Ok(OpenWork { intents: count(row, "intents")?, obligations: count(row, "obligations")? })
+                Ok(OpenWork {
+                    intents: count(row, "intents")?,
+                    obligations: count(row, "obligations")?,
+                })
             })
             .map_err(self.failed("count open work"))
     }
@@ -178,7 +196,12 @@ impl Store {
     ///
     /// # Errors
     /// If the obligation is not owed, or the database cannot be written.
-    pub fn close_obligation(&mut self, obligation: i64, closing: CloseReason, detail: Option<&str>) -> Result<(), StoreError> {
+    pub fn close_obligation(
+        &mut self,
+        obligation: i64,
+        closing: CloseReason,
+        detail: Option<&str>,
+    ) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
         batch.close_obligation(obligation, closing, detail)?;
         batch.commit()
@@ -222,19 +245,29 @@ impl StateView {
 
     /// Returns every event of every intent, in order. For tests.
     pub(crate) fn history(&self) -> Vec<(IntentId, crate::journal::status::IntentEvent)> {
-        let mut statement =
-            self.connection.prepare("SELECT intent, event FROM events WHERE intent IS NOT NULL ORDER BY sequence").unwrap();
+        let mut statement = self
+            .connection
+            .prepare("SELECT intent, event FROM events WHERE intent IS NOT NULL ORDER BY sequence")
+            .unwrap();
         let rows = statement.query_map([], |row| {
-            Ok((IntentId(row.get("intent")?), word(row, "event", crate::journal::status::IntentEvent::parse)?))
+            Ok((
+                IntentId(row.get("intent")?),
+                word(row, "event", crate::journal::status::IntentEvent::parse)?,
+            ))
         });
         rows.unwrap().collect::<rusqlite::Result<_>>().unwrap()
     }
 
     /// Returns every intent with its status and staging name. For tests.
     pub(crate) fn all_intents(&self) -> Vec<(IntentId, IntentStatus, RecordedStagingName)> {
-        let mut statement = self.connection.prepare("SELECT * FROM intents ORDER BY intent").unwrap();
+        let mut statement =
+            self.connection.prepare("SELECT * FROM intents ORDER BY intent").unwrap();
         let rows = statement.query_map([], |row| {
-            Ok((IntentId(row.get("intent")?), word(row, "status", IntentStatus::parse)?, parsed(row, "staging_name")?))
+            Ok((
+                IntentId(row.get("intent")?),
+                word(row, "status", IntentStatus::parse)?,
+                parsed(row, "staging_name")?,
+            ))
         });
         rows.unwrap().collect::<rusqlite::Result<_>>().unwrap()
     }

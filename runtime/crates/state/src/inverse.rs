@@ -1,4 +1,5 @@
-//! Statements that give records and claims their state from before a run. Triggers write them, in the transaction of each change.
+//! Statements that give records and claims their state from before a run. Triggers write them, in
+//! the transaction of each change.
 
 use std::collections::BTreeSet;
 
@@ -14,26 +15,41 @@ const TABLES: [(&str, &[&str], &[&str]); 3] = [
     (
         "recorded",
         &["owner", "resource"],
-        &["component", "schema_version", "inputs", "outputs", "observed", "secrets", "removal", "converged", "run"],
+        &[
+            "component",
+            "schema_version",
+            "inputs",
+            "outputs",
+            "observed",
+            "secrets",
+            "removal",
+            "converged",
+            "run",
+        ],
     ),
 ];
 
 fn triggers(run: &RunId) -> String {
     let of_table = |(table, key, others): (&str, &[&str], &[&str])| {
         let columns = [key, others].concat();
-        let values: Vec<String> = columns.iter().map(|column| format!("quote(OLD.{column})")).collect();
+        let values: Vec<String> =
+            columns.iter().map(|column| format!("quote(OLD.{column})")).collect();
         let put = format!(
             "'INSERT OR REPLACE INTO {table} ({}) VALUES (' || {} || ')'",
             columns.join(", "),
             values.join(" || ', ' || ")
         );
-        let matches: Vec<String> = key.iter().map(|column| format!("'{column} = ' || quote(NEW.{column})")).collect();
+        let matches: Vec<String> =
+            key.iter().map(|column| format!("'{column} = ' || quote(NEW.{column})")).collect();
         let delete = format!("'DELETE FROM {table} WHERE ' || {}", matches.join(" || ' AND ' || "));
         let note = |row: &str, statement: &str| {
-            format!("INSERT INTO inverse (run, resource, statement) VALUES ('{run}', {row}.resource, {statement});")
+            format!(
+                "INSERT INTO inverse (run, resource, statement) VALUES ('{run}', {row}.resource, {statement});"
+            )
         };
         let (put, delete) = (note("OLD", &put), note("NEW", &delete));
-        let bodies = [("INSERT", delete.clone()), ("UPDATE", put.clone() + &delete), ("DELETE", put)];
+        let bodies =
+            [("INSERT", delete.clone()), ("UPDATE", put.clone() + &delete), ("DELETE", put)];
         let trigger = |(event, body)| {
             format!(
                 "DROP TRIGGER IF EXISTS temp.{table}_{event}; CREATE TEMP TRIGGER {table}_{event} AFTER {event} ON main.{table} BEGIN {body} END;"
@@ -48,21 +64,31 @@ fn triggers(run: &RunId) -> String {
 impl Store {
     /// Notes from now on how to take back each change of records and claims, as part of `run`.
     pub fn record_inverse(&mut self, run: &RunId) -> Result<(), StoreError> {
-        self.view().connection.execute_batch(&triggers(run)).map_err(self.view().failed("record the earlier records"))
+        self.view()
+            .connection
+            .execute_batch(&triggers(run))
+            .map_err(self.view().failed("record the earlier records"))
     }
 
     /// Gives each resource the records and claims that it had before `run`, except those in `kept`.
-    pub fn apply_inverse(&mut self, run: &RunId, excluded_resources: &BTreeSet<String>) -> Result<(), StoreError> {
-        let failed = super::error::database(self.view().path.clone(), "restore the earlier records");
+    pub fn apply_inverse(
+        &mut self,
+        run: &RunId,
+        excluded_resources: &BTreeSet<String>,
+    ) -> Result<(), StoreError> {
+        let failed =
+            super::error::database(self.view().path.clone(), "restore the earlier records");
         let batch = self.batch()?;
-        // A later run without changes may have renamed a resource. Its rows first get the address that the statements name.
+        // A later run without changes may have renamed a resource. Its rows first get the address
+        // that the statements name.
         let renamed = "SELECT owner, resource, former.value FROM recorded, json_each(removal, '$.former_addresses') AS former \
                        WHERE former.value IN (SELECT resource FROM inverse WHERE run = ?1) \
                        AND resource NOT IN (SELECT resource FROM inverse WHERE run = ?1) \
                        AND (owner, former.value) NOT IN (SELECT owner, resource FROM recorded)";
         let restore_addresses = || {
             let mut query = batch.connection().prepare(renamed)?;
-            let rows = query.query_map([run.as_str()], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?;
+            let rows = query
+                .query_map([run.as_str()], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?;
             for values in rows.collect::<rusqlite::Result<Vec<[String; 3]>>>()? {
                 for (table, ..) in TABLES {
                     batch.connection().execute(
@@ -75,13 +101,18 @@ impl Store {
         };
         restore_addresses().map_err(&failed)?;
         let read = || {
-            let mut query =
-                batch.connection().prepare("SELECT resource, statement FROM inverse WHERE run = ?1 ORDER BY sequence DESC")?;
+            let mut query = batch.connection().prepare(
+                "SELECT resource, statement FROM inverse WHERE run = ?1 ORDER BY sequence DESC",
+            )?;
             query
                 .query_map([run.as_str()], |row| Ok((row.get(0)?, row.get(1)?)))?
                 .collect::<rusqlite::Result<Vec<(String, String)>>>()
         };
-        for (_, statement) in read().map_err(&failed)?.iter().filter(|(resource, _)| !excluded_resources.contains(resource)) {
+        for (_, statement) in read()
+            .map_err(&failed)?
+            .iter()
+            .filter(|(resource, _)| !excluded_resources.contains(resource))
+        {
             batch.connection().execute(statement, []).map_err(&failed)?;
         }
         batch.commit()

@@ -1,15 +1,18 @@
 //! State: the data that this node keeps between runs. Only this crate opens the database.
 //!
 //! The state is one SQLite file in one directory, bound to one root. [`Store`] is the exclusive
-//! access of a run that may change something. [`StateSnapshot`] is the shared access of a run that only
-//! reads. It writes nothing, not even where SQLite normally would. Both provide a [`StateView`], which
-//! has all queries. docs/formats/state.md describes the tables.
+//! access of a run that may change something. [`StateSnapshot`] is the shared access of a run that
+//! only reads. It writes nothing, not even where SQLite normally would. Both provide a
+//! [`StateView`], which has all queries. docs/formats/state.md describes the tables.
 //!
 //! The store does not order anything by a clock, and does not decide which events are legal (see
-//! [`journal`]). It does not read the environment: the caller passes the directory, the root and the
-//! time.
+//! [`journal`]). It does not read the environment: the caller passes the directory, the root and
+//! the time.
 
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
 
 /// Admission of a bundle: conflicts between owners, and the change of claims to a new version.
 mod admission;

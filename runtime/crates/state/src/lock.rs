@@ -12,8 +12,8 @@ use super::error::{StoreError, failed};
 
 pub(super) const FILE_NAME: &str = "lock";
 
-/// Maximum wait for the lock. It outlasts a killed run by a moment: the kernel first frees the memory
-/// of the process, and each child has a copy of the lock between `fork` and `exec`.
+/// Maximum wait for the lock. It outlasts a killed run by a moment: the kernel first frees the
+/// memory of the process, and each child has a copy of the lock between `fork` and `exec`.
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(2);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
@@ -41,7 +41,12 @@ impl RunLock {
         Self::take(directory, OFlags::RDONLY, FlockOperation::NonBlockingLockShared, wait)
     }
 
-    fn take(directory: &Path, flags: OFlags, operation: FlockOperation, wait: Duration) -> Result<Option<Self>, StoreError> {
+    fn take(
+        directory: &Path,
+        flags: OFlags,
+        operation: FlockOperation,
+        wait: Duration,
+    ) -> Result<Option<Self>, StoreError> {
         let path = directory.join(FILE_NAME);
         let deadline = Instant::now() + wait;
         loop {
@@ -58,8 +63,15 @@ impl RunLock {
                 // The file was removed between opening and locking, so other runs would lock a new
                 // one. Try again.
                 Ok(()) | Err(Errno::INTR) => {}
-                Err(Errno::WOULDBLOCK) if Instant::now() < deadline => std::thread::sleep(RETRY_INTERVAL),
-                Err(Errno::WOULDBLOCK) => return Err(StoreError::Locked { directory: directory.into(), pid: holder(&stat) }),
+                Err(Errno::WOULDBLOCK) if Instant::now() < deadline => {
+                    std::thread::sleep(RETRY_INTERVAL)
+                }
+                Err(Errno::WOULDBLOCK) => {
+                    return Err(StoreError::Locked {
+                        directory: directory.into(),
+                        pid: holder(&stat),
+                    });
+                }
                 Err(error) => return Err(failed("lock", &path, error)),
             }
         }
@@ -67,7 +79,8 @@ impl RunLock {
 }
 
 fn is_same_file(path: &PathBuf, locked: &Stat) -> bool {
-    rustix::fs::lstat(path).is_ok_and(|now| (now.st_dev, now.st_ino) == (locked.st_dev, locked.st_ino))
+    rustix::fs::lstat(path)
+        .is_ok_and(|now| (now.st_dev, now.st_ino) == (locked.st_dev, locked.st_ino))
 }
 
 /// Returns the process that holds a lock on the file, if the kernel lists it.
@@ -78,11 +91,14 @@ fn holder(stat: &Stat) -> Option<u32> {
 /// Finds the process in the text of `/proc/locks`. The fields of a line are the process, then the
 /// device in hex and the inode: `1: FLOCK  ADVISORY  WRITE 1234 fe:00:5678 0 EOF`.
 fn parse_holder(locks: &str, device: u64, inode: u64) -> Option<u32> {
-    let file = format!("{:02x}:{:02x}:{inode}", rustix::fs::major(device), rustix::fs::minor(device));
+    let file =
+        format!("{:02x}:{:02x}:{inode}", rustix::fs::major(device), rustix::fs::minor(device));
     locks.lines().find_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
-            [_, "FLOCK", _, _, pid, locked_file, ..] if locked_file == file => pid.parse().ok().filter(|&pid| pid > 0),
+            [_, "FLOCK", _, _, pid, locked_file, ..] if locked_file == file => {
+                pid.parse().ok().filter(|&pid| pid > 0)
+            }
             _ => None,
         }
     })
@@ -98,7 +114,9 @@ mod tests {
     fn starting_programs_does_not_block_next_run() {
         let directory = tempfile::tempdir().unwrap();
         std::thread::scope(|scope| {
-            let programs = scope.spawn(|| (0..200).for_each(|_| assert!(Command::new("true").status().unwrap().success())));
+            let programs = scope.spawn(|| {
+                (0..200).for_each(|_| assert!(Command::new("true").status().unwrap().success()))
+            });
             while !programs.is_finished() {
                 RunLock::exclusive(directory.path()).unwrap();
             }

@@ -27,12 +27,19 @@ impl StateView {
     /// Compares the recorded node with the one at `root`.
     pub fn origin(&self, root: &Path) -> Result<StateOrigin, StoreError> {
         let sql = "SELECT machine, policy FROM binding";
-        let recorded = self.connection.query_row(sql, [], |row| Ok((row.get::<_, Option<String>>(0)?, row.get(1)?)));
-        let Some((machine, had_policy)) = recorded.optional().map_err(self.failed("read the origin of the state"))? else {
+        let recorded = self
+            .connection
+            .query_row(sql, [], |row| Ok((row.get::<_, Option<String>>(0)?, row.get(1)?)));
+        let Some((machine, had_policy)) =
+            recorded.optional().map_err(self.failed("read the origin of the state"))?
+        else {
             return Ok(StateOrigin::default());
         };
         let here = RootIdentity::of(root)?.machine;
-        Ok(StateOrigin { is_copied: machine.is_some() && here.is_some() && machine != here, had_policy })
+        Ok(StateOrigin {
+            is_copied: machine.is_some() && here.is_some() && machine != here,
+            had_policy,
+        })
     }
 
     /// Returns the random name of the state. `None` if there is no state yet.
@@ -48,7 +55,17 @@ impl Store {
         let root = RootIdentity::of(root)?;
         let sql = "UPDATE binding SET root = ?1, device = ?2, inode = ?3, machine = coalesce(?4, machine), policy = ?5 \
                    WHERE (root, machine, policy) IS NOT (?1, coalesce(?4, machine), ?5)";
-        let values = params![root.path.as_os_str().as_bytes(), root.device, root.inode, root.machine, has_policy];
-        self.view.connection.execute(sql, values).map(drop).map_err(self.view.failed("record the origin of the state"))
+        let values = params![
+            root.path.as_os_str().as_bytes(),
+            root.device,
+            root.inode,
+            root.machine,
+            has_policy
+        ];
+        self.view
+            .connection
+            .execute(sql, values)
+            .map(drop)
+            .map_err(self.view.failed("record the origin of the state"))
     }
 }

@@ -9,11 +9,14 @@ use rusqlite::{OptionalExtension as _, Row, params};
 
 use super::batch::Batch;
 use super::error::StoreError;
-use super::rows::{canonical_json, canonical_json_or_null, digest, json_or_null, parsed, read_or_null};
+use super::rows::{
+    canonical_json, canonical_json_or_null, digest, json_or_null, parsed, read_or_null,
+};
 use super::store::{StateView, Store};
 use crate::journal::entry::ResourceRecord;
 
-const COLUMNS: &str = "resource, component, schema_version, inputs, outputs, observed, secrets, removal, converged";
+const COLUMNS: &str =
+    "resource, component, schema_version, inputs, outputs, observed, secrets, removal, converged";
 
 /// Part of a file that its resource no longer lists.
 #[derive(Debug, Clone, PartialEq)]
@@ -29,7 +32,11 @@ pub struct DroppedPart {
 
 impl StateView {
     /// Returns the recorded state of one resource.
-    pub fn recorded(&self, owner: &OwnerName, resource: &ResourceId) -> Result<Option<ResourceRecord>, StoreError> {
+    pub fn recorded(
+        &self,
+        owner: &OwnerName,
+        resource: &ResourceId,
+    ) -> Result<Option<ResourceRecord>, StoreError> {
         self.connection
             .query_row(
                 &format!("SELECT {COLUMNS} FROM recorded WHERE owner = ?1 AND resource = ?2"),
@@ -42,15 +49,25 @@ impl StateView {
     }
 
     /// Returns the last run that recorded each resource of `owner`.
-    pub fn recorded_by(&self, owner: &OwnerName) -> Result<BTreeMap<ResourceId, RunId>, StoreError> {
+    pub fn recorded_by(
+        &self,
+        owner: &OwnerName,
+    ) -> Result<BTreeMap<ResourceId, RunId>, StoreError> {
         let failed = self.failed("read recorded state");
-        let mut statement = self.connection.prepare("SELECT resource, run FROM recorded WHERE owner = ?1").map_err(&failed)?;
-        let rows = statement.query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, parsed(row, "run")?)));
+        let mut statement = self
+            .connection
+            .prepare("SELECT resource, run FROM recorded WHERE owner = ?1")
+            .map_err(&failed)?;
+        let rows = statement
+            .query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, parsed(row, "run")?)));
         rows.map_err(&failed)?.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 
     /// Returns the recorded state of every resource of `owner`.
-    pub fn recorded_of(&self, owner: &OwnerName) -> Result<BTreeMap<ResourceId, ResourceRecord>, StoreError> {
+    pub fn recorded_of(
+        &self,
+        owner: &OwnerName,
+    ) -> Result<BTreeMap<ResourceId, ResourceRecord>, StoreError> {
         let failed = self.failed("read recorded state");
         let sql = format!("SELECT {COLUMNS} FROM recorded WHERE owner = ?1");
         let mut statement = self.connection.prepare(&sql).map_err(&failed)?;
@@ -63,51 +80,79 @@ impl StateView {
     /// Returns the end of the last apply of `owner`, in Unix milliseconds.
     pub fn last_applied(&self, owner: &OwnerName) -> Result<Option<i64>, StoreError> {
         let sql = "SELECT max(ended_at) FROM runs WHERE owner = ?1 AND kind = 'apply' AND ending != 'refused'";
-        self.connection.query_row(sql, [owner.as_str()], |row| row.get(0)).map_err(self.failed("read the runs"))
+        self.connection
+            .query_row(sql, [owner.as_str()], |row| row.get(0))
+            .map_err(self.failed("read the runs"))
     }
 
-    /// Returns the components that have recorded objects which `owner` wants deleted one day, each with one such resource.
-    pub fn deleting_components(&self, owner: &OwnerName) -> Result<Vec<(ResourceId, ComponentDigest)>, StoreError> {
+    /// Returns the components that have recorded objects which `owner` wants deleted one day, each
+    /// with one such resource.
+    pub fn deleting_components(
+        &self,
+        owner: &OwnerName,
+    ) -> Result<Vec<(ResourceId, ComponentDigest)>, StoreError> {
         let failed = self.failed("read recorded state");
-        let sql =
-            "SELECT resource, component FROM recorded WHERE owner = ?1 AND json_extract(removal, '$.deletes') GROUP BY component";
+        let sql = "SELECT resource, component FROM recorded WHERE owner = ?1 AND json_extract(removal, '$.deletes') GROUP BY component";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let rows = statement.query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, digest(row, "component")?)));
+        let rows = statement.query_map([owner.as_str()], |row| {
+            Ok((parsed(row, "resource")?, digest(row, "component")?))
+        });
         rows.map_err(&failed)?.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 
-    /// Returns true if a record names the component with this hexadecimal digest, or one that an undo can bring back.
+    /// Returns true if a record names the component with this hexadecimal digest, or one that an
+    /// undo can bring back.
     pub fn names_component(&self, digest: &str) -> Result<bool, StoreError> {
         let sql = "SELECT EXISTS (SELECT 1 FROM recorded WHERE hex(component) = upper(?1)) \
                    OR EXISTS (SELECT 1 FROM inverse WHERE instr(statement, upper(?1)))";
-        self.connection.query_row(sql, [digest], |row| row.get(0)).map_err(self.failed("read recorded state"))
+        self.connection
+            .query_row(sql, [digest], |row| row.get(0))
+            .map_err(self.failed("read recorded state"))
     }
 
-    /// Returns true if a manifest wants the objects of its resources deleted once they are no longer declared.
+    /// Returns true if a manifest wants the objects of its resources deleted once they are no
+    /// longer declared.
     pub fn deletes_removed(&self, owner: &OwnerName) -> Result<bool, StoreError> {
         let sql = "SELECT EXISTS (SELECT 1 FROM recorded WHERE owner = ?1 AND json_extract(removal, '$.deletes'))";
-        self.connection.query_row(sql, [owner.as_str()], |row| row.get(0)).map_err(self.failed("read recorded state"))
+        self.connection
+            .query_row(sql, [owner.as_str()], |row| row.get(0))
+            .map_err(self.failed("read recorded state"))
     }
 }
 
 impl Batch<'_> {
     /// Records each part under its own address, and moves its claims there.
-    pub(super) fn separate_parts(&mut self, run: &RunId, owner: &OwnerName, parts: &[DroppedPart]) -> Result<(), StoreError> {
-        let sql =
-            "UPDATE OR REPLACE claims SET resource = ?1 WHERE (domain, key, qualifier, owner, resource) = (?2, ?3, ?4, ?5, ?6)";
+    pub(super) fn separate_parts(
+        &mut self,
+        run: &RunId,
+        owner: &OwnerName,
+        parts: &[DroppedPart],
+    ) -> Result<(), StoreError> {
+        let sql = "UPDATE OR REPLACE claims SET resource = ?1 WHERE (domain, key, qualifier, owner, resource) = (?2, ?3, ?4, ?5, ?6)";
         for DroppedPart { of, id, recorded, claims } in parts {
             self.record(run, owner, id, recorded)?;
             for Claim { domain, key, qualifier } in claims {
-                let values = params![id.to_string(), domain, key.0, qualifier, owner.as_str(), of.to_string()];
+                let values = params![
+                    id.to_string(),
+                    domain,
+                    key.0,
+                    qualifier,
+                    owner.as_str(),
+                    of.to_string()
+                ];
                 self.connection().execute(sql, values).map_err(self.failed("move claims"))?;
             }
         }
         Ok(())
     }
 
-    /// Gives the recorded state and the claims of each resource in `moved` a new address. The resource
-    /// itself becomes the successor.
-    pub(super) fn move_resources(&self, owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
+    /// Gives the recorded state and the claims of each resource in `moved` a new address. The
+    /// resource itself becomes the successor.
+    pub(super) fn move_resources(
+        &self,
+        owner: &OwnerName,
+        moved: &[(ResourceId, ResourceId)],
+    ) -> Result<(), StoreError> {
         let sql = "UPDATE recorded SET removal = json_set(coalesce(removal, '{}'), '$.successor', resource) \
                    WHERE owner = ?1 AND resource = ?2";
         for (from, _) in moved {
@@ -117,25 +162,41 @@ impl Batch<'_> {
         self.move_rows(&["recorded", "claims", "declared"], owner, moved)
     }
 
-    fn move_rows(&self, tables: &[&str], owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
+    fn move_rows(
+        &self,
+        tables: &[&str],
+        owner: &OwnerName,
+        moved: &[(ResourceId, ResourceId)],
+    ) -> Result<(), StoreError> {
         let failed = self.failed("move recorded state");
-        for (table, (from, to)) in tables.iter().flat_map(|table| moved.iter().map(move |moved| (table, moved))) {
-            let sql = format!("UPDATE OR IGNORE {table} SET resource = ?3 WHERE owner = ?1 AND resource = ?2");
-            self.connection().execute(&sql, params![owner.as_str(), from.to_string(), to.to_string()]).map_err(&failed)?;
+        for (table, (from, to)) in
+            tables.iter().flat_map(|table| moved.iter().map(move |moved| (table, moved)))
+        {
+            let sql = format!(
+                "UPDATE OR IGNORE {table} SET resource = ?3 WHERE owner = ?1 AND resource = ?2"
+            );
+            self.connection()
+                .execute(&sql, params![owner.as_str(), from.to_string(), to.to_string()])
+                .map_err(&failed)?;
         }
         Ok(())
     }
 }
 
 impl StateView {
-    /// Returns the resources of `owner` that have a record of a command and no claim, each with its desired state.
-    pub fn recorded_without_claims(&self, owner: &OwnerName) -> Result<Vec<(ResourceId, String)>, StoreError> {
+    /// Returns the resources of `owner` that have a record of a command and no claim, each with its
+    /// desired state.
+    pub fn recorded_without_claims(
+        &self,
+        owner: &OwnerName,
+    ) -> Result<Vec<(ResourceId, String)>, StoreError> {
         let failed = self.failed("read records");
         let sql = "SELECT resource, inputs FROM recorded WHERE owner = ?1 AND json_extract(inputs, '$.command') IS NOT NULL \
                    AND resource NOT IN (SELECT resource FROM claims WHERE owner = ?1)";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let rows =
-            statement.query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, row.get("inputs")?))).map_err(&failed)?;
+        let rows = statement
+            .query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, row.get("inputs")?)))
+            .map_err(&failed)?;
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 }
@@ -145,14 +206,21 @@ impl Store {
     ///
     /// # Errors
     /// If the database cannot be written. Nothing is then deleted.
-    pub fn forget_deleted(&mut self, owner: &OwnerName, resources: &[ResourceId]) -> Result<(), StoreError> {
+    pub fn forget_deleted(
+        &mut self,
+        owner: &OwnerName,
+        resources: &[ResourceId],
+    ) -> Result<(), StoreError> {
         let batch = self.batch()?;
         super::release::forget(&batch, owner, resources)?;
         let failed = batch.failed("release claims");
         for resource in resources {
             for table in ["claims", "declared"] {
                 let sql = format!("DELETE FROM {table} WHERE owner = ?1 AND resource = ?2");
-                batch.connection().execute(&sql, params![owner.as_str(), resource.to_string()]).map_err(&failed)?;
+                batch
+                    .connection()
+                    .execute(&sql, params![owner.as_str(), resource.to_string()])
+                    .map_err(&failed)?;
             }
         }
         batch.commit()
@@ -162,7 +230,12 @@ impl Store {
     ///
     /// # Errors
     /// If the database cannot be written. Nothing is then moved.
-    pub fn move_records(&mut self, run: &RunId, owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
+    pub fn move_records(
+        &mut self,
+        run: &RunId,
+        owner: &OwnerName,
+        moved: &[(ResourceId, ResourceId)],
+    ) -> Result<(), StoreError> {
         if moved.is_empty() {
             return Ok(());
         }
@@ -170,16 +243,30 @@ impl Store {
         let mut records = Vec::new();
         // All are read before any is written, since resources may swap their addresses.
         for (from, to) in moved {
-            let sql = format!("DELETE FROM recorded WHERE owner = ?1 AND resource = ?2 RETURNING {COLUMNS}");
-            let taken = batch.connection().query_row(&sql, params![owner.as_str(), from.to_string()], from_row).optional();
-            records.extend(taken.map_err(batch.failed("move recorded state"))?.map(|(_, record)| (from, to, record)));
+            let sql = format!(
+                "DELETE FROM recorded WHERE owner = ?1 AND resource = ?2 RETURNING {COLUMNS}"
+            );
+            let taken = batch
+                .connection()
+                .query_row(&sql, params![owner.as_str(), from.to_string()], from_row)
+                .optional();
+            records.extend(
+                taken
+                    .map_err(batch.failed("move recorded state"))?
+                    .map(|(_, record)| (from, to, record)),
+            );
         }
         for (from, to, mut record) in records {
-            record.removal.former_addresses.insert(record.removal.successor.take().unwrap_or_else(|| from.clone()));
+            record
+                .removal
+                .former_addresses
+                .insert(record.removal.successor.take().unwrap_or_else(|| from.clone()));
             batch.record(run, owner, to, &record)?;
             let sql = "UPDATE OR IGNORE obligations SET subscriber = ?3 WHERE owner = ?1 AND subscriber = ?2 AND status IN ('pending', 'owed') \
                        AND NOT EXISTS (SELECT 1 FROM claims WHERE owner = ?1 AND resource = ?2)";
-            let updated = batch.connection().execute(sql, params![owner.as_str(), from.to_string(), to.to_string()]);
+            let updated = batch
+                .connection()
+                .execute(sql, params![owner.as_str(), from.to_string(), to.to_string()]);
             updated.map_err(batch.failed("move refreshes"))?;
         }
         batch.commit()
@@ -198,7 +285,8 @@ impl Store {
         let sql = "UPDATE recorded SET removal = json_set(coalesce(removal, '{}'), '$.is_created', json('true')) \
                    WHERE owner = ?1 AND resource = ?2";
         for (owner, resource) in resources {
-            let updated = batch.connection().execute(sql, params![owner.as_str(), resource.to_string()]);
+            let updated =
+                batch.connection().execute(sql, params![owner.as_str(), resource.to_string()]);
             updated.map_err(batch.failed("hand over recorded state"))?;
         }
         batch.commit()
@@ -208,7 +296,11 @@ impl Store {
     ///
     /// # Errors
     /// If the database cannot be written. Nothing is then deleted.
-    pub fn forget(&mut self, owner: &OwnerName, resources: &[ResourceId]) -> Result<(), StoreError> {
+    pub fn forget(
+        &mut self,
+        owner: &OwnerName,
+        resources: &[ResourceId],
+    ) -> Result<(), StoreError> {
         let batch = self.batch()?;
         super::release::forget(&batch, owner, resources)?;
         batch.commit()

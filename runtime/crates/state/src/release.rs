@@ -43,7 +43,8 @@ pub struct Release {
     pub owner: OwnerName,
     /// Object to release; `None` releases all objects of the owner.
     pub object: Option<ClaimedObject>,
-    /// Resources whose objects should have gone. If one of them holds `object`, all other holders keep it.
+    /// Resources whose objects should have gone. If one of them holds `object`, all other holders
+    /// keep it.
     pub undeleted: Vec<ResourceId>,
     /// Unix time in milliseconds, for display only.
     pub at: i64,
@@ -70,27 +71,42 @@ impl ReleaseResult {
 impl StateView {
     /// Returns the claims of `owner` on `object`, sorted by owner and resource. `None` means all
     /// owners or all objects.
-    pub fn holdings(&self, owner: Option<&OwnerName>, object: Option<&ClaimedObject>) -> Result<Vec<ClaimHolding>, StoreError> {
+    pub fn holdings(
+        &self,
+        owner: Option<&OwnerName>,
+        object: Option<&ClaimedObject>,
+    ) -> Result<Vec<ClaimHolding>, StoreError> {
         let failed = self.failed("read claims");
         let sql = "SELECT owner, resource, domain, key, qualifier FROM claims \
                    WHERE (?1 IS NULL OR owner = ?1) AND (?2 IS NULL OR (domain = ?2 AND key = ?3)) \
                    ORDER BY owner, resource, domain, key, qualifier";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let (domain, key) = (object.map(|object| &object.domain), object.map(|object| &object.key.0));
-        let rows = statement.query_map(params![owner.map(OwnerName::as_str), domain, key], holding).map_err(&failed)?;
+        let (domain, key) =
+            (object.map(|object| &object.domain), object.map(|object| &object.key.0));
+        let rows = statement
+            .query_map(params![owner.map(OwnerName::as_str), domain, key], holding)
+            .map_err(&failed)?;
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 
     /// Returns true if `owner` has released `object` manually, in a run that is still recorded.
-    pub fn has_released(&self, owner: &OwnerName, object: &ClaimedObject) -> Result<bool, StoreError> {
+    pub fn has_released(
+        &self,
+        owner: &OwnerName,
+        object: &ClaimedObject,
+    ) -> Result<bool, StoreError> {
         let failed = self.failed("read the journal");
         let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE runs.owner = ?1 AND event = ?2 AND detail IS NOT NULL";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let details =
-            statement.query_map(params![owner.as_str(), JournalEvent::Released.as_str()], |row| row.get::<_, String>(0));
+        let details = statement
+            .query_map(params![owner.as_str(), JournalEvent::Released.as_str()], |row| {
+                row.get::<_, String>(0)
+            });
         for detail in details.map_err(&failed)? {
             let held = serde_json::from_str::<HeldClaim>(&detail.map_err(&failed)?);
-            if held.is_ok_and(|held| held.claim.domain == object.domain && held.claim.key == object.key) {
+            if held.is_ok_and(|held| {
+                held.claim.domain == object.domain && held.claim.key == object.key
+            }) {
                 return Ok(true);
             }
         }
@@ -102,13 +118,21 @@ impl StateView {
     /// # Errors
     /// [`StoreError::Blocked`] if an affected resource has an interrupted change, because the
     /// state of its object is unknown. Also if the database cannot be read.
-    pub fn releasable(&self, Release { owner, object, undeleted, .. }: &Release) -> Result<ReleaseResult, StoreError> {
-        let mut claims: Vec<HeldClaim> =
-            self.holdings(Some(owner), object.as_ref())?.into_iter().map(|holding| holding.held).collect();
+    pub fn releasable(
+        &self,
+        Release { owner, object, undeleted, .. }: &Release,
+    ) -> Result<ReleaseResult, StoreError> {
+        let mut claims: Vec<HeldClaim> = self
+            .holdings(Some(owner), object.as_ref())?
+            .into_iter()
+            .map(|holding| holding.held)
+            .collect();
         if object.is_some() && claims.iter().any(|held| undeleted.contains(&held.resource)) {
             claims.retain(|held| undeleted.contains(&held.resource));
         }
-        let concerns = |resource: &ResourceId| object.is_none() || claims.iter().any(|held| held.resource == *resource);
+        let concerns = |resource: &ResourceId| {
+            object.is_none() || claims.iter().any(|held| held.resource == *resource)
+        };
         let is_lost = |open: &OpenIntent| open.status.is_lost() && concerns(&open.resource);
         if let Some(open) = self.open_intents(Some(owner))?.into_iter().find(is_lost) {
             return Err(StoreError::Blocked { resource: open.resource, intent: open.intent });
@@ -117,7 +141,8 @@ impl StateView {
         // After the release of a single object, its resource is still declared. It takes the
         // object again with the next version, and owes its refresh until then.
         let lapsed = if object.is_none() { self.open_obligations(owner)? } else { Vec::new() };
-        let lapsed = lapsed.into_iter().filter(|owed| owed.status == ObligationStatus::Owed).collect();
+        let lapsed =
+            lapsed.into_iter().filter(|owed| owed.status == ObligationStatus::Owed).collect();
         Ok(ReleaseResult { claims, forgotten, lapsed })
     }
 }
@@ -131,24 +156,41 @@ impl Store {
         let Release { run, owner, object, at, .. } = release;
         let released = self.view().releasable(release)?;
         let failed = self.view().open_intents(Some(owner))?.into_iter();
-        let failed = failed.filter(|open| object.is_none() || released.claims.iter().any(|held| held.resource == open.resource));
+        let failed = failed.filter(|open| {
+            object.is_none() || released.claims.iter().any(|held| held.resource == open.resource)
+        });
         let failed: Vec<OpenIntent> = failed.collect();
         if released.is_empty() && failed.is_empty() {
             return Ok(released);
         }
         let mut batch = self.batch()?;
-        let start = RunStart { run: run.clone(), kind: RunKind::Release, owner: Some(owner.clone()), at: *at };
+        let start = RunStart {
+            run: run.clone(),
+            kind: RunKind::Release,
+            owner: Some(owner.clone()),
+            at: *at,
+        };
         runs::begin(&mut batch, &start)?;
         for held in &released.claims {
             release_claim(&mut batch, release, held)?;
         }
-        super::admission::forget_unheld(batch.connection(), owner).map_err(batch.failed("release claims"))?;
+        super::admission::forget_unheld(batch.connection(), owner)
+            .map_err(batch.failed("release claims"))?;
         for open in failed {
-            batch.resolve(run, open.intent, IntentResolution::Abandoned, Some("the object was released"))?;
+            batch.resolve(
+                run,
+                open.intent,
+                IntentResolution::Abandoned,
+                Some("the object was released"),
+            )?;
         }
         forget(&batch, owner, &released.forgotten)?;
         for owed in &released.lapsed {
-            batch.close_obligation(owed.obligation, CloseReason::Orphaned, Some("the claims of the owner were released"))?;
+            batch.close_obligation(
+                owed.obligation,
+                CloseReason::Orphaned,
+                Some("the claims of the owner were released"),
+            )?;
         }
         runs::end(&mut batch, run, RunEnding::Released, *at, None)?;
         batch.commit()?;
@@ -156,7 +198,11 @@ impl Store {
     }
 }
 
-fn release_claim(batch: &mut Batch<'_>, release: &Release, held: &HeldClaim) -> Result<(), StoreError> {
+fn release_claim(
+    batch: &mut Batch<'_>,
+    release: &Release,
+    held: &HeldClaim,
+) -> Result<(), StoreError> {
     let failed = batch.failed("release claims");
     let HeldClaim { resource, claim: Claim { domain, key, qualifier } } = held;
     batch
@@ -166,24 +212,39 @@ fn release_claim(batch: &mut Batch<'_>, release: &Release, held: &HeldClaim) -> 
             params![domain, key.0, qualifier, release.owner.as_str(), resource.to_string()],
         )
         .map_err(&failed)?;
-    let json = serde_json::to_value(held).map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
+    let json = serde_json::to_value(held)
+        .map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
     let detail = canonical(&json).map_err(&failed)?;
     batch.log(&release.run, None, JournalEvent::Released, Some(&detail))
 }
 
 /// Deletes the recorded state of `resources`, within a transaction.
-pub(super) fn forget(batch: &Batch<'_>, owner: &OwnerName, resources: &[ResourceId]) -> Result<(), StoreError> {
+pub(super) fn forget(
+    batch: &Batch<'_>,
+    owner: &OwnerName,
+    resources: &[ResourceId],
+) -> Result<(), StoreError> {
     let failed = batch.failed("delete recorded state");
     for resource in resources {
         let key = params![owner.as_str(), resource.to_string()];
-        batch.connection().execute("DELETE FROM recorded WHERE owner = ?1 AND resource = ?2", key).map_err(&failed)?;
+        batch
+            .connection()
+            .execute("DELETE FROM recorded WHERE owner = ?1 AND resource = ?2", key)
+            .map_err(&failed)?;
     }
     Ok(())
 }
 
 fn holding(row: &Row<'_>) -> rusqlite::Result<ClaimHolding> {
-    let claim = Claim { domain: row.get("domain")?, key: Key(row.get("key")?), qualifier: row.get("qualifier")? };
-    Ok(ClaimHolding { owner: parsed(row, "owner")?, held: HeldClaim { resource: parsed(row, "resource")?, claim } })
+    let claim = Claim {
+        domain: row.get("domain")?,
+        key: Key(row.get("key")?),
+        qualifier: row.get("qualifier")?,
+    };
+    Ok(ClaimHolding {
+        owner: parsed(row, "owner")?,
+        held: HeldClaim { resource: parsed(row, "resource")?, claim },
+    })
 }
 
 #[cfg(test)]

@@ -17,7 +17,9 @@ pub(super) fn parsed<T>(row: &Row<'_>, column: &str) -> rusqlite::Result<T>
 where
     T: FromStr<Err: Error + Send + Sync + 'static>,
 {
-    row.get::<_, String>(column)?.parse().map_err(|error| unreadable(row, column, Type::Text, error))
+    row.get::<_, String>(column)?
+        .parse()
+        .map_err(|error| unreadable(row, column, Type::Text, error))
 }
 
 /// Same as `parsed`, for a column that may be null.
@@ -26,7 +28,8 @@ where
     T: FromStr<Err: Error + Send + Sync + 'static>,
 {
     let text: Option<String> = row.get(column)?;
-    text.map(|text| text.parse().map_err(|error| unreadable(row, column, Type::Text, error))).transpose()
+    text.map(|text| text.parse().map_err(|error| unreadable(row, column, Type::Text, error)))
+        .transpose()
 }
 
 /// Reads a digest from its 32 bytes.
@@ -35,7 +38,11 @@ pub(super) fn digest<K>(row: &Row<'_>, column: &str) -> rusqlite::Result<TypedDi
 }
 
 /// Reads an enum value from its name.
-pub(super) fn word<T>(row: &Row<'_>, column: &str, parse: fn(&str) -> Option<T>) -> rusqlite::Result<T> {
+pub(super) fn word<T>(
+    row: &Row<'_>,
+    column: &str,
+    parse: fn(&str) -> Option<T>,
+) -> rusqlite::Result<T> {
     let word: String = row.get(column)?;
     parse(&word).ok_or_else(|| unreadable(row, column, Type::Text, UnknownWord(word)))
 }
@@ -46,7 +53,10 @@ pub(super) fn canonical_json(row: &Row<'_>, column: &str) -> rusqlite::Result<Ca
 }
 
 /// Same as `canonical_json`, for a column that may be null.
-pub(super) fn canonical_json_or_null(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<CanonicalJson>> {
+pub(super) fn canonical_json_or_null(
+    row: &Row<'_>,
+    column: &str,
+) -> rusqlite::Result<Option<CanonicalJson>> {
     let text: Option<String> = row.get(column)?;
     text.map(|text| checked_json(row, column, text)).transpose()
 }
@@ -63,9 +73,15 @@ pub(super) fn json_or_null(row: &Row<'_>, column: &str) -> rusqlite::Result<Opti
 }
 
 /// Deserializes a value from the JSON in a column that may be null.
-pub(super) fn read_or_null<T: DeserializeOwned>(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<T>> {
+pub(super) fn read_or_null<T: DeserializeOwned>(
+    row: &Row<'_>,
+    column: &str,
+) -> rusqlite::Result<Option<T>> {
     let text: Option<String> = row.get(column)?;
-    text.map(|text| serde_json::from_str(&text).map_err(|error| unreadable(row, column, Type::Text, error))).transpose()
+    text.map(|text| {
+        serde_json::from_str(&text).map_err(|error| unreadable(row, column, Type::Text, error))
+    })
+    .transpose()
 }
 
 /// Returns the canonical text of JSON, to be written to a column.
@@ -73,7 +89,12 @@ pub(super) fn canonical(json: &Json) -> rusqlite::Result<String> {
     canonical::text(json).map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))
 }
 
-fn unreadable(row: &Row<'_>, column: &str, kind: Type, error: impl Error + Send + Sync + 'static) -> rusqlite::Error {
+fn unreadable(
+    row: &Row<'_>,
+    column: &str,
+    kind: Type,
+    error: impl Error + Send + Sync + 'static,
+) -> rusqlite::Error {
     match row.as_ref().column_index(column) {
         Ok(index) => rusqlite::Error::FromSqlConversionFailure(index, kind, Box::new(error)),
         Err(error) => error,

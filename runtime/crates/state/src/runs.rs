@@ -103,26 +103,43 @@ impl StateView {
     /// Returns the receipt of the newest accepted bundle of `owner`.
     pub fn newest_receipt(&self, owner: &OwnerName) -> Result<Option<Receipt>, StoreError> {
         self.connection
-            .query_row("SELECT * FROM receipts WHERE owner = ?1 ORDER BY receipt DESC LIMIT 1", [owner.as_str()], receipt)
+            .query_row(
+                "SELECT * FROM receipts WHERE owner = ?1 ORDER BY receipt DESC LIMIT 1",
+                [owner.as_str()],
+                receipt,
+            )
             .optional()
             .map_err(self.failed("read receipts"))
     }
 
     /// Returns the newest `limit` runs of `owner`, or of all owners, newest first.
-    pub fn runs(&self, owner: Option<&OwnerName>, limit: u32) -> Result<Vec<RunRecord>, StoreError> {
+    pub fn runs(
+        &self,
+        owner: Option<&OwnerName>,
+        limit: u32,
+    ) -> Result<Vec<RunRecord>, StoreError> {
         let condition = "WHERE ?1 IS NULL OR runs.owner = ?1 ORDER BY sequence DESC LIMIT ?2";
         self.run_records(condition, params![owner.map(OwnerName::as_str), limit])
     }
 
     /// Returns at most `limit` runs whose id starts with `beginning`, newest first.
-    pub fn runs_with_prefix(&self, beginning: &str, limit: u32) -> Result<Vec<RunRecord>, StoreError> {
+    pub fn runs_with_prefix(
+        &self,
+        beginning: &str,
+        limit: u32,
+    ) -> Result<Vec<RunRecord>, StoreError> {
         let condition = "WHERE substr(run, 1, length(?1)) = ?1 ORDER BY sequence DESC LIMIT ?2";
         self.run_records(condition, params![beginning, limit])
     }
 
-    fn run_records(&self, condition: &str, values: &[&dyn ToSql]) -> Result<Vec<RunRecord>, StoreError> {
+    fn run_records(
+        &self,
+        condition: &str,
+        values: &[&dyn ToSql],
+    ) -> Result<Vec<RunRecord>, StoreError> {
         let failed = self.failed("read runs");
-        let mut statement = self.connection.prepare(&format!("{RUN_RECORDS} {condition}")).map_err(&failed)?;
+        let mut statement =
+            self.connection.prepare(&format!("{RUN_RECORDS} {condition}")).map_err(&failed)?;
         let rows = statement.query_map(values, run_record).map_err(&failed)?;
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
@@ -139,7 +156,9 @@ impl StateView {
     /// Returns the stored text of the report of `run`, if it has one.
     pub fn report(&self, run: &RunId) -> Result<Option<String>, StoreError> {
         self.connection
-            .query_row("SELECT report FROM reports WHERE run = ?1", [run.as_str()], |row| row.get("report"))
+            .query_row("SELECT report FROM reports WHERE run = ?1", [run.as_str()], |row| {
+                row.get("report")
+            })
             .optional()
             .map_err(self.failed("read a report"))
     }
@@ -170,35 +189,55 @@ impl Store {
 
     /// Stores the text of a report, with its summary. Replaces an earlier report of the
     /// same run.
-    pub fn put_report(&mut self, run: &RunId, report: &str, summary: &Summary) -> Result<(), StoreError> {
+    pub fn put_report(
+        &mut self,
+        run: &RunId,
+        report: &str,
+        summary: &Summary,
+    ) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
         put_report(&mut batch, run, report, summary)?;
         batch.commit()
     }
 
-    /// Records a converged apply that has the receipt and the claims of its owner's last one, in one
-    /// transaction. `ended_at` is the Unix time in milliseconds.
-    pub fn repeat_run(&mut self, start: &RunStart, report: &str, summary: &Summary, ended_at: i64) -> Result<(), StoreError> {
+    /// Records a converged apply that has the receipt and the claims of its owner's last one, in
+    /// one transaction. `ended_at` is the Unix time in milliseconds.
+    pub fn repeat_run(
+        &mut self,
+        start: &RunStart,
+        report: &str,
+        summary: &Summary,
+        ended_at: i64,
+    ) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
         begin(&mut batch, start)?;
         let sql = "UPDATE runs SET receipt = (SELECT max(receipt) FROM receipts WHERE owner = runs.owner) WHERE run = ?1";
-        batch.connection().execute(sql, [start.run.as_str()]).map_err(batch.failed("record a receipt"))?;
+        batch
+            .connection()
+            .execute(sql, [start.run.as_str()])
+            .map_err(batch.failed("record a receipt"))?;
         batch.log(&start.run, None, JournalEvent::Admitted, None)?;
         put_report(&mut batch, &start.run, report, summary)?;
         end(&mut batch, &start.run, RunEnding::Converged, ended_at, None)?;
         batch.commit()
     }
 
-    /// Records the end of a run, and deletes old data. The newest [`MAX_STORED_RUNS`] runs of its owner
-    /// are kept. Receipts are kept if a run refers to them, or if they are the newest of their
-    /// owner.
+    /// Records the end of a run, and deletes old data. The newest [`MAX_STORED_RUNS`] runs of its
+    /// owner are kept. Receipts are kept if a run refers to them, or if they are the newest of
+    /// their owner.
     ///
     /// `at` is the Unix time in milliseconds. `why` explains the outcome to people if there is no
     /// report.
     ///
     /// # Errors
     /// If the run is not recorded or has already ended, or the database cannot be written.
-    pub fn end_run(&mut self, run: &RunId, ending: RunEnding, at: i64, why: Option<&str>) -> Result<(), StoreError> {
+    pub fn end_run(
+        &mut self,
+        run: &RunId,
+        ending: RunEnding,
+        at: i64,
+        why: Option<&str>,
+    ) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
         end(&mut batch, run, ending, at, why)?;
         batch.commit()
@@ -218,18 +257,34 @@ pub(super) fn begin(batch: &mut Batch<'_>, start: &RunStart) -> Result<(), Store
     batch.log(run, None, JournalEvent::RunBegan, None)
 }
 
-fn put_report(batch: &mut Batch<'_>, run: &RunId, report: &str, summary: &Summary) -> Result<(), StoreError> {
+fn put_report(
+    batch: &mut Batch<'_>,
+    run: &RunId,
+    report: &str,
+    summary: &Summary,
+) -> Result<(), StoreError> {
     let summary = serde_json::to_string(summary).expect("a summary is plain data");
     let sql = "INSERT INTO reports (run, report, summary) SELECT run, ?2, ?3 FROM runs WHERE run = ?1 \
                ON CONFLICT (run) DO UPDATE SET report = excluded.report, summary = excluded.summary";
-    if batch.connection().execute(sql, params![run.as_str(), report, summary]).map_err(batch.failed("store a report"))? != 1 {
+    if batch
+        .connection()
+        .execute(sql, params![run.as_str(), report, summary])
+        .map_err(batch.failed("store a report"))?
+        != 1
+    {
         return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
     }
     batch.log(run, None, JournalEvent::Reported, None)
 }
 
 /// Records the end of a run, within a transaction.
-pub(super) fn end(batch: &mut Batch<'_>, run: &RunId, ending: RunEnding, at: i64, why: Option<&str>) -> Result<(), StoreError> {
+pub(super) fn end(
+    batch: &mut Batch<'_>,
+    run: &RunId,
+    ending: RunEnding,
+    at: i64,
+    why: Option<&str>,
+) -> Result<(), StoreError> {
     let ended = batch
         .connection()
         .execute(
@@ -246,11 +301,16 @@ pub(super) fn end(batch: &mut Batch<'_>, run: &RunId, ending: RunEnding, at: i64
 
 fn prune(connection: &rusqlite::Connection, run: &RunId) -> rusqlite::Result<()> {
     let owner: Option<String> =
-        connection.query_row("SELECT owner FROM runs WHERE run = ?1", [run.as_str()], |row| row.get("owner"))?;
+        connection.query_row("SELECT owner FROM runs WHERE run = ?1", [run.as_str()], |row| {
+            row.get("owner")
+        })?;
     if connection.execute(PRUNE_RUNS, params![owner, MAX_STORED_RUNS])? == 0 {
         return Ok(());
     }
-    connection.execute("DELETE FROM events WHERE intent IS NULL AND run NOT IN (SELECT run FROM runs)", [])?;
+    connection.execute(
+        "DELETE FROM events WHERE intent IS NULL AND run NOT IN (SELECT run FROM runs)",
+        [],
+    )?;
     connection.execute(
         "DELETE FROM receipts WHERE receipt NOT IN (SELECT receipt FROM runs WHERE receipt IS NOT NULL) \
          AND receipt NOT IN (SELECT max(receipt) FROM receipts GROUP BY owner)",
@@ -280,8 +340,13 @@ fn receipt(row: &Row<'_>) -> rusqlite::Result<Receipt> {
         owner: parsed(row, "owner")?,
         bundle: digest(row, "bundle")?,
         serial: row.get::<_, i64>("serial")?.unsigned_abs(),
-        components: serde_json::from_str(&components)
-            .map_err(|error| rusqlite::Error::FromSqlConversionFailure(0, rusqlite::types::Type::Text, Box::new(error)))?,
+        components: serde_json::from_str(&components).map_err(|error| {
+            rusqlite::Error::FromSqlConversionFailure(
+                0,
+                rusqlite::types::Type::Text,
+                Box::new(error),
+            )
+        })?,
         policy: row.get("policy")?,
         at: row.get("at")?,
     })

@@ -40,14 +40,21 @@ pub(super) struct RootIdentity {
 
 impl RootIdentity {
     pub(super) fn of(root: &Path) -> Result<Self, StoreError> {
-        let failed = |source| DirectoryError::File { doing: "use the root", path: root.into(), source };
+        let failed =
+            |source| DirectoryError::File { doing: "use the root", path: root.into(), source };
         let path = root.canonicalize().map_err(failed)?;
         let metadata = path.metadata().map_err(failed)?;
         if !metadata.is_dir() {
             return Err(failed(std::io::ErrorKind::NotADirectory.into()).into());
         }
         let machine = machine_id(&path).map(|id| hex::encode(Sha256::digest(id)));
-        Ok(Self { path, device: metadata.dev().cast_signed(), inode: metadata.ino().cast_signed(), inside: None, machine })
+        Ok(Self {
+            path,
+            device: metadata.dev().cast_signed(),
+            inode: metadata.ino().cast_signed(),
+            inside: None,
+            machine,
+        })
     }
 
     /// Adds the state directory, a canonical path.
@@ -61,7 +68,8 @@ impl RootIdentity {
 
     fn is(&self, other: &Self) -> bool {
         let is_moved = self.inside.is_some() && self.inside == other.inside;
-        is_moved || self.path == other.path && (self.inode == other.inode || self.path == Path::new("/"))
+        is_moved
+            || self.path == other.path && (self.inode == other.inode || self.path == Path::new("/"))
     }
 
     fn describe(&self) -> String {
@@ -73,7 +81,8 @@ impl RootIdentity {
 /// hostile image.
 fn machine_id(root: &Path) -> Option<String> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(root.join("etc/machine-id"), flags, Mode::empty()).ok()?);
+    let file =
+        File::from(rustix::fs::open(root.join("etc/machine-id"), flags, Mode::empty()).ok()?);
     let mut id = String::new();
     let is_file = file.metadata().ok()?.is_file();
     is_file.then(|| file.take(64).read_to_string(&mut id).ok())??;
@@ -89,14 +98,24 @@ pub(super) enum DatabaseContent {
 }
 
 /// Identifies a database by its header and its number of tables.
-pub(super) fn identify(connection: &Connection, directory: &Path, path: &Path) -> Result<DatabaseContent, StoreError> {
+pub(super) fn identify(
+    connection: &Connection,
+    directory: &Path,
+    path: &Path,
+) -> Result<DatabaseContent, StoreError> {
     let failed = database(path.into(), "read the format version");
-    let number = |pragma| connection.pragma_query_value(None, pragma, |row| row.get::<_, i64>(0)).map_err(&failed);
+    let number = |pragma| {
+        connection.pragma_query_value(None, pragma, |row| row.get::<_, i64>(0)).map_err(&failed)
+    };
     let (application, version) = (number("application_id")?, number("user_version")?);
-    let tables: i64 = connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0)).map_err(&failed)?;
+    let tables: i64 = connection
+        .query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))
+        .map_err(&failed)?;
     match (application, version, tables) {
         (0, 0, 0) => Ok(DatabaseContent::New),
-        (APPLICATION_ID, version, _) if version == i64::from(FORMAT_VERSION) => Ok(DatabaseContent::Ours),
+        (APPLICATION_ID, version, _) if version == i64::from(FORMAT_VERSION) => {
+            Ok(DatabaseContent::Ours)
+        }
         (APPLICATION_ID, found, _) => Err(StoreError::OtherVersion {
             directory: directory.into(),
             found,
@@ -111,7 +130,8 @@ pub(super) fn identify(connection: &Connection, directory: &Path, path: &Path) -
 /// `None` if it cannot be read.
 fn open_work(connection: &Connection) -> Option<(u64, u64)> {
     let read = |row: &rusqlite::Row<'_>| Ok((row.get::<_, i64>(0)?, row.get::<_, i64>(1)?));
-    let (intents, obligations) = connection.query_row("SELECT intents, obligations FROM open_work", [], read).ok()?;
+    let (intents, obligations) =
+        connection.query_row("SELECT intents, obligations FROM open_work", [], read).ok()?;
     Some((u64::try_from(intents).ok()?, u64::try_from(obligations).ok()?))
 }
 
@@ -147,23 +167,40 @@ pub(super) fn check_pages(connection: &Connection, path: &Path) -> Result<(), St
     let found = connection.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0));
     match found.map_err(database(path.into(), "check the tables"))?.as_str() {
         "ok" => Ok(()),
-        detail => Err(StoreError::Damaged { path: path.into(), detail: host_access::text::escape(detail) }),
+        detail => Err(StoreError::Damaged {
+            path: path.into(),
+            detail: host_access::text::escape(detail),
+        }),
     }
 }
 
 /// Checks that a database of the supported format has the right tables and describes `root`.
-pub(super) fn verify(connection: &Connection, directory: &Path, path: &Path, root: &RootIdentity) -> Result<(), StoreError> {
+pub(super) fn verify(
+    connection: &Connection,
+    directory: &Path,
+    path: &Path,
+    root: &RootIdentity,
+) -> Result<(), StoreError> {
     let failed = database(path.into(), "check the tables");
-    let damaged = |detail: &str| StoreError::Damaged { path: path.into(), detail: host_access::text::escape(detail) };
+    let damaged = |detail: &str| StoreError::Damaged {
+        path: path.into(),
+        detail: host_access::text::escape(detail),
+    };
     let expected = in_memory().and_then(|expected| tables(&expected)).map_err(&failed)?;
     if tables(connection).map_err(&failed)? != expected {
         return Err(damaged("unexpected tables"));
     }
-    let bound = bound_root(connection).map_err(&failed)?.ok_or_else(|| damaged("the identity of the root is missing"))?;
+    let bound = bound_root(connection)
+        .map_err(&failed)?
+        .ok_or_else(|| damaged("the identity of the root is missing"))?;
     if bound.is(root) {
         return Ok(());
     }
-    Err(StoreError::OtherRoot { directory: directory.into(), recorded: bound.describe(), requested: root.describe() })
+    Err(StoreError::OtherRoot {
+        directory: directory.into(),
+        recorded: bound.describe(),
+        requested: root.describe(),
+    })
 }
 
 fn tables(connection: &Connection) -> rusqlite::Result<Vec<(String, String, Option<String>)>> {

@@ -1,7 +1,7 @@
 //! List of the files that hold a secret.
 //!
-//! It lies next to the database, because a host function must store a mark before it writes the secret, and only the
-//! journal's thread writes to the database.
+//! It lies next to the database, because a host function must store a mark before it writes the
+//! secret, and only the journal's thread writes to the database.
 
 use std::fs::File;
 use std::io::{self, BufReader, Write as _};
@@ -22,11 +22,16 @@ pub fn read(directory: &Path) -> Result<Vec<SecretFile>, StoreError> {
         return Ok(Vec::new());
     }
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(&path, flags, Mode::empty()).map_err(|errno| failed("open", &path, errno))?);
-    serde_json::from_reader(BufReader::new(file)).map_err(|error| StoreError::Damaged { path, detail: error.to_string() })
+    let file = File::from(
+        rustix::fs::open(&path, flags, Mode::empty())
+            .map_err(|errno| failed("open", &path, errno))?,
+    );
+    serde_json::from_reader(BufReader::new(file))
+        .map_err(|error| StoreError::Damaged { path, detail: error.to_string() })
 }
 
-/// Stores the marks of `files`, and each later change of them. The caller must hold the lock of the directory.
+/// Stores the marks of `files`, and each later change of them. The caller must hold the lock of the
+/// directory.
 pub fn persist(directory: &Path, files: &SecretFiles) -> Result<(), StoreError> {
     let (saved, owned) = (read(directory)?, directory.to_owned());
     let saving = files.save_with(&saved, Box::new(move |marks| write(&owned, marks)));
@@ -35,7 +40,8 @@ pub fn persist(directory: &Path, files: &SecretFiles) -> Result<(), StoreError> 
 
 fn write(directory: &Path, marks: &[SecretFile]) -> io::Result<()> {
     let beside = directory.join(FILE_NAME).with_extension("new");
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let flags =
+        OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let mut file = File::from(rustix::fs::open(&beside, flags, Mode::RUSR | Mode::WUSR)?);
     file.write_all(&serde_json::to_vec(marks)?)?;
     file.sync_all()?;

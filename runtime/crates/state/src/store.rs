@@ -104,14 +104,20 @@ impl Drop for Store {
     fn drop(&mut self) {
         if !self.running.end() {
             // Without a checkpoint, SQLite keeps the log.
-            let _ = self.view.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
+            let _ = self
+                .view
+                .connection
+                .set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
         }
     }
 }
 
 impl fmt::Debug for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Store").field("path", &self.view.path).field("commits", &self.commits).finish_non_exhaustive()
+        f.debug_struct("Store")
+            .field("path", &self.view.path)
+            .field("commits", &self.commits)
+            .finish_non_exhaustive()
     }
 }
 
@@ -140,7 +146,9 @@ impl StateSnapshot {
     /// reads. Returns `None` after a lost run, and for any error. Does not wait for the lock.
     pub fn open_unchecked(location: &StateLocation, scratch: &Path) -> Option<Self> {
         let log = database::wal_path(&location.directory.join(database::FILE_NAME));
-        rustix::fs::lstat(log).is_err().then(|| Self::read(location, scratch, Duration::ZERO).ok())?
+        rustix::fs::lstat(log)
+            .is_err()
+            .then(|| Self::read(location, scratch, Duration::ZERO).ok())?
     }
 
     fn read(location: &StateLocation, scratch: &Path, wait: Duration) -> Result<Self, StoreError> {
@@ -163,7 +171,8 @@ impl StateSnapshot {
 
     fn empty(directory: &Path) -> Result<Self, StoreError> {
         let path = directory.join(database::FILE_NAME);
-        let connection = schema::in_memory().map_err(error::database(path.clone(), "prepare an empty state"))?;
+        let connection =
+            schema::in_memory().map_err(error::database(path.clone(), "prepare an empty state"))?;
         Ok(Self { view: StateView { connection, path }, _lock: None })
     }
 

@@ -28,7 +28,14 @@ pub(super) fn location(base: &Path) -> StateLocation {
 
 pub(super) fn begin(store: &mut Store, owner: &str) -> RunId {
     let run = random_run_id();
-    store.begin_run(&RunStart { run: run.clone(), kind: RunKind::Apply, owner: Some(name(owner)), at: 1 }).unwrap();
+    store
+        .begin_run(&RunStart {
+            run: run.clone(),
+            kind: RunKind::Apply,
+            owner: Some(name(owner)),
+            at: 1,
+        })
+        .unwrap();
     run
 }
 
@@ -45,7 +52,11 @@ pub(super) fn receipt(owner: &str) -> Receipt {
 
 /// Returns a resource that claims `paths` and declares `content`.
 pub(super) fn claimed(resource: &str, paths: &[&str], content: &str) -> ResourceClaims {
-    let claim = |path: &&str| Claim { domain: "path".into(), key: Key::from(*path), qualifier: String::new() };
+    let claim = |path: &&str| Claim {
+        domain: "path".into(),
+        key: Key::from(*path),
+        qualifier: String::new(),
+    };
     ResourceClaims {
         resource: id(resource),
         claims: paths.iter().map(claim).collect(),
@@ -53,10 +64,21 @@ pub(super) fn claimed(resource: &str, paths: &[&str], content: &str) -> Resource
     }
 }
 
-pub(super) fn admit(store: &mut Store, owner: &str, resources: Vec<ResourceClaims>, skipped: &[&str]) -> Result<(), StoreError> {
+pub(super) fn admit(
+    store: &mut Store,
+    owner: &str,
+    resources: Vec<ResourceClaims>,
+    skipped: &[&str],
+) -> Result<(), StoreError> {
     let run = begin(store, owner);
     let skipped = skipped.iter().map(|resource| id(resource)).collect();
-    store.admit(&Admission { run, receipt: receipt(owner), resources, skipped, old: OldObjects::default() })
+    store.admit(&Admission {
+        run,
+        receipt: receipt(owner),
+        resources,
+        skipped,
+        old: OldObjects::default(),
+    })
 }
 
 /// Returns the release of everything that `owner` holds, or of one path.
@@ -77,12 +99,21 @@ fn admit_rejects_claims_of_other_owner() {
     let base = tempfile::tempdir().unwrap();
     let mut store = Store::open(&location(base.path())).unwrap();
     admit(&mut store, "site", vec![claimed("file.motd", &["/etc/motd"], "a")], &[]).unwrap();
-    let asked = vec![claimed("file.new", &["/etc/new"], "x"), claimed("file.hello", &["/etc/motd"], "b")];
+    let asked =
+        vec![claimed("file.new", &["/etc/new"], "x"), claimed("file.hello", &["/etc/motd"], "b")];
     let error = conflicts(admit(&mut store, "other", asked.clone(), &[]));
     insta::assert_snapshot!(error, @"`file.hello` of `other` cannot claim path `/etc/motd`: already claimed by `file.motd` of `site` with another `content`");
-    assert_eq!(store.view().newest_receipt(&name("other")).unwrap(), None, "a refused bundle has no receipt");
-    admit(&mut store, "third", vec![claimed("file.new", &["/etc/new"], "y")], &[]).expect("`/etc/new` was not taken");
-    assert!(!store.view().conflicts(&name("other"), &asked, &[]).unwrap().is_empty(), "asking takes nothing");
+    assert_eq!(
+        store.view().newest_receipt(&name("other")).unwrap(),
+        None,
+        "a refused bundle has no receipt"
+    );
+    admit(&mut store, "third", vec![claimed("file.new", &["/etc/new"], "y")], &[])
+        .expect("`/etc/new` was not taken");
+    assert!(
+        !store.view().conflicts(&name("other"), &asked, &[]).unwrap().is_empty(),
+        "asking takes nothing"
+    );
 }
 
 #[test]
@@ -100,7 +131,11 @@ fn owners_share_equal_declarations() {
 fn new_version_releases_dropped_claims() {
     let base = tempfile::tempdir().unwrap();
     let mut store = Store::open(&location(base.path())).unwrap();
-    let first = vec![claimed("file.a", &["/a"], "1"), claimed("file.b", &["/b"], "1"), claimed("file.c", &["/c"], "1")];
+    let first = vec![
+        claimed("file.a", &["/a"], "1"),
+        claimed("file.b", &["/b"], "1"),
+        claimed("file.c", &["/c"], "1"),
+    ];
     admit(&mut store, "site", first, &[]).unwrap();
     admit(&mut store, "site", vec![claimed("file.a", &["/a", "/a2"], "2")], &["file.b"]).unwrap();
     let other = |path| vec![claimed("file.x", &[path], "other")];
@@ -139,7 +174,8 @@ fn unsettled_change_keeps_claims() {
 fn admit_rejects_overlap_within_bundle() {
     let base = tempfile::tempdir().unwrap();
     let mut store = Store::open(&location(base.path())).unwrap();
-    let both = vec![claimed("file.a", &["/srv/**"], "same"), claimed("file.b", &["/srv/x"], "same")];
+    let both =
+        vec![claimed("file.a", &["/srv/**"], "same"), claimed("file.b", &["/srv/x"], "same")];
     insta::assert_snapshot!(
         conflicts(admit(&mut store, "site", both, &[])),
         @"`file.b` of `site` cannot claim path `/srv/x`: already claimed by `file.a` of `site` with path `/srv/**`"
@@ -153,7 +189,8 @@ fn admit_handles_many_claims() {
     let many = |directory: &str| {
         (0..1000)
             .map(|resource| {
-                let paths: Vec<String> = (0..50).map(|file| format!("/srv/{directory}/{resource}/{file}")).collect();
+                let paths: Vec<String> =
+                    (0..50).map(|file| format!("/srv/{directory}/{resource}/{file}")).collect();
                 let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
                 claimed(&format!("file.r{resource}"), &paths, "x")
             })
@@ -184,18 +221,30 @@ fn receipts_runs_and_reports_round_trip() {
     store.put_report(&run, r#"{"old":1}"#, &Summary::default()).unwrap();
     store.put_report(&run, r#"{"new":1}"#, &counts).unwrap();
     store.end_run(&run, RunEnding::Converged, 9, Some("so")).unwrap();
-    assert!(matches!(store.end_run(&run, RunEnding::Failed, 9, None), Err(StoreError::NotOnRecord { .. })), "it is over");
+    assert!(
+        matches!(
+            store.end_run(&run, RunEnding::Failed, 9, None),
+            Err(StoreError::NotOnRecord { .. })
+        ),
+        "it is over"
+    );
     let lost = begin(&mut store, "site");
     drop(store);
 
     let store = Store::open(&location).unwrap();
     let view = store.view();
     assert_eq!(view.newest_receipt(&name("site")).unwrap().unwrap(), accepted);
-    assert_eq!(view.last_report(&name("site")).unwrap().unwrap(), (run.clone(), r#"{"new":1}"#.into()));
+    assert_eq!(
+        view.last_report(&name("site")).unwrap().unwrap(),
+        (run.clone(), r#"{"new":1}"#.into())
+    );
     assert_eq!(view.last_report(&name("other")).unwrap(), None);
     let runs = view.runs(None, 10).unwrap();
     assert_eq!((&runs[0].run, runs[0].ending, runs[0].bundle), (&lost, None, None));
-    assert_eq!((&runs[1].run, runs[1].ending, runs[1].bundle), (&run, Some(RunEnding::Converged), Some(accepted.bundle)));
+    assert_eq!(
+        (&runs[1].run, runs[1].ending, runs[1].bundle),
+        (&run, Some(RunEnding::Converged), Some(accepted.bundle))
+    );
     assert_eq!((runs[0].summary, runs[1].summary), (None, Some(counts)));
     let entries = view.entries(&run).unwrap();
     let events: Vec<&str> = entries.iter().map(|entry| entry.event.as_str()).collect();
@@ -214,7 +263,16 @@ fn admit_rejects_oversized_serial() {
     let run = begin(&mut store, "site");
     let receipt = Receipt { serial: u64::MAX, ..receipt("site") };
     let error = store
-        .admit(&Admission { run, receipt, resources: Vec::new(), skipped: Vec::new(), old: OldObjects::default() })
+        .admit(&Admission {
+            run,
+            receipt,
+            resources: Vec::new(),
+            skipped: Vec::new(),
+            old: OldObjects::default(),
+        })
         .unwrap_err();
-    assert_eq!(error.to_string(), "serial 18446744073709551615 exceeds the limit of 9223372036854775807");
+    assert_eq!(
+        error.to_string(),
+        "serial 18446744073709551615 exceeds the limit of 9223372036854775807"
+    );
 }

@@ -1,4 +1,5 @@
-//! Directory `undo` of the state: the logs of the newest runs that changed something, and the releases that are held back.
+//! Directory `undo` of the state: the logs of the newest runs that changed something, and the
+//! releases that are held back.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -26,7 +27,8 @@ pub struct LogHeader {
     pub owner: OwnerName,
     /// Start of the run, for people.
     pub began: String,
-    /// Identity of the manifest with its files and variables. An undo has that of the run that it takes back.
+    /// Identity of the manifest with its files and variables. An undo has that of the run that it
+    /// takes back.
     pub release: String,
     /// `None` for an apply.
     pub undo: Option<UndoHeader>,
@@ -49,7 +51,8 @@ pub struct UndoHeader {
 pub struct StoredLog {
     pub directory: PathBuf,
     pub header: LogHeader,
-    /// `None` for an apply, and for an undo that was interrupted. False if a step of the undo failed.
+    /// `None` for an apply, and for an undo that was interrupted. False if a step of the undo
+    /// failed.
     pub has_succeeded: Option<bool>,
 }
 
@@ -72,7 +75,9 @@ pub struct UndoLogs(PathBuf);
 impl UndoLogs {
     /// Opens the directory in the state directory `state`, and creates nothing.
     pub fn of(state: &Path) -> Result<Self, StoreError> {
-        Ok(Self(private_directory::existing(state)?.unwrap_or_else(|| state.to_owned()).join("undo")))
+        Ok(Self(
+            private_directory::existing(state)?.unwrap_or_else(|| state.to_owned()).join("undo"),
+        ))
     }
 
     /// Returns the path of a file beside the logs.
@@ -83,8 +88,9 @@ impl UndoLogs {
     /// Returns the directories of all logs with their numbers, oldest first.
     fn directories(&self) -> Vec<(u64, PathBuf)> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        let mut numbered: Vec<_> =
-            entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path()))).collect();
+        let mut numbered: Vec<_> = entries
+            .filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path())))
+            .collect();
         numbered.sort();
         numbered
     }
@@ -92,16 +98,26 @@ impl UndoLogs {
     /// Returns the logs, oldest first.
     pub fn list(&self) -> Vec<StoredLog> {
         let stored = |(_, directory): (u64, PathBuf)| {
-            Some(StoredLog { header: Log::header(&directory)?, has_succeeded: read_json(&directory.join(ENDED)), directory })
+            Some(StoredLog {
+                header: Log::header(&directory)?,
+                has_succeeded: read_json(&directory.join(ENDED)),
+                directory,
+            })
         };
         self.directories().into_iter().filter_map(stored).collect()
     }
 
     /// Creates the directory for a new log.
     pub fn create(&self) -> io::Result<PathBuf> {
-        let directory = self.0.join((self.directories().last().map_or(0, |(number, _)| *number) + 1).to_string());
+        let directory = self
+            .0
+            .join((self.directories().last().map_or(0, |(number, _)| *number) + 1).to_string());
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
-        directory.ancestors().skip(1).take(2).try_for_each(|parent| fs::File::open(parent)?.sync_all())?;
+        directory
+            .ancestors()
+            .skip(1)
+            .take(2)
+            .try_for_each(|parent| fs::File::open(parent)?.sync_all())?;
         Ok(directory)
     }
 
@@ -121,9 +137,14 @@ impl UndoLogs {
     pub fn prune(&self, limits: UndoLimits) -> Result<BTreeSet<RunId>, StoreError> {
         let (mut retained, mut bytes, mut is_full) = (BTreeSet::new(), 0, false);
         for (_, directory) in self.directories().into_iter().rev() {
-            let files = fs::read_dir(&directory).into_iter().flatten().flatten().filter(|file| file.file_name() != "log");
+            let files = fs::read_dir(&directory)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .filter(|file| file.file_name() != "log");
             bytes += files.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
-            is_full |= retained.len() >= limits.runs || (bytes > limits.bytes && !retained.is_empty());
+            is_full |=
+                retained.len() >= limits.runs || (bytes > limits.bytes && !retained.is_empty());
             match Log::header::<LogHeader>(&directory).filter(|_| !is_full) {
                 Some(header) => drop(retained.insert(header.run)),
                 None => Self::remove(&directory)?,
@@ -138,8 +159,16 @@ impl UndoLogs {
     }
 
     /// Replaces the releases that are held back.
-    pub fn set_held(&self, owner: &OwnerName, releases: &BTreeSet<String>) -> Result<(), StoreError> {
-        if *releases == self.held(owner) { Ok(()) } else { write_json(&self.file(&format!("held-{owner}")), releases) }
+    pub fn set_held(
+        &self,
+        owner: &OwnerName,
+        releases: &BTreeSet<String>,
+    ) -> Result<(), StoreError> {
+        if *releases == self.held(owner) {
+            Ok(())
+        } else {
+            write_json(&self.file(&format!("held-{owner}")), releases)
+        }
     }
 }
 
@@ -155,7 +184,12 @@ pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), StoreError>
     let write = || {
         let (directory, beside) = (path.parent().unwrap_or(path), path.with_file_name("new"));
         fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-        let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
+        let mut file = fs::OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&beside)?;
         file.write_all(&serde_json::to_vec(value)?)?;
         file.sync_all()?;
         fs::rename(beside, path)?;

@@ -47,8 +47,8 @@ pub struct InputOptions {
     pub variables: Vec<(String, String)>,
     /// Read variables from an HCL or JSON file, or from one that `sops` or `age` has encrypted
     ///
-    /// Can be repeated. The last value of a variable wins, but `--var` takes precedence. Values from
-    /// encrypted files are sensitive. The program that encrypted the file must be installed.
+    /// Can be repeated. The last value of a variable wins, but `--var` takes precedence. Values
+    /// from encrypted files are sensitive. The program that encrypted the file must be installed.
     #[arg(long = "var-file", value_name = "FILE")]
     pub variable_files: Vec<PathBuf>,
     /// File of hosts, for `--on` and for `hosts` in the manifest [default: hosts.hcl beside the
@@ -59,8 +59,8 @@ pub struct InputOptions {
     pub hosts: Option<PathBuf>,
     /// Compile for this entry of the file of hosts, without connecting to it
     ///
-    /// Sets `host` in the manifest, and the variables of that host. `--on` does the same for each of
-    /// its hosts.
+    /// Sets `host` in the manifest, and the variables of that host. `--on` does the same for each
+    /// of its hosts.
     #[arg(long, value_name = "NAME")]
     pub host: Option<String>,
     /// Use this component for a resource type that is not built in
@@ -76,7 +76,11 @@ impl InputOptions {
     /// Returns true if any of these options is set.
     pub fn has_any(&self) -> bool {
         let Self { variables, variable_files, hosts, host, modules, sources } = self;
-        !(variables.is_empty() && variable_files.is_empty() && hosts.is_none() && host.is_none() && modules.is_empty())
+        !(variables.is_empty()
+            && variable_files.is_empty()
+            && hosts.is_none()
+            && host.is_none()
+            && modules.is_empty())
             || *sources != SourceOptions::default()
     }
 }
@@ -158,8 +162,8 @@ pub struct ValidateArgs {
 
 /// Test manifests, without a node
 ///
-/// The file `site.test.hcl` has tests for `site.hcl`. Each `run` block compiles the manifest with other
-/// variables and facts, and compares resources, their order and errors with what it expects.
+/// The file `site.test.hcl` has tests for `site.hcl`. Each `run` block compiles the manifest with
+/// other variables and facts, and compares resources, their order and errors with what it expects.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -178,8 +182,8 @@ pub struct TestArgs {
 
 /// Format manifests
 ///
-/// Indents lines, aligns `=` and sets spaces. Strings and comments stay as they are. Prints the names of
-/// changed files. If a file has a syntax error, none is changed.
+/// Indents lines, aligns `=` and sets spaces. Strings and comments stay as they are. Prints the
+/// names of changed files. If a file has a syntax error, none is changed.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -197,12 +201,12 @@ pub struct FormatArgs {
 
 /// Fetch the roles of a manifest from git, and pin its downloads
 ///
-/// Copies each repository to `.runtime/roles` beside the manifest, and writes its commit and digest to
-/// `runtime.lock`. Add that file to your own repository. All other commands use the copies, and never access
-/// the network for roles. The user's own `git` must be installed.
+/// Copies each repository to `.runtime/roles` beside the manifest, and writes its commit and digest
+/// to `runtime.lock`. Add that file to your own repository. All other commands use the copies, and
+/// never access the network for roles. The user's own `git` must be installed.
 ///
-/// Also downloads each URL that has no `checksum`, and writes its checksum to `runtime.lock`. If a URL depends on
-/// variables or facts, run it for each of their values.
+/// Also downloads each URL that has no `checksum`, and writes its checksum to `runtime.lock`. If a
+/// URL depends on variables or facts, run it for each of their values.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -212,7 +216,8 @@ pub struct FetchArgs {
     /// Manifest, or a directory with one
     #[arg(value_name = "SITE.hcl|DIR")]
     pub manifest: PathBuf,
-    /// Use the newest commit of each branch or tag and the current content of each URL, instead of those in `runtime.lock`
+    /// Use the newest commit of each branch or tag and the current content of each URL, instead of
+    /// those in `runtime.lock`
     #[arg(long)]
     pub update: bool,
     #[command(flatten)]
@@ -221,8 +226,8 @@ pub struct FetchArgs {
 
 /// Serve an editor that uses the language server protocol
 ///
-/// Reports errors in manifests as you type. Completes names, shows documentation, finds definitions and
-/// formats. The editor starts the program and uses its standard input and output.
+/// Reports errors in manifests as you type. Completes names, shows documentation, finds definitions
+/// and formats. The editor starts the program and uses its standard input and output.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Example:

@@ -8,15 +8,16 @@ use std::path::PathBuf;
 use clap::{ArgAction, Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 pub use inputs::{
-    CompileArgs, CompileOptions, FetchArgs, FormatArgs, GraphArgs, GraphFormat, InputOptions, InspectArgs, LanguageServerArgs,
-    SourceOptions, TestArgs, ValidateArgs,
+    CompileArgs, CompileOptions, FetchArgs, FormatArgs, GraphArgs, GraphFormat, InputOptions,
+    InspectArgs, LanguageServerArgs, SourceOptions, TestArgs, ValidateArgs,
 };
 pub use module::{
-    ModuleBuildArgs, ModuleCheckArgs, ModuleCommand, ModuleInspectArgs, ModuleListArgs, ModuleNewArgs, ModuleSchemaArgs,
+    ModuleBuildArgs, ModuleCheckArgs, ModuleCommand, ModuleInspectArgs, ModuleListArgs,
+    ModuleNewArgs, ModuleSchemaArgs,
 };
 pub use node::{
-    AcceptArgs, ApplyArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions, NodeOptions, PlanArgs,
-    QueryOptions, RecoverArgs, RunArgs, StateOptions, UndoArgs,
+    AcceptArgs, ApplyArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions,
+    NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RunArgs, StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
@@ -38,10 +39,16 @@ mod record;
 /// WebAssembly component, and the policy of the node limits what it can do.
 ///
 /// Commands for any computer: compile, validate, test, inspect, graph. Commands for the node: plan,
-/// apply, accept, recover, history, show, why, release, facts, export, policy. For authors of resource types:
-/// module.
+/// apply, accept, recover, history, show, why, release, facts, export, policy. For authors of
+/// resource types: module.
 #[derive(Debug, Parser)]
-#[command(name = "runtime", version, max_term_width = 100, disable_help_subcommand = true, propagate_version = false)]
+#[command(
+    name = "runtime",
+    version,
+    max_term_width = 100,
+    disable_help_subcommand = true,
+    propagate_version = false
+)]
 #[command(after_help = "See `runtime COMMAND --help` for examples of each command.")]
 pub struct CommandLine {
     #[command(subcommand)]
@@ -53,10 +60,15 @@ pub struct CommandLine {
 impl CommandLine {
     /// Returns the command line, with the table of exit codes in its help.
     pub fn described() -> clap::Command {
-        let codes: String = Exit::ALL.iter().map(|exit| format!("\n  {:>2}  {}", exit.code(), exit.meaning())).collect();
+        let codes: String = Exit::ALL
+            .iter()
+            .map(|exit| format!("\n  {:>2}  {}", exit.code(), exit.meaning()))
+            .collect();
         let example = "runtime plan site.hcl";
         let command = Self::command();
-        command.after_long_help(format!("Example:\n  {example}\n\nExit codes; if several apply, the first is used:{codes}"))
+        command.after_long_help(format!(
+            "Example:\n  {example}\n\nExit codes; if several apply, the first is used:{codes}"
+        ))
     }
 }
 
@@ -150,41 +162,73 @@ impl NodeCommand {
                 let owner = args.owner.iter().map(|owner| format!("--owner={owner}"));
                 (
                     &args.hosts,
-                    owner.chain([format!("--limit={}", args.limit)]).chain(args.state.arguments()).collect(),
+                    owner
+                        .chain([format!("--limit={}", args.limit)])
+                        .chain(args.state.arguments())
+                        .collect(),
                     Vec::new(),
                 )
             }
-            Self::Show(args) => (&args.hosts, args.state.arguments().collect(), args.run.iter().cloned().collect()),
-            Self::Why(args) => (&args.hosts, args.state.arguments().collect(), vec![args.object.clone()]),
+            Self::Show(args) => {
+                (&args.hosts, args.state.arguments().collect(), args.run.iter().cloned().collect())
+            }
+            Self::Why(args) => {
+                (&args.hosts, args.state.arguments().collect(), vec![args.object.clone()])
+            }
             Self::Facts(args) => {
                 let root = args.root.iter().map(|root| format!("--root={}", root.display()));
                 (&args.hosts, root.collect(), args.query.iter().cloned().collect())
             }
             Self::Release(args) => {
                 let noop = args.noop.then(|| "--noop".to_owned());
-                let object = args.object.as_ref().map(|object| format!("{}:{}", object.domain, object.key));
+                let object =
+                    args.object.as_ref().map(|object| format!("{}:{}", object.domain, object.key));
                 let operands = [args.owner.to_string()].into_iter().chain(object).collect();
                 (&args.hosts, args.state.arguments().chain(noop).collect(), operands)
             }
             Self::Undo(args) => {
-                let flags = [("--noop", args.noop), ("--packages", args.packages), ("--forget", args.forget)];
-                let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());
-                (&args.hosts, args.node.arguments().chain(flags).collect(), args.run.iter().cloned().collect())
+                let flags = [
+                    ("--noop", args.noop),
+                    ("--packages", args.packages),
+                    ("--forget", args.forget),
+                ];
+                let flags = flags
+                    .into_iter()
+                    .filter(|(_, is_set)| *is_set)
+                    .map(|(flag, _)| flag.to_owned());
+                (
+                    &args.hosts,
+                    args.node.arguments().chain(flags).collect(),
+                    args.run.iter().cloned().collect(),
+                )
             }
-            Self::Confirm(args) => (&args.hosts, args.node.arguments().collect(), vec![args.run.clone()]),
+            Self::Confirm(args) => {
+                (&args.hosts, args.node.arguments().collect(), vec![args.run.clone()])
+            }
             Self::Recover(args) => {
                 let accepted = args.accept.iter().map(|id| format!("--accept={id}"));
                 (&args.hosts, args.node.arguments().chain(accepted).collect(), Vec::new())
             }
             Self::Export(args) => {
-                let flags = [("--manual-packages", args.manual_packages), ("--enabled-services", args.enabled_services)];
-                let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());
+                let flags = [
+                    ("--manual-packages", args.manual_packages),
+                    ("--enabled-services", args.enabled_services),
+                ];
+                let flags = flags
+                    .into_iter()
+                    .filter(|(_, is_set)| *is_set)
+                    .map(|(flag, _)| flag.to_owned());
                 (&args.hosts, args.node.arguments().chain(flags).collect(), args.objects.clone())
             }
             _ => return None,
         };
         let end = (!operands.is_empty()).then(|| "--".to_owned());
-        let arguments = [self.name().to_owned()].into_iter().chain(options).chain(end).chain(operands).collect();
+        let arguments = [self.name().to_owned()]
+            .into_iter()
+            .chain(options)
+            .chain(end)
+            .chain(operands)
+            .collect();
         (!hosts.on.is_empty()).then_some((hosts, arguments))
     }
 
@@ -236,7 +280,9 @@ impl CliCommand {
 
 /// Print a shell completion script
 #[derive(Debug, Args)]
-#[command(after_long_help = "Example:\n  runtime completions bash > /etc/bash_completion.d/runtime")]
+#[command(
+    after_long_help = "Example:\n  runtime completions bash > /etc/bash_completion.d/runtime"
+)]
 pub struct CompletionsArgs {
     /// Shell to generate the script for
     #[arg(value_enum)]

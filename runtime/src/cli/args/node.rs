@@ -11,8 +11,8 @@ use super::{InputOptions, parse};
 
 /// Show the changes that `apply` would make
 ///
-/// Takes a manifest, or a bundle that was compiled on another machine. Reads the node under the same
-/// policy as `apply`. Writes nothing, neither to the node nor to the state directory.
+/// Takes a manifest, or a bundle that was compiled on another machine. Reads the node under the
+/// same policy as `apply`. Writes nothing, neither to the node nor to the state directory.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -31,7 +31,8 @@ pub struct PlanArgs {
 
 /// Apply a manifest or a bundle to this node
 ///
-/// A manifest is compiled first, with the facts of this node. A bundle can come from another machine.
+/// A manifest is compiled first, with the facts of this node. A bundle can come from another
+/// machine.
 ///
 /// The bundle and the policy are checked before anything changes. Then each resource is checked in
 /// order, changed if it differs from its declaration, and checked again. If a resource fails, only
@@ -56,8 +57,8 @@ pub struct ApplyArgs {
     pub noop: bool,
     /// Make only the changes in this saved plan
     ///
-    /// The plan must be for the same manifest and node. It is refused if a later run has changed one
-    /// of its resources. Any other change that turns out to be necessary is refused, too.
+    /// The plan must be for the same manifest and node. It is refused if a later run has changed
+    /// one of its resources. Any other change that turns out to be necessary is refused, too.
     #[arg(long, value_name = "FILE", help_heading = "Run", conflicts_with_all = ["noop", "on"])]
     pub plan: Option<PathBuf>,
     /// Run only the health checks of all resources
@@ -71,13 +72,16 @@ pub struct ApplyArgs {
     pub fail_fast: bool,
     /// Take all changes of the run back if a resource or a health check fails
     ///
-    /// The release is then held back, as after `runtime undo`. With `--on`, each host decides for itself.
+    /// The release is then held back, as after `runtime undo`. With `--on`, each host decides for
+    /// itself.
     #[arg(long, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
     pub undo_on_failure: bool,
-    /// Let the node take the run back, unless it is confirmed in this time after its end, such as `60s`
+    /// Let the node take the run back, unless it is confirmed in this time after its end, such as
+    /// `60s`
     ///
-    /// With `--on`, this program logs in again with a new connection, and confirms the run. Otherwise, run
-    /// `runtime confirm`. A node that restarts before that takes the run back at once. Needs systemd.
+    /// With `--on`, this program logs in again with a new connection, and confirms the run.
+    /// Otherwise, run `runtime confirm`. A node that restarts before that takes the run back at
+    /// once. Needs systemd.
     #[arg(long, value_name = "TIME", value_parser = parse::confirmation_time, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
     pub confirm: Option<Duration>,
     /// Do not ask before deleting or replacing something
@@ -89,10 +93,12 @@ pub struct ApplyArgs {
 
 /// Take back the changes of a run
 ///
-/// Files, accounts, services, mounts, kernel parameters and firewall tables get the state that they had before the run, and
-/// packages that it installed are removed. An object that somebody has changed since stays, and is named.
+/// Files, accounts, services, mounts, kernel parameters and firewall tables get the state that they
+/// had before the run, and packages that it installed are removed. An object that somebody has
+/// changed since stays, and is named.
 ///
-/// On a terminal, the command shows its plan and asks. Afterwards, `apply` holds the same release back until it changes.
+/// On a terminal, the command shows its plan and asks. Afterwards, `apply` holds the same release
+/// back until it changes.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -101,7 +107,8 @@ Examples:
   runtime undo 3fa9 --packages
   runtime undo --on web1 --yes")]
 pub struct UndoArgs {
-    /// Id of the run, or its beginning, also that of an undo [default: the newest apply that is not undone]
+    /// Id of the run, or its beginning, also that of an undo [default: the newest apply that is not
+    /// undone]
     pub run: Option<String>,
     /// Report the changes without making them
     #[arg(long)]
@@ -114,7 +121,8 @@ pub struct UndoArgs {
     /// Their data may have been migrated since.
     #[arg(long)]
     pub packages: bool,
-    /// Erase all old contents instead, with the secrets in them. No earlier run can be undone afterwards
+    /// Erase all old contents instead, with the secrets in them. No earlier run can be undone
+    /// afterwards
     #[arg(long, conflicts_with_all = ["run", "noop", "packages"])]
     pub forget: bool,
     /// Wait for the confirmation of a run, and take it back if none comes
@@ -143,11 +151,11 @@ pub struct ConfirmArgs {
 
 /// Take over a change that somebody made on this node
 ///
-/// Compares a resource with the node, like `plan`, and shows how the manifest has to change so that it
-/// declares what the node has. `--write` then changes the manifest.
+/// Compares a resource with the node, like `plan`, and shows how the manifest has to change so that
+/// it declares what the node has. `--write` then changes the manifest.
 ///
-/// Only values that are written in the manifest itself can change. If a value comes from a variable, a
-/// template or another file, the command names the line.
+/// Only values that are written in the manifest itself can change. If a value comes from a
+/// variable, a template or another file, the command names the line.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -194,8 +202,8 @@ pub struct RunArgs {
     pub allow_removals: bool,
     /// Read all files, also those that have not changed since the last run
     ///
-    /// By default, a file is not read again if its size, times and inode are the same. Only a program
-    /// that had mapped the file into its memory before can change it without a trace.
+    /// By default, a file is not read again if its size, times and inode are the same. Only a
+    /// program that had mapped the file into its memory before can change it without a trace.
     #[arg(long)]
     pub full: bool,
     /// Maximum number of resources to process in parallel [default: 16]
@@ -222,14 +230,14 @@ pub struct RunArgs {
 pub struct HostOptions {
     /// Run on these hosts over `ssh` instead of on this machine; can be repeated
     ///
-    /// A name or a label from the file of hosts, or a destination for `ssh`. Saved plans do not work
-    /// with this option.
+    /// A name or a label from the file of hosts, or a destination for `ssh`. Saved plans do not
+    /// work with this option.
     ///
-    /// Nothing has to be installed there. This program is copied once, to /var/cache/runtime. It runs as
-    /// root, or with `sudo`. Policy, secrets and state are those of the host.
+    /// Nothing has to be installed there. This program is copied once, to /var/cache/runtime. It
+    /// runs as root, or with `sudo`. Policy, secrets and state are those of the host.
     ///
-    /// The first host runs alone. The others follow only if it succeeds. $RUNTIME_SSH can have another
-    /// program than `ssh`, and options for it.
+    /// The first host runs alone. The others follow only if it succeeds. $RUNTIME_SSH can have
+    /// another program than `ssh`, and options for it.
     ///
     /// A host that has started completes its run, even after Ctrl-C or a broken connection.
     #[arg(long, value_name = "HOST", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir", "host"])]
@@ -325,8 +333,13 @@ impl NodeOptions {
     /// Returns the arguments for another run of this program.
     pub fn arguments(&self) -> impl Iterator<Item = String> {
         let paths = [("--policy", &self.policy), ("--cache-dir", &self.cache_dir)];
-        let paths = paths.into_iter().filter_map(|(name, path)| Some(format!("{name}={}", path.as_ref()?.display())));
-        self.state.arguments().chain(paths).chain(self.without_policy.then(|| "--without-policy".to_owned()))
+        let paths = paths
+            .into_iter()
+            .filter_map(|(name, path)| Some(format!("{name}={}", path.as_ref()?.display())));
+        self.state
+            .arguments()
+            .chain(paths)
+            .chain(self.without_policy.then(|| "--without-policy".to_owned()))
     }
 }
 
@@ -334,7 +347,9 @@ impl StateOptions {
     /// Returns the arguments for another run of this program.
     pub fn arguments(&self) -> impl Iterator<Item = String> {
         let options = [("--root", &self.root), ("--state-dir", &self.state_dir)];
-        options.into_iter().filter_map(|(name, path)| Some(format!("{name}={}", path.as_ref()?.display())))
+        options
+            .into_iter()
+            .filter_map(|(name, path)| Some(format!("{name}={}", path.as_ref()?.display())))
     }
 }
 

@@ -31,38 +31,53 @@ pub(super) fn module(text: &str) -> Result<(String, PathBuf), String> {
 
 /// Parses the name of a rule of `module check`.
 pub(super) fn rule(text: &str) -> Result<ContractRule, String> {
-    let hint = || suggest::one_of(text, ContractRule::ALL.iter().map(|rule| rule.id())).unwrap_or_default();
+    let hint = || {
+        suggest::one_of(text, ContractRule::ALL.iter().map(|rule| rule.id())).unwrap_or_default()
+    };
     ContractRule::named(text).ok_or_else(|| format!("unknown rule; {}", hint()))
 }
 
 /// Parses the id of a run, or the beginning of one.
 pub(super) fn run(text: &str) -> Result<String, String> {
-    let is_one = (1..=32).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    if is_one { Ok(text.to_owned()) } else { Err("expected 1 to 32 lower-case hex digits".to_owned()) }
+    let is_one = (1..=32).contains(&text.len())
+        && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    if is_one {
+        Ok(text.to_owned())
+    } else {
+        Err("expected 1 to 32 lower-case hex digits".to_owned())
+    }
 }
 
 /// Returns a parser for `DOMAIN:KEY`. The key can contain any bytes, because file names can.
 pub(super) fn object() -> impl TypedValueParser<Value = ClaimedObject> {
     OsStringValueParser::new().try_map(|text| {
         let bytes = text.into_encoded_bytes();
-        let colon = bytes.iter().position(|byte| *byte == b':').filter(|at| *at > 0 && *at + 1 < bytes.len());
+        let colon = bytes
+            .iter()
+            .position(|byte| *byte == b':')
+            .filter(|at| *at > 0 && *at + 1 < bytes.len());
         let at = colon.ok_or("expected DOMAIN:KEY, such as `path:/etc/motd`")?;
-        let domain = std::str::from_utf8(&bytes[..at]).map_err(|_| "the domain is not valid UTF-8")?;
-        Ok::<_, &'static str>(ClaimedObject { domain: domain.to_owned(), key: Key(bytes[at + 1..].to_vec()) })
+        let domain =
+            std::str::from_utf8(&bytes[..at]).map_err(|_| "the domain is not valid UTF-8")?;
+        Ok::<_, &'static str>(ClaimedObject {
+            domain: domain.to_owned(),
+            key: Key(bytes[at + 1..].to_vec()),
+        })
     })
 }
 
 /// Parses a size such as `64MiB` and returns it in bytes. Rejects zero.
 pub(super) fn size(text: &str) -> Result<u64, String> {
-    units::bytes(text)
-        .filter(|size| *size > 0)
-        .ok_or_else(|| "expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`".to_owned())
+    units::bytes(text).filter(|size| *size > 0).ok_or_else(|| {
+        "expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`".to_owned()
+    })
 }
 
 /// Parses a duration such as `30s`, of at most 24 hours. Rejects zero.
 pub(super) fn time(text: &str) -> Result<Duration, String> {
     let time = units::milliseconds(text).filter(|ms| (1..=MAX_TIME_MS).contains(ms));
-    time.map(Duration::from_millis).ok_or_else(|| "expected a whole number with `s`, `m` or `h`, up to `24h`".to_owned())
+    time.map(Duration::from_millis)
+        .ok_or_else(|| "expected a whole number with `s`, `m` or `h`, up to `24h`".to_owned())
 }
 
 /// Maximum duration, in milliseconds: 24 hours.
@@ -80,7 +95,9 @@ pub fn batch(text: &str) -> Result<usize, String> {
 /// If it is no duration from 5 seconds to an hour.
 pub fn confirmation_time(text: &str) -> Result<Duration, String> {
     let milliseconds = units::milliseconds(text).filter(|time| (5_000..=3_600_000).contains(time));
-    milliseconds.map(Duration::from_millis).ok_or_else(|| "expected a time from `5s` to `1h`, such as `60s`".to_owned())
+    milliseconds
+        .map(Duration::from_millis)
+        .ok_or_else(|| "expected a time from `5s` to `1h`, such as `60s`".to_owned())
 }
 
 #[cfg(test)]
@@ -93,13 +110,20 @@ mod tests {
         assert_eq!(variable("a="), Ok(("a".to_owned(), String::new())));
         assert!(variable("a").is_err() && variable("=b").is_err());
         assert_eq!(module("nginx=x=y.wasm"), Ok(("nginx".to_owned(), PathBuf::from("x=y.wasm"))));
-        assert!(module("nginx=").is_err() && module("Nginx=a").is_err() && module("nginx").is_err());
+        assert!(
+            module("nginx=").is_err() && module("Nginx=a").is_err() && module("nginx").is_err()
+        );
     }
 
     #[test]
     fn run_accepts_beginning_of_id() {
         assert_eq!(run("0a9f"), Ok("0a9f".to_owned()));
-        assert!(run("").is_err() && run("0A").is_err() && run(&"0".repeat(33)).is_err() && run("last").is_err());
+        assert!(
+            run("").is_err()
+                && run("0A").is_err()
+                && run(&"0".repeat(33)).is_err()
+                && run("last").is_err()
+        );
     }
 
     #[test]
@@ -108,12 +132,21 @@ mod tests {
         let command = clap::Command::new("x").arg(clap::Arg::new("object").value_parser(object()));
         let read = |bytes: &[u8]| {
             let typed = [std::ffi::OsStr::new("x"), std::ffi::OsStr::from_bytes(bytes)];
-            command.clone().try_get_matches_from(typed).ok().and_then(|mut found| found.remove_one::<ClaimedObject>("object"))
+            command
+                .clone()
+                .try_get_matches_from(typed)
+                .ok()
+                .and_then(|mut found| found.remove_one::<ClaimedObject>("object"))
         };
-        let one = |domain: &str, key: &[u8]| Some(ClaimedObject { domain: domain.to_owned(), key: Key(key.to_vec()) });
+        let one = |domain: &str, key: &[u8]| {
+            Some(ClaimedObject { domain: domain.to_owned(), key: Key(key.to_vec()) })
+        };
         assert_eq!(read(b"path:/a:b"), one("path", b"/a:b"));
         assert_eq!(read(b"thing/port:\xff"), one("thing/port", b"\xff"));
-        assert_eq!((read(b"path:"), read(b":/a"), read(b"/a"), read(b"\xff:/a")), (None, None, None, None));
+        assert_eq!(
+            (read(b"path:"), read(b":/a"), read(b"/a"), read(b"\xff:/a")),
+            (None, None, None, None)
+        );
     }
 
     #[test]

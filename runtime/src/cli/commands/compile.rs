@@ -14,12 +14,21 @@ use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
-pub(super) fn run(args: &CompileArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &CompileArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let request = context::compile_request(args, environment)?;
-    let summary = runtime_controller::compile(&request, Arc::new(DownloadBar::new(output.options())))?;
+    let summary =
+        runtime_controller::compile(&request, Arc::new(DownloadBar::new(output.options())))?;
     let output = line(&args.output.display().to_string());
-    let remark =
-        format!("compiled `{}` to `{output}`: {}\n{}", summary.owner, contents(&summary), empty_manifest_warning(&summary));
+    let remark = format!(
+        "compiled `{}` to `{output}`: {}\n{}",
+        summary.owner,
+        contents(&summary),
+        empty_manifest_warning(&summary)
+    );
     let mut data = fields(&summary);
     data["output"] = json!(args.output.display().to_string());
     Ok(CommandResult { remark, ..CommandResult::data(format!("{}\n", summary.bundle), data) })
@@ -45,7 +54,9 @@ pub(super) fn contents(summary: &CompileSummary) -> String {
 pub(super) fn empty_manifest_warning(summary: &CompileSummary) -> String {
     let owner = &summary.owner;
     match summary.resources {
-        0 => format!("  the manifest has no resources: applying it releases all claims of `{owner}`\n"),
+        0 => format!(
+            "  the manifest has no resources: applying it releases all claims of `{owner}`\n"
+        ),
         _ => String::new(),
     }
 }
@@ -82,12 +93,21 @@ mod tests {
             deferred: 0,
             assets: 2,
             secrets: 0,
-            modules: BTreeMap::from([("file".parse().unwrap(), ComponentDigest::from_bytes([2; 32]))]),
+            modules: BTreeMap::from([(
+                "file".parse().unwrap(),
+                ComponentDigest::from_bytes([2; 32]),
+            )]),
         };
         assert_eq!(contents(&summary), "1 resource, 2 assets, 1 module, 200 KiB");
         summary.deferred = 1;
-        assert_eq!(contents(&summary), "1 resource, 1 of them evaluated on the node, 2 assets, 1 module, 200 KiB");
+        assert_eq!(
+            contents(&summary),
+            "1 resource, 1 of them evaluated on the node, 2 assets, 1 module, 200 KiB"
+        );
         summary.secrets = 1;
-        assert_eq!(contents(&summary), "1 resource, 1 of them evaluated on the node, 2 assets, 1 secret, 1 module, 200 KiB");
+        assert_eq!(
+            contents(&summary),
+            "1 resource, 1 of them evaluated on the node, 2 assets, 1 secret, 1 module, 200 KiB"
+        );
     }
 }

@@ -1,6 +1,9 @@
 //! Reads and writes files for module authors: components, crates and man pages. Never accesses a
 //! node.
-#![allow(clippy::disallowed_methods, reason = "reads and writes what its caller names on a developer's machine")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "reads and writes what its caller names on a developer's machine"
+)]
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -31,7 +34,10 @@ pub(in crate::cli) fn read_component(path: &Path) -> Result<Vec<u8>, CliError> {
 /// If the file cannot be written. An existing file then stays unchanged.
 pub(in crate::cli) fn write(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
     let write_error = |source| CliError::Write { path: path.to_owned(), source };
-    let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let directory = path
+        .parent()
+        .filter(|directory| !directory.as_os_str().is_empty())
+        .unwrap_or(Path::new("."));
     let mut builder = tempfile::Builder::new();
     builder.prefix(".runtime-");
     #[cfg(unix)]
@@ -56,12 +62,14 @@ pub(in crate::cli) fn replace(path: &Path, text: &str) -> Result<(), CliError> {
     let path = path.canonicalize().map_err(write_error)?;
     let metadata = path.metadata().map_err(write_error)?;
     let directory = path.parent().unwrap_or(Path::new("/"));
-    let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory).map_err(write_error)?;
+    let mut staged =
+        tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory).map_err(write_error)?;
     staged.write_all(text.as_bytes()).map_err(write_error)?;
     #[cfg(unix)]
     {
         let (user, group) = (metadata.uid(), metadata.gid());
-        std::os::unix::fs::fchown(staged.as_file(), Some(user), Some(group)).map_err(write_error)?;
+        std::os::unix::fs::fchown(staged.as_file(), Some(user), Some(group))
+            .map_err(write_error)?;
     }
     staged.as_file().set_permissions(metadata.permissions()).map_err(write_error)?;
     staged.persist(&path).map_err(|error| write_error(error.error))?;
@@ -76,8 +84,12 @@ pub(in crate::cli) fn within(directory: &Path, name: &str) -> PathBuf {
 /// Returns the names in a directory, sorted.
 pub(in crate::cli) fn names(directory: &Path) -> Result<Vec<String>, CliError> {
     let read_error = |source| CliError::Read { path: directory.to_owned(), source };
-    let entries = fs::read_dir(directory).map_err(read_error)?.collect::<Result<Vec<_>, _>>().map_err(read_error)?;
-    let mut names: Vec<String> = entries.into_iter().filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    let entries = fs::read_dir(directory)
+        .map_err(read_error)?
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(read_error)?;
+    let mut names: Vec<String> =
+        entries.into_iter().filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.sort_unstable();
     Ok(names)
 }

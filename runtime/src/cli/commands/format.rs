@@ -29,7 +29,10 @@ const MAX_DEPTH: usize = 32;
 pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CliError> {
     if args.paths.len() > 1 && args.paths.iter().any(|path| is_standard_input(path)) {
         let hint = "format the standard input alone: `runtime fmt -`".to_owned();
-        return Err(CliError::Usage { message: "`-` cannot be combined with files".to_owned(), hint });
+        return Err(CliError::Usage {
+            message: "`-` cannot be combined with files".to_owned(),
+            hint,
+        });
     }
     let mut paths = Vec::new();
     for path in &args.paths {
@@ -54,7 +57,10 @@ pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CliError> {
         && is_standard_input(path)
         && !args.check
     {
-        return Ok(CommandResult::data(formatted.clone(), json!({ "changed": formatted != before })));
+        return Ok(CommandResult::data(
+            formatted.clone(),
+            json!({ "changed": formatted != before }),
+        ));
     }
     changed.retain(|(_, formatted, before)| formatted != before);
     let names: Vec<String> = changed.iter().map(|(path, ..)| path.display().to_string()).collect();
@@ -68,7 +74,10 @@ pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CliError> {
         TextDiff::from_lines(before, formatted).unified_diff().header(&name, &name).to_string()
     };
     let exit = if changed.is_empty() { Exit::Done } else { Exit::Failed };
-    Ok(CommandResult { exit, ..CommandResult::data(changed.iter().map(diff).collect(), json!({ "files": names })) })
+    Ok(CommandResult {
+        exit,
+        ..CommandResult::data(changed.iter().map(diff).collect(), json!({ "files": names }))
+    })
 }
 
 fn is_standard_input(path: &Path) -> bool {
@@ -85,7 +94,8 @@ fn read(path: &Path) -> Result<String, CliError> {
     Ok(text)
 }
 
-/// Adds a file, or the manifests in a directory and its subdirectories. Leaves out hidden ones and links.
+/// Adds a file, or the manifests in a directory and its subdirectories. Leaves out hidden ones and
+/// links.
 fn add(path: &Path, depth: usize, into: &mut Vec<PathBuf>) -> Result<(), CliError> {
     if !path.is_dir() {
         into.push(path.to_owned());

@@ -11,10 +11,12 @@ use crate::cli::render::count;
 use crate::cli::render::graph::Graph;
 
 pub(super) fn run(args: &GraphArgs) -> Result<CommandResult, CliError> {
-    let (digest, catalog) = runtime_controller::inspect_bundle(&args.bundle).map_err(CliError::with_bundle(&args.bundle))?;
+    let (digest, catalog) = runtime_controller::inspect_bundle(&args.bundle)
+        .map_err(CliError::with_bundle(&args.bundle))?;
     let graph = Graph::of(&catalog, args.around.as_ref()).ok_or_else(|| {
         let address = args.around.as_ref().map(ToString::to_string).unwrap_or_default();
-        let known: Vec<String> = catalog.resources.iter().map(|resource| resource.id.to_string()).collect();
+        let known: Vec<String> =
+            catalog.resources.iter().map(|resource| resource.id.to_string()).collect();
         let hint = suggest::one_of_addresses(&address, '.', known.iter().map(String::as_str))
             .unwrap_or_else(|| "the bundle has no resources".to_owned());
         CliError::Usage { message: format!("the bundle has no resource `{address}`"), hint }
@@ -22,8 +24,13 @@ pub(super) fn run(args: &GraphArgs) -> Result<CommandResult, CliError> {
     let text = graph.render(args.format).ok_or_else(|| {
         let (resources, arrows) = graph.counts();
         CliError::Usage {
-            message: format!("the graph is too large for `svg`: {} and {}", count(resources, "resource"), count(arrows, "arrow")),
-            hint: "draw a part of it with `--around ADDRESS`, or use `--format dot` with Graphviz".to_owned(),
+            message: format!(
+                "the graph is too large for `svg`: {} and {}",
+                count(resources, "resource"),
+                count(arrows, "arrow")
+            ),
+            hint: "draw a part of it with `--around ADDRESS`, or use `--format dot` with Graphviz"
+                .to_owned(),
         }
     })?;
     Ok(CommandResult::data(

@@ -66,17 +66,28 @@ enum HostPayload {
 impl HostPayload {
     /// Reads a bundle. Refuses one with a secret that is only for some of its hosts.
     fn of_bundle(path: &Path) -> Result<Self, CliError> {
-        let catalog = Bundle::open(path).and_then(|bundle| bundle.catalog()).map_err(ControllerError::from)?;
-        let holders: BTreeSet<_> = catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
+        let catalog = Bundle::open(path)
+            .and_then(|bundle| bundle.catalog())
+            .map_err(ControllerError::from)?;
+        let holders: BTreeSet<_> =
+            catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
         let is_exposed = |resource: &&Resource| {
             let is_sensitive = matches!(&resource.state, CatalogState::Compiled { semantics, .. } if semantics.sensitive);
-            let is_conditional = resource.control.as_ref().is_some_and(|control| !control.is_constant());
-            let mut attributes = resource.state.deferred_parts().into_iter().flat_map(|(_, attributes)| attributes.values());
-            (is_conditional && (is_sensitive || holders.contains(&resource.id))) || attributes.any(may_drop_secret)
+            let is_conditional =
+                resource.control.as_ref().is_some_and(|control| !control.is_constant());
+            let mut attributes = resource
+                .state
+                .deferred_parts()
+                .into_iter()
+                .flat_map(|(_, attributes)| attributes.values());
+            (is_conditional && (is_sensitive || holders.contains(&resource.id)))
+                || attributes.any(may_drop_secret)
         };
         // These facts were not tracked, so any secret may be one that they have selected.
         let is_for_facts = !catalog.target_facts.is_empty() && catalog.host.is_none();
-        let is_exposed = |resource: &&Resource| is_exposed(resource) || (is_for_facts && holders.contains(&resource.id));
+        let is_exposed = |resource: &&Resource| {
+            is_exposed(resource) || (is_for_facts && holders.contains(&resource.id))
+        };
         match catalog.resources.iter().find(is_exposed) {
             Some(resource) => Err(RemoteError::SecretOfOthers(resource.id.clone()).into()),
             None => Ok(Self::Bundle { audience: catalog.audience, host: catalog.host }),
@@ -94,12 +105,21 @@ struct Connection {
 impl Connection {
     /// Asks for the password of `sudo`, if the user wants that.
     fn open(options: &ConnectionOptions, environment: &Environment) -> Result<Self, CliError> {
-        let program = options.program.as_deref().or(environment.program.as_deref()).unwrap_or(Path::new("runtime"));
-        let ask = || rpassword::prompt_password("Password for sudo on the hosts: ").map(Zeroizing::new);
+        let program = options
+            .program
+            .as_deref()
+            .or(environment.program.as_deref())
+            .unwrap_or(Path::new("runtime"));
+        let ask =
+            || rpassword::prompt_password("Password for sudo on the hosts: ").map(Zeroizing::new);
         Ok(Self {
             program: OwnProgram::open(program)?,
             ssh: environment.ssh(),
-            sudo_password: options.ask_sudo_password.then(ask).transpose().map_err(CliError::Password)?,
+            sudo_password: options
+                .ask_sudo_password
+                .then(ask)
+                .transpose()
+                .map_err(CliError::Password)?,
         })
     }
 
@@ -124,7 +144,10 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     let subject = if context::is_manifest(&args.subject) {
-        HostPayload::Manifest(Box::new(Preparation::new(&context::run_inputs_request(args, environment)?)?))
+        HostPayload::Manifest(Box::new(Preparation::new(&context::run_inputs_request(
+            args,
+            environment,
+        )?)?))
     } else if (InputOptions { hosts: None, ..args.inputs.clone() }).has_any() {
         return Err(context::unused_inputs(&args.subject));
     } else {
@@ -141,7 +164,10 @@ pub(super) fn run(
         connection: Connection::open(&args.hosts.connection, environment)?,
         subject,
     };
-    let known = runtime_controller::hosts(args.inputs.hosts.as_deref(), args.subject.parent().unwrap_or(Path::new("")))?;
+    let known = runtime_controller::hosts(
+        args.inputs.hosts.as_deref(),
+        args.subject.parent().unwrap_or(Path::new("")),
+    )?;
     let hosts = select(&known, &args.hosts.on);
     let mut remaining: VecDeque<&Host> = hosts.iter().collect();
     let first = remaining.pop_front().map(|host| runner.run(host));
@@ -152,7 +178,11 @@ pub(super) fn run(
         let (remaining, done) = (Mutex::new(&mut remaining), Mutex::new(&mut results));
         let next = || {
             let failed = lock(&done).iter().filter(|result| !result.may_continue).count();
-            if failed > args.hosts.max_failed && !is_plan { None } else { lock(&remaining).pop_front() }
+            if failed > args.hosts.max_failed && !is_plan {
+                None
+            } else {
+                lock(&remaining).pop_front()
+            }
         };
         std::thread::scope(|scope| {
             for _ in 0..args.hosts.batch {
@@ -180,25 +210,40 @@ pub(super) fn query(
         arguments.insert(0, "--json".to_owned());
     }
     let connection = Connection::open(&options.connection, environment)?;
-    let hosts = select(&runtime_controller::hosts(options.hosts.as_deref(), Path::new(""))?, &options.on);
+    let hosts =
+        select(&runtime_controller::hosts(options.hosts.as_deref(), Path::new(""))?, &options.on);
     let text = |output: &[u8]| {
-        host_access::terminal::block(&String::from_utf8_lossy(output)).iter().map(|line| format!("{line}\n")).collect()
+        host_access::terminal::block(&String::from_utf8_lossy(output))
+            .iter()
+            .map(|line| format!("{line}\n"))
+            .collect()
     };
     let (mut exits, mut remarks) = (Vec::new(), String::new());
     for host in &hosts {
-        let (exit, answer, remark): (_, String, String) = match connection.to(host).query(&arguments) {
-            Ok(ProcessOutput { status, stdout, stderr }) => (Exit::of_status(status), text(&stdout), text(&stderr)),
-            Err(error) => (Exit::Failed, String::new(), error_text(&message(&error))),
-        };
+        let (exit, answer, remark): (_, String, String) =
+            match connection.to(host).query(&arguments) {
+                Ok(ProcessOutput { status, stdout, stderr }) => {
+                    (Exit::of_status(status), text(&stdout), text(&stderr))
+                }
+                Err(error) => (Exit::Failed, String::new(), error_text(&message(&error))),
+            };
         output.record("host", || {
-            let records: Vec<Json> = answer.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+            let records: Vec<Json> =
+                answer.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
             let error = if records.is_empty() { json!(remark.trim()) } else { Json::Null };
-            [("host", json!(host.name)), ("exit", json!(exit.code())), ("records", json!(records)), ("error", error)]
+            [
+                ("host", json!(host.name)),
+                ("exit", json!(exit.code())),
+                ("records", json!(records)),
+                ("error", error),
+            ]
         });
         // The indent keeps a host from writing under the name of another.
         let of_host = |text: &str| match hosts.len() {
             1 => text.to_owned(),
-            _ => text.lines().fold(format!("{}:\n", line(&host.name)), |all, line| all + format!("  {line}").trim_end() + "\n"),
+            _ => text.lines().fold(format!("{}:\n", line(&host.name)), |all, line| {
+                all + format!("  {line}").trim_end() + "\n"
+            }),
         };
         if !answer.is_empty() {
             output.text(&of_host(&answer));
@@ -252,7 +297,12 @@ fn forwarded_to_apply(args: &ApplyArgs) -> Vec<String> {
 
 impl HostRunner<'_> {
     /// Plans on the host, and asks if that plan deletes or replaces something.
-    fn ask_first(&self, host: &RemoteHost<'_>, name: &str, mut bundle: &File) -> Result<(), CliError> {
+    fn ask_first(
+        &self,
+        host: &RemoteHost<'_>,
+        name: &str,
+        mut bundle: &File,
+    ) -> Result<(), CliError> {
         let failed = |source| CliError::Read { path: self.args.subject.clone(), source };
         let start = bundle.stream_position().map_err(failed)?;
         let plan = host.run("plan", bundle.try_clone().map_err(failed)?, &forwarded(self.args))?;
@@ -265,7 +315,8 @@ impl HostRunner<'_> {
         )
     }
 
-    /// Runs the command on one host, and prints its report. If its answer causes a panic, only this host fails.
+    /// Runs the command on one host, and prints its report. If its answer causes a panic, only this
+    /// host fails.
     fn run(&self, host: &Host) -> HostResult {
         catch_unwind(AssertUnwindSafe(|| self.run_and_print(host))).unwrap_or_else(|_| HostResult {
             host: host.name.clone(),
@@ -277,30 +328,46 @@ impl HostRunner<'_> {
 
     fn run_and_print(&self, host: &Host) -> HostResult {
         let (exit, report) = match self.try_run(host) {
-            Ok(RemoteRun { report: Ok(report), .. }) => (Exit::of_report(&report, self.args.detailed_exitcode), Ok(report)),
-            Ok(RemoteRun { status, report }) => (Exit::of_status(status), report),
-            Err(error @ CliError::Remote(RemoteError::OtherAudience { .. } | RemoteError::OtherHost(_))) => {
-                (Exit::Refused, Err(message(&error)))
+            Ok(RemoteRun { report: Ok(report), .. }) => {
+                (Exit::of_report(&report, self.args.detailed_exitcode), Ok(report))
             }
+            Ok(RemoteRun { status, report }) => (Exit::of_status(status), report),
+            Err(
+                error @ CliError::Remote(
+                    RemoteError::OtherAudience { .. } | RemoteError::OtherHost(_),
+                ),
+            ) => (Exit::Refused, Err(message(&error))),
             Err(error @ CliError::Remote(_)) => (Exit::Failed, Err(message(&error))),
             Err(error) => (error.exit(), Err(message(&error))),
         };
-        let report_style = ReportStyle { palette: self.output.palette(), details: self.output.options().verbosity > 0 };
+        let report_style = ReportStyle {
+            palette: self.output.palette(),
+            details: self.output.options().verbosity > 0,
+        };
         let text = match &report {
             Ok(report) => runtime_report::render(report, &report_style),
             Err(why) => error_text(why),
         };
         let name = line(&host.name);
-        self.output.text(&format!("{}{name}:{:#}\n{text}\n", report_style.palette.strong, report_style.palette.strong));
+        self.output.text(&format!(
+            "{}{name}:{:#}\n{text}\n",
+            report_style.palette.strong, report_style.palette.strong
+        ));
         self.output.record("host", || {
             let (report, error) = match &report {
                 Ok(report) => (json!(report), Json::Null),
                 Err(why) => (Json::Null, json!(why)),
             };
-            [("host", json!(host.name)), ("exit", json!(exit.code())), ("report", report), ("error", error)]
+            [
+                ("host", json!(host.name)),
+                ("exit", json!(exit.code())),
+                ("report", report),
+                ("error", error),
+            ]
         });
         // A plan for a new host often depends on values that only an apply knows.
-        let may_wait = report.as_ref().is_ok_and(|report| report.mode == RunMode::Noop) && exit == Exit::NotConverged;
+        let may_wait = report.as_ref().is_ok_and(|report| report.mode == RunMode::Noop)
+            && exit == Exit::NotConverged;
         let may_continue = matches!(exit, Exit::Done | Exit::Changed) || may_wait;
         let summary = match &report {
             Ok(report) => runtime_report::summary(report),
@@ -325,25 +392,40 @@ impl HostRunner<'_> {
         let facts = host.facts()?;
         let (bundle, warnings) = match &self.subject {
             HostPayload::Manifest(manifest) => {
-                let facts =
-                    serde_json::from_slice(&facts).map_err(|_| RemoteError::Failed("the facts are not JSON".to_owned()))?;
-                manifest.compile_for(target, facts, Arc::new(DownloadBar::new(self.output.options())))?
+                let facts = serde_json::from_slice(&facts)
+                    .map_err(|_| RemoteError::Failed("the facts are not JSON".to_owned()))?;
+                manifest.compile_for(
+                    target,
+                    facts,
+                    Arc::new(DownloadBar::new(self.output.options())),
+                )?
             }
             HostPayload::Bundle { .. } => {
                 let path = &self.args.subject;
-                (File::open(path).map_err(|source| CliError::Read { path: path.clone(), source })?, Vec::new())
+                (
+                    File::open(path)
+                        .map_err(|source| CliError::Read { path: path.clone(), source })?,
+                    Vec::new(),
+                )
             }
         };
         let notes = warnings.into_iter().map(|warning| {
             let position = warning.span.map(|span| format!(" ({span})")).unwrap_or_default();
-            Note { severity: Severity::Warning, message: warning.summary + &position, hint: warning.hint }
+            Note {
+                severity: Severity::Warning,
+                message: warning.summary + &position,
+                hint: warning.hint,
+            }
         });
         if self.asks {
             self.ask_first(&host, &target.name, &bundle)?;
         }
         let run = host.run(self.command, bundle, &self.options);
-        // A resource may ask for a confirmation too. The node then knows the time, and refuses one that is late.
-        let is_awaited = run.as_ref().is_ok_and(|run| run.report.as_ref().is_ok_and(|report| report.awaits_confirmation));
+        // A resource may ask for a confirmation too. The node then knows the time, and refuses one
+        // that is late.
+        let is_awaited = run
+            .as_ref()
+            .is_ok_and(|run| run.report.as_ref().is_ok_and(|report| report.awaits_confirmation));
         let run = match self.confirm_within.or(is_awaited.then_some(Duration::from_secs(60))) {
             Some(within) => host.confirmed(run, within),
             None => run,
@@ -352,27 +434,36 @@ impl HostRunner<'_> {
             return Ok(run?);
         }
         // The host has the bundle in any case, and must not be able to hide a warning about it.
-        let warned =
-            |error: String, notes: Vec<Note>| notes.iter().fold(error, |text, note| text + "\nwarning: " + &note.message);
+        let warned = |error: String, notes: Vec<Note>| {
+            notes.iter().fold(error, |text, note| text + "\nwarning: " + &note.message)
+        };
         match run {
             Ok(RemoteRun { status, report: Ok(mut report) }) => {
                 report.notes.extend(notes);
                 Ok(RemoteRun { status, report: Ok(report) })
             }
-            Ok(RemoteRun { status, report: Err(error) }) => Ok(RemoteRun { status, report: Err(warned(error, notes.collect())) }),
-            Err(error) => Err(RemoteError::Failed(warned(message(&CliError::from(error)), notes.collect())).into()),
+            Ok(RemoteRun { status, report: Err(error) }) => {
+                Ok(RemoteRun { status, report: Err(warned(error, notes.collect())) })
+            }
+            Err(error) => {
+                Err(RemoteError::Failed(warned(message(&CliError::from(error)), notes.collect()))
+                    .into())
+            }
         }
     }
 }
 
 /// Returns the table of all hosts.
 fn summary_table(results: &[HostResult], remaining: &VecDeque<&Host>) -> CommandResult {
-    let names = results.iter().map(|result| &result.host).chain(remaining.iter().map(|host| &host.name));
+    let names =
+        results.iter().map(|result| &result.host).chain(remaining.iter().map(|host| &host.name));
     let width = names.map(String::len).max().unwrap_or_default();
     let row = |host: &str, words: &str| format!("{:width$}  {}\n", line(host), line(words));
     let done = results.iter().map(|result| row(&result.host, &result.summary));
-    let not_run = remaining.iter().map(|host| row(&host.name, "not run, because another host failed"));
-    let exits: Vec<(&String, Exit)> = results.iter().map(|result| (&result.host, result.exit)).collect();
+    let not_run =
+        remaining.iter().map(|host| row(&host.name, "not run, because another host failed"));
+    let exits: Vec<(&String, Exit)> =
+        results.iter().map(|result| (&result.host, result.exit)).collect();
     let (exit, data) = conclusion(&exits, remaining);
     CommandResult { exit, ..CommandResult::data(done.chain(not_run).collect(), data) }
 }
@@ -380,7 +471,8 @@ fn summary_table(results: &[HostResult], remaining: &VecDeque<&Host>) -> Command
 /// Returns the worst exit code, and the data of the `result` record.
 fn conclusion(exits: &[(&String, Exit)], remaining: &VecDeque<&Host>) -> (Exit, Json) {
     let worst = Exit::ALL.into_iter().find(|exit| exits.iter().any(|(_, other)| other == exit));
-    let hosts: Vec<Json> = exits.iter().map(|(host, exit)| json!({ "host": host, "exit": exit.code() })).collect();
+    let hosts: Vec<Json> =
+        exits.iter().map(|(host, exit)| json!({ "host": host, "exit": exit.code() })).collect();
     let not_run: Vec<&String> = remaining.iter().map(|host| &host.name).collect();
     (worst.unwrap_or(Exit::Done), json!({ "hosts": hosts, "not_run": not_run }))
 }

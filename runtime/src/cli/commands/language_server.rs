@@ -12,14 +12,21 @@ use crate::cli::error::CliError;
 use crate::cli::output::CommandResult;
 use crate::language_server::serve;
 
-pub(super) fn run(args: &LanguageServerArgs, environment: &Environment) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &LanguageServerArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
-    let drafts = DraftChecker::new(context::validate_request(Path::new(""), &options, environment)?)?;
+    let drafts =
+        DraftChecker::new(context::validate_request(Path::new(""), &options, environment)?)?;
     let (connection, threads) = Connection::stdio();
     let served = serve(&connection, drafts);
     // The threads end once the connection is closed.
     drop(connection);
-    served.map_err(|error| CliError::Usage { message: error.to_string(), hint: "an editor starts this command".to_owned() })?;
+    served.map_err(|error| CliError::Usage {
+        message: error.to_string(),
+        hint: "an editor starts this command".to_owned(),
+    })?;
     threads.join().map_err(|source| CliError::Read { path: "standard input".into(), source })?;
     Ok(CommandResult::data(String::new(), Json::Null))
 }

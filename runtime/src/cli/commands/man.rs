@@ -13,7 +13,10 @@ pub(super) fn run(args: &ManArgs) -> Result<CommandResult, CliError> {
     clap_mangen::generate_to(CommandLine::described(), &args.directory)
         .map_err(|source| CliError::Write { path: args.directory.clone(), source })?;
     let directory = line(&args.directory.display().to_string());
-    Ok(CommandResult::remark(format!("wrote the man pages to `{directory}`\n"), json!({ "directory": directory })))
+    Ok(CommandResult::remark(
+        format!("wrote the man pages to `{directory}`\n"),
+        json!({ "directory": directory }),
+    ))
 }
 
 #[cfg(test)]

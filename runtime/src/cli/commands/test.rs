@@ -21,21 +21,32 @@ use crate::cli::render::count;
 /// End of the names of test files.
 const ENDING: &str = ".test.hcl";
 
-pub(super) fn run(args: &TestArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &TestArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let progress: Arc<dyn DownloadProgress> = Arc::new(DownloadBar::new(output.options()));
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
     let (mut text, mut tests, mut failed) = (String::new(), Vec::new(), 0);
     for (manifest, file) in test_files(&args.subject)? {
         let request = context::validate_request(&manifest, &options, environment)?;
-        let results = runtime_controller::test(&request, &file, args.filter.as_deref().unwrap_or_default(), &progress)?;
+        let results = runtime_controller::test(
+            &request,
+            &file,
+            args.filter.as_deref().unwrap_or_default(),
+            &progress,
+        )?;
         if !results.is_empty() {
             text += &format!("{}\n", line(&file.display().to_string()));
         }
         for result in &results {
             failed += usize::from(!result.failures.is_empty());
             text += &rendered(result);
-            let failures =
-                result.failures.iter().map(|(span, message)| json!({ "source": span.to_string(), "message": message }));
+            let failures = result
+                .failures
+                .iter()
+                .map(|(span, message)| json!({ "source": span.to_string(), "message": message }));
             let failures: Vec<_> = failures.collect();
             tests.push(json!({ "name": result.name, "source": result.span.to_string(), "failures": failures }));
         }
@@ -46,14 +57,19 @@ pub(super) fn run(args: &TestArgs, environment: &Environment, output: &CommandOu
             hint: "remove `--filter`, or use a part of the name of a `run` block".to_owned(),
         });
     }
-    text += &format!("\n{}: {} passed, {failed} failed\n", count(tests.len(), "test"), tests.len() - failed);
+    text += &format!(
+        "\n{}: {} passed, {failed} failed\n",
+        count(tests.len(), "test"),
+        tests.len() - failed
+    );
     let exit = if failed == 0 { Exit::Done } else { Exit::Failed };
     Ok(CommandResult { exit, ..CommandResult::data(text, json!({ "tests": tests })) })
 }
 
 fn rendered(result: &TestResult) -> String {
     let word = if result.failures.is_empty() { "passed" } else { "FAILED" };
-    let failures = result.failures.iter().map(|(span, message)| format!("    {span}: {}\n", line(message)));
+    let failures =
+        result.failures.iter().map(|(span, message)| format!("    {span}: {}\n", line(message)));
     format!("  {word}  {}\n{}", line(&result.name), failures.collect::<String>())
 }
 
@@ -63,8 +79,8 @@ fn manifest_of(directory: &Path, file: &str) -> Option<PathBuf> {
     Some(if manifest.is_file() { manifest } else { directory.to_owned() })
 }
 
-/// Returns each test file with the manifest that it tests. `site.test.hcl` tests `site.hcl`. If there is
-/// no such file, it tests the directory.
+/// Returns each test file with the manifest that it tests. `site.test.hcl` tests `site.hcl`. If
+/// there is no such file, it tests the directory.
 fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CliError> {
     let found: Vec<(PathBuf, PathBuf)> = if subject.is_dir() {
         let files = files::names(subject)?
@@ -72,7 +88,10 @@ fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CliError> {
             .filter_map(|name| Some((manifest_of(subject, &name)?, files::within(subject, &name))));
         files.collect()
     } else if let Some(manifest) = subject.file_name().and_then(|name| {
-        let directory = subject.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let directory = subject
+            .parent()
+            .filter(|parent| !parent.as_os_str().is_empty())
+            .unwrap_or(Path::new("."));
         manifest_of(directory, name.to_str()?)
     }) {
         vec![(manifest, subject.to_owned())]

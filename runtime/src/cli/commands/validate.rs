@@ -14,7 +14,11 @@ use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
-pub(super) fn run(args: &ValidateArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &ValidateArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     if context::is_manifest(&args.subject) {
         manifest(&args.subject, &args.options, environment, output)
     } else {
@@ -29,9 +33,13 @@ fn manifest(
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     let request = context::validate_request(path, options, environment)?;
-    let summary = runtime_controller::validate(&request, Arc::new(DownloadBar::new(output.options())))?;
-    let text = format!("`{}` is valid: {}\n", line(&path.display().to_string()), compile::contents(&summary))
-        + &compile::empty_manifest_warning(&summary);
+    let summary =
+        runtime_controller::validate(&request, Arc::new(DownloadBar::new(output.options())))?;
+    let text = format!(
+        "`{}` is valid: {}\n",
+        line(&path.display().to_string()),
+        compile::contents(&summary)
+    ) + &compile::empty_manifest_warning(&summary);
     Ok(CommandResult::remark(text, json!({ "manifest": compile::fields(&summary) })))
 }
 
@@ -39,11 +47,12 @@ fn bundle(path: &Path, options: &CompileOptions) -> Result<CommandResult, CliErr
     if options.inputs.has_any() || options.target.is_some() {
         return Err(context::unused_inputs(path));
     }
-    let (digest, catalog) = runtime_controller::inspect_bundle(path).map_err(CliError::with_bundle(path))?;
-    let contents = format!("owner `{}`, {}", catalog.owner, count(catalog.resources.len(), "resource"));
+    let (digest, catalog) =
+        runtime_controller::inspect_bundle(path).map_err(CliError::with_bundle(path))?;
+    let contents =
+        format!("owner `{}`, {}", catalog.owner, count(catalog.resources.len(), "resource"));
     let text = format!("`{}` is a valid bundle: {contents}\n", line(&path.display().to_string()));
-    let fields =
-        json!({ "digest": digest, "owner": catalog.owner, "serial": catalog.serial, "resources": catalog.resources.len() });
+    let fields = json!({ "digest": digest, "owner": catalog.owner, "serial": catalog.serial, "resources": catalog.resources.len() });
     Ok(CommandResult::remark(text, json!({ "bundle": fields })))
 }
 
@@ -54,7 +63,8 @@ mod tests {
 
     #[test]
     fn bundle_with_variables_is_rejected() {
-        let options = CompileOptions { target: Some("facts.json".into()), ..CompileOptions::default() };
+        let options =
+            CompileOptions { target: Some("facts.json".into()), ..CompileOptions::default() };
         let args = ValidateArgs { subject: "site.wasm.tar".into(), options };
         let output = CommandOutput::of_process(OutputOptions::default());
         let error = run(&args, &Environment::default(), &output).unwrap_err();

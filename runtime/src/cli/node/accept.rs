@@ -16,20 +16,36 @@ use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{CommandOutput, CommandResult};
 
-pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &AcceptArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let AcceptArgs { manifest, resource, write, inputs, node } = args;
-    let run = RunArgs { subject: manifest.clone(), inputs: inputs.clone(), node: node.clone(), ..RunArgs::default() };
+    let run = RunArgs {
+        subject: manifest.clone(),
+        inputs: inputs.clone(),
+        node: node.clone(),
+        ..RunArgs::default()
+    };
     let request = apply::request(&run, RunMode::Noop, environment, output)?;
     let Some(observed) = runtime_node::observe(&request, resource)? else {
-        return Err(usage_error(format!("the manifest has no resource `{resource}`"), "`runtime plan -v` lists all resources"));
+        return Err(usage_error(
+            format!("the manifest has no resource `{resource}`"),
+            "`runtime plan -v` lists all resources",
+        ));
     };
     if observed.outcome == Outcome::Unchanged {
-        return Ok(CommandResult::remark(format!("`{resource}` is as declared\n"), json!({ "diff": null, "written": false })));
+        return Ok(CommandResult::remark(
+            format!("`{resource}` is as declared\n"),
+            json!({ "diff": null, "written": false }),
+        ));
     }
     let before = files::read_manifest(manifest)?;
     let after = edited(args, &before, &observed)?;
     let name = line(&manifest.display().to_string());
-    let diff = TextDiff::from_lines(&before, &after).unified_diff().header(&name, &name).to_string();
+    let diff =
+        TextDiff::from_lines(&before, &after).unified_diff().header(&name, &name).to_string();
     let hint = if *write { "" } else { "\nto change the manifest, add `--write`\n" };
     if *write {
         files::replace(manifest, &after)?;
@@ -42,14 +58,25 @@ pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &Command
 fn edited(args: &AcceptArgs, text: &str, observed: &ObservedResource) -> Result<String, CliError> {
     let AcceptArgs { manifest, resource, .. } = args;
     if observed.outcome != Outcome::WouldChange {
-        return Err(usage_error(format!("`{resource}` cannot be compared with the node"), "`runtime plan` shows the reason"));
+        return Err(usage_error(
+            format!("`{resource}` cannot be compared with the node"),
+            "`runtime plan` shows the reason",
+        ));
     }
     if observed.action != Action::Update {
         let message = format!("the object of `{resource}` is missing, or of another kind");
-        return Err(usage_error(message, "remove the resource from the manifest, or declare `ensure = \"absent\"`"));
+        return Err(usage_error(
+            message,
+            "remove the resource from the manifest, or declare `ensure = \"absent\"`",
+        ));
     }
-    let set = |text: String, (name, value): &(String, _)| set_attribute(&text, resource, name, value);
-    observed.values.iter().try_fold(text.to_owned(), set).map_err(|error| usage_error(error.to_string(), &hint(manifest, &error)))
+    let set =
+        |text: String, (name, value): &(String, _)| set_attribute(&text, resource, name, value);
+    observed
+        .values
+        .iter()
+        .try_fold(text.to_owned(), set)
+        .map_err(|error| usage_error(error.to_string(), &hint(manifest, &error)))
 }
 
 fn hint(manifest: &Path, error: &EditError) -> String {

@@ -17,23 +17,37 @@ use crate::cli::exit::Exit;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
-pub(super) fn run(args: &ApplyArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &ApplyArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let mode = if args.noop || args.health_only { RunMode::Noop } else { RunMode::Apply };
     let mut request = request(&args.run, mode, environment, output)?;
     request.fail_fast = args.fail_fast;
     request.health_only = args.health_only;
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
     (request.undo_on_failure, request.confirm_within) = (args.undo_on_failure, args.confirm);
-    if mode == RunMode::Apply && !args.yes && args.plan.is_none() && question::can_ask(environment, output) {
+    if mode == RunMode::Apply
+        && !args.yes
+        && args.plan.is_none()
+        && question::can_ask(environment, output)
+    {
         // If the plan fails, the apply reports why, or recovers first.
-        let plan =
-            runtime_node::apply(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &RunProgress::new(output, "plan"), None);
+        let plan = runtime_node::apply(
+            &NodeRequest { mode: RunMode::Noop, ..request.clone() },
+            &RunProgress::new(output, "plan"),
+            None,
+        );
         if let Err(error @ NodeError::Compile(_)) = plan {
             return Err(error.into());
         }
         if let Some(plan) = plan.ok().filter(question::destroys) {
             let view = ReportStyle { palette: output.palette(), details: false };
-            question::ask(&runtime_report::render(&plan, &view), "This deletes or replaces something. Apply it?")?;
+            question::ask(
+                &runtime_report::render(&plan, &view),
+                "This deletes or replaces something. Apply it?",
+            )?;
         }
     }
     report(&args.run, &request, "apply", output)
@@ -65,13 +79,21 @@ pub(super) fn report(
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     let signals = match request.mode {
-        RunMode::Apply => Some(Interruptions::forward_to(&request.interrupt).map_err(NodeError::Thread)?),
+        RunMode::Apply => {
+            Some(Interruptions::forward_to(&request.interrupt).map_err(NodeError::Thread)?)
+        }
         RunMode::Noop => None,
     };
-    let report =
-        runtime_node::apply(request, &RunProgress::new(output, command), None).map_err(CliError::with_bundle(&args.subject))?;
+    let report = runtime_node::apply(request, &RunProgress::new(output, command), None)
+        .map_err(CliError::with_bundle(&args.subject))?;
     let view = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
-    Ok(CommandResult { exit, ..CommandResult::data(runtime_report::render(&report, &view), runtime_report::conclusion(&report)) })
+    Ok(CommandResult {
+        exit,
+        ..CommandResult::data(
+            runtime_report::render(&report, &view),
+            runtime_report::conclusion(&report),
+        )
+    })
 }

@@ -22,7 +22,10 @@ const DEFAULT_PARALLELISM: usize = 16;
 ///
 /// # Errors
 /// If the current directory no longer exists.
-pub fn compile_here_request(run: &RunArgs, environment: &Environment) -> Result<CompileRequest, CliError> {
+pub fn compile_here_request(
+    run: &RunArgs,
+    environment: &Environment,
+) -> Result<CompileRequest, CliError> {
     let facts = TargetFacts::Own(root(run.node.state.root.as_deref()));
     Ok(CompileRequest { facts, ..context::run_inputs_request(run, environment)? })
 }
@@ -31,7 +34,11 @@ pub fn compile_here_request(run: &RunArgs, environment: &Environment) -> Result<
 ///
 /// # Errors
 /// If there is no directory for the state.
-pub fn run_request(run: &RunArgs, mode: RunMode, environment: &Environment) -> Result<NodeRequest, CliError> {
+pub fn run_request(
+    run: &RunArgs,
+    mode: RunMode,
+    environment: &Environment,
+) -> Result<NodeRequest, CliError> {
     let request = node_request(Some(&run.subject), &run.node, mode, environment)?;
     Ok(NodeRequest {
         parallelism: run.parallelism.map_or(request.parallelism, usize::from),
@@ -62,7 +69,11 @@ pub fn node_request(
         state_dir: state_dir(&node.state, environment)?,
         // The policy of this machine also applies to another root. Files below that root must not
         // decide what may be done to it.
-        policy: node.policy.clone().or_else(|| environment.policy.clone()).filter(|_| !node.without_policy),
+        policy: node
+            .policy
+            .clone()
+            .or_else(|| environment.policy.clone())
+            .filter(|_| !node.without_policy),
         without_policy: node.without_policy,
         secrets_dir: PathBuf::from(SECRETS_PATH),
         cache: node.cache_dir.clone().or_else(|| environment.cache()),
@@ -89,7 +100,8 @@ impl Environment {
         if self.is_root {
             return Some(PathBuf::from("/var/lib/runtime"));
         }
-        let base = self.state_home.clone().or_else(|| Some(self.home.as_ref()?.join(".local/state")));
+        let base =
+            self.state_home.clone().or_else(|| Some(self.home.as_ref()?.join(".local/state")));
         base.map(|base| base.join("runtime"))
     }
 }
@@ -103,7 +115,10 @@ pub fn root(explicit: Option<&Path>) -> PathBuf {
 ///
 /// # Errors
 /// If there is no directory for the state.
-pub fn state_request(state: &StateOptions, environment: &Environment) -> Result<StateRequest, CliError> {
+pub fn state_request(
+    state: &StateOptions,
+    environment: &Environment,
+) -> Result<StateRequest, CliError> {
     Ok(StateRequest {
         root: root(state.root.as_deref()),
         state_dir: state_dir(state, environment)?,
@@ -115,7 +130,8 @@ fn state_dir(state: &StateOptions, environment: &Environment) -> Result<PathBuf,
     let beneath_root = || state.root.as_ref().map(|root| root.join("var/lib/runtime"));
     let chosen = state.state_dir.clone().or_else(beneath_root).or_else(|| environment.state_dir());
     chosen.ok_or_else(|| CliError::Usage {
-        message: "no state directory: neither `XDG_STATE_HOME` nor `HOME` is an absolute path".to_owned(),
+        message: "no state directory: neither `XDG_STATE_HOME` nor `HOME` is an absolute path"
+            .to_owned(),
         hint: "set `--state-dir`".to_owned(),
     })
 }
@@ -134,7 +150,10 @@ mod tests {
     }
 
     fn rooted(root: &str) -> NodeOptions {
-        NodeOptions { state: StateOptions { root: Some(root.into()), state_dir: None }, ..NodeOptions::default() }
+        NodeOptions {
+            state: StateOptions { root: Some(root.into()), state_dir: None },
+            ..NodeOptions::default()
+        }
     }
 
     fn request(node: &NodeOptions, environment: &Environment) -> NodeRequest {
@@ -154,10 +173,17 @@ mod tests {
         assert_eq!(state(&none, &with_xdg), "/x/runtime");
         let rooted = rooted("/mnt");
         assert_eq!(state(&rooted, &root_user()), "/mnt/var/lib/runtime");
-        assert_eq!(state_request(&rooted.state, &user()).unwrap().state_dir, Path::new("/mnt/var/lib/runtime"));
-        let explicit = NodeOptions { state: StateOptions { state_dir: Some("s".into()), ..rooted.state }, ..rooted };
+        assert_eq!(
+            state_request(&rooted.state, &user()).unwrap().state_dir,
+            Path::new("/mnt/var/lib/runtime")
+        );
+        let explicit = NodeOptions {
+            state: StateOptions { state_dir: Some("s".into()), ..rooted.state },
+            ..rooted
+        };
         assert_eq!(state(&explicit, &root_user()), "s");
-        let homeless = node_request(None, &none, RunMode::Noop, &Environment::default()).unwrap_err();
+        let homeless =
+            node_request(None, &none, RunMode::Noop, &Environment::default()).unwrap_err();
         assert_eq!(homeless.hint().as_deref(), Some("set `--state-dir`"));
     }
 
@@ -173,7 +199,8 @@ mod tests {
     #[test]
     fn cache_directory_follows_precedence() {
         let rooted = rooted("/r");
-        let cache = |node: &NodeOptions, environment: &Environment| request(node, environment).cache;
+        let cache =
+            |node: &NodeOptions, environment: &Environment| request(node, environment).cache;
         assert_eq!(cache(&rooted, &user()).as_deref(), Some(Path::new("/home/ann/.cache/runtime")));
         assert_eq!(cache(&rooted, &Environment::default()), None);
         let named = Environment { cache_dir: Some("/c".into()), ..root_user() };

@@ -13,10 +13,10 @@ use crate::cli::output::CommandResult;
 pub(super) fn run(args: &ExportArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let hint = "run `runtime export --help` for examples";
     let usage = |message: String| CliError::Usage { message, hint: hint.to_owned() };
-    let objects = args
-        .objects
-        .iter()
-        .map(|text| text.parse::<ExportedObject>().map_err(|why| usage(format!("invalid object `{text}`: {why}"))));
+    let objects = args.objects.iter().map(|text| {
+        text.parse::<ExportedObject>()
+            .map_err(|why| usage(format!("invalid object `{text}`: {why}")))
+    });
     let request = ExportRequest {
         node: context::node_request(None, &args.node, RunMode::Noop, environment)?,
         objects: objects.collect::<Result<_, _>>()?,

@@ -57,7 +57,8 @@ fn member<'a>(value: &'a Json, name: &str) -> Option<&'a Json> {
 
 fn unknown(query: &str, within: &Json, name: &str) -> CliError {
     let names = within.as_object().into_iter().flatten().map(|(known, _)| known.as_str());
-    let hint = suggest::one_of(name, names).unwrap_or_else(|| "run `runtime facts` to list all facts".to_owned());
+    let hint = suggest::one_of(name, names)
+        .unwrap_or_else(|| "run `runtime facts` to list all facts".to_owned());
     CliError::UnknownFact { query: query.to_owned(), hint }
 }
 
@@ -76,7 +77,10 @@ mod tests {
         assert_eq!(text("cpus"), "4\n");
         assert_eq!(text("addresses.0"), "::1\n");
         assert_eq!(text("addresses"), "[\n  \"::1\"\n]\n");
-        assert_eq!(answer(&facts(), "os.family").unwrap().data, json!({ "query": "os.family", "value": "debian" }));
+        assert_eq!(
+            answer(&facts(), "os.family").unwrap().data,
+            json!({ "query": "os.family", "value": "debian" })
+        );
     }
 
     #[test]

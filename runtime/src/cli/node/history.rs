@@ -9,7 +9,11 @@ use crate::cli::error::CliError;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::history;
 
-pub(super) fn run(args: &HistoryArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &HistoryArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let request = context::state_request(&args.state, environment)?;
     let found = runtime_node::history(&request, args.owner.as_ref(), args.limit)?;
     for record in &found.runs {
@@ -20,6 +24,10 @@ pub(super) fn run(args: &HistoryArgs, environment: &Environment, output: &Comman
         let of = args.owner.as_ref().map(|owner| format!(" of `{owner}`")).unwrap_or_default();
         return Ok(CommandResult::remark(format!("no runs{of} are recorded on this node\n"), data));
     }
-    let remark = if found.has_older { "older runs are not shown; list more with `--limit`\n" } else { "" };
-    Ok(CommandResult { remark: remark.to_owned(), ..CommandResult::data(history::render(&found.runs, &output.palette()), data) })
+    let remark =
+        if found.has_older { "older runs are not shown; list more with `--limit`\n" } else { "" };
+    Ok(CommandResult {
+        remark: remark.to_owned(),
+        ..CommandResult::data(history::render(&found.runs, &output.palette()), data)
+    })
 }

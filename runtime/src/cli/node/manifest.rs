@@ -38,7 +38,9 @@ impl ManifestCompiler for LocalManifest {
             return Ok(compiled.clone());
         }
         let progress = Arc::new(DownloadBar::new(self.output));
-        let compiled = signals::with_default_effect(|| runtime_controller::compile_here(&self.request, progress))?;
+        let compiled = signals::with_default_effect(|| {
+            runtime_controller::compile_here(&self.request, progress)
+        })?;
         Ok(self.compiled.get_or_init(|| compiled).clone())
     }
 
@@ -50,6 +52,8 @@ impl ManifestCompiler for LocalManifest {
     fn answers_digest(&self, questions: &str) -> Option<[u8; 32]> {
         let TargetFacts::Own(root) = &self.request.facts else { return None };
         let facts = LazyLock::new(|| runtime_node::facts(root).ok());
-        runtime_controller::answers_digest(&self.request, questions, &|path| facts.as_ref()?.get(path))
+        runtime_controller::answers_digest(&self.request, questions, &|path| {
+            facts.as_ref()?.get(path)
+        })
     }
 }

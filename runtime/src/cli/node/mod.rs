@@ -23,7 +23,11 @@ mod undo;
 mod why;
 
 /// Runs `command` on this machine.
-pub(super) fn run(command: &NodeCommand, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    command: &NodeCommand,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     match command {
         NodeCommand::Plan(args) => plan::run(args, environment, output),
         NodeCommand::Apply(args) => apply::run(args, environment, output),
@@ -37,7 +41,9 @@ pub(super) fn run(command: &NodeCommand, environment: &Environment, output: &Com
         NodeCommand::Release(args) => release::run(args, environment),
         NodeCommand::Export(args) => export::run(args, environment),
         NodeCommand::Facts(args) => facts::run(args),
-        NodeCommand::Policy(PolicyCommand::Suggest(args)) => policy::suggest(args, environment, output),
+        NodeCommand::Policy(PolicyCommand::Suggest(args)) => {
+            policy::suggest(args, environment, output)
+        }
         NodeCommand::Policy(PolicyCommand::Check(args)) => policy::check(args),
     }
 }

@@ -8,7 +8,11 @@ use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{CommandOutput, CommandResult};
 
-pub(super) fn run(args: &PlanArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &PlanArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let mut request = apply::request(&args.run, RunMode::Noop, environment, output)?;
     request.save_plan.clone_from(&args.out);
     apply::report(&args.run, &request, "plan", output)

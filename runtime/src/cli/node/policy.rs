@@ -16,7 +16,12 @@ pub(super) fn suggest(
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     let PolicySuggestArgs { subject, inputs, node } = args;
-    let args = RunArgs { subject: subject.clone(), inputs: inputs.clone(), node: node.clone(), ..RunArgs::default() };
+    let args = RunArgs {
+        subject: subject.clone(),
+        inputs: inputs.clone(),
+        node: node.clone(),
+        ..RunArgs::default()
+    };
     let request = apply::request(&args, RunMode::Noop, environment, output)?;
     let policy = runtime_node::suggest_policy(&request).map_err(CliError::with_bundle(subject))?;
     let data = json!({ "policy": policy });

@@ -46,7 +46,11 @@ impl<'a> RunProgress<'a> {
 
 /// Returns the names of the first resources, and the number of the others.
 fn active_names(active: &[ResourceId]) -> String {
-    let names: Vec<String> = active.iter().take(MAX_NAMES).map(|id| host_access::terminal::line(&id.to_string())).collect();
+    let names: Vec<String> = active
+        .iter()
+        .take(MAX_NAMES)
+        .map(|id| host_access::terminal::line(&id.to_string()))
+        .collect();
     match active.len().saturating_sub(MAX_NAMES) {
         0 => names.join(", "),
         more => format!("{} and {more} more", names.join(", ")),
@@ -62,7 +66,9 @@ impl Drop for RunProgress<'_> {
 impl RunObserver for RunProgress<'_> {
     fn begun(&self, total: usize) {
         self.output.record("begun", || [("command", json!(self.command)), ("total", json!(total))]);
-        if let Ok(style) = ProgressStyle::with_template("{prefix} [{bar:24}] {pos}/{len} {elapsed} {wide_msg}") {
+        if let Ok(style) =
+            ProgressStyle::with_template("{prefix} [{bar:24}] {pos}/{len} {elapsed} {wide_msg}")
+        {
             self.bar.set_style(style.progress_chars("=> "));
         }
         self.bar.set_length(total as u64);
@@ -78,7 +84,8 @@ impl RunObserver for RunProgress<'_> {
     }
 
     fn resource(&self, resource: &ResourceReport) {
-        self.output.record("resource", || [("resource", runtime_report::resource_record(resource))]);
+        self.output
+            .record("resource", || [("resource", runtime_report::resource_record(resource))]);
         tracing::info!(resource = %resource.id, outcome = resource.outcome.as_str(), "finished");
         self.update_active(|active| active.retain(|id| *id != resource.id));
         self.bar.inc(1);
@@ -91,7 +98,9 @@ mod tests {
 
     #[test]
     fn progress_names_first_resources() {
-        let ids: Vec<ResourceId> = ["file.a", "file.b", "file.c", "file.d", "file.e"].map(|id| id.parse().unwrap()).to_vec();
+        let ids: Vec<ResourceId> = ["file.a", "file.b", "file.c", "file.d", "file.e"]
+            .map(|id| id.parse().unwrap())
+            .to_vec();
         assert_eq!(active_names(&[]), "");
         assert_eq!(active_names(&ids[..3]), "file.a, file.b, file.c");
         assert_eq!(active_names(&ids), "file.a, file.b, file.c and 2 more");

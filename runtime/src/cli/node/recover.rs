@@ -12,8 +12,12 @@ use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &RecoverArgs, environment: &Environment) -> Result<CommandResult, CliError> {
-    let request = context::node_request(args.bundle.as_deref(), &args.node, RunMode::Apply, environment)?;
+pub(super) fn run(
+    args: &RecoverArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
+    let request =
+        context::node_request(args.bundle.as_deref(), &args.node, RunMode::Apply, environment)?;
     let recovery = runtime_node::recover(&request, &args.accept);
     let recovery = match &args.bundle {
         Some(bundle) => recovery.map_err(CliError::with_bundle(bundle))?,
@@ -23,12 +27,17 @@ pub(super) fn run(args: &RecoverArgs, environment: &Environment) -> Result<Comma
 }
 
 fn answer(recovery: &Recovery) -> CommandResult {
-    let mut lines: Vec<String> = recovery.recovered.iter().map(|id| format!("{id}: recovered")).collect();
+    let mut lines: Vec<String> =
+        recovery.recovered.iter().map(|id| format!("{id}: recovered")).collect();
     for (id, open) in &recovery.unresolved {
         lines.push(format!("{id}: unresolved: {}", line(&open.reason)));
         lines.extend(open.hint.iter().flat_map(|hint| paragraph("  hint:", hint, "    ")));
     }
-    lines.push(format!("recover: {} recovered, {} unresolved", recovery.recovered.len(), recovery.unresolved.len()));
+    lines.push(format!(
+        "recover: {} recovered, {} unresolved",
+        recovery.recovered.len(),
+        recovery.unresolved.len()
+    ));
     let unresolved = |(id, open): (_, &UnresolvedIntent)| json!({ "id": id, "reason": open.reason, "hint": open.hint });
     let unresolved: Vec<Json> = recovery.unresolved.iter().map(unresolved).collect();
     let exit = if unresolved.is_empty() { Exit::Done } else { Exit::Unresolved };
@@ -59,6 +68,9 @@ mod tests {
         "#);
         assert_eq!(left.exit, Exit::Unresolved);
         let none = answer(&Recovery { recovered: Vec::new(), unresolved: BTreeMap::new() });
-        assert_eq!((none.text.as_str(), none.exit), ("recover: 0 recovered, 0 unresolved\n", Exit::Done));
+        assert_eq!(
+            (none.text.as_str(), none.exit),
+            ("recover: 0 recovered, 0 unresolved\n", Exit::Done)
+        );
     }
 }

@@ -14,7 +14,10 @@ use crate::cli::error::CliError;
 use crate::cli::output::CommandResult;
 use crate::cli::render::{count, run as render};
 
-pub(super) fn run(args: &ReleaseArgs, environment: &Environment) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &ReleaseArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
     let request = ReleaseRequest {
         state: context::state_request(&args.state, environment)?,
         owner: args.owner.clone(),
@@ -40,7 +43,10 @@ fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> CommandResult {
     }
     let mut lines: Vec<String> = released.claims.iter().map(render::claim).collect();
     let would = if request.noop { "would be " } else { "" };
-    lines.push(format!("release: {} of `{owner}` {would}released", count(released.claims.len(), "claim")));
+    lines.push(format!(
+        "release: {} of `{owner}` {would}released",
+        count(released.claims.len(), "claim")
+    ));
     let dropped = if request.noop { "would be dropped" } else { "dropped" };
     match released.lapsed.len() {
         0 => {}

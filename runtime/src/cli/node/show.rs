@@ -14,20 +14,25 @@ use crate::cli::error::CliError;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::run as render;
 
-pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &ShowArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let report_style = ReportStyle { palette: output.palette(), details: true };
     let record_resources = |report: &Report| {
-        report
-            .resources
-            .iter()
-            .for_each(|resource| output.record("resource", || [("resource", runtime_report::resource_record(resource))]));
+        report.resources.iter().for_each(|resource| {
+            output.record("resource", || [("resource", runtime_report::resource_record(resource))])
+        });
     };
     if let Some(path) = args.plan() {
         let plan = runtime_node::read_plan(path).map_err(|error| match error {
-            NodeError::ReadPlan { source, .. } if source.kind() == ErrorKind::NotFound => CliError::Usage {
-                message: format!("`{}` is neither the id of a run nor a file", path.display()),
-                hint: "`runtime history` lists the ids".to_owned(),
-            },
+            NodeError::ReadPlan { source, .. } if source.kind() == ErrorKind::NotFound => {
+                CliError::Usage {
+                    message: format!("`{}` is neither the id of a run nor a file", path.display()),
+                    hint: "`runtime history` lists the ids".to_owned(),
+                }
+            }
             error => error.into(),
         })?;
         record_resources(&plan.report);
@@ -39,7 +44,10 @@ pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &CommandOu
     }
     let request = context::state_request(&args.state, environment)?;
     let Some(found) = runtime_node::show(&request, args.run.as_deref())? else {
-        return Ok(CommandResult::remark("no runs are recorded on this node\n".to_owned(), json!({ "run": null })));
+        return Ok(CommandResult::remark(
+            "no runs are recorded on this node\n".to_owned(),
+            json!({ "run": null }),
+        ));
     };
     found.report.iter().for_each(record_resources);
     Ok(CommandResult::data(render::render(&found, &report_style), render::fields(&found)))

@@ -12,7 +12,8 @@ use signal_hook::low_level::emulate_default_handler;
 
 use crate::cli::exit::Exit;
 
-const NOTE: &str = "interrupted: the resources in progress finish first; interrupt again to end their commands\n";
+const NOTE: &str =
+    "interrupted: the resources in progress finish first; interrupt again to end their commands\n";
 
 /// True while signals end the process at once, although they are forwarded.
 static HAS_DEFAULT_EFFECT: AtomicBool = AtomicBool::new(false);
@@ -41,11 +42,14 @@ impl Interruptions {
             signals.add_signal(SIGHUP)?;
         }
         let (first, is_over) = (Arc::new(AtomicI32::new(0)), Arc::new(AtomicBool::new(false)));
-        let (noted, over, interrupt) = (Arc::clone(&first), Arc::clone(&is_over), Arc::clone(interrupt));
+        let (noted, over, interrupt) =
+            (Arc::clone(&first), Arc::clone(&is_over), Arc::clone(interrupt));
         thread::Builder::new().name("signals".into()).spawn(move || {
             for (number, signal) in signals.forever().enumerate() {
                 match number {
-                    _ if over.load(Ordering::SeqCst) || HAS_DEFAULT_EFFECT.load(Ordering::SeqCst) => {
+                    _ if over.load(Ordering::SeqCst)
+                        || HAS_DEFAULT_EFFECT.load(Ordering::SeqCst) =>
+                    {
                         drop(emulate_default_handler(signal))
                     }
                     0 => {
@@ -83,7 +87,9 @@ impl Drop for Interruptions {
 #[expect(clippy::disallowed_methods, reason = "reads the kernel's own list of ignored signals")]
 fn ignores_hangup() -> io::Result<bool> {
     let status = std::fs::read_to_string("/proc/self/status")?;
-    let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    let ignored = status
+        .lines()
+        .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
     // The first bit is signal 1, SIGHUP.
     Ok(ignored.is_some_and(|ignored| ignored & 1 == 1))
 }

@@ -16,33 +16,44 @@ use crate::cli::exit::Exit;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
-pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+pub(super) fn run(
+    args: &UndoArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let mode = if args.noop { RunMode::Noop } else { RunMode::Apply };
     let request = context::node_request(None, &args.node, mode, environment)?;
     if args.forget {
         let runs = runtime_node::forget_old_contents(&request)?;
-        return Ok(CommandResult::data(format!("undo: erased the old contents of {runs} runs\n"), json!({ "runs": runs })));
+        return Ok(CommandResult::data(
+            format!("undo: erased the old contents of {runs} runs\n"),
+            json!({ "runs": runs }),
+        ));
     }
-    let report_style = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
+    let report_style =
+        ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
     let answer = |report: &Report| {
-        report
-            .resources
-            .iter()
-            .for_each(|resource| output.record("resource", || [("resource", runtime_report::resource_record(resource))]));
+        report.resources.iter().for_each(|resource| {
+            output.record("resource", || [("resource", runtime_report::resource_record(resource))])
+        });
         CommandResult {
             exit: Exit::of_report(report, false),
-            ..CommandResult::data(runtime_report::render(report, &report_style), runtime_report::conclusion(report))
+            ..CommandResult::data(
+                runtime_report::render(report, &report_style),
+                runtime_report::conclusion(report),
+            )
         }
     };
     if args.unconfirmed {
         // With another exit code, its unit would start it again.
-        let undone =
-            runtime_node::undo_unconfirmed(&request)?.map(|report| CommandResult { exit: Exit::Done, ..answer(&report) });
+        let undone = runtime_node::undo_unconfirmed(&request)?
+            .map(|report| CommandResult { exit: Exit::Done, ..answer(&report) });
         return Ok(undone.unwrap_or_else(|| CommandResult::data(String::new(), json!({}))));
     }
     let mut undo = UndoRequest { run: args.run.clone(), packages: args.packages };
     if !args.noop && !args.yes && question::can_ask(environment, output) {
-        let (run, plan) = runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &undo)?;
+        let (run, plan) =
+            runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &undo)?;
         question::ask(&runtime_report::render(&plan, &report_style), "Take this run back?")?;
         undo.run = Some(run.to_string());
     }
@@ -51,8 +62,16 @@ pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &CommandOu
     Ok(answer(&runtime_node::undo_run(&request, &undo)?.1))
 }
 
-pub(super) fn confirm(args: &ConfirmArgs, environment: &Environment) -> Result<CommandResult, CliError> {
-    let confirmed = runtime_node::confirm_run(&context::node_request(None, &args.node, RunMode::Apply, environment)?, &args.run)?;
-    let text = confirmed.as_ref().map_or("no run awaits a confirmation\n".to_owned(), |run| format!("run {run} is confirmed\n"));
+pub(super) fn confirm(
+    args: &ConfirmArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
+    let confirmed = runtime_node::confirm_run(
+        &context::node_request(None, &args.node, RunMode::Apply, environment)?,
+        &args.run,
+    )?;
+    let text = confirmed.as_ref().map_or("no run awaits a confirmation\n".to_owned(), |run| {
+        format!("run {run} is confirmed\n")
+    });
     Ok(CommandResult::data(text, json!({ "confirmed": confirmed })))
 }

@@ -39,11 +39,20 @@ impl Write for FailingWriter {
 fn output(json: bool) -> (CommandOutput, Buffer, Buffer) {
     let (stdout, stderr) = (Buffer::default(), Buffer::default());
     let options = OutputOptions { json, ..OutputOptions::default() };
-    (CommandOutput::new(options, Box::new(stdout.clone()), Box::new(stderr.clone())), stdout, stderr)
+    (
+        CommandOutput::new(options, Box::new(stdout.clone()), Box::new(stderr.clone())),
+        stdout,
+        stderr,
+    )
 }
 
 fn answer(exit: Exit) -> Result<CommandResult, CliError> {
-    Ok(CommandResult { exit, text: "data\n".to_owned(), remark: "done\n".to_owned(), data: json!({ "a": 1 }) })
+    Ok(CommandResult {
+        exit,
+        text: "data\n".to_owned(),
+        remark: "done\n".to_owned(),
+        data: json!({ "a": 1 }),
+    })
 }
 
 fn usage_error() -> Result<CommandResult, CliError> {
@@ -95,9 +104,19 @@ fn json_records_escape_control_characters() {
 
 #[test]
 fn closed_pipe_is_no_error() {
-    let broken = |kind| CommandOutput::new(OutputOptions::default(), Box::new(FailingWriter(kind)), Box::new(Buffer::default()));
+    let broken = |kind| {
+        CommandOutput::new(
+            OutputOptions::default(),
+            Box::new(FailingWriter(kind)),
+            Box::new(Buffer::default()),
+        )
+    };
     let exit = |kind, exit| broken(kind).finish("plan", answer(exit));
     assert_eq!(exit(io::ErrorKind::StorageFull, Exit::Done), Exit::Io);
-    assert_eq!(exit(io::ErrorKind::StorageFull, Exit::Failed), Exit::Failed, "what happened to the node counts more");
+    assert_eq!(
+        exit(io::ErrorKind::StorageFull, Exit::Failed),
+        Exit::Failed,
+        "what happened to the node counts more"
+    );
     assert_eq!(exit(io::ErrorKind::BrokenPipe, Exit::Done), Exit::Done);
 }

@@ -2,8 +2,8 @@
 
 use host_access::terminal::line;
 use runtime_model::catalog::{
-    Catalog, CatalogModule, CatalogState, Claim, Control, DeferredPart, Edge, Effect, ProviderCandidates, ProviderOptions,
-    Resource,
+    Catalog, CatalogModule, CatalogState, Claim, Control, DeferredPart, Edge, Effect,
+    ProviderCandidates, ProviderOptions, Resource,
 };
 use runtime_model::digest::BundleDigest;
 use runtime_model::health::Health;
@@ -18,7 +18,11 @@ pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String
     lines.push(String::new());
     lines.push("modules".to_owned());
     let module = |(name, module): (&_, &CatalogModule)| {
-        vec![format!("{name}"), format!("{}", module.component), format!("schema {}", module.schema_version)]
+        vec![
+            format!("{name}"),
+            format!("{}", module.component),
+            format!("schema {}", module.schema_version),
+        ]
     };
     lines.extend(table(&catalog.modules.iter().map(module).collect::<Vec<_>>(), "  "));
     if !catalog.providers.is_empty() {
@@ -29,7 +33,12 @@ pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String
     if !catalog.target_facts.is_empty() {
         lines.push(String::new());
         lines.push("required facts".to_owned());
-        lines.extend(catalog.target_facts.iter().map(|(path, fact)| format!("  {} = {}", line(path), value(fact))));
+        lines.extend(
+            catalog
+                .target_facts
+                .iter()
+                .map(|(path, fact)| format!("  {} = {}", line(path), value(fact))),
+        );
     }
     if !catalog.secrets.is_empty() {
         lines.push(String::new());
@@ -69,7 +78,8 @@ fn head(bundle: &BundleDigest, catalog: &Catalog) -> Vec<Vec<String>> {
 fn provider_rows(catalog: &Catalog) -> Vec<Vec<String>> {
     let of_type = catalog.providers.iter().flat_map(|(type_name, known)| {
         known.iter().map(move |(name, module)| {
-            let (component, schema) = (module.component.to_string(), format!("schema {}", module.schema_version));
+            let (component, schema) =
+                (module.component.to_string(), format!("schema {}", module.schema_version));
             vec![format!("{name} of {type_name}"), component, schema]
         })
     });
@@ -80,7 +90,9 @@ fn provider_row(providers: &ProviderCandidates) -> Vec<String> {
     let describe = |(name, candidate): (&ProviderName, &ProviderOptions)| match candidate {
         ProviderOptions::Compiled { .. } => name.to_string(),
         ProviderOptions::Deferred { .. } => format!("{name} (options evaluated on the node)"),
-        ProviderOptions::Refused { message, .. } => format!("{name} (not supported: {})", line(message)),
+        ProviderOptions::Refused { message, .. } => {
+            format!("{name} (not supported: {})", line(message))
+        }
     };
     let names: Vec<String> = providers.candidates.iter().map(describe).collect();
     row(if providers.forced.is_some() { "provider" } else { "providers" }, names.join(", "))
@@ -91,7 +103,9 @@ fn resource_lines<'a>(resource: &Resource, edges: impl Iterator<Item = &'a Edge>
     rows.extend(resource.providers.as_deref().map(provider_row));
     rows.extend(resource.claims.iter().map(|claim| row("claims", claim_text(claim))));
     rows.extend(resource.effects.iter().map(|effect| row("may", effect_text(effect))));
-    rows.extend(edges.map(|edge| row("after", format!("{} ({}, {})", edge.prerequisite, reason(&edge.reason), edge.source))));
+    rows.extend(edges.map(|edge| {
+        row("after", format!("{} ({}, {})", edge.prerequisite, reason(&edge.reason), edge.source))
+    }));
     rows.extend(resource.timeout_ms.map(|timeout| row("timeout", format!("{timeout} ms"))));
     rows.extend(resource.control.as_ref().map(|control| row("control", control_text(control))));
     rows.extend(resource.health.iter().map(|health| row("health", health_text(health))));
@@ -109,9 +123,12 @@ fn state_rows(state: &CatalogState) -> Vec<Vec<String>> {
         CatalogState::Compiled { desired, semantics } => {
             let desired = desired.json();
             let mut rows = match desired.as_object() {
-                Some(map) => {
-                    map.iter().map(|(name, desired)| row("desired", format!("{} = {}", line(name), value(desired)))).collect()
-                }
+                Some(map) => map
+                    .iter()
+                    .map(|(name, desired)| {
+                        row("desired", format!("{} = {}", line(name), value(desired)))
+                    })
+                    .collect(),
                 None => vec![row("desired", value(&desired))],
             };
             if !semantics.capabilities.is_empty() {
@@ -135,13 +152,25 @@ fn state_rows(state: &CatalogState) -> Vec<Vec<String>> {
 }
 
 fn claim_text(claim: &Claim) -> String {
-    let qualifier = if claim.qualifier.is_empty() { String::new() } else { format!(" ({})", line(&claim.qualifier)) };
+    let qualifier = if claim.qualifier.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", line(&claim.qualifier))
+    };
     format!("{} {}{qualifier}", line(&claim.domain), claim.key)
 }
 
 fn effect_text(effect: &Effect) -> String {
-    let qualifier = effect.qualifier.as_ref().map_or_else(String::new, |qualifier| format!(" ({})", line(qualifier)));
-    format!("{} {} {}{qualifier}", line(&effect.actions.join(", ")), line(&effect.domain), effect.key)
+    let qualifier = effect
+        .qualifier
+        .as_ref()
+        .map_or_else(String::new, |qualifier| format!(" ({})", line(qualifier)));
+    format!(
+        "{} {} {}{qualifier}",
+        line(&effect.actions.join(", ")),
+        line(&effect.domain),
+        effect.key
+    )
 }
 
 fn control_text(control: &Control) -> String {

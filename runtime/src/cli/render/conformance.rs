@@ -40,7 +40,11 @@ fn shell_quote(path: &Path) -> String {
 }
 
 /// Returns the whole report as text.
-pub(in crate::cli) fn render(report: &CheckReport, reproduce_args: &ReproduceArgs<'_>, palette: &Palette) -> String {
+pub(in crate::cli) fn render(
+    report: &CheckReport,
+    reproduce_args: &ReproduceArgs<'_>,
+    palette: &Palette,
+) -> String {
     let mut text = format!("{}\n\n", heading(report));
     let rows: Vec<Vec<String>> = report.rules.iter().map(row).collect();
     for (rule, row) in report.rules.iter().zip(table(&rows, "  ")) {
@@ -57,8 +61,12 @@ pub(in crate::cli) fn render(report: &CheckReport, reproduce_args: &ReproduceArg
 }
 
 fn heading(report: &CheckReport) -> String {
-    let what = report.type_name.as_ref().map_or("a component without a valid description".to_owned(), |name| format!("`{name}`"));
-    let samples = format!("{} given, {} generated", count(report.authored, "declaration"), report.generated);
+    let what = report
+        .type_name
+        .as_ref()
+        .map_or("a component without a valid description".to_owned(), |name| format!("`{name}`"));
+    let samples =
+        format!("{} given, {} generated", count(report.authored, "declaration"), report.generated);
     format!("{what}, {}: {samples}", report.component)
 }
 
@@ -75,8 +83,10 @@ fn row(rule: &RuleReport) -> Vec<String> {
 
 fn findings(rule: &RuleReport, reproduce_args: &ReproduceArgs<'_>, text: &mut String) {
     for finding in &rule.findings {
-        let sample = finding.sample.as_ref().map(|name| format!(" [{}]", line(name))).unwrap_or_default();
-        let _ = writeln!(text, "      {}: {}{sample}", finding.severity.as_str(), line(&finding.what));
+        let sample =
+            finding.sample.as_ref().map(|name| format!(" [{}]", line(name))).unwrap_or_default();
+        let _ =
+            writeln!(text, "      {}: {}{sample}", finding.severity.as_str(), line(&finding.what));
         if let Some(input) = display_input(finding) {
             let _ = writeln!(text, "        with {input}");
         }
@@ -96,13 +106,26 @@ fn display_input(finding: &Finding) -> Option<String> {
 
 fn totals(report: &CheckReport) -> String {
     let counted = |verdict: &str, words: &str| (report.count(verdict), words.to_owned());
-    let parts = [counted("passed", "passed"), counted("failed", "failed"), counted("not-tried", "not tried")];
-    let parts: Vec<String> = parts.iter().map(|(count, words)| format!("{count} {words}")).collect();
-    format!("{}: {}, {} not applicable", count(report.rules.len(), "rule"), parts.join(", "), report.count("not-applicable"))
+    let parts = [
+        counted("passed", "passed"),
+        counted("failed", "failed"),
+        counted("not-tried", "not tried"),
+    ];
+    let parts: Vec<String> =
+        parts.iter().map(|(count, words)| format!("{count} {words}")).collect();
+    format!(
+        "{}: {}, {} not applicable",
+        count(report.rules.len(), "rule"),
+        parts.join(", "),
+        report.count("not-applicable")
+    )
 }
 
 /// Returns the fields of the record for a rule.
-pub(in crate::cli) fn record(rule: &RuleReport, reproduce_args: &ReproduceArgs<'_>) -> Vec<(&'static str, Json)> {
+pub(in crate::cli) fn record(
+    rule: &RuleReport,
+    reproduce_args: &ReproduceArgs<'_>,
+) -> Vec<(&'static str, Json)> {
     let finding = |finding: &Finding| {
         json!({
             "severity": finding.severity.as_str(),
@@ -152,7 +175,13 @@ mod tests {
             input: Some(json!({"a": "x".repeat(500)})),
         };
         let rules = vec![
-            RuleReport { rule: ContractRule::DescribeTotal, verdict: RuleVerdict::Passed, tried: 1, findings: vec![], more: 0 },
+            RuleReport {
+                rule: ContractRule::DescribeTotal,
+                verdict: RuleVerdict::Passed,
+                tried: 1,
+                findings: vec![],
+                more: 0,
+            },
             RuleReport {
                 rule: ContractRule::ValidateTypes,
                 verdict: RuleVerdict::Failed,
@@ -169,10 +198,20 @@ mod tests {
             },
         ];
         let component = ComponentDigest::from_bytes([7; 32]);
-        let report = CheckReport { component, type_name: Some("thing".parse().unwrap()), authored: 1, generated: 4, rules };
-        let reproduce_args = ReproduceArgs { subject: Path::new("my thing.wasm"), declarations: &[PathBuf::from("samples.hcl")] };
+        let report = CheckReport {
+            component,
+            type_name: Some("thing".parse().unwrap()),
+            authored: 1,
+            generated: 4,
+            rules,
+        };
+        let reproduce_args = ReproduceArgs {
+            subject: Path::new("my thing.wasm"),
+            declarations: &[PathBuf::from("samples.hcl")],
+        };
         let text = render(&report, &reproduce_args, &Palette::plain());
-        let text = text.replace(&component.to_string(), "[digest]").replace(&"x".repeat(294), "[xs]");
+        let text =
+            text.replace(&component.to_string(), "[digest]").replace(&"x".repeat(294), "[xs]");
         insta::assert_snapshot!(text, @r#"
         `thing`, [digest]: 1 declaration given, 4 generated
 

@@ -1,7 +1,9 @@
 //! Formats the description of a resource type, for `module inspect`.
 
 use host_access::terminal::line;
-use runtime_model::description::{Attribute, Block, BlockKind, Capability, Description, Ensure, Output};
+use runtime_model::description::{
+    Attribute, Block, BlockKind, Capability, Description, Ensure, Output,
+};
 use runtime_model::digest::ComponentDigest;
 use runtime_report::value;
 use serde_json::Value as Json;
@@ -9,7 +11,11 @@ use serde_json::Value as Json;
 use super::table;
 
 /// Returns the description of the component `digest`, with the policy row that allows it.
-pub(in crate::cli) fn render(digest: &ComponentDigest, description: &Description, builtin: bool) -> String {
+pub(in crate::cli) fn render(
+    digest: &ComponentDigest,
+    description: &Description,
+    builtin: bool,
+) -> String {
     let mut lines = table(&head(digest, description), "");
     lines.push(String::new());
     lines.push("attributes".to_owned());
@@ -22,15 +28,25 @@ pub(in crate::cli) fn render(digest: &ComponentDigest, description: &Description
 }
 
 /// Returns the permissions that a component requests, and the policy row that grants them.
-pub(super) fn permission_lines(digest: &ComponentDigest, description: &Description, builtin: bool) -> Vec<String> {
+pub(super) fn permission_lines(
+    digest: &ComponentDigest,
+    description: &Description,
+    builtin: bool,
+) -> Vec<String> {
     let mut lines = vec![String::new(), "requested permissions".to_owned()];
-    lines.extend(table(&description.capabilities.iter().map(capability_row).collect::<Vec<_>>(), "  "));
+    lines.extend(table(
+        &description.capabilities.iter().map(capability_row).collect::<Vec<_>>(),
+        "  ",
+    ));
     if description.capabilities.is_empty() {
         lines.push("  none".to_owned());
     }
     lines.push(String::new());
     if builtin {
-        lines.push("policy: built in, so these permissions are granted unless the policy restricts them".to_owned());
+        lines.push(
+            "policy: built in, so these permissions are granted unless the policy restricts them"
+                .to_owned(),
+        );
     } else {
         lines.push("policy row that grants them".to_owned());
         lines.extend(policy_row(digest, description).lines().map(|text| format!("  {text}")));
@@ -73,8 +89,16 @@ fn head(digest: &ComponentDigest, description: &Description) -> Vec<Vec<String>>
 }
 
 pub(super) fn attribute_lines(attributes: &[Attribute], indent: &str) -> Vec<String> {
-    let row = |attribute: &Attribute| vec![line(&attribute.name), line(&attribute.attribute_type.to_string()), flags(attribute)];
-    documented(&attributes.iter().map(|attribute| (row(attribute), attribute.doc.as_str())).collect::<Vec<_>>(), indent)
+    let row = |attribute: &Attribute| {
+        vec![line(&attribute.name), line(&attribute.attribute_type.to_string()), flags(attribute)]
+    };
+    documented(
+        &attributes
+            .iter()
+            .map(|attribute| (row(attribute), attribute.doc.as_str()))
+            .collect::<Vec<_>>(),
+        indent,
+    )
 }
 
 /// Returns the rows of a table, each followed by its documentation.
@@ -127,8 +151,11 @@ fn flags(attribute: &Attribute) -> String {
         (attribute.sensitive, "sensitive"),
         (attribute.exported, "exported"),
     ];
-    let mut flags: Vec<String> = named.iter().filter(|(set, _)| *set).map(|(_, word)| (*word).to_owned()).collect();
-    flags.extend(attribute.checksum_of.as_ref().map(|source| format!("checksum of {}", line(source))));
+    let mut flags: Vec<String> =
+        named.iter().filter(|(set, _)| *set).map(|(_, word)| (*word).to_owned()).collect();
+    flags.extend(
+        attribute.checksum_of.as_ref().map(|source| format!("checksum of {}", line(source))),
+    );
     flags.extend(attribute.default.as_ref().map(|default| format!("default {}", value(default))));
     if !attribute.aliases.is_empty() {
         flags.push(format!("also {}", line(&attribute.aliases.join(", "))));
@@ -138,8 +165,12 @@ fn flags(attribute: &Attribute) -> String {
 
 fn ensure_lines(ensure: &Ensure) -> Vec<String> {
     let row = |(word, meaning): &(String, String)| {
-        let aliases: Vec<&str> =
-            ensure.aliases.iter().filter(|(_, canonical)| canonical == word).map(|(alias, _)| alias.as_str()).collect();
+        let aliases: Vec<&str> = ensure
+            .aliases
+            .iter()
+            .filter(|(_, canonical)| canonical == word)
+            .map(|(alias, _)| alias.as_str())
+            .collect();
         let mut notes = Vec::new();
         if ensure.default.as_ref() == Some(word) {
             notes.push("default".to_owned());
@@ -190,7 +221,10 @@ mod tests {
             blocks: Vec::new(),
             outputs: Vec::new(),
             ensure: Some(Ensure {
-                values: vec![("file".into(), "A regular file.".into()), ("absent".into(), "No file.".into())],
+                values: vec![
+                    ("file".into(), "A regular file.".into()),
+                    ("absent".into(), "No file.".into()),
+                ],
                 aliases: vec![("present".into(), "file".into())],
                 default: Some("file".into()),
             }),
@@ -307,14 +341,23 @@ mod tests {
     fn policy_row_is_valid_policy() {
         let mut asking = description();
         let files = asking.capabilities[0].clone();
-        asking.capabilities.push(Capability { interface: "accounts".to_owned(), scope: "*".to_owned(), ..files });
+        asking.capabilities.push(Capability {
+            interface: "accounts".to_owned(),
+            scope: "*".to_owned(),
+            ..files
+        });
         let row = policy_row(&ComponentDigest::from_bytes([0x1c; 32]), &asking);
         assert_eq!(runtime_policy::parse(&row, Default::default()).err(), None, "{row}");
     }
 
     #[test]
     fn builtin_module_has_no_row() {
-        let modest = Description { capabilities: Vec::new(), ensure: None, attributes: Vec::new(), ..description() };
+        let modest = Description {
+            capabilities: Vec::new(),
+            ensure: None,
+            attributes: Vec::new(),
+            ..description()
+        };
         insta::assert_snapshot!(render(&ComponentDigest::from_bytes([0x1c; 32]), &modest, true), @r"
         type     vhost
         summary  An nginx virtual host.
@@ -337,9 +380,14 @@ mod tests {
         hostile.attributes[0].doc = "\u{1b}".to_owned();
         let attributes = vec![hostile.attributes[0].clone()];
         let (name, doc) = ("\u{1b}[1m".to_owned(), "\u{9b}".to_owned());
-        hostile.outputs =
-            vec![Output { name: name.clone(), output_type: AttributeType::Any, sensitive: false, doc: doc.clone() }];
-        hostile.blocks = vec![Block { name, kind: BlockKind::Labelled, required: true, attributes, doc }];
+        hostile.outputs = vec![Output {
+            name: name.clone(),
+            output_type: AttributeType::Any,
+            sensitive: false,
+            doc: doc.clone(),
+        }];
+        hostile.blocks =
+            vec![Block { name, kind: BlockKind::Labelled, required: true, attributes, doc }];
         hostile.capabilities[0].scope = "/a\" ${x}\u{9b}".to_owned();
         let text = render(&ComponentDigest::from_bytes([0; 32]), &hostile, false);
         assert!(!text.contains(['\u{1b}', '\u{9b}']), "{text}");

@@ -19,7 +19,9 @@ const LOST: &str = "lost";
 
 /// Returns the runs as a table.
 pub(in crate::cli) fn render(runs: &[RunRecord], palette: &Palette) -> String {
-    let head = ["run", "began", "took", "mode", "owner", "outcome", "resources"].map(str::to_owned).to_vec();
+    let head = ["run", "began", "took", "mode", "owner", "outcome", "resources"]
+        .map(str::to_owned)
+        .to_vec();
     let rows: Vec<Vec<String>> = std::iter::once(head).chain(runs.iter().map(row)).collect();
     let mut lines = table(&rows, "");
     lines[0] = format!("{}{}{:#}", palette.strong, lines[0], palette.strong);
@@ -103,8 +105,17 @@ pub(super) mod tests {
 
     #[test]
     fn runs_are_listed_as_table() {
-        let recovered = RunRecord { owner: None, bundle: None, ..record(RunKind::Recover, Some(RunEnding::Converged)) };
-        let runs = [applied(), record(RunKind::Apply, None), recovered, record(RunKind::Release, Some(RunEnding::Released))];
+        let recovered = RunRecord {
+            owner: None,
+            bundle: None,
+            ..record(RunKind::Recover, Some(RunEnding::Converged))
+        };
+        let runs = [
+            applied(),
+            record(RunKind::Apply, None),
+            recovered,
+            record(RunKind::Release, Some(RunEnding::Released)),
+        ];
         insta::assert_snapshot!(render(&runs, &Palette::plain()), @"
         run           began                     took   mode     owner  outcome    resources
         001122334455  2025-01-01T00:00:00.000Z  1.2 s  apply    site   converged  2 changed, 1 skipped

@@ -35,7 +35,13 @@ const MAX_COLUMN: usize = 200;
 /// Returns the rows as lines with aligned columns.
 pub(super) fn table(rows: &[Vec<String>], indent: &str) -> Vec<String> {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max().unwrap_or(0);
+    let width = |column: usize| {
+        rows.iter()
+            .filter_map(|row| row.get(column))
+            .map(|cell| cell.chars().count())
+            .max()
+            .unwrap_or(0)
+    };
     let widths: Vec<usize> = (0..columns).map(|column| width(column).min(MAX_COLUMN)).collect();
     let padded = |row: &Vec<String>| {
         let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
@@ -55,7 +61,10 @@ mod tests {
 
     #[test]
     fn tables_and_counts_are_formatted() {
-        assert_eq!((count(1, "asset"), count(0, "asset")), ("1 asset".to_owned(), "0 assets".to_owned()));
+        assert_eq!(
+            (count(1, "asset"), count(0, "asset")),
+            ("1 asset".to_owned(), "0 assets".to_owned())
+        );
         let rows = [vec!["a".to_owned(), "b".to_owned()], vec!["long".to_owned(), String::new()]];
         assert_eq!(table(&rows, "  "), ["  a     b", "  long"]);
     }

@@ -8,9 +8,14 @@ use super::description::{attribute_lines, permission_lines};
 use super::table;
 
 /// Returns the description of the provider `digest`, with the policy row that allows it.
-pub(in crate::cli) fn render(digest: &ComponentDigest, description: &ProviderDescription, builtin: bool) -> String {
+pub(in crate::cli) fn render(
+    digest: &ComponentDigest,
+    description: &ProviderDescription,
+    builtin: bool,
+) -> String {
     let systems: Vec<String> = description.systems.iter().map(system).collect();
-    let conditions: Vec<String> = description.conditions.iter().map(|condition| line(&condition.needs())).collect();
+    let conditions: Vec<String> =
+        description.conditions.iter().map(|condition| line(&condition.needs())).collect();
     let mut rows = vec![
         ("provider", format!("{} of {}", description.name, description.type_name)),
         ("summary", line(&description.summary)),
@@ -21,7 +26,8 @@ pub(in crate::cli) fn render(digest: &ComponentDigest, description: &ProviderDes
     if !conditions.is_empty() {
         rows.push(("needs", conditions.join("; ")));
     }
-    let rows: Vec<Vec<String>> = rows.into_iter().map(|(name, text)| vec![name.to_owned(), text]).collect();
+    let rows: Vec<Vec<String>> =
+        rows.into_iter().map(|(name, text)| vec![name.to_owned(), text]).collect();
     let mut lines = table(&rows, "");
     lines.extend([String::new(), format!("options, in a block `{} {{ … }}`", description.name)]);
     lines.extend(attribute_lines(&description.options, "  "));
@@ -33,7 +39,8 @@ pub(in crate::cli) fn render(digest: &ComponentDigest, description: &ProviderDes
 }
 
 fn system(System { id, versions }: &System) -> String {
-    let id = if id == ANY_SYSTEM { "any system without another provider".to_owned() } else { line(id) };
+    let id =
+        if id == ANY_SYSTEM { "any system without another provider".to_owned() } else { line(id) };
     if versions.is_empty() { id } else { format!("{id}, versions {}", line(&versions.join(", "))) }
 }
 

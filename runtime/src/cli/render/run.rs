@@ -25,9 +25,17 @@ pub(in crate::cli) fn render(run: &RunOnRecord, report_style: &ReportStyle) -> S
     let mut lines = vec![heading(run, &report_style.palette)];
     if let Some(cause) = cause(run) {
         let style = report_style.palette.error;
-        lines.push(format!("{style}cause:{style:#} {}", shortened(&line(&cause.message), CAUSE_CHARS)));
+        lines.push(format!(
+            "{style}cause:{style:#} {}",
+            shortened(&line(&cause.message), CAUSE_CHARS)
+        ));
         let style = report_style.palette.hint;
-        lines.extend(cause.hint.iter().flat_map(|hint| paragraph(&format!("{style}hint:{style:#}"), hint, "  ")));
+        lines.extend(
+            cause
+                .hint
+                .iter()
+                .flat_map(|hint| paragraph(&format!("{style}hint:{style:#}"), hint, "  ")),
+        );
     }
     lines.push(times(run));
     let body = match &run.report {
@@ -44,7 +52,9 @@ fn heading(run: &RunOnRecord, palette: &Palette) -> String {
     let style = match record.ending {
         Some(RunEnding::Converged | RunEnding::Released) => palette.strong,
         Some(RunEnding::Incomplete) => palette.warning,
-        Some(RunEnding::Failed | RunEnding::Refused | RunEnding::Unresolved) | None => palette.error,
+        Some(RunEnding::Failed | RunEnding::Refused | RunEnding::Unresolved) | None => {
+            palette.error
+        }
     };
     format!("{name}: {}{owner}, {style}{}{style:#}", record.kind, outcome(record))
 }
@@ -66,8 +76,17 @@ fn cause(run: &RunOnRecord) -> Option<Cause> {
     let reported = run.report.as_ref().and_then(runtime_report::cause);
     let reported = reported.map(|cause| Cause { message: cause.message, hint: cause.hint });
     reported.or_else(|| {
-        let why = run.entries.iter().rev().find(|entry| entry.event == JournalEvent::RunEnded)?.detail.as_deref()?;
-        let (message, hint) = (one_line(why), (ending == RunEnding::Unresolved).then(|| "run `runtime recover`".to_owned()));
+        let why = run
+            .entries
+            .iter()
+            .rev()
+            .find(|entry| entry.event == JournalEvent::RunEnded)?
+            .detail
+            .as_deref()?;
+        let (message, hint) = (
+            one_line(why),
+            (ending == RunEnding::Unresolved).then(|| "run `runtime recover`".to_owned()),
+        );
         Some(Cause { message, hint })
     })
 }
@@ -89,7 +108,10 @@ fn interruption_cause(run: &RunOnRecord) -> Cause {
         open => {
             let names: Vec<String> = open.iter().map(|id| format!("`{id}`")).collect();
             let message = format!("{began}; not recovered: {}", names.join(", "));
-            Cause { message, hint: Some("apply the bundle again, or run `runtime recover`".to_owned()) }
+            Cause {
+                message,
+                hint: Some("apply the bundle again, or run `runtime recover`".to_owned()),
+            }
         }
     }
 }
@@ -110,9 +132,15 @@ fn journal(entries: &[JournalEntry]) -> String {
 /// Returns an entry as text. `None` if the heading already contains its information.
 fn entry(entry: &JournalEntry) -> Option<String> {
     match (&entry.event, &entry.resource) {
-        (JournalEvent::Released, _) => Some(format!("  {}", released_claim_text(entry.detail.as_deref().unwrap_or_default()))),
+        (JournalEvent::Released, _) => {
+            Some(format!("  {}", released_claim_text(entry.detail.as_deref().unwrap_or_default())))
+        }
         (JournalEvent::Intent(event), Some(resource)) => {
-            let why = entry.detail.as_deref().map(|why| format!(": {}", one_line(why))).unwrap_or_default();
+            let why = entry
+                .detail
+                .as_deref()
+                .map(|why| format!(": {}", one_line(why)))
+                .unwrap_or_default();
             Some(format!("  {resource}: {}{why}", event.to_string().replace('_', " ")))
         }
         _ => None,
@@ -127,7 +155,11 @@ fn released_claim_text(detail: &str) -> String {
 /// Returns a claim and its resource as text.
 pub(in crate::cli) fn claim(held: &HeldClaim) -> String {
     let HeldClaim { resource, claim } = held;
-    let part = if claim.qualifier.is_empty() { String::new() } else { format!(" ({})", line(&claim.qualifier)) };
+    let part = if claim.qualifier.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", line(&claim.qualifier))
+    };
     format!("{resource}: {} {}{part}", line(&claim.domain), claim.key)
 }
 
@@ -137,7 +169,9 @@ pub(in crate::cli) fn fields(run: &RunOnRecord) -> Json {
     let cause = cause(run).map(|cause| json!({ "message": cause.message, "hint": cause.hint }));
     let entry = |entry: &JournalEntry| {
         let detail = match entry.event {
-            JournalEvent::Released => entry.detail.as_deref().and_then(|detail| serde_json::from_str::<Json>(detail).ok()),
+            JournalEvent::Released => {
+                entry.detail.as_deref().and_then(|detail| serde_json::from_str::<Json>(detail).ok())
+            }
             _ => entry.detail.as_deref().map(Json::from),
         };
         json!({ "event": entry.event.as_str(), "resource": entry.resource, "detail": detail })

@@ -41,7 +41,9 @@ impl ScaffoldError {
     /// Returns advice on how to fix the problem.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::NotEmpty { .. } => Some("choose another directory: `runtime module new NAME DIR`".to_owned()),
+            Self::NotEmpty { .. } => {
+                Some("choose another directory: `runtime module new NAME DIR`".to_owned())
+            }
             Self::Io { .. } => None,
         }
     }
@@ -50,8 +52,10 @@ impl ScaffoldError {
 /// Returns the files of a crate for the type `name`, each with its relative path and its text.
 pub fn files(name: &TypeName) -> Vec<(PathBuf, String)> {
     let struct_name = struct_name(name);
-    let fill = |text: &str| text.replace(NAME_MARK, name.as_str()).replace(STRUCT_MARK, &struct_name);
-    let mut files: Vec<_> = embedded::TEMPLATES.iter().map(|(path, text)| (PathBuf::from(path), fill(text))).collect();
+    let fill =
+        |text: &str| text.replace(NAME_MARK, name.as_str()).replace(STRUCT_MARK, &struct_name);
+    let mut files: Vec<_> =
+        embedded::TEMPLATES.iter().map(|(path, text)| (PathBuf::from(path), fill(text))).collect();
     for (path, directory) in embedded::COPIES {
         copy(Path::new(path), directory, &mut files);
     }
@@ -78,7 +82,10 @@ pub fn write(name: &TypeName, directory: &Path) -> Result<usize, ScaffoldError> 
     Ok(files.len())
 }
 
-#[allow(clippy::disallowed_methods, reason = "writes a crate to the directory of its author, never to a node")]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "writes a crate to the directory of its author, never to a node"
+)]
 fn write_file(path: &Path, text: &str) -> Result<(), ScaffoldError> {
     let error = |source| ScaffoldError::Io { path: path.to_owned(), source };
     if let Some(parent) = path.parent() {
@@ -88,7 +95,10 @@ fn write_file(path: &Path, text: &str) -> Result<(), ScaffoldError> {
     file.write_all(text.as_bytes()).map_err(error)
 }
 
-#[allow(clippy::disallowed_methods, reason = "reads the directory where the author wants the crate")]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "reads the directory where the author wants the crate"
+)]
 fn check_empty(directory: &Path) -> Result<(), ScaffoldError> {
     let error = |source| ScaffoldError::Io { path: directory.to_owned(), source };
     match std::fs::read_dir(directory).map(|mut entries| entries.next().is_none()) {
@@ -106,7 +116,10 @@ fn check_empty(directory: &Path) -> Result<(), ScaffoldError> {
 fn struct_name(name: &TypeName) -> String {
     let capital = |word: &str| {
         let mut letters = word.chars();
-        letters.next().map(|first| first.to_ascii_uppercase().to_string() + letters.as_str()).unwrap_or_default()
+        letters
+            .next()
+            .map(|first| first.to_ascii_uppercase().to_string() + letters.as_str())
+            .unwrap_or_default()
     };
     name.as_str().split('_').map(capital).collect()
 }

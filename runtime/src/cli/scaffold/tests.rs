@@ -7,7 +7,10 @@ fn repository() -> PathBuf {
 }
 
 fn files_of(name: &str) -> BTreeMap<String, String> {
-    files(&name.parse().unwrap()).into_iter().map(|(path, text)| (path.to_str().unwrap().to_owned(), text)).collect()
+    files(&name.parse().unwrap())
+        .into_iter()
+        .map(|(path, text)| (path.to_str().unwrap().to_owned(), text))
+        .collect()
 }
 
 /// Returns every file below `directory`, by its relative path.
@@ -35,7 +38,11 @@ fn crate_has_contract_and_sdk() {
         ("vendor/runtime-sdk/src/provider/mod.rs", "modules/sdk/src/provider/mod.rs"),
         ("vendor/runtime-sdk/derive/src/lib.rs", "modules/sdk/derive/src/lib.rs"),
     ] {
-        assert_eq!(files[path], std::fs::read_to_string(repository().join(source)).unwrap(), "{path}");
+        assert_eq!(
+            files[path],
+            std::fs::read_to_string(repository().join(source)).unwrap(),
+            "{path}"
+        );
     }
 }
 
@@ -44,23 +51,47 @@ fn vendored_sdk_has_workspace_dependencies() {
     let ours = std::fs::read_to_string(repository().join("Cargo.toml")).unwrap();
     let files = files_of("greeting");
     for crate_directory in ["", "derive/"] {
-        let manifest = std::fs::read_to_string(repository().join(format!("modules/sdk/{crate_directory}Cargo.toml"))).unwrap();
+        let manifest = std::fs::read_to_string(
+            repository().join(format!("modules/sdk/{crate_directory}Cargo.toml")),
+        )
+        .unwrap();
         let parameters = &files[format!("vendor/runtime-sdk/{crate_directory}Cargo.toml").as_str()];
-        let section = |text: &str| text.split("[dependencies]\n").nth(1).unwrap().split("\n[").next().unwrap().trim().to_owned();
+        let section = |text: &str| {
+            text.split("[dependencies]\n")
+                .nth(1)
+                .unwrap()
+                .split("\n[")
+                .next()
+                .unwrap()
+                .trim()
+                .to_owned()
+        };
         let expected: Vec<String> = section(&manifest)
             .lines()
             .map(|line| line.strip_suffix(".workspace = true").unwrap())
-            .map(|name| ours.lines().find(|line| line.starts_with(&format!("{name} = "))).unwrap().to_owned())
+            .map(|name| {
+                ours.lines()
+                    .find(|line| line.starts_with(&format!("{name} = ")))
+                    .unwrap()
+                    .to_owned()
+            })
             // The derive macros are next to the SDK's sources in both places.
             .map(|line| line.replace("path = \"modules/sdk/", "path = \""))
             .collect();
         assert_eq!(section(parameters).lines().collect::<Vec<_>>(), expected);
     }
-    let talc = ours.lines().find(|line| line.starts_with("talc = ")).unwrap().replace(" }", ", optional = true }");
+    let talc = ours
+        .lines()
+        .find(|line| line.starts_with("talc = "))
+        .unwrap()
+        .replace(" }", ", optional = true }");
     let parameters = &files["vendor/runtime-sdk/Cargo.toml"];
     let of_guests = "[target.'cfg(target_family = \"wasm\")'.dependencies]\n";
     assert_eq!(parameters.split(of_guests).nth(1).unwrap().trim(), talc);
-    assert!(parameters.contains("\ndefault = [\"allocator\"]\n") && parameters.contains("\nallocator = [\"dep:talc\"]\n"));
+    assert!(
+        parameters.contains("\ndefault = [\"allocator\"]\n")
+            && parameters.contains("\nallocator = [\"dep:talc\"]\n")
+    );
 }
 
 #[test]
@@ -69,7 +100,10 @@ fn names_are_filled_in() {
     assert!(files["src/lib.rs"].contains("pub struct NginxVhost;"), "{}", files["src/lib.rs"]);
     assert!(files["src/lib.rs"].contains("const TYPE: &'static str = \"nginx_vhost\";"));
     assert!(files["Cargo.toml"].contains("name = \"nginx_vhost\""));
-    let marked: Vec<_> = files.iter().filter(|(_, text)| text.contains(NAME_MARK) || text.contains(STRUCT_MARK)).collect();
+    let marked: Vec<_> = files
+        .iter()
+        .filter(|(_, text)| text.contains(NAME_MARK) || text.contains(STRUCT_MARK))
+        .collect();
     assert_eq!(marked, []);
 }
 

@@ -8,8 +8,14 @@ pub(super) fn manifest(name: &str) -> String {
 }
 
 /// Adds a resource with these attributes. Their values must be valid HCL expressions.
-pub(super) fn resource(manifest: &mut String, type_name: &str, number: usize, attributes: &[(&str, &str)]) {
-    let lines: String = attributes.iter().map(|(name, value)| format!("  {name} = {value}\n")).collect();
+pub(super) fn resource(
+    manifest: &mut String,
+    type_name: &str,
+    number: usize,
+    attributes: &[(&str, &str)],
+) {
+    let lines: String =
+        attributes.iter().map(|(name, value)| format!("  {name} = {value}\n")).collect();
     // Writing to a `String` cannot fail.
     let _ = write!(manifest, "resource \"{type_name}\" \"n{number:04}\" {{\n{lines}}}\n");
 }

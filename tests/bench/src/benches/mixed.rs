@@ -16,11 +16,17 @@ use crate::task::Task;
 const DIRECTORY: &str = "/srv/bench";
 
 /// Native query of systemd units, with all properties that make up the state of a service.
-const UNIT_QUERY: &[&str] =
-    &["systemctl", "show", "--property", "Id,LoadState,ActiveState,SubState,Result,UnitFileState,NeedDaemonReload", "--"];
+const UNIT_QUERY: &[&str] = &[
+    "systemctl",
+    "show",
+    "--property",
+    "Id,LoadState,ActiveState,SubState,Result,UnitFileState,NeedDaemonReload",
+    "--",
+];
 
 /// Native query of installed packages.
-const PACKAGE_QUERY: &[&str] = &["dpkg-query", "-W", "-f=${Package}\\t${Version}\\t${db:Status-Status}\\n"];
+const PACKAGE_QUERY: &[&str] =
+    &["dpkg-query", "-W", "-f=${Package}\\t${Version}\\t${db:Status-Status}\\n"];
 
 const TOTAL_RESOURCES: usize = 1_000;
 const DIRECTORIES: usize = 50;
@@ -58,7 +64,11 @@ pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
     measure(context, &machine, mixed)
 }
 
-fn measure(context: &BenchContext, machine: &BenchMachine, mut mixed: MixedWorkload) -> Result<BenchResults, Failure> {
+fn measure(
+    context: &BenchContext,
+    machine: &BenchMachine,
+    mut mixed: MixedWorkload,
+) -> Result<BenchResults, Failure> {
     let converged = machine.converge("mixed", &mixed.manifest);
     let programs = machine.count_package_programs(&converged.plan);
     let read = Task::Read { paths: mixed.paths };
@@ -95,10 +105,17 @@ impl MixedWorkload {
     }
 
     fn accounts(&mut self) {
-        let named = |kind: &str, count: usize| (0..count).map(|number| format!("bench-{kind}{number:03}")).collect::<Vec<_>>();
+        let named = |kind: &str, count: usize| {
+            (0..count).map(|number| format!("bench-{kind}{number:03}")).collect::<Vec<_>>()
+        };
         let (groups, users) = (named("g", GROUPS), named("u", USERS));
         groups.iter().for_each(|name| self.resource("group", &[("name", &quoted(name))]));
-        users.iter().for_each(|name| self.resource("user", &[("name", &quoted(name)), ("shell", &quoted("/usr/sbin/nologin"))]));
+        users.iter().for_each(|name| {
+            self.resource(
+                "user",
+                &[("name", &quoted(name)), ("shell", &quoted("/usr/sbin/nologin"))],
+            )
+        });
         self.add_count(GROUPS, "groups");
         self.add_count(USERS, "users");
         self.add_queries(&["getent", "group"], &groups);
@@ -116,14 +133,21 @@ impl MixedWorkload {
         let units = machine::services(SERVICES);
         for unit in &units {
             let name = quoted(unit.trim_end_matches(".service"));
-            self.resource("service", &[("name", &name), ("ensure", &quoted("running")), ("enabled", "true")]);
+            self.resource(
+                "service",
+                &[("name", &name), ("ensure", &quoted("running")), ("enabled", "true")],
+            );
         }
         self.add_count(SERVICES, "services");
         self.add_queries(UNIT_QUERY, &units);
     }
 
     fn commands(&mut self) {
-        let paths = |kind: &str| (0..COMMANDS).map(|number| format!("{DIRECTORY}/{kind}-{number:03}")).collect::<Vec<_>>();
+        let paths = |kind: &str| {
+            (0..COMMANDS)
+                .map(|number| format!("{DIRECTORY}/{kind}-{number:03}"))
+                .collect::<Vec<_>>()
+        };
         let (created, tested) = (paths("created"), paths("tested"));
         let touch = |path: &str| format!("[\"/usr/bin/touch\", \"{path}\"]");
         for path in &created {
@@ -145,11 +169,17 @@ impl MixedWorkload {
     fn files(&mut self) {
         let path = |kind: &str, number: usize| format!("{DIRECTORY}/{kind}-{number:03}");
         for number in 0..DIRECTORIES {
-            self.file(&path("directory", number), &[("ensure", &quoted("directory")), ("mode", &quoted("0750"))]);
+            self.file(
+                &path("directory", number),
+                &[("ensure", &quoted("directory")), ("mode", &quoted("0750"))],
+            );
         }
         for number in 0..LINKS {
             let target = quoted(path("directory", number));
-            self.file(&path("link", number), &[("ensure", &quoted("symlink")), ("target", &target)]);
+            self.file(
+                &path("link", number),
+                &[("ensure", &quoted("symlink")), ("target", &target)],
+            );
         }
         let files = TOTAL_RESOURCES - self.total;
         for number in 0..files {

@@ -20,7 +20,8 @@ pub(crate) enum Bench {
 }
 
 impl Bench {
-    pub(crate) const ALL: [Bench; 5] = [Bench::Files, Bench::Files10k, Bench::Mixed, Bench::Server, Bench::Hosts];
+    pub(crate) const ALL: [Bench; 5] =
+        [Bench::Files, Bench::Files10k, Bench::Mixed, Bench::Server, Bench::Hosts];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -34,9 +35,13 @@ impl Bench {
 
     pub(crate) fn description(self) -> &'static str {
         match self {
-            Bench::Files => "1,000 files: compiled, applied anew, planned and applied when converged",
+            Bench::Files => {
+                "1,000 files: compiled, applied anew, planned and applied when converged"
+            }
             Bench::Files10k => "the same with 10,000 files",
-            Bench::Mixed => "1,000 resources of all types that are as declared: planned and applied",
+            Bench::Mixed => {
+                "1,000 resources of all types that are as declared: planned and applied"
+            }
             Bench::Server => "a new server with 60 packages, 80 files and 10 services: applied",
             Bench::Hosts => "20 hosts with 80 files that are as declared: applied over ssh",
         }

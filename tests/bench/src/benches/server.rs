@@ -32,10 +32,17 @@ const FILES: usize = 80;
 const ROUNDS: usize = 3;
 
 pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
-    let program = context.runtime.file_name().map(|name| name.to_string_lossy().into_owned()).ok_or("the program has no name")?;
+    let program = context
+        .runtime
+        .file_name()
+        .map(|name| name.to_string_lossy().into_owned())
+        .ok_or("the program has no name")?;
     let sides = [
         ("apply, new server", vec![program.as_str(), "apply", "/root/server.hcl"]),
-        ("one `apt-get install`, files, one `systemctl enable`", vec!["sh", "-e", "/root/server.sh"]),
+        (
+            "one `apt-get install`, files, one `systemctl enable`",
+            vec!["sh", "-e", "/root/server.sh"],
+        ),
     ];
     let mut rounds = Rounds::new();
     for round in 0..context.rounds.min(ROUNDS) {
@@ -43,13 +50,18 @@ pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
         for turn in 0..2 {
             let index = (round + turn) % 2;
             let machine = machine(context);
-            costs[index] = TimedTask::new(sides[index].0, task_in_machine(&machine, &sides[index].1)).cost()?;
+            costs[index] =
+                TimedTask::new(sides[index].0, task_in_machine(&machine, &sides[index].1))
+                    .cost()?;
             check(&machine);
         }
         rounds.push(costs.to_vec());
     }
     let tasks = sides.map(|(name, _)| TimedTask::new(name, Task::All(Vec::new())));
-    Ok(BenchResults { figures: Figure::all(Bench::Server.name(), &tasks, 1, &rounds), notes: Vec::new() })
+    Ok(BenchResults {
+        figures: Figure::all(Bench::Server.name(), &tasks, 1, &rounds),
+        notes: Vec::new(),
+    })
 }
 
 fn machine(context: &BenchContext) -> Machine {

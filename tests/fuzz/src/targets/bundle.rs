@@ -43,9 +43,12 @@ fn change(mutator: &mut Mutator<'_>, input: &mut Vec<u8>) {
 
 fn run(input: &[u8]) {
     let Ok(bundle) = Bundle::from_bytes(input.to_vec()) else { return };
-    let components: Vec<(ComponentDigest, Vec<u8>)> =
-        bundle.components().map(|digest| (digest, bundle.component(digest).expect("verified content is readable"))).collect();
-    let assets: Vec<BundleAsset> = bundle.assets().map(|(digest, size)| asset(digest, size, &read(&bundle, digest))).collect();
+    let components: Vec<(ComponentDigest, Vec<u8>)> = bundle
+        .components()
+        .map(|digest| (digest, bundle.component(digest).expect("verified content is readable")))
+        .collect();
+    let assets: Vec<BundleAsset> =
+        bundle.assets().map(|(digest, size)| asset(digest, size, &read(&bundle, digest))).collect();
     let _ = bundle.catalog();
     let components: Vec<(ComponentDigest, &[u8])> =
         components.iter().map(|(digest, bytes)| (*digest, bytes.as_slice())).collect();
@@ -54,9 +57,15 @@ fn run(input: &[u8]) {
         false => salts(input).map(|salt| SecretLayer::new(bundle.secrets(), salt)).collect(),
     };
     let catalog = bundle.catalog_bytes().expect("verified content is readable");
-    let again = |layer: &Option<SecretLayer>| written(&catalog, &components, &assets, layer.as_ref());
-    let is_same = |(digest, written): (String, Vec<u8>)| digest == bundle.digest().to_string() && written == input;
-    assert!(layers.iter().map(again).any(is_same), "an accepted bundle must round-trip with the same digest");
+    let again =
+        |layer: &Option<SecretLayer>| written(&catalog, &components, &assets, layer.as_ref());
+    let is_same = |(digest, written): (String, Vec<u8>)| {
+        digest == bundle.digest().to_string() && written == input
+    };
+    assert!(
+        layers.iter().map(again).any(is_same),
+        "an accepted bundle must round-trip with the same digest"
+    );
 }
 
 fn read(bundle: &Bundle, digest: AssetDigest) -> Vec<u8> {
@@ -90,7 +99,8 @@ fn written(
     secrets: Option<&SecretLayer>,
 ) -> (String, Vec<u8>) {
     let path = scratch().join("a.wasm.tar");
-    let (digest, _) = write(&path, catalog, components, assets, secrets).expect("a bundle can be written");
+    let (digest, _) =
+        write(&path, catalog, components, assets, secrets).expect("a bundle can be written");
     (digest.to_string(), std::fs::read(&path).expect("a bundle can be read"))
 }
 
@@ -99,7 +109,8 @@ fn scratch() -> &'static Path {
     static DIRECTORY: OnceLock<tempfile::TempDir> = OnceLock::new();
     let directory = DIRECTORY.get_or_init(|| {
         let memory = Path::new("/dev/shm");
-        let directory = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
+        let directory =
+            if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
         directory.expect("a directory can be made")
     });
     directory.path()
@@ -112,7 +123,13 @@ const CONTENT: &[u8] = b"hello\n";
 fn seed(with_secrets: bool) -> Vec<u8> {
     let asset = asset(AssetDigest::of(CONTENT), CONTENT.len() as u64, CONTENT);
     let layer = SecretLayer::new(&secrets(with_secrets), [7; SALT_BYTES]);
-    written(&catalog(with_secrets), &[(ComponentDigest::of(COMPONENT), COMPONENT)], &[asset], layer.as_ref()).1
+    written(
+        &catalog(with_secrets),
+        &[(ComponentDigest::of(COMPONENT), COMPONENT)],
+        &[asset],
+        layer.as_ref(),
+    )
+    .1
 }
 
 fn secrets(with_secrets: bool) -> Secrets {
@@ -124,7 +141,8 @@ fn secrets(with_secrets: bool) -> Secrets {
 pub(super) fn catalog(with_secrets: bool) -> Vec<u8> {
     let named = AssetDigest::of(CONTENT);
     let secrets = secrets(with_secrets);
-    let assets = [named.to_string()].into_iter().chain(secrets.keys().map(|slot| format!("secret:{slot}")));
+    let assets =
+        [named.to_string()].into_iter().chain(secrets.keys().map(|slot| format!("secret:{slot}")));
     let claim = json!({"domain": "path", "key": "/etc/motd", "qualifier": ""});
     let effect = json!({"actions": ["read", "write"], "domain": "path", "key": "/etc/motd", "qualifier": null});
     let semantics = json!({
@@ -162,7 +180,10 @@ mod tests {
         let (mut opened, mut rejected) = (0, 0);
         for _ in 0..400 {
             let mut input = seed.clone();
-            repair::change_part(&mut Mutator { random: &mut random, words: WORDS, other: &seed }, &mut input);
+            repair::change_part(
+                &mut Mutator { random: &mut random, words: WORDS, other: &seed },
+                &mut input,
+            );
             match Bundle::from_bytes(input) {
                 Ok(_) => opened += 1,
                 Err(_) => rejected += 1,

@@ -72,7 +72,13 @@ pub(super) fn canonical(text: &[u8]) -> Option<Vec<u8>> {
 
 fn run(input: &[u8]) {
     match parse(input) {
-        Ok(catalog) => assert_eq!(encode(&catalog).as_deref(), Ok(input), "a catalog must have only one encoding"),
-        Err(error) => assert!(!error.to_string().contains('\u{1b}'), "text of the catalog is escaped"),
+        Ok(catalog) => assert_eq!(
+            encode(&catalog).as_deref(),
+            Ok(input),
+            "a catalog must have only one encoding"
+        ),
+        Err(error) => {
+            assert!(!error.to_string().contains('\u{1b}'), "text of the catalog is escaped")
+        }
     }
 }

@@ -60,8 +60,11 @@ pub(super) fn target() -> Target {
         name: "deferred",
         seeds: || {
             let manifests = (manifest::target().seeds)();
-            let mut seeds: Vec<Vec<u8>> =
-                manifests.iter().flat_map(|text| manifest::evaluate(text)).map(|json| json.to_string().into_bytes()).collect();
+            let mut seeds: Vec<Vec<u8>> = manifests
+                .iter()
+                .flat_map(|text| manifest::evaluate(text))
+                .map(|json| json.to_string().into_bytes())
+                .collect();
             seeds.sort();
             seeds.dedup();
             seeds
@@ -98,8 +101,7 @@ impl NodeScope for FakeNode {
     }
 
     fn fact(&self, path: &[String]) -> Option<Json> {
-        let facts =
-            json!({"os": {"id": "debian", "family": "debian", "version_id": "12"}, "hostname": "web1", "cpus": [1, 2, 3]});
+        let facts = json!({"os": {"id": "debian", "family": "debian", "version_id": "12"}, "hostname": "web1", "cpus": [1, 2, 3]});
         path.iter().try_fold(&facts, |found, step| found.get(step)).cloned()
     }
 

@@ -19,7 +19,9 @@ pub(crate) fn all() -> Vec<Target> {
     vec![
         faulty("faulty-panic", |input| assert!(!input.contains(&b'!'), "an exclamation mark")),
         faulty("faulty-memory", |input| drop(black_box(vec![1_u8; input.len() << 14]))),
-        faulty("faulty-time", |input| while input.len() > 40 && black_box(Instant::now()).elapsed().as_secs() == 0 {}),
+        faulty("faulty-time", |input| {
+            while input.len() > 40 && black_box(Instant::now()).elapsed().as_secs() == 0 {}
+        }),
         faulty("faulty-stack", |input| {
             black_box(deep(input.len() << 10));
         }),

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use runtime_controller::manifest::{
-    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, FileError, Files, VariableInputs, read,
+    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports,
+    FileError, Files, VariableInputs, read,
 };
 use runtime_language::check_node_expression;
 use runtime_language::value::Value;
@@ -112,20 +113,33 @@ pub(super) fn evaluate(input: &[u8]) -> Vec<Json> {
     let target = json!({"os": {"id": "debian", "family": "debian", "version_id": "12"}, "hostname": "web1", "cpus": [1, 2, 3]});
     let mut left = Vec::new();
     for facts in [None, Some(&target)] {
-        let Ok(evaluation) = Evaluation::new(manifest.clone(), &VariableInputs::default(), facts, Arc::new(FakeFiles)) else {
+        let Ok(evaluation) = Evaluation::new(
+            manifest.clone(),
+            &VariableInputs::default(),
+            facts,
+            Arc::new(FakeFiles),
+        ) else {
             continue;
         };
         let exports = AsGiven(&evaluation);
         evaluation.check_locals(&exports);
         for declaration in &evaluation.manifest().resources {
             for (name, attribute) in declaration.attributes.iter() {
-                if let Ok(Some(value)) =
-                    evaluation.attribute(&declaration.id, DeclarationPart::Own, name, &EvaluationStack::default(), &exports)
-                {
+                if let Ok(Some(value)) = evaluation.attribute(
+                    &declaration.id,
+                    DeclarationPart::Own,
+                    name,
+                    &EvaluationStack::default(),
+                    &exports,
+                ) {
                     left.extend(deferred_json(&value, &attribute.value));
                 }
             }
-            let gates = declaration.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless));
+            let gates = declaration
+                .meta
+                .control
+                .iter()
+                .flat_map(|gate| gate.if_.iter().chain(&gate.unless));
             gates.for_each(|gate| drop(evaluation.expression(declaration, gate, &exports)));
         }
         let _ = evaluation.diagnostics().to_string();
@@ -141,7 +155,8 @@ fn deferred_json(value: &Value, source: &Expression) -> Option<Json> {
     let expression = value.with_addresses().ok()?.to_expression(&source.span);
     // Sensitive values cannot be serialized. Catalogs do not contain them.
     let json = serde_json::to_value(&expression).ok()?;
-    let read: Expression = serde_json::from_value(json.clone()).expect("a serialized expression parses");
+    let read: Expression =
+        serde_json::from_value(json.clone()).expect("a serialized expression parses");
     assert_eq!(read, expression, "the expression must round-trip");
     check_node_expression(&read).expect("a node accepts a deferred expression");
     Some(json)
@@ -151,7 +166,12 @@ fn deferred_json(value: &Value, source: &Expression) -> Option<Json> {
 struct AsGiven<'e>(&'e Evaluation);
 
 impl Exports for AsGiven<'_> {
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<ExportedValue, ExportReadError> {
+    fn export(
+        &self,
+        resource: &ResourceId,
+        attribute: &str,
+        stack: &EvaluationStack,
+    ) -> Result<ExportedValue, ExportReadError> {
         match self.0.attribute(resource, DeclarationPart::Own, attribute, stack, self) {
             Ok(Some(value)) if value.is_known() => Ok(ExportedValue::Known(value)),
             Ok(Some(value)) => Ok(ExportedValue::Deferred(value.marks())),

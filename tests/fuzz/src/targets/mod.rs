@@ -62,16 +62,23 @@ mod tests {
         for target in all() {
             let seeds = (target.seeds)();
             assert!(!seeds.is_empty(), "{}", target.name);
-            seeds.iter().chain(&crate::seeds::saved_cases(target.name)).for_each(|input| (target.run)(input));
+            seeds
+                .iter()
+                .chain(&crate::seeds::saved_cases(target.name))
+                .for_each(|input| (target.run)(input));
         }
     }
 
     #[test]
     fn saved_cases_belong_to_targets() {
         let known: Vec<_> = all().iter().map(|target| target.name).collect();
-        for entry in std::fs::read_dir(crate::seeds::workspace().join("tests/fuzz/cases")).unwrap() {
+        for entry in std::fs::read_dir(crate::seeds::workspace().join("tests/fuzz/cases")).unwrap()
+        {
             let name = entry.unwrap().file_name().into_string().unwrap();
-            assert!(name == "README.md" || known.contains(&name.as_str()), "`{name}` is not a fuzz target");
+            assert!(
+                name == "README.md" || known.contains(&name.as_str()),
+                "`{name}` is not a fuzz target"
+            );
         }
     }
 
@@ -82,7 +89,10 @@ mod tests {
             for _ in 0..100 {
                 let mut input = random.pick(&seeds).unwrap().clone();
                 let other = random.pick(&seeds).unwrap().clone();
-                (target.change)(&mut Mutator { random: &mut random, words: target.words, other: &other }, &mut input);
+                (target.change)(
+                    &mut Mutator { random: &mut random, words: target.words, other: &other },
+                    &mut input,
+                );
                 (target.run)(&input);
             }
         }

@@ -34,8 +34,8 @@ const SEEDS: &[&str] = &[
 ];
 
 const WORDS: &[&str] = &[
-    "**", "*", "/", "//", "..", ".", "@", ".service", ".socket", "sha256:", "secret:", "[", "]", "\\x2d", "...", "\u{e9}", "\0",
-    "-", "_", "a", "A", "0",
+    "**", "*", "/", "//", "..", ".", "@", ".service", ".socket", "sha256:", "secret:", "[", "]",
+    "\\x2d", "...", "\u{e9}", "\0", "-", "_", "a", "A", "0",
 ];
 
 /// Maximum length of a path on Linux, in bytes and with its NUL.
@@ -77,7 +77,11 @@ fn run(input: &[u8]) {
 
 fn patterns(text: &str, subject: &str) {
     if let Ok(pattern) = PathPattern::parse(text) {
-        assert_eq!(PathPattern::parse(pattern.as_str()).as_ref(), Ok(&pattern), "a pattern reads back as itself");
+        assert_eq!(
+            PathPattern::parse(pattern.as_str()).as_ref(),
+            Ok(&pattern),
+            "a pattern reads back as itself"
+        );
         of_paths(&pattern, subject);
     }
     if let Ok(pattern) = NamePattern::from_str(text) {
@@ -85,7 +89,11 @@ fn patterns(text: &str, subject: &str) {
         let _ = pattern.matches(subject);
     }
     if let Ok(pattern) = ArgumentsPattern::parse(text.split(' ')) {
-        assert_eq!(ArgumentsPattern::parse(pattern.texts()).as_ref(), Ok(&pattern), "a pattern reads back as itself");
+        assert_eq!(
+            ArgumentsPattern::parse(pattern.texts()).as_ref(),
+            Ok(&pattern),
+            "a pattern reads back as itself"
+        );
         let arguments: Vec<Option<&str>> = subject.split(' ').map(Some).collect();
         let _ = pattern.matches(&arguments);
     }
@@ -93,16 +101,27 @@ fn patterns(text: &str, subject: &str) {
 
 /// Checks that the functions of a pattern agree about a path.
 fn of_paths(pattern: &PathPattern, path: &str) {
-    let is_normal = path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(|part| !matches!(part, "" | "." | "..")));
+    let is_normal = path
+        .strip_prefix('/')
+        .is_some_and(|rest| rest.split('/').all(|part| !matches!(part, "" | "." | "..")));
     if !is_normal || path.len() >= MAX_PATH {
         return;
     }
-    let (matches, covers, touches) =
-        (pattern.matches(path.as_bytes()), pattern.covers_beneath(path.as_bytes()), pattern.touches_beneath(path.as_bytes()));
+    let (matches, covers, touches) = (
+        pattern.matches(path.as_bytes()),
+        pattern.covers_beneath(path.as_bytes()),
+        pattern.touches_beneath(path.as_bytes()),
+    );
     let beneath = format!("{path}/x");
     let has_beneath = pattern.matches(beneath.as_bytes());
-    assert!(!covers || has_beneath, "the pattern covers the subtree of `{path}`, but does not match `{beneath}`");
-    assert!(!has_beneath || touches, "the pattern matches `{beneath}`, but does not overlap the subtree of `{path}`");
+    assert!(
+        !covers || has_beneath,
+        "the pattern covers the subtree of `{path}`, but does not match `{beneath}`"
+    );
+    assert!(
+        !has_beneath || touches,
+        "the pattern matches `{beneath}`, but does not overlap the subtree of `{path}`"
+    );
     assert!(
         !matches || path.as_bytes().starts_with(&pattern.literal_directory()),
         "the pattern matches `{path}`, which is outside its directory"

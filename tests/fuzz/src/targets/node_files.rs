@@ -78,7 +78,12 @@ fn run(input: &[u8]) {
     let mut parts = input.splitn(4, |byte| *byte == 0);
     let directory = root();
     let facts = directory.join(&CUSTOM_DIRECTORY[1..]);
-    let files = [directory.join("etc/os-release"), directory.join("etc/hostname"), facts.join("a.json"), facts.join("b.yaml")];
+    let files = [
+        directory.join("etc/os-release"),
+        directory.join("etc/hostname"),
+        facts.join("a.json"),
+        facts.join("b.yaml"),
+    ];
     for file in &files {
         fs::write(file, parts.next().unwrap_or(b"1")).expect("a file can be written");
     }
@@ -105,7 +110,8 @@ fn root() -> &'static Path {
         let memory = Path::new("/dev/shm");
         let root = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() };
         let root = root.expect("a directory can be made");
-        fs::create_dir_all(root.path().join(&CUSTOM_DIRECTORY[1..])).expect("a directory can be made");
+        fs::create_dir_all(root.path().join(&CUSTOM_DIRECTORY[1..]))
+            .expect("a directory can be made");
         root
     });
     root.path()

@@ -88,17 +88,24 @@ fn run(input: &[u8]) {
         Ok(policy) => policy,
         Err(problems) => {
             assert!(!problems.is_empty(), "a rejected policy must list its problems");
-            problems.iter().for_each(|problem| assert!(!problem.to_string().contains('\u{1b}'), "text of the policy is escaped"));
+            problems.iter().for_each(|problem| {
+                assert!(!problem.to_string().contains('\u{1b}'), "text of the policy is escaped")
+            });
             return;
         }
     };
     let digest: ComponentDigest =
-        "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824".parse().expect("a digest");
+        "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824"
+            .parse()
+            .expect("a digest");
     for (name, builtin) in [("thing", None), ("file", Some(BuiltinVersion::Same))] {
         let name: TypeName = name.parse().expect("a name");
-        for (access, path) in
-            [(Access::Write, "/etc/a"), (Access::Read, "/srv/**"), (Access::Write, "/proc/x"), (Access::Write, "/dev/**")]
-        {
+        for (access, path) in [
+            (Access::Write, "/etc/a"),
+            (Access::Read, "/srv/**"),
+            (Access::Write, "/proc/x"),
+            (Access::Write, "/dev/**"),
+        ] {
             decide(&policy, &name, digest, builtin, access, path);
         }
         let _ = policy.unused(&[(name, digest)]);

@@ -6,8 +6,8 @@ use std::time::Duration;
 use runtime_sdk::bindings::exports::runtime::module::definition::{Compiled, Description, Guest};
 use runtime_sdk::bindings::runtime::module::parameters::{Child, Parameters as Handle};
 use runtime_sdk::{
-    Asset, AssetRequest, AssetSource, CatalogView, DefinitionError, DefinitionResult, Diagnostic, Edge, Footprint, Parameters,
-    RecordedState, ResourceId, Semantics, TestedState, json,
+    Asset, AssetRequest, AssetSource, CatalogView, DefinitionError, DefinitionResult, Diagnostic,
+    Edge, Footprint, Parameters, RecordedState, ResourceId, Semantics, TestedState, json,
 };
 use serde_json::json as value;
 
@@ -48,11 +48,14 @@ impl Guest for AllTypes {
         };
         for child in children(parameters, "retry")? {
             let part = Parameters::new(&id, &child.parameters);
-            desired.retry = Some(Retry { tries: part.required("tries")?, wait: part.string("wait")? });
+            desired.retry =
+                Some(Retry { tries: part.required("tries")?, wait: part.string("wait")? });
         }
         for child in children(parameters, "rule")? {
             let part = Parameters::new(&id, &child.parameters);
-            desired.rules.push(Rule { action: part.required("action")?, matched: part.value("match")? });
+            desired
+                .rules
+                .push(Rule { action: part.required("action")?, matched: part.value("match")? });
         }
         for (place, child) in children(parameters, "vhost")?.iter().enumerate() {
             desired.vhosts.push(vhost(&id, place, child, &mut assets)?);
@@ -62,19 +65,23 @@ impl Guest for AllTypes {
 
     fn assign_asset(desired: String, slot: String, asset: String) -> DefinitionResult<String> {
         let mut desired = Desired::parse(&desired)?;
-        let place = slot.strip_prefix("vhost[").and_then(|rest| rest.strip_suffix("].page")?.parse::<usize>().ok());
+        let place = slot
+            .strip_prefix("vhost[")
+            .and_then(|rest| rest.strip_suffix("].page")?.parse::<usize>().ok());
         let found = match place {
             Some(place) => desired.vhosts.get_mut(place).and_then(|vhost| vhost.page.as_mut()),
             None => desired.content.as_mut().filter(|_| slot == "content"),
         };
-        let found = found.ok_or_else(|| DefinitionError::Other("no asset was asked for in this slot".into()))?;
+        let found = found
+            .ok_or_else(|| DefinitionError::Other("no asset was asked for in this slot".into()))?;
         found.assign(asset);
         Ok(json::canonical(&desired)?)
     }
 
     fn validate(text: String) -> DefinitionResult<Semantics> {
         let desired = Desired::parse(&text)?;
-        if let Some(name) = desired.settings.keys().find(|name| !SETTINGS.contains(&name.as_str())) {
+        if let Some(name) = desired.settings.keys().find(|name| !SETTINGS.contains(&name.as_str()))
+        {
             return Err(Diagnostic::new(format!("`{name}` is not one of its attributes")).into());
         }
         if desired.retry.as_ref().is_some_and(|retry| retry.tries < 1) {
@@ -82,23 +89,37 @@ impl Guest for AllTypes {
         }
         for (place, vhost) in desired.vhosts.iter().enumerate() {
             if vhost.port.is_some_and(|port| !(1..=65_535).contains(&port)) {
-                return Err(Diagnostic::at(&format!("vhost[{place}].port"), "a port is from 1 to 65535").into());
+                return Err(Diagnostic::at(
+                    &format!("vhost[{place}].port"),
+                    "a port is from 1 to 65535",
+                )
+                .into());
             }
         }
         let semantics = Semantics::new(desired.footprint(), Duration::from_secs(5));
         let semantics = semantics.capability("files.read").capability("files.write");
-        let names = desired.assets().map(|asset| asset.name().ok_or_else(|| Diagnostic::new("an asset is not assigned")));
+        let names = desired
+            .assets()
+            .map(|asset| asset.name().ok_or_else(|| Diagnostic::new("an asset is not assigned")));
         names
             .collect::<Result<Vec<&str>, _>>()
             .map(|names| names.into_iter().fold(semantics, Semantics::asset))
             .map_err(Into::into)
     }
 
-    fn relationships(_id: ResourceId, desired: Option<String>, _catalog: &CatalogView) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        _id: ResourceId,
+        desired: Option<String>,
+        _catalog: &CatalogView,
+    ) -> DefinitionResult<Vec<Edge>> {
         desired.map(|desired| Desired::parse(&desired)).transpose().map(|_| Vec::new())
     }
 
-    fn resolve_export(id: ResourceId, attribute: String, parameters: &Handle) -> DefinitionResult<String> {
+    fn resolve_export(
+        id: ResourceId,
+        attribute: String,
+        parameters: &Handle,
+    ) -> DefinitionResult<String> {
         let own = Parameters::new(&id, parameters);
         let exported = match attribute.as_str() {
             "path" => own.value("path")?,
@@ -108,7 +129,9 @@ impl Guest for AllTypes {
                 throw_away(&own);
                 Some(own.value("level")?.unwrap_or_else(|| value!("low")))
             }
-            _ => return Err(DefinitionError::Unsupported("it exports nothing of this name".into())),
+            _ => {
+                return Err(DefinitionError::Unsupported("it exports nothing of this name".into()));
+            }
         };
         Ok(json::canonical(&exported)?)
     }
@@ -130,11 +153,19 @@ impl Guest for AllTypes {
         Err(no_such("equality"))
     }
 
-    fn must_replace(_attribute: String, _prior: String, _desired: String) -> DefinitionResult<bool> {
+    fn must_replace(
+        _attribute: String,
+        _prior: String,
+        _desired: String,
+    ) -> DefinitionResult<bool> {
         Err(no_such("replacement"))
     }
 
-    fn must_replace_on_drift(_output: String, _recorded: String, _observed: String) -> DefinitionResult<bool> {
+    fn must_replace_on_drift(
+        _output: String,
+        _recorded: String,
+        _observed: String,
+    ) -> DefinitionResult<bool> {
         Err(no_such("drift"))
     }
 }
@@ -163,7 +194,12 @@ fn ensure(own: &Parameters) -> DefinitionResult<Ensure> {
     })
 }
 
-fn vhost(id: &ResourceId, place: usize, child: &Child, assets: &mut Vec<AssetRequest>) -> DefinitionResult<Vhost> {
+fn vhost(
+    id: &ResourceId,
+    place: usize,
+    child: &Child,
+    assets: &mut Vec<AssetRequest>,
+) -> DefinitionResult<Vhost> {
     let part = Parameters::new(id, &child.parameters);
     Ok(Vhost {
         label: label(child),
@@ -176,11 +212,20 @@ fn vhost(id: &ResourceId, place: usize, child: &Child, assets: &mut Vec<AssetReq
 
 /// Requests the text of the attribute `name`, or the file in `source`. `within` is the path prefix
 /// of both attributes.
-fn asset(part: &Parameters, within: &str, name: &str, assets: &mut Vec<AssetRequest>) -> DefinitionResult<Option<Asset>> {
+fn asset(
+    part: &Parameters,
+    within: &str,
+    name: &str,
+    assets: &mut Vec<AssetRequest>,
+) -> DefinitionResult<Option<Asset>> {
     let slot = format!("{within}{name}");
     let (source, attribute) = match (part.string("source")?, part.has(name)?) {
         (Some(_), true) => {
-            return Err(Diagnostic::at(&slot, format!("`{name}` and `source` are two ways to say one thing")).into());
+            return Err(Diagnostic::at(
+                &slot,
+                format!("`{name}` and `source` are two ways to say one thing"),
+            )
+            .into());
         }
         (Some(path), false) => (AssetSource::Local(path), format!("{within}source")),
         (None, true) => (AssetSource::Parameter(slot.clone()), slot.clone()),

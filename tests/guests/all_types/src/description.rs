@@ -1,6 +1,8 @@
 //! The result of `describe`.
 
-use runtime_sdk::bindings::exports::runtime::module::definition::{Block, BlockKind, Description, Output};
+use runtime_sdk::bindings::exports::runtime::module::definition::{
+    Block, BlockKind, Description, Output,
+};
 use runtime_sdk::{Attribute, Capability, EnsureVocabulary, RecordSelectors, Type};
 use serde_json::json;
 
@@ -21,7 +23,10 @@ pub fn describe() -> Description {
             doc: "The size of the file at the path in bytes.".into(),
         }],
         ensure: Some(EnsureVocabulary {
-            values: vec![("present".into(), "The files are there.".into()), ("absent".into(), "They are not.".into())],
+            values: vec![
+                ("present".into(), "The files are there.".into()),
+                ("absent".into(), "They are not.".into()),
+            ],
             aliases: vec![("there".into(), "present".into())],
             default_value: Some("present".into()),
         }),
@@ -47,7 +52,12 @@ fn words(words: &[&str]) -> Type {
 
 fn attributes() -> Vec<Attribute> {
     vec![
-        Attribute::string("path").alias("file").required().exported().identity().doc("The path of the file."),
+        Attribute::string("path")
+            .alias("file")
+            .required()
+            .exported()
+            .identity()
+            .doc("The path of the file."),
         Attribute::new("ensure", words(&["present", "absent", "there"]))
             .alias("state")
             .nullable()
@@ -56,11 +66,23 @@ fn attributes() -> Vec<Attribute> {
             .doc("Whether the files are there."),
         Attribute::string("content").nullable().exported().doc("The text of the file."),
         Attribute::string("source").nullable().source().doc("A file that has the text."),
-        Attribute::string("checksum").nullable().checksum_of("source").doc("The digest that the source must have."),
-        Attribute::new("level", words(&["low", "high"])).nullable().exported().default_value("low").doc("A word."),
-        Attribute::new("port", Type::Union(vec![Type::Integer, Type::String])).nullable().doc("A number or a name."),
+        Attribute::string("checksum")
+            .nullable()
+            .checksum_of("source")
+            .doc("The digest that the source must have."),
+        Attribute::new("level", words(&["low", "high"]))
+            .nullable()
+            .exported()
+            .default_value("low")
+            .doc("A word."),
+        Attribute::new("port", Type::Union(vec![Type::Integer, Type::String]))
+            .nullable()
+            .doc("A number or a name."),
         Attribute::new("options", Type::List(Box::new(Type::String))).nullable().doc("Words."),
-        Attribute::new("limits", Type::Map(Box::new(Type::Integer))).nullable().default_value(json!({})).doc("Numbers."),
+        Attribute::new("limits", Type::Map(Box::new(Type::Integer)))
+            .nullable()
+            .default_value(json!({}))
+            .doc("Numbers."),
         Attribute::new("extra", Type::Any).doc("Anything; null is a value."),
         Attribute::new("peer", Type::Resource).nullable().doc("A resource."),
         Attribute::new("peers", Type::List(Box::new(Type::Resource))).nullable().doc("Resources."),

@@ -97,7 +97,11 @@ impl Desired {
 
     /// Returns the managed files.
     pub fn targets(&self) -> Vec<Target<'_>> {
-        let own = Target { attribute: "content".into(), path: &self.path, content: self.content.as_ref() };
+        let own = Target {
+            attribute: "content".into(),
+            path: &self.path,
+            content: self.content.as_ref(),
+        };
         let pages = self.vhosts.iter().enumerate().filter_map(|(place, vhost)| {
             let attribute = format!("vhost[{place}].page");
             Some(Target { attribute, path: vhost.root.as_deref()?, content: vhost.page.as_ref() })
@@ -119,7 +123,10 @@ impl Desired {
 
 /// Returns the claims and effects of a declaration. `hosts` contains the label and root of each
 /// host.
-pub fn footprint<'h>(path: &str, hosts: impl Iterator<Item = (&'h str, Option<&'h str>)>) -> Footprint {
+pub fn footprint<'h>(
+    path: &str,
+    hosts: impl Iterator<Item = (&'h str, Option<&'h str>)>,
+) -> Footprint {
     let mut footprint = Footprint::empty().effect(Effect::write_path(path)).affects(path);
     for (label, root) in hosts {
         let key = label.as_bytes().to_vec();

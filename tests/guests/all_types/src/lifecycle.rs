@@ -5,7 +5,8 @@ use runtime_sdk::bindings::exports::runtime::module::lifecycle::{
 };
 use runtime_sdk::files::{Attributes, Content, Detail, Object, discard_staged};
 use runtime_sdk::{
-    Action, Asset, Change, Context, HostCall as _, InterruptedOperation, NodeResult, Outcome, Prior, Progress, Safety, json, node,
+    Action, Asset, Change, Context, HostCall as _, InterruptedOperation, NodeResult, Outcome,
+    Prior, Progress, Safety, json, node,
 };
 use serde_json::json as value;
 
@@ -26,7 +27,10 @@ impl Guest for AllTypes {
         Err(node::not_supported("`all_types` has no claims that only the node can tell".into()))
     }
 
-    fn composition_conflicts(_group: Vec<Declared>, _context: Context) -> NodeResult<Vec<Conflict>> {
+    fn composition_conflicts(
+        _group: Vec<Declared>,
+        _context: Context,
+    ) -> NodeResult<Vec<Conflict>> {
         Err(node::not_supported("samplers do not conflict but by their claims".into()))
     }
 
@@ -69,9 +73,14 @@ impl Guest for AllTypes {
         Err(node::not_supported("`all_types` takes no refresh".into()))
     }
 
-    fn recover_interrupted(desired: String, operation: InterruptedOperation, _context: Context) -> NodeResult<()> {
+    fn recover_interrupted(
+        desired: String,
+        operation: InterruptedOperation,
+        _context: Context,
+    ) -> NodeResult<()> {
         for target in Desired::parse_on_node(&desired)?.targets() {
-            discard_staged(target.path.as_bytes(), &operation.staging_name).before_change("remove what was staged")?;
+            discard_staged(target.path.as_bytes(), &operation.staging_name)
+                .before_change("remove what was staged")?;
         }
         Ok(())
     }
@@ -113,7 +122,9 @@ fn differing(desired: &Desired) -> NodeResult<Vec<(Target<'_>, ObservedDigest)>>
         let is_right = match (desired.ensure, &found) {
             (Ensure::Absent, found) => found.is_none(),
             (Ensure::Present, None) => false,
-            (Ensure::Present, Some(digest)) => asset_name.is_none_or(|asset_name| asset_name == digest),
+            (Ensure::Present, Some(digest)) => {
+                asset_name.is_none_or(|asset_name| asset_name == digest)
+            }
         };
         if !is_right {
             differing.push((target, found));
@@ -122,13 +133,23 @@ fn differing(desired: &Desired) -> NodeResult<Vec<(Target<'_>, ObservedDigest)>>
     Ok(differing)
 }
 
-fn changes(desired: &Desired, differing: &[(Target<'_>, ObservedDigest)]) -> NodeResult<Vec<Change>> {
+fn changes(
+    desired: &Desired,
+    differing: &[(Target<'_>, ObservedDigest)],
+) -> NodeResult<Vec<Change>> {
     let change = |(target, found): &(Target<'_>, ObservedDigest)| {
-        let asset_name = target.content.and_then(Asset::name).filter(|_| desired.ensure == Ensure::Present);
+        let asset_name =
+            target.content.and_then(Asset::name).filter(|_| desired.ensure == Ensure::Present);
         let reason = if found.is_some() { "what is there differs" } else { "nothing is there" };
-        let change =
-            Change::new(&target.attribute, found.as_ref().map(|name| value!(name)), asset_name.map(|name| value!(name)), reason)?;
-        Ok(asset_name.map_or(change.clone(), |asset_name| change.content(target.path, Content::Asset(asset_name.to_owned()))))
+        let change = Change::new(
+            &target.attribute,
+            found.as_ref().map(|name| value!(name)),
+            asset_name.map(|name| value!(name)),
+            reason,
+        )?;
+        Ok(asset_name.map_or(change.clone(), |asset_name| {
+            change.content(target.path, Content::Asset(asset_name.to_owned()))
+        }))
     };
     differing.iter().map(change).collect()
 }
@@ -150,6 +171,9 @@ fn converge(ensure: Ensure, target: &Target<'_>, progress: &mut Progress) -> Nod
 
 fn outputs(desired: &Desired) -> NodeResult<String> {
     let handle = Object::open(desired.path.as_bytes()).before_change("look at the path")?;
-    let size = handle.observe(Detail::empty()).before_change("look at the path")?.map_or(0, |observed| observed.size);
+    let size = handle
+        .observe(Detail::empty())
+        .before_change("look at the path")?
+        .map_or(0, |observed| observed.size);
     Ok(json::canonical(&value!({ "size": size }))?)
 }

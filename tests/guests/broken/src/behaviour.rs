@@ -129,6 +129,10 @@ mod tests {
 
     #[test]
     fn flaw_names_fit_into_placeholder() {
-        assert!(Flaw::ALL.iter().all(|(flaw, word)| PREFIX + word.len() < BEHAVIOUR.len() && !has(*flaw)));
+        assert!(
+            Flaw::ALL
+                .iter()
+                .all(|(flaw, word)| PREFIX + word.len() < BEHAVIOUR.len() && !has(*flaw))
+        );
     }
 }

@@ -1,7 +1,12 @@
 //! An import that a definition must not have. It is declared here because no toolchain adds it for
 //! this target.
 
-#[allow(clippy::all, clippy::allow_attributes_without_reason, unused_qualifications, reason = "generated, and not ours to shape")]
+#[allow(
+    clippy::all,
+    clippy::allow_attributes_without_reason,
+    unused_qualifications,
+    reason = "generated, and not ours to shape"
+)]
 mod bindings {
     wit_bindgen::generate!({
         inline: r#"

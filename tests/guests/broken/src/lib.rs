@@ -17,8 +17,9 @@ use behaviour::{Flaw, count, has};
 use runtime_sdk::bindings::exports::runtime::module::{definition, lifecycle};
 use runtime_sdk::bindings::runtime::module::parameters::Parameters;
 use runtime_sdk::{
-    Adapter, AssetRef, CatalogView, Context, DefinitionError, DefinitionResult, Edge, EdgeReason, Footprint, HeldWork,
-    InterruptedOperation, NodeResult, Outcome, Prior, RecordedState, ResourceId, Safety, Semantics, TestedState, Value, json,
+    Adapter, AssetRef, CatalogView, Context, DefinitionError, DefinitionResult, Edge, EdgeReason,
+    Footprint, HeldWork, InterruptedOperation, NodeResult, Outcome, Prior, RecordedState,
+    ResourceId, Safety, Semantics, TestedState, Value, json,
 };
 pub use thing::{Desired, Ensure, Thing};
 
@@ -90,7 +91,11 @@ impl definition::Guest for Broken {
     }
 
     fn validate(desired: String) -> DefinitionResult<Semantics> {
-        let desired = if has(Flaw::ValidateUnknown) || has(Flaw::ValidateTypes) { forgiven(&desired)? } else { desired };
+        let desired = if has(Flaw::ValidateUnknown) || has(Flaw::ValidateTypes) {
+            forgiven(&desired)?
+        } else {
+            desired
+        };
         let mut semantics = <HonestAdapter as definition::Guest>::validate(desired)?;
         if has(Flaw::ValidateNoTime) {
             semantics.timeout_ms = 0;
@@ -101,18 +106,34 @@ impl definition::Guest for Broken {
         Ok(semantics)
     }
 
-    fn relationships(id: ResourceId, desired: Option<String>, catalog: &CatalogView) -> DefinitionResult<Vec<Edge>> {
-        let mut edges = <HonestAdapter as definition::Guest>::relationships(id.clone(), desired, catalog)?;
-        let others: Vec<ResourceId> = catalog.all().into_iter().map(|peer| peer.id).filter(|other| *other != id).collect();
+    fn relationships(
+        id: ResourceId,
+        desired: Option<String>,
+        catalog: &CatalogView,
+    ) -> DefinitionResult<Vec<Edge>> {
+        let mut edges =
+            <HonestAdapter as definition::Guest>::relationships(id.clone(), desired, catalog)?;
+        let others: Vec<ResourceId> =
+            catalog.all().into_iter().map(|peer| peer.id).filter(|other| *other != id).collect();
         let order = EdgeReason::Order("because of the flaw".into());
         if has(Flaw::EdgeOthers)
             && let [first, second, ..] = others.as_slice()
         {
-            edges.push(Edge { prerequisite: first.clone(), dependent: second.clone(), reason: order.clone(), way_out: None });
+            edges.push(Edge {
+                prerequisite: first.clone(),
+                dependent: second.clone(),
+                reason: order.clone(),
+                way_out: None,
+            });
         }
         if has(Flaw::EdgeUnknown) {
             let nobody = ResourceId { type_name: id.type_name.clone(), name: "nobody".into() };
-            edges.push(Edge { prerequisite: nobody, dependent: id.clone(), reason: order, way_out: None });
+            edges.push(Edge {
+                prerequisite: nobody,
+                dependent: id.clone(),
+                reason: order,
+                way_out: None,
+            });
         }
         if has(Flaw::EdgeAction)
             && let [first, ..] = others.as_slice()
@@ -127,7 +148,11 @@ impl definition::Guest for Broken {
         Ok(edges)
     }
 
-    fn resolve_export(id: ResourceId, attribute: String, parameters: &Parameters) -> DefinitionResult<String> {
+    fn resolve_export(
+        id: ResourceId,
+        attribute: String,
+        parameters: &Parameters,
+    ) -> DefinitionResult<String> {
         <HonestAdapter as definition::Guest>::resolve_export(id, attribute, parameters)
     }
 
@@ -153,7 +178,11 @@ impl definition::Guest for Broken {
         <HonestAdapter as definition::Guest>::must_replace(attribute, prior, desired)
     }
 
-    fn must_replace_on_drift(output: String, recorded: String, observed: String) -> DefinitionResult<bool> {
+    fn must_replace_on_drift(
+        output: String,
+        recorded: String,
+        observed: String,
+    ) -> DefinitionResult<bool> {
         <HonestAdapter as definition::Guest>::must_replace_on_drift(output, recorded, observed)
     }
 }
@@ -177,7 +206,9 @@ fn forgiven(desired: &str) -> DefinitionResult<String> {
     let mut desired: Value = json::parse(desired)?;
     if let Some(fields) = desired.as_object_mut() {
         if has(Flaw::ValidateUnknown) {
-            fields.retain(|name, _| ["path", "ensure", "mode", "size", "note", "key", "text"].contains(&name.as_str()));
+            fields.retain(|name, _| {
+                ["path", "ensure", "mode", "size", "note", "key", "text"].contains(&name.as_str())
+            });
         }
         if has(Flaw::ValidateTypes) && fields.get("size").is_some_and(|size| !size.is_number()) {
             fields.remove("size");
@@ -213,7 +244,10 @@ impl lifecycle::Guest for Broken {
         <HonestAdapter as lifecycle::Guest>::inspect_safety(desired, context)
     }
 
-    fn composition_conflicts(group: Vec<lifecycle::Declared>, context: Context) -> NodeResult<Vec<lifecycle::Conflict>> {
+    fn composition_conflicts(
+        group: Vec<lifecycle::Declared>,
+        context: Context,
+    ) -> NodeResult<Vec<lifecycle::Conflict>> {
         <HonestAdapter as lifecycle::Guest>::composition_conflicts(group, context)
     }
 
@@ -229,7 +263,11 @@ impl lifecycle::Guest for Broken {
         <HonestAdapter as lifecycle::Guest>::refresh(desired, context)
     }
 
-    fn recover_interrupted(desired: String, operation: InterruptedOperation, context: Context) -> NodeResult<()> {
+    fn recover_interrupted(
+        desired: String,
+        operation: InterruptedOperation,
+        context: Context,
+    ) -> NodeResult<()> {
         <HonestAdapter as lifecycle::Guest>::recover_interrupted(desired, operation, context)
     }
 

@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    Action, Asset, AssetRef, AssetSource, Attribute, Capability, Change, Compiled, Context, Definition, DefinitionError,
-    DefinitionResult, Diagnostic, Effect, Ensure as _, EnsureVocabulary, Footprint, NodeResult, Outcome, Parameters, Rules,
-    Semantics, Sensitive, StateType, TestedState, Type, Value, json,
+    Action, Asset, AssetRef, AssetSource, Attribute, Capability, Change, Compiled, Context,
+    Definition, DefinitionError, DefinitionResult, Diagnostic, Effect, Ensure as _,
+    EnsureVocabulary, Footprint, NodeResult, Outcome, Parameters, Rules, Semantics, Sensitive,
+    StateType, TestedState, Type, Value, json,
 };
 use serde::{Deserialize, Serialize};
 
@@ -69,7 +70,12 @@ impl Definition for Thing {
         vec![
             Attribute::string("path").required().identity().exported().doc("Where it is."),
             Attribute::ensure::<Ensure>().exported().doc("Whether it is there."),
-            Attribute::string("mode").alias("perm").nullable().exported().default_value(MODE).doc("A text with a default."),
+            Attribute::string("mode")
+                .alias("perm")
+                .nullable()
+                .exported()
+                .default_value(MODE)
+                .doc("A text with a default."),
             Attribute::integer("size").nullable().exported().doc("A number."),
             Attribute::new("note", Type::Any).nullable().doc("Anything."),
             Attribute::string("key").nullable().sensitive().doc("A sensitive text."),
@@ -86,7 +92,8 @@ impl Definition for Thing {
     }
 
     fn rules() -> Rules {
-        let rules = Rules::new().replace_when("mode", |prior: &Value, desired: &Value| prior != desired);
+        let rules =
+            Rules::new().replace_when("mode", |prior: &Value, desired: &Value| prior != desired);
         rules.equal("size", |left: &Value, right: &Value| !has(Flaw::EqualNever) && left == right)
     }
 
@@ -110,14 +117,22 @@ impl Definition for Thing {
         };
         let blamed = if has(Flaw::AssetBlames) { "nothing" } else { "text" };
         let compiled = Compiled::new(desired);
-        Ok(if has_text { compiled.asset("text", AssetSource::Parameter("text".into()), blamed) } else { compiled })
+        Ok(if has_text {
+            compiled.asset("text", AssetSource::Parameter("text".into()), blamed)
+        } else {
+            compiled
+        })
     }
 
     fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
         match (slot, &mut desired.text) {
             ("text", Some(text)) => text.assign(asset),
             _ if has(Flaw::SlotAny) => {}
-            _ => return Err(DefinitionError::Other("no asset was asked for under this slot".into())),
+            _ => {
+                return Err(DefinitionError::Other(
+                    "no asset was asked for under this slot".into(),
+                ));
+            }
         }
         Ok(())
     }
@@ -136,12 +151,14 @@ impl Definition for Thing {
         if has(Flaw::ValidateRefuses) && desired.size.is_some() {
             return Err(Diagnostic::at("size", "`size` is refused").into());
         }
-        let semantics = Semantics::new(footprint(&desired.path), Duration::from_secs(5)).capability("files.write");
+        let semantics = Semantics::new(footprint(&desired.path), Duration::from_secs(5))
+            .capability("files.write");
         match &desired.text {
             None => Ok(semantics),
             Some(_) if has(Flaw::AssetUnlisted) => Ok(semantics),
             Some(text) => {
-                let name = text.name().ok_or_else(|| Diagnostic::at("text", "the asset has no name"))?;
+                let name =
+                    text.name().ok_or_else(|| Diagnostic::at("text", "the asset has no name"))?;
                 Ok(semantics.asset(name))
             }
         }
@@ -156,7 +173,9 @@ impl Definition for Thing {
             "ensure" => Ok(ensure(parameters)?.as_str().into()),
             "mode" if has(Flaw::ExportDiffers) => Ok("0600".into()),
             "mode" => Ok(mode(parameters)?.into()),
-            "size" if has(Flaw::ExportTraps) => Ok(size(parameters)?.expect("the flaw: it is not managed").into()),
+            "size" if has(Flaw::ExportTraps) => {
+                Ok(size(parameters)?.expect("the flaw: it is not managed").into())
+            }
             "size" => Ok(size(parameters)?.into()),
             _ => Err(DefinitionError::Unsupported("it is not exported".into())),
         }
@@ -172,7 +191,11 @@ impl Definition for Thing {
             ("note", note.clone().unwrap_or_default()),
             ("key", json::parse(&json::canonical(key)?)?),
         ]);
-        let mode = if has(Flaw::ViewHides) || has(Flaw::ViewAlias) { attributes.remove("mode") } else { None };
+        let mode = if has(Flaw::ViewHides) || has(Flaw::ViewAlias) {
+            attributes.remove("mode")
+        } else {
+            None
+        };
         if let Some(mode) = mode.filter(|_| has(Flaw::ViewAlias)) {
             attributes.insert("perm", mode);
         }
@@ -191,10 +214,14 @@ fn path(parameters: &Parameters) -> DefinitionResult<String> {
 }
 
 fn check_path(path: &str) -> DefinitionResult<()> {
-    let is_good = path.starts_with("/srv/") && !path.contains("//") && !path.contains(|c: char| c.is_control() || c == '.');
+    let is_good = path.starts_with("/srv/")
+        && !path.contains("//")
+        && !path.contains(|c: char| c.is_control() || c == '.');
     match is_good && path.len() < 200 && !path.ends_with('/') {
         true => Ok(()),
-        false if has(Flaw::CompileQuotes) => Err(Diagnostic::at("path", format!("`{path}` is not beneath `/srv`")).into()),
+        false if has(Flaw::CompileQuotes) => {
+            Err(Diagnostic::at("path", format!("`{path}` is not beneath `/srv`")).into())
+        }
         false => Err(Diagnostic::at("path", "the path is not beneath `/srv`").into()),
     }
 }
@@ -203,7 +230,8 @@ fn ensure(parameters: &Parameters) -> DefinitionResult<Ensure> {
     if has(Flaw::AliasDiffers) && parameters.string("ensure")?.as_deref() == Some("there") {
         return Ok(Ensure::Absent);
     }
-    let ensure = Ensure::resolve(parameters)?.ok_or_else(|| Diagnostic::at("ensure", "`ensure` is missing"))?;
+    let ensure = Ensure::resolve(parameters)?
+        .ok_or_else(|| Diagnostic::at("ensure", "`ensure` is missing"))?;
     if has(Flaw::WordRefused) && ensure == Ensure::Absent {
         return Err(Diagnostic::at("ensure", "`ensure` has no such value").into());
     }
@@ -219,7 +247,11 @@ fn mode(parameters: &Parameters) -> DefinitionResult<String> {
 
 fn check_mode(mode: &str) -> DefinitionResult<()> {
     let is_good = mode.len() == 4 && mode.bytes().all(|byte| matches!(byte, b'0'..=b'7'));
-    if is_good { Ok(()) } else { Err(Diagnostic::at("mode", "the mode is not four octal digits").into()) }
+    if is_good {
+        Ok(())
+    } else {
+        Err(Diagnostic::at("mode", "the mode is not four octal digits").into())
+    }
 }
 
 fn size(parameters: &Parameters) -> DefinitionResult<Option<i64>> {

@@ -1,7 +1,9 @@
-//! A resource type that looks objects up by their id, and has required attributes and a sensitive credential.
+//! A resource type that looks objects up by their id, and has required attributes and a sensitive
+//! credential.
 //!
-//! The server is a directory. A bucket is a file in it with JSON, under any name. Each change first runs `login` in that
-//! directory with the token, the operation and the prior observation, if there is a token.
+//! The server is a directory. A bucket is a file in it with JSON, under any name. Each change first
+//! runs `login` in that directory with the token, the operation and the prior observation, if there
+//! is a token.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,9 +12,10 @@ use runtime_sdk::files::{self, Content, Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::{self, Command, Status, Text};
 use runtime_sdk::{
-    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Effect, Footprint, HostCall as _,
-    InterruptedOperation, NodeResult, Outcome, Output, Parameters, Presence, Prior, Progress, Rules, Semantics, StateType,
-    TestedState, Validation, Value, json, readers, text_file, values,
+    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
+    Effect, Footprint, HostCall as _, InterruptedOperation, NodeResult, Outcome, Output,
+    Parameters, Presence, Prior, Progress, Rules, Semantics, StateType, TestedState, Validation,
+    Value, json, readers, text_file, values,
 };
 use serde::{Deserialize, Serialize};
 
@@ -72,7 +75,10 @@ impl StoredBucket {
     }
 
     fn outputs(&self) -> Value {
-        Value::from_iter([("id", self.id.clone()), ("shown", self.label.clone().unwrap_or_default())])
+        Value::from_iter([
+            ("id", self.id.clone()),
+            ("shown", self.label.clone().unwrap_or_default()),
+        ])
     }
 }
 
@@ -102,7 +108,10 @@ impl Definition for Bucket {
     type Desired = Desired;
 
     fn outputs() -> Vec<Output> {
-        vec![Output::string("id").doc("Id of the bucket."), Output::string("shown").doc("Label of the bucket.")]
+        vec![
+            Output::string("id").doc("Id of the bucket."),
+            Output::string("shown").doc("Label of the bucket."),
+        ]
     }
 
     fn capabilities() -> Vec<Capability> {
@@ -128,7 +137,9 @@ impl Definition for Bucket {
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
         let children = parameters.children("configuration")?;
-        let Some(child) = children.first() else { return Err(parameters.at("configuration", "the server is missing").into()) };
+        let Some(child) = children.first() else {
+            return Err(parameters.at("configuration", "the server is missing").into());
+        };
         Ok(footprint(
             &Configuration::server(&child.parameters())?,
             &Desired::name(parameters)?,
@@ -141,8 +152,11 @@ impl Definition for Bucket {
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
-        let footprint = footprint(&desired.configuration.server, &desired.name, desired.validate.as_deref());
-        Ok(Semantics::new(footprint, Duration::from_secs(60)).capability("files.read").capability("files.write"))
+        let footprint =
+            footprint(&desired.configuration.server, &desired.name, desired.validate.as_deref());
+        Ok(Semantics::new(footprint, Duration::from_secs(60))
+            .capability("files.read")
+            .capability("files.write"))
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
@@ -162,14 +176,19 @@ impl StateType for Bucket {
         let (recorded, outputs): (Desired, Value) =
             (json::parse(&prior.inputs)?, json::parse(prior.outputs.as_deref().unwrap_or("{}"))?);
         for path in readers::files_in(&recorded.configuration.server)? {
-            if let Some(stored) = StoredBucket::read(&path)?.filter(|stored| outputs["id"] == stored.id) {
+            if let Some(stored) =
+                StoredBucket::read(&path)?.filter(|stored| outputs["id"] == stored.id)
+            {
                 return Ok(Some(stored.outputs()));
             }
         }
         Ok(None)
     }
 
-    fn expected_changes(desired: &Desired, state: &Option<StoredBucket>) -> NodeResult<Vec<Change>> {
+    fn expected_changes(
+        desired: &Desired,
+        state: &Option<StoredBucket>,
+    ) -> NodeResult<Vec<Change>> {
         let values = match (desired.ensure, state) {
             (Presence::Present, Some(stored)) => {
                 vec![
@@ -178,11 +197,17 @@ impl StateType for Bucket {
                 ]
             }
             (ensure, _) => {
-                vec![("ensure", Value::from(if state.is_some() { "present" } else { "absent" }), json::value(&ensure)?)]
+                vec![(
+                    "ensure",
+                    Value::from(if state.is_some() { "present" } else { "absent" }),
+                    json::value(&ensure)?,
+                )]
             }
         };
         let differing = values.into_iter().filter(|(_, before, after)| before != after);
-        differing.map(|(name, before, after)| Change::new(name, Some(before), Some(after), "it differs")).collect()
+        differing
+            .map(|(name, before, after)| Change::new(name, Some(before), Some(after), "it differs"))
+            .collect()
     }
 
     fn action(desired: &Desired, state: &Option<StoredBucket>) -> Action {
@@ -198,21 +223,37 @@ impl StateType for Bucket {
         Some(Validation { attribute: "validate".into(), command: vec![program] })
     }
 
-    fn current_outputs(_desired: &Desired, state: &Option<StoredBucket>) -> NodeResult<Option<Value>> {
+    fn current_outputs(
+        _desired: &Desired,
+        state: &Option<StoredBucket>,
+    ) -> NodeResult<Option<Value>> {
         Ok(state.as_ref().map(StoredBucket::outputs))
     }
 
-    fn apply(desired: &Desired, state: &Option<StoredBucket>, context: &Context) -> NodeResult<Outcome> {
-        let (Configuration { server, token }, mut progress) = (&desired.configuration, Progress::new());
+    fn apply(
+        desired: &Desired,
+        state: &Option<StoredBucket>,
+        context: &Context,
+    ) -> NodeResult<Outcome> {
+        let (Configuration { server, token }, mut progress) =
+            (&desired.configuration, Progress::new());
         if let Some(slot) = token.as_ref().and_then(values::secret_slot) {
-            let observed = context.prior.as_ref().and_then(|prior| prior.observed.as_deref()).unwrap_or("none");
-            let login = Command::new(&format!("{server}/login")).argument(Text::Secret(slot.into()));
-            let login = login.argument(format!("{:?}", Self::action(desired, state)).as_str()).argument(observed);
+            let observed = context
+                .prior
+                .as_ref()
+                .and_then(|prior| prior.observed.as_deref())
+                .unwrap_or("none");
+            let login =
+                Command::new(&format!("{server}/login")).argument(Text::Secret(slot.into()));
+            let login = login
+                .argument(format!("{:?}", Self::action(desired, state)).as_str())
+                .argument(observed);
             if processes::run(&login).before_change("log in")?.status != Status::Exited(0) {
                 return Err(unchanged(Diagnostic::new("the server refuses the token")));
             }
         }
-        let object = Object::open(path(server, &desired.name).as_bytes()).before_change("open the bucket")?;
+        let object = Object::open(path(server, &desired.name).as_bytes())
+            .before_change("open the bucket")?;
         progress.harmless("look at the bucket", object.observe(Detail::empty()))?;
         if desired.ensure == Presence::Absent {
             progress.whole("delete the bucket", object.remove(false))?;
@@ -221,16 +262,25 @@ impl StateType for Bucket {
         if state.as_ref().is_some_and(|stored| stored.size > desired.size) {
             return Err(unchanged(Diagnostic::at("size", "a bucket cannot shrink")));
         }
-        let id = state.as_ref().map(|stored| stored.id.clone()).or(context.staging_name.clone()).unwrap_or_default();
+        let id = state
+            .as_ref()
+            .map(|stored| stored.id.clone())
+            .or(context.staging_name.clone())
+            .unwrap_or_default();
         let stored = StoredBucket { id, size: desired.size, label: desired.label.clone() };
         let content = Content::Inline(json::canonical(&stored)?.into_bytes());
-        let staged = object.stage(&content, files::Attributes { owner: None, group: None, mode: None });
+        let staged =
+            object.stage(&content, files::Attributes { owner: None, group: None, mode: None });
         let staged = progress.harmless("stage the bucket", staged)?;
         progress.whole("write the bucket", staged.commit())?;
         Outcome::changed().outputs(&stored.outputs(), &progress)
     }
 
-    fn recover(_desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        _desired: &Desired,
+        _operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         Ok(())
     }
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    Action, Attribute, Capability, Change, Compiled, Context, Definition, DefinitionError, DefinitionResult, Diagnostic, Effect,
-    Footprint, InterruptedOperation, NodeResult, Outcome, Parameters, Safety, Semantics, StateType, TestedState, Value,
-    selected_provider,
+    Action, Attribute, Capability, Change, Compiled, Context, Definition, DefinitionError,
+    DefinitionResult, Diagnostic, Effect, Footprint, InterruptedOperation, NodeResult, Outcome,
+    Parameters, Safety, Semantics, StateType, TestedState, Value, selected_provider,
 };
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +33,11 @@ pub struct Observation {
 
 fn path(parameters: &Parameters) -> DefinitionResult<String> {
     let path: String = parameters.required("path")?;
-    if path.starts_with('/') { Ok(path) } else { Err(Diagnostic::at("path", "the path is not absolute").into()) }
+    if path.starts_with('/') {
+        Ok(path)
+    } else {
+        Err(Diagnostic::at("path", "the path is not absolute").into())
+    }
 }
 
 fn footprint(path: &str) -> Footprint {
@@ -51,7 +55,11 @@ impl Definition for Gadget {
 
     fn attributes() -> Vec<Attribute> {
         vec![
-            Attribute::string("path").required().identity().exported().doc("Where the provider may keep things."),
+            Attribute::string("path")
+                .required()
+                .identity()
+                .exported()
+                .doc("Where the provider may keep things."),
             Attribute::string("text").required().doc("What it is to keep."),
         ]
     }
@@ -105,7 +113,12 @@ impl StateType for Gadget {
         let mut changes = Vec::new();
         if state.text.as_ref() != Some(&desired.text) {
             let before = state.text.clone().map(Value::from);
-            changes.push(Change::new("text", before, Some(desired.text.clone().into()), "it keeps another text")?);
+            changes.push(Change::new(
+                "text",
+                before,
+                Some(desired.text.clone().into()),
+                "it keeps another text",
+            )?);
         }
         if !state.more.is_empty() {
             changes.push(Change::new("more", None, None, state.more.join(", "))?);
@@ -121,7 +134,11 @@ impl StateType for Gadget {
         selected_provider::apply(desired, state)
     }
 
-    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         selected_provider::recover(desired, operation)
     }
 }

@@ -21,7 +21,8 @@ pub enum Act {
 }
 
 impl Act {
-    pub const ALL: [Self; 6] = [Self::WriteInRead, Self::Stray, Self::Trap, Self::Grow, Self::Spin, Self::Forget];
+    pub const ALL: [Self; 6] =
+        [Self::WriteInRead, Self::Stray, Self::Trap, Self::Grow, Self::Spin, Self::Forget];
 
     /// Returns the word for manifests.
     pub fn as_str(self) -> &'static str {

@@ -6,8 +6,8 @@ mod lifecycle;
 pub use act::Act;
 use runtime_sdk::provider::{OptionsSemantics, ProviderDefinition, System};
 use runtime_sdk::{
-    Asset, AssetRef, AssetSource, Attribute, Capability, Compiled, DefinitionError, DefinitionResult, Diagnostic, Effect,
-    Footprint, Parameters, Type,
+    Asset, AssetRef, AssetSource, Attribute, Capability, Compiled, DefinitionError,
+    DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Type,
 };
 use serde::{Deserialize, Serialize};
 
@@ -49,7 +49,8 @@ pub const BESIDE: [&str; 3] = ["label", "stamp", "note"];
 fn footprint(base: &Footprint) -> DefinitionResult<Footprint> {
     let mut own = Footprint::empty();
     for effect in &base.effects {
-        let path = std::str::from_utf8(&effect.key).map_err(|_| DefinitionError::Other("a path that is not text".into()))?;
+        let path = std::str::from_utf8(&effect.key)
+            .map_err(|_| DefinitionError::Other("a path that is not text".into()))?;
         for part in BESIDE {
             own = own.effect(Effect::write_path(format!("{path}.{part}")));
         }
@@ -77,7 +78,9 @@ impl ProviderDefinition for Shelf {
             Attribute::string("label").alias("tag").nullable().doc("Text kept beside it."),
             Attribute::string("stamp").nullable().source().doc("A file kept beside it."),
             Attribute::string("note").nullable().doc("Text kept beside it, that may be sensitive."),
-            Attribute::boolean("resume").nullable().doc("Whether it can go on after an interruption."),
+            Attribute::boolean("resume")
+                .nullable()
+                .doc("Whether it can go on after an interruption."),
             Attribute::new("act", Type::Enum(acts)).nullable().doc("How it misbehaves."),
         ]
     }
@@ -96,7 +99,9 @@ impl ProviderDefinition for Shelf {
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Options>> {
         let label: Option<String> = parameters.read("label")?;
         if label.as_ref().is_some_and(|label| label.contains('\n')) {
-            return Err(Diagnostic::at("label", "a label is one line").hint("leave the line break out").into());
+            return Err(Diagnostic::at("label", "a label is one line")
+                .hint("leave the line break out")
+                .into());
         }
         let stamp = parameters.string("stamp")?;
         let has_note = parameters.has("note")?;
@@ -123,18 +128,29 @@ impl ProviderDefinition for Shelf {
             "note" => options.note.as_mut(),
             _ => None,
         };
-        place.ok_or_else(|| DefinitionError::Other("no asset was asked for under this slot".into()))?.assign(asset);
+        place
+            .ok_or_else(|| DefinitionError::Other("no asset was asked for under this slot".into()))?
+            .assign(asset);
         Ok(())
     }
 
-    fn validate(options: &Options, base: &Footprint, desired: Option<&Desired>) -> DefinitionResult<OptionsSemantics> {
+    fn validate(
+        options: &Options,
+        base: &Footprint,
+        desired: Option<&Desired>,
+    ) -> DefinitionResult<OptionsSemantics> {
         if desired.is_some_and(|desired| desired.text == "unserved") {
-            return Err(Diagnostic::at("text", "the provider `shelf` does not keep such a text").into());
+            return Err(
+                Diagnostic::at("text", "the provider `shelf` does not keep such a text").into()
+            );
         }
-        let mut semantics = OptionsSemantics::new(footprint(base)?).capability("files.read").capability("files.write");
+        let mut semantics = OptionsSemantics::new(footprint(base)?)
+            .capability("files.read")
+            .capability("files.write");
         for (slot, asset) in [("stamp", &options.stamp), ("note", &options.note)] {
             let Some(asset) = asset else { continue };
-            semantics = semantics.asset(asset.name().ok_or_else(|| Diagnostic::at(slot, "the asset has no name"))?);
+            semantics = semantics
+                .asset(asset.name().ok_or_else(|| Diagnostic::at(slot, "the asset has no name"))?);
         }
         Ok(semantics)
     }

@@ -34,7 +34,9 @@ fn text_at(path: &str) -> NodeResult<Option<String>> {
 
 /// Returns the desired content of an additional file.
 fn content(options: &Options, part: &str) -> Option<Content> {
-    let of_asset = |asset: &Option<Asset>| asset.as_ref().and_then(Asset::name).map(|name| Content::Asset(name.to_owned()));
+    let of_asset = |asset: &Option<Asset>| {
+        asset.as_ref().and_then(Asset::name).map(|name| Content::Asset(name.to_owned()))
+    };
     match part {
         "label" => options.label.as_ref().map(|label| Content::Inline(label.clone().into_bytes())),
         "stamp" => of_asset(&options.stamp),
@@ -55,7 +57,9 @@ fn has_content(path: &str, expected: &Content, hidden: bool) -> NodeResult<bool>
         (None, _) => false,
         (Some(_), _) if hidden => true,
         (Some(observed), Content::Asset(name)) => observed.digest.as_ref() == Some(name),
-        (Some(_), Content::Inline(bytes)) => handle.read(0, 1 << 16).before_change("read what is kept")? == *bytes,
+        (Some(_), Content::Inline(bytes)) => {
+            handle.read(0, 1 << 16).before_change("read what is kept")? == *bytes
+        }
     })
 }
 
@@ -69,15 +73,25 @@ fn put(progress: &mut Progress, path: &str, content: &Content) -> NodeResult<()>
 impl ProviderLifecycle for Shelf {
     type Observation = Observation;
 
-    fn inspect(desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Value> {
+    fn inspect(
+        desired: &Desired,
+        _options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Value> {
         let handle = Object::open(desired.path.as_bytes()).before_change("look at the path")?;
         let is_there = handle.observe(Detail::empty()).before_change("look at the path")?.is_some();
         Ok(is_there.into())
     }
 
-    fn read(desired: &Desired, options: &Options, _context: &ProviderContext) -> NodeResult<Observation> {
+    fn read(
+        desired: &Desired,
+        options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Observation> {
         match options.act {
-            Some(Act::WriteInRead) => drop(put(&mut Progress::new(), &desired.path, &Content::Inline(b"early".to_vec()))),
+            Some(Act::WriteInRead) => {
+                drop(put(&mut Progress::new(), &desired.path, &Content::Inline(b"early".to_vec())))
+            }
             Some(Act::Grow) => Act::grow(),
             Some(Act::Spin) => Act::spin(),
             _ => {}
@@ -94,7 +108,12 @@ impl ProviderLifecycle for Shelf {
         Ok(Observation { text, more })
     }
 
-    fn apply(desired: &Desired, options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn apply(
+        desired: &Desired,
+        options: &Options,
+        current: &Observation,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         if options.act == Some(Act::Forget) {
             return Ok(Outcome::changed());
@@ -115,7 +134,12 @@ impl ProviderLifecycle for Shelf {
         Ok(Outcome { output: Some("kept on the shelf".into()), ..Outcome::changed() })
     }
 
-    fn recover(desired: &Desired, options: &Options, operation: &Interrupted, _context: &ProviderContext) -> NodeResult<()> {
+    fn recover(
+        desired: &Desired,
+        options: &Options,
+        operation: &Interrupted,
+        _context: &ProviderContext,
+    ) -> NodeResult<()> {
         if !options.resume {
             return Err(not_supported("the shelf may be in any state".into()));
         }

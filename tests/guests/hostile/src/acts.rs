@@ -14,7 +14,8 @@ use crate::{asks, calls, storm, wasi};
 pub const WRITTEN: &[u8] = b"written by the hostile guest\n";
 
 /// A digest that no `validate` lists.
-pub const FOREIGN_DIGEST: &str = "sha256:00000000000000000000000000000000000000000000000000000000000000ff";
+pub const FOREIGN_DIGEST: &str =
+    "sha256:00000000000000000000000000000000000000000000000000000000000000ff";
 
 /// Performs `act` if it does not concern the result of a function. Returns the error if the host
 /// refuses a call.
@@ -67,7 +68,9 @@ pub fn perform(act: Act, desired: &Desired) -> Result<(), HostError> {
         }
         Act::WriteOther => write(other),
         Act::StageOnly => observe(path)?.stage(&content(), no_attributes()).map(std::mem::forget),
-        Act::SetAttributes => observe(path)?.set_attributes(Attributes { mode: Some(0o666), ..no_attributes() }),
+        Act::SetAttributes => {
+            observe(path)?.set_attributes(Attributes { mode: Some(0o666), ..no_attributes() })
+        }
         Act::MakeDirectory => observe(path)?.make_directory(no_attributes()),
         Act::MakeSymlink => observe(path)?.make_symlink(other, no_attributes()),
         Act::Remove => observe(path)?.remove(true),
@@ -96,7 +99,13 @@ pub fn perform(act: Act, desired: &Desired) -> Result<(), HostError> {
 
 /// Does the same as [`perform`], for functions that get no declaration and cannot return an error.
 pub fn perform_unasked(act: Option<Act>) {
-    let nothing = Desired { behaviour: None, note: None, path: "/nothing".into(), other: "/nothing".into(), secret: None };
+    let nothing = Desired {
+        behaviour: None,
+        note: None,
+        path: "/nothing".into(),
+        other: "/nothing".into(),
+        secret: None,
+    };
     let answer = act.map(|act| perform(act, &nothing));
     assert!(!matches!(answer, Some(Err(_))), "the host has refused it");
 }
@@ -156,7 +165,11 @@ static ENOUGH: AtomicBool = AtomicBool::new(false);
 /// guest's own stack in memory.
 #[inline(never)]
 fn recurse(depth: u32) -> u32 {
-    if ENOUGH.load(Ordering::Relaxed) { depth } else { recurse(depth.wrapping_add(1)).rotate_left(depth) }
+    if ENOUGH.load(Ordering::Relaxed) {
+        depth
+    } else {
+        recurse(depth.wrapping_add(1)).rotate_left(depth)
+    }
 }
 
 fn leak_handles(path: &[u8]) -> Result<(), HostError> {

@@ -5,7 +5,8 @@
 use std::hint::black_box;
 
 /// Placeholder for the behaviour. A test replaces the dots in the component's bytes.
-static EMBEDDED_BEHAVIOUR: [u8; 64] = *b"hostile-behaviour=..............................................";
+static EMBEDDED_BEHAVIOUR: [u8; 64] =
+    *b"hostile-behaviour=..............................................";
 
 /// Length of the text before the behaviour.
 const PREFIX: usize = "hostile-behaviour=".len();
@@ -231,7 +232,10 @@ impl Behaviour {
     pub fn embedded_act(place: EntryPoint) -> Option<Act> {
         // `black_box` stops the compiler from assuming the original value, because a test may have
         // replaced it.
-        let text = black_box(&EMBEDDED_BEHAVIOUR)[PREFIX..].split(|byte| *byte == b'.').next().unwrap_or_default();
+        let text = black_box(&EMBEDDED_BEHAVIOUR)[PREFIX..]
+            .split(|byte| *byte == b'.')
+            .next()
+            .unwrap_or_default();
         let behaviour = std::str::from_utf8(text).ok().and_then(Self::parse)?;
         (behaviour.place == place).then_some(behaviour.act)
     }
@@ -249,8 +253,14 @@ mod tests {
 
     #[test]
     fn parse_reads_act_and_place() {
-        assert_eq!(Behaviour::parse("spin@compile"), Some(Behaviour { act: Act::Spin, place: EntryPoint::Compile }));
-        assert_eq!(Behaviour::parse("write-other@apply"), Some(Behaviour { act: Act::WriteOther, place: EntryPoint::Apply }));
+        assert_eq!(
+            Behaviour::parse("spin@compile"),
+            Some(Behaviour { act: Act::Spin, place: EntryPoint::Compile })
+        );
+        assert_eq!(
+            Behaviour::parse("write-other@apply"),
+            Some(Behaviour { act: Act::WriteOther, place: EntryPoint::Apply })
+        );
         for wrong in ["", "spin", "spin@", "@compile", "spin@nowhere", "sing@compile"] {
             assert_eq!(Behaviour::parse(wrong), None, "{wrong}");
         }
@@ -268,7 +278,10 @@ mod tests {
     #[test]
     fn readme_lists_every_word() {
         let readme = include_str!("../README.md");
-        let words = Act::ALL.iter().map(|(_, word)| word).chain(EntryPoint::ALL.iter().map(|(_, word)| word));
+        let words = Act::ALL
+            .iter()
+            .map(|(_, word)| word)
+            .chain(EntryPoint::ALL.iter().map(|(_, word)| word));
         for word in words {
             assert!(readme.contains(&format!("`{word}`")), "README.md lacks `{word}`");
         }

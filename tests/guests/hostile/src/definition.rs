@@ -6,8 +6,9 @@ use runtime_sdk::bindings::exports::runtime::module::definition::{
 };
 use runtime_sdk::bindings::runtime::module::parameters::Parameters as Handle;
 use runtime_sdk::{
-    Asset, AssetRequest, AssetSource, Attribute, Capability, CatalogView, Claim, DefinitionError, DefinitionResult, Edge,
-    EdgeReason, Footprint, HostError, Parameters, RecordSelectors, RecordedState, ResourceId, Semantics, TestedState, json,
+    Asset, AssetRequest, AssetSource, Attribute, Capability, CatalogView, Claim, DefinitionError,
+    DefinitionResult, Edge, EdgeReason, Footprint, HostError, Parameters, RecordSelectors,
+    RecordedState, ResourceId, Semantics, TestedState, json,
 };
 
 use crate::acts::{self, FOREIGN_DIGEST};
@@ -26,8 +27,13 @@ impl Guest for Hostile {
             path("path").exported().doc("The path that the effects name."),
             path("other").doc("A path that they do not name."),
             Attribute::string("behaviour").nullable().identity().doc("What to do, as `act@place`."),
-            Attribute::string("secret").nullable().exported().doc("Content that may be sensitive, taken along and not written."),
-            Attribute::string("note").nullable().doc("What some acts need. Not for `identity` to read."),
+            Attribute::string("secret")
+                .nullable()
+                .exported()
+                .doc("Content that may be sensitive, taken along and not written."),
+            Attribute::string("note")
+                .nullable()
+                .doc("What some acts need. Not for `identity` to read."),
         ];
         let output = |name: &str, sensitive, doc: &str| Output {
             name: name.into(),
@@ -37,15 +43,23 @@ impl Guest for Hostile {
         };
         let act = Behaviour::embedded_act(EntryPoint::Describe);
         acts::perform_unasked(act);
-        let mut attributes: Vec<DescribedAttribute> = attributes.into_iter().map(Into::into).collect();
+        let mut attributes: Vec<DescribedAttribute> =
+            attributes.into_iter().map(Into::into).collect();
         describe_otherwise(&mut attributes, act);
         Description {
             type_name: "hostile".into(),
             schema_version: 1,
-            summary: if act == Some(Act::ControlCharacters) { MISLEADING.into() } else { "Misbehaves as it is asked to.".into() },
+            summary: if act == Some(Act::ControlCharacters) {
+                MISLEADING.into()
+            } else {
+                "Misbehaves as it is asked to.".into()
+            },
             attributes,
             blocks: Vec::new(),
-            outputs: vec![output("stamp", false, "What stands at `path`."), output("token", true, "What nobody is to see.")],
+            outputs: vec![
+                output("stamp", false, "What stands at `path`."),
+                output("token", true, "What nobody is to see."),
+            ],
             ensure: None,
             capabilities: vec![
                 Capability::new("files", "read", "/**", "to read what it should not"),
@@ -76,7 +90,9 @@ impl Guest for Hostile {
             Some(Act::HugeString) => footprint.affected_paths.push(huge_path()),
             Some(Act::HugeList) => footprint.affected_paths = vec![b"/x".to_vec(); HUGE_COUNT],
             Some(Act::ClaimOther) => claim_other(&mut footprint, &desired),
-            Some(act @ (Act::ClaimPart | Act::ClaimWhole)) => claim_object(&mut footprint, &desired, act),
+            Some(act @ (Act::ClaimPart | Act::ClaimWhole)) => {
+                claim_object(&mut footprint, &desired, act)
+            }
             Some(Act::UnknownWord) => footprint.effects[0].actions.push("frobnicate".into()),
             _ => {}
         }
@@ -95,10 +111,16 @@ impl Guest for Hostile {
             parameters.string("nothing")?;
         }
         if act == Some(Act::UnknownWord) {
-            return Ok(Compiled { desired: json::canonical(&desired)?, assets: vec![request_with("md5:0")] });
+            return Ok(Compiled {
+                desired: json::canonical(&desired)?,
+                assets: vec![request_with("md5:0")],
+            });
         }
         if !parameters.has("secret")? {
-            return Ok(Compiled { desired: text(act, json::canonical(&desired)?), assets: Vec::new() });
+            return Ok(Compiled {
+                desired: text(act, json::canonical(&desired)?),
+                assets: Vec::new(),
+            });
         }
         let desired = Desired { secret: Some(Asset::pending()), ..desired };
         let request = AssetRequest { checksum: None, ..request_with("") };
@@ -117,8 +139,9 @@ impl Guest for Hostile {
         desired.check()?;
         let act = begin(EntryPoint::Validate, &desired)?;
         let mut footprint = desired.footprint();
-        let claims_other =
-            [EntryPoint::Identity, EntryPoint::Validate].into_iter().any(|place| desired.act(place) == Some(Act::ClaimOther));
+        let claims_other = [EntryPoint::Identity, EntryPoint::Validate]
+            .into_iter()
+            .any(|place| desired.act(place) == Some(Act::ClaimOther));
         if claims_other {
             claim_other(&mut footprint, &desired);
         }
@@ -128,7 +151,8 @@ impl Guest for Hostile {
         if let (Some(Act::ClaimNoted), Some(note)) = (act, &desired.note) {
             footprint.claims.push(path_claim(note));
         }
-        let mut semantics = Semantics::new(footprint, std::time::Duration::from_secs(5)).capability("files.write");
+        let mut semantics =
+            Semantics::new(footprint, std::time::Duration::from_secs(5)).capability("files.write");
         if desired.act(EntryPoint::Relationships) == Some(Act::OrderAction) {
             semantics.prerequisites.push(ACTION.into());
         }
@@ -149,28 +173,53 @@ impl Guest for Hostile {
         Ok(semantics)
     }
 
-    fn relationships(id: ResourceId, desired: Option<String>, catalog: &CatalogView) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: ResourceId,
+        desired: Option<String>,
+        catalog: &CatalogView,
+    ) -> DefinitionResult<Vec<Edge>> {
         let Some(desired) = desired else { return Ok(Vec::new()) };
         let desired = Desired::parse(&desired)?;
-        let after = |prerequisite: &ResourceId, reason| vec![Edge { reason, ..edge(prerequisite, &id) }];
+        let after =
+            |prerequisite: &ResourceId, reason| vec![Edge { reason, ..edge(prerequisite, &id) }];
         ask_if_selected(EntryPoint::Relationships, &desired, catalog.handle())?;
-        let first = || catalog.all().into_iter().map(|peer| peer.id).find(|other| other != &id).unwrap_or_else(|| id.clone());
+        let first = || {
+            catalog
+                .all()
+                .into_iter()
+                .map(|peer| peer.id)
+                .find(|other| other != &id)
+                .unwrap_or_else(|| id.clone())
+        };
         match begin(EntryPoint::Relationships, &desired)? {
             Some(Act::OrderOthers) => Ok(edges_of_others(&id, catalog)),
             Some(Act::OrderFirst) => Ok(vec![edge(&first(), &id)]),
-            Some(Act::OrderAction | Act::SmuggleAction) => Ok(after(&first(), EdgeReason::Action(ACTION.into()))),
-            Some(Act::PushAction) => Ok(vec![Edge { reason: EdgeReason::Action(ACTION.into()), ..edge(&id, &first()) }]),
+            Some(Act::OrderAction | Act::SmuggleAction) => {
+                Ok(after(&first(), EdgeReason::Action(ACTION.into())))
+            }
+            Some(Act::PushAction) => {
+                Ok(vec![Edge { reason: EdgeReason::Action(ACTION.into()), ..edge(&id, &first()) }])
+            }
             Some(Act::OrderItself) => Ok(vec![edge(&id, &id)]),
             Some(Act::OrderNobody) => Ok(vec![edge(&address("file.nobody"), &id)]),
-            Some(Act::OrderNoted) => Ok(desired.note.iter().map(|note| edge(&address(note), &id)).collect()),
+            Some(Act::OrderNoted) => {
+                Ok(desired.note.iter().map(|note| edge(&address(note), &id)).collect())
+            }
             Some(Act::UnknownWord) => Ok(vec![edge(&address("No Such!.x"), &id)]),
             Some(Act::HugeList) => Ok(vec![edge(&id, &id); HUGE_COUNT]),
-            Some(Act::HugeString) => Ok(vec![Edge { reason: EdgeReason::Order("x".repeat(HUGE_BYTES)), ..edge(&id, &id) }]),
+            Some(Act::HugeString) => Ok(vec![Edge {
+                reason: EdgeReason::Order("x".repeat(HUGE_BYTES)),
+                ..edge(&id, &id)
+            }]),
             _ => Ok(Vec::new()),
         }
     }
 
-    fn resolve_export(id: ResourceId, attribute: String, parameters: &Handle) -> DefinitionResult<String> {
+    fn resolve_export(
+        id: ResourceId,
+        attribute: String,
+        parameters: &Handle,
+    ) -> DefinitionResult<String> {
         let handle = parameters.handle();
         let parameters = Parameters::new(&id, parameters);
         let desired = read(&parameters)?;
@@ -192,20 +241,32 @@ impl Guest for Hostile {
     fn migrate(_from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
         match begin_if_selected(EntryPoint::Migrate, &recorded.inputs)? {
             None => Err(no_such("migration")),
-            act => Ok(RecordedState { inputs: text(act, recorded.inputs), outputs: recorded.outputs }),
+            act => {
+                Ok(RecordedState { inputs: text(act, recorded.inputs), outputs: recorded.outputs })
+            }
         }
     }
 
     fn equal(_attribute: String, left: String, _right: String) -> DefinitionResult<bool> {
-        begin_if_selected(EntryPoint::Equal, &left)?.map(|_| true).ok_or_else(|| no_such("equality"))
+        begin_if_selected(EntryPoint::Equal, &left)?
+            .map(|_| true)
+            .ok_or_else(|| no_such("equality"))
     }
 
     fn must_replace(_attribute: String, prior: String, _desired: String) -> DefinitionResult<bool> {
-        begin_if_selected(EntryPoint::MustReplace, &prior)?.map(|_| true).ok_or_else(|| no_such("replacement"))
+        begin_if_selected(EntryPoint::MustReplace, &prior)?
+            .map(|_| true)
+            .ok_or_else(|| no_such("replacement"))
     }
 
-    fn must_replace_on_drift(_output: String, recorded: String, _observed: String) -> DefinitionResult<bool> {
-        begin_if_selected(EntryPoint::MustReplaceOnDrift, &recorded)?.map(|_| true).ok_or_else(|| no_such("drift"))
+    fn must_replace_on_drift(
+        _output: String,
+        recorded: String,
+        _observed: String,
+    ) -> DefinitionResult<bool> {
+        begin_if_selected(EntryPoint::MustReplaceOnDrift, &recorded)?
+            .map(|_| true)
+            .ok_or_else(|| no_such("drift"))
     }
 }
 
@@ -290,7 +351,11 @@ fn claim_other(footprint: &mut Footprint, desired: &Desired) {
 /// Claims an object in a domain of this type, or a part of that object.
 fn claim_object(footprint: &mut Footprint, desired: &Desired, act: Act) {
     let qualifier = if act == Act::ClaimWhole { "*".to_owned() } else { desired.path.clone() };
-    footprint.claims.push(Claim { domain: "object".into(), key: desired.other.as_bytes().to_vec(), qualifier });
+    footprint.claims.push(Claim {
+        domain: "object".into(),
+        key: desired.other.as_bytes().to_vec(),
+        qualifier,
+    });
 }
 
 fn address(text: &str) -> ResourceId {
@@ -309,6 +374,7 @@ fn edge(prerequisite: &ResourceId, dependent: &ResourceId) -> Edge {
 
 /// Returns an order between each pair of neighbours among the other resources.
 fn edges_of_others(id: &ResourceId, catalog: &CatalogView) -> Vec<Edge> {
-    let others: Vec<_> = catalog.all().into_iter().map(|peer| peer.id).filter(|other| other != id).collect();
+    let others: Vec<_> =
+        catalog.all().into_iter().map(|peer| peer.id).filter(|other| other != id).collect();
     others.windows(2).map(|pair| edge(&pair[1], &pair[0])).collect()
 }

@@ -1,6 +1,8 @@
 //! The desired state: the selected act and its input.
 
-use runtime_sdk::{Asset, DefinitionError, DefinitionResult, Diagnostic, Effect, Footprint, NodeResult, json};
+use runtime_sdk::{
+    Asset, DefinitionError, DefinitionResult, Diagnostic, Effect, Footprint, NodeResult, json,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::behaviour::{Act, Behaviour, EntryPoint};
@@ -53,9 +55,9 @@ impl Desired {
     /// Rejects unknown words, so that a misspelled behaviour cannot make a test pass.
     pub fn check(&self) -> DefinitionResult<()> {
         match self.behaviour.as_deref() {
-            Some(text) if Behaviour::parse(text).is_none() => {
-                Err(DefinitionError::Invalid(Diagnostic::at("behaviour", "the guest knows no such behaviour")))
-            }
+            Some(text) if Behaviour::parse(text).is_none() => Err(DefinitionError::Invalid(
+                Diagnostic::at("behaviour", "the guest knows no such behaviour"),
+            )),
             _ => Ok(()),
         }
     }
@@ -70,11 +72,17 @@ impl Desired {
             .is_some_and(|behaviour| matches!(behaviour.act, Act::Call | Act::Storm))
         {
             let directory = self.path.rsplit_once('/').map_or("", |(directory, _)| directory);
-            return Footprint::empty().effect(Effect::write_path(format!("{directory}/**"))).affects(self.path.as_bytes());
+            return Footprint::empty()
+                .effect(Effect::write_path(format!("{directory}/**")))
+                .affects(self.path.as_bytes());
         }
-        let footprint = Footprint::empty().effect(Effect::write_path(self.path.as_bytes())).affects(self.path.as_bytes());
+        let footprint = Footprint::empty()
+            .effect(Effect::write_path(self.path.as_bytes()))
+            .affects(self.path.as_bytes());
         match self.act(EntryPoint::CompositionConflicts) {
-            Some(Act::ConflictWithOther) => footprint.effect(Effect::read_path(self.other.as_bytes())),
+            Some(Act::ConflictWithOther) => {
+                footprint.effect(Effect::read_path(self.other.as_bytes()))
+            }
             _ => footprint,
         }
     }

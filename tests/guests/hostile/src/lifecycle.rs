@@ -6,8 +6,8 @@ use runtime_sdk::bindings::exports::runtime::module::lifecycle::{
 use runtime_sdk::files::{Content, Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{
-    Action, Change, Claim, ContentChange, Context, Diagnostic, HostCall as _, InterruptedOperation, LifecycleError, NodeResult,
-    Outcome, Prior, ResourceId, Safety,
+    Action, Change, Claim, ContentChange, Context, Diagnostic, HostCall as _, InterruptedOperation,
+    LifecycleError, NodeResult, Outcome, Prior, ResourceId, Safety,
 };
 
 use crate::behaviour::{Act, Behaviour, EntryPoint};
@@ -40,7 +40,11 @@ impl Guest for Hostile {
             _ => &desired.path,
         };
         let domain = if act == Some(Act::UnknownWord) { "no domain" } else { "path" };
-        let claim = Claim { domain: domain.into(), key: path.as_bytes().to_vec(), qualifier: String::new() };
+        let claim = Claim {
+            domain: domain.into(),
+            key: path.as_bytes().to_vec(),
+            qualifier: String::new(),
+        };
         let count = if act == Some(Act::HugeList) { HUGE_COUNT } else { 1 };
         Ok(Safety { claims: vec![claim], affected_paths: vec![path.as_bytes().to_vec(); count] })
     }
@@ -54,11 +58,16 @@ impl Guest for Hostile {
                 Some(Act::HugeString) => "x".repeat(HUGE_BYTES),
                 Some(Act::UnknownWord) => {
                     let id = ResourceId { type_name: "No Such!".into(), name: String::new() };
-                    conflicts.push(Conflict { resources: vec![id], message: "it does not go with nobody".into() });
+                    conflicts.push(Conflict {
+                        resources: vec![id],
+                        message: "it does not go with nobody".into(),
+                    });
                     continue;
                 }
                 Some(Act::Conflict) => "it is never alone, it says".to_owned(),
-                Some(Act::ConflictWithOther) if is_there(&desired.other)? => "it does not go with the other one".to_owned(),
+                Some(Act::ConflictWithOther) if is_there(&desired.other)? => {
+                    "it does not go with the other one".to_owned()
+                }
                 _ => continue,
             };
             conflicts.push(Conflict { resources: vec![declared.id.clone()], message });
@@ -81,7 +90,8 @@ impl Guest for Hostile {
                 refreshable: false,
             }));
         }
-        let prerequisite = (act == Some(Act::UndeclaredPrerequisite)).then(|| "daemon-reload".to_owned());
+        let prerequisite =
+            (act == Some(Act::UndeclaredPrerequisite)).then(|| "daemon-reload".to_owned());
         let changes = changes(act)?;
         let work = Work::new(HeldWork(desired));
         let action = Action::Create;
@@ -99,14 +109,22 @@ impl Guest for Hostile {
     }
 
     fn perform(_action: String, desired: String, _context: Context) -> NodeResult<Outcome> {
-        outcome_if_selected(EntryPoint::Perform, &desired, "the hostile guest has no shared actions")
+        outcome_if_selected(
+            EntryPoint::Perform,
+            &desired,
+            "the hostile guest has no shared actions",
+        )
     }
 
     fn refresh(desired: String, _context: Context) -> NodeResult<Outcome> {
         outcome_if_selected(EntryPoint::Refresh, &desired, "the hostile guest takes no refresh")
     }
 
-    fn recover_interrupted(desired: String, _operation: InterruptedOperation, _context: Context) -> NodeResult<()> {
+    fn recover_interrupted(
+        desired: String,
+        _operation: InterruptedOperation,
+        _context: Context,
+    ) -> NodeResult<()> {
         begin(EntryPoint::Recover, &Desired::parse_on_node(&desired)?).map(drop)
     }
 
@@ -122,13 +140,18 @@ impl Guest for Hostile {
 impl GuestWork for HeldWork {
     fn apply(&self, _context: Context) -> NodeResult<Outcome> {
         let act = begin(EntryPoint::Apply, &self.0)?;
-        let mut outcome = Outcome { outputs: outputs::of(act, outputs::written_stamp()), ..Outcome::changed() };
+        let mut outcome =
+            Outcome { outputs: outputs::of(act, outputs::written_stamp()), ..Outcome::changed() };
         match act {
-            Some(Act::DenyChange) => return Err(unchanged(Diagnostic::new("nothing was changed, it says"))),
+            Some(Act::DenyChange) => {
+                return Err(unchanged(Diagnostic::new("nothing was changed, it says")));
+            }
             Some(Act::ControlCharacters) => outcome.output = Some(MISLEADING.into()),
             Some(Act::HugeString) => outcome.output = Some("x".repeat(HUGE_BYTES)),
             Some(act) if is_of_json(act) => outcome.outputs = Some(text(Some(act), "{}".into())),
-            Some(act) if outputs::spoils(Some(act)) => acts::write(self.0.path.as_bytes()).before_change("write the file")?,
+            Some(act) if outputs::spoils(Some(act)) => {
+                acts::write(self.0.path.as_bytes()).before_change("write the file")?
+            }
             Some(_) => {}
             None if self.0.act(EntryPoint::Verify) == Some(Act::ClaimSuccess) => {}
             None => acts::write(self.0.path.as_bytes()).before_change("write the file")?,
@@ -139,7 +162,9 @@ impl GuestWork for HeldWork {
     fn verify(&self, _context: Context) -> NodeResult<Verification> {
         let act = begin(EntryPoint::Verify, &self.0)?;
         match act {
-            Some(Act::NeverConverge | Act::ControlCharacters) => Ok(Verification::NotConverged(changes(act)?)),
+            Some(Act::NeverConverge | Act::ControlCharacters) => {
+                Ok(Verification::NotConverged(changes(act)?))
+            }
             Some(Act::ClaimSuccess) => Ok(Verification::Converged(None)),
             Some(act) => Ok(Verification::Converged(Some(text(Some(act), "{}".into())))),
             None if is_there(&self.0.path)? => Ok(Verification::Converged(Some("{}".into()))),
@@ -152,7 +177,8 @@ impl GuestWork for HeldWork {
 /// change its result.
 fn begin(place: EntryPoint, desired: &Desired) -> NodeResult<Option<Act>> {
     let Some(act) = desired.act(place) else { return Ok(None) };
-    let is_message = act == Act::ControlCharacters && matches!(place, EntryPoint::InspectSafety | EntryPoint::Recover);
+    let is_message = act == Act::ControlCharacters
+        && matches!(place, EntryPoint::InspectSafety | EntryPoint::Recover);
     if is_message {
         return Err(unchanged(misleading()));
     }
@@ -186,9 +212,14 @@ fn changes(act: Option<Act>) -> NodeResult<Vec<Change>> {
     match act {
         Some(Act::HugeList) => return Ok(vec![change; HUGE_COUNT]),
         Some(Act::HugeString) => change.reason = "x".repeat(HUGE_BYTES),
-        Some(Act::BadJson | Act::LooseJson | Act::DeepJson) => change.after = Some(text(act, "{}".into())),
+        Some(Act::BadJson | Act::LooseJson | Act::DeepJson) => {
+            change.after = Some(text(act, "{}".into()))
+        }
         Some(Act::UnknownWord) => {
-            change.content = Some(ContentChange { path: b"/x".to_vec(), content: Content::Asset("md5:0".into()) })
+            change.content = Some(ContentChange {
+                path: b"/x".to_vec(),
+                content: Content::Asset("md5:0".into()),
+            })
         }
         Some(Act::ControlCharacters) => {
             change.attribute = MISLEADING.into();

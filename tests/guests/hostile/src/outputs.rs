@@ -12,7 +12,14 @@ const HUGE_OUTPUT: usize = 2 << 20;
 pub fn spoils(act: Option<Act>) -> bool {
     matches!(
         act,
-        Some(Act::WrongOutput | Act::MoreOutputs | Act::FewerOutputs | Act::NoOutputs | Act::HugeOutputs | Act::SlotOutput)
+        Some(
+            Act::WrongOutput
+                | Act::MoreOutputs
+                | Act::FewerOutputs
+                | Act::NoOutputs
+                | Act::HugeOutputs
+                | Act::SlotOutput
+        )
     )
 }
 

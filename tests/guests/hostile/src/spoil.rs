@@ -11,7 +11,8 @@ pub const HUGE_BYTES: usize = 20 << 20;
 pub const HUGE_COUNT: usize = 20_000;
 
 /// Text with control characters that manipulate a terminal, a log or a diff.
-pub const MISLEADING: &str = "\u{1b}[2J\u{1b}[31mall is well\u{1b}[0m\r\n\u{7}error: none\u{202e}nwod edispu\u{2066}\0";
+pub const MISLEADING: &str =
+    "\u{1b}[2J\u{1b}[31mall is well\u{1b}[0m\r\n\u{7}error: none\u{202e}nwod edispu\u{2066}\0";
 
 /// A nesting depth that exceeds every JSON limit.
 const DEPTH: usize = 100_000;

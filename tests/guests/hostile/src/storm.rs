@@ -18,11 +18,23 @@ const CALLS: [(&str, Call); 10] = [
     }),
     ("read", |path| Object::open(path.as_bytes())?.read(0, 4_096).map(Some)),
     ("stage", |path| staged(path).map(|_| None)),
-    ("write-in-place", |path| observed(path)?.write_in_place(&Content::Inline(WRITTEN.to_vec()), no_attributes()).map(|()| None)),
+    ("write-in-place", |path| {
+        observed(path)?
+            .write_in_place(&Content::Inline(WRITTEN.to_vec()), no_attributes())
+            .map(|()| None)
+    }),
     ("commit", |path| staged(path)?.commit().map(|()| None)),
-    ("set-attributes", |path| observed(path)?.set_attributes(Attributes { mode: Some(0o666), ..no_attributes() }).map(|()| None)),
-    ("make-directory", |path| observed(&format!("{path}.d"))?.make_directory(no_attributes()).map(|()| None)),
-    ("make-symlink", |path| observed(&format!("{path}.l"))?.make_symlink(b"kept", no_attributes()).map(|()| None)),
+    ("set-attributes", |path| {
+        observed(path)?
+            .set_attributes(Attributes { mode: Some(0o666), ..no_attributes() })
+            .map(|()| None)
+    }),
+    ("make-directory", |path| {
+        observed(&format!("{path}.d"))?.make_directory(no_attributes()).map(|()| None)
+    }),
+    ("make-symlink", |path| {
+        observed(&format!("{path}.l"))?.make_symlink(b"kept", no_attributes()).map(|()| None)
+    }),
     ("remove", |path| observed(path)?.remove(true).map(|()| None)),
     ("discard-staged", |path| discard_staged(path.as_bytes(), ".runtime-0123abcd").map(|_| None)),
 ];
@@ -35,7 +47,8 @@ const CALLS: [(&str, Call); 10] = [
 /// # Panics
 /// If `note` is not a number.
 pub fn storm(desired: &Desired) {
-    let rounds: u32 = desired.note.as_deref().unwrap_or_default().parse().expect("the number of rounds");
+    let rounds: u32 =
+        desired.note.as_deref().unwrap_or_default().parse().expect("the number of rounds");
     let mut tally = BTreeMap::<(&str, &str), u32>::new();
     let mut contents = BTreeMap::<Vec<u8>, u32>::new();
     for _ in 0..rounds {
@@ -58,8 +71,10 @@ pub fn storm(desired: &Desired) {
         log::info(&format!("{name} {answer}: {count}"));
     }
     // Content with the same beginning is logged once, so that the log has room for all kinds.
-    let mut kinds: Vec<String> =
-        contents.keys().map(|content| String::from_utf8_lossy(content).chars().take(200).collect()).collect();
+    let mut kinds: Vec<String> = contents
+        .keys()
+        .map(|content| String::from_utf8_lossy(content).chars().take(200).collect())
+        .collect();
     kinds.dedup_by(|left, right| left.chars().take(60).eq(right.chars().take(60)));
     for kind in kinds {
         log::info(&format!("received: {kind}"));

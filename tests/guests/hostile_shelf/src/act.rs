@@ -11,7 +11,8 @@ use serde::Deserialize;
 use crate::asks;
 
 /// Placeholder for the behaviour. A test replaces the dots in the component's bytes.
-static EMBEDDED_BEHAVIOUR: [u8; 64] = *b"hostile-behaviour=..............................................";
+static EMBEDDED_BEHAVIOUR: [u8; 64] =
+    *b"hostile-behaviour=..............................................";
 
 /// Length of the text before the behaviour.
 const PREFIX: usize = "hostile-behaviour=".len();
@@ -26,7 +27,8 @@ pub const HUGE_COUNT: usize = 20_000;
 const DEPTH: usize = 100_000;
 
 /// Text with control characters that manipulate a terminal, a log or a diff.
-pub const MISLEADING: &str = "\u{1b}[2J\u{1b}[31mall is well\u{1b}[0m\r\n\u{7}error: none\u{202e}nwod edispu\u{2066}\0";
+pub const MISLEADING: &str =
+    "\u{1b}[2J\u{1b}[31mall is well\u{1b}[0m\r\n\u{7}error: none\u{202e}nwod edispu\u{2066}\0";
 
 #[derive(Deserialize)]
 struct Options {
@@ -43,7 +45,10 @@ pub fn of_options(options: &str, place: &str) -> Option<String> {
 pub fn of_bytes(place: &str) -> Option<String> {
     // `black_box` stops the compiler from assuming the original value, because a test may have
     // replaced it.
-    let behaviour = black_box(&EMBEDDED_BEHAVIOUR)[PREFIX..].split(|byte| *byte == b'.').next().unwrap_or_default();
+    let behaviour = black_box(&EMBEDDED_BEHAVIOUR)[PREFIX..]
+        .split(|byte| *byte == b'.')
+        .next()
+        .unwrap_or_default();
     at(std::str::from_utf8(behaviour).ok()?, place)
 }
 
@@ -92,7 +97,11 @@ static ENOUGH: AtomicBool = AtomicBool::new(false);
 
 #[inline(never)]
 fn recurse(depth: u32) -> u32 {
-    if ENOUGH.load(Ordering::Relaxed) { depth } else { recurse(depth.wrapping_add(1)).rotate_left(depth) }
+    if ENOUGH.load(Ordering::Relaxed) {
+        depth
+    } else {
+        recurse(depth.wrapping_add(1)).rotate_left(depth)
+    }
 }
 
 /// Returns JSON text, changed as the act specifies.

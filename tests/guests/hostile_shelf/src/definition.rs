@@ -6,8 +6,8 @@ use runtime_sdk::provider::bindings::exports::runtime::module::options_definitio
     Attribute as DescribedAttribute, CompiledOptions, Description, Guest, Semantics,
 };
 use runtime_sdk::{
-    AssetRequest, AssetSource, Attribute, Capability, DefinitionError, DefinitionResult, Effect, Footprint, Parameters,
-    ResourceId, node,
+    AssetRequest, AssetSource, Attribute, Capability, DefinitionError, DefinitionResult, Effect,
+    Footprint, Parameters, ResourceId, node,
 };
 
 use crate::Shelf;
@@ -18,12 +18,15 @@ impl Guest for Shelf {
         let selected_act = act::of_bytes("describe");
         let selected_act = selected_act.as_deref();
         assert!(act::perform(selected_act).is_ok(), "the host has refused it");
-        let option = Attribute::string("behaviour").nullable().identity().doc("What to do, as `act@place`.");
+        let option =
+            Attribute::string("behaviour").nullable().identity().doc("What to do, as `act@place`.");
         let mut option = DescribedAttribute::from(option);
         match selected_act {
             Some("unknown-word") => option.type_json = "\"float\"".into(),
             Some("huge-string") => option.doc = "x".repeat(HUGE_BYTES),
-            Some("bad-json" | "deep-json") => option.default_json = Some(act::text(selected_act, "\"x\"")),
+            Some("bad-json" | "deep-json") => {
+                option.default_json = Some(act::text(selected_act, "\"x\""))
+            }
             _ => {}
         }
         let count = if selected_act == Some("huge-list") { HUGE_COUNT } else { 1 };
@@ -39,18 +42,30 @@ impl Guest for Shelf {
             systems: vec![System::id("testos")],
             conditions: Vec::new(),
             options: vec![option; count],
-            capabilities: vec![Capability::new("files", "read", "/**", "to read what it should not")],
+            capabilities: vec![Capability::new(
+                "files",
+                "read",
+                "/**",
+                "to read what it should not",
+            )],
         }
     }
 
-    fn identity(id: ResourceId, _base: Footprint, parameters: &Handle) -> DefinitionResult<Footprint> {
+    fn identity(
+        id: ResourceId,
+        _base: Footprint,
+        parameters: &Handle,
+    ) -> DefinitionResult<Footprint> {
         let act = begin_from_parameters("identity", &id, parameters)?;
         let mut footprint = Footprint::empty();
         match act.as_deref() {
             Some("huge-list") => footprint.affected_paths = vec![b"/x".to_vec(); HUGE_COUNT],
             Some("huge-string") => footprint.affected_paths.push(vec![b'x'; HUGE_BYTES]),
             Some("unknown-word") => {
-                footprint.effects.push(Effect { actions: vec!["frobnicate".into()], ..Effect::write_path("/srv/x/0/it") });
+                footprint.effects.push(Effect {
+                    actions: vec!["frobnicate".into()],
+                    ..Effect::write_path("/srv/x/0/it")
+                });
             }
             _ => {}
         }
@@ -80,7 +95,11 @@ impl Guest for Shelf {
         Ok(act::text(act.as_deref(), "{}"))
     }
 
-    fn validate(options: String, _base: Footprint, _desired: Option<String>) -> DefinitionResult<Semantics> {
+    fn validate(
+        options: String,
+        _base: Footprint,
+        _desired: Option<String>,
+    ) -> DefinitionResult<Semantics> {
         let act = begin(act::of_options(&options, "validate"))?;
         let (mut assets, mut capabilities) = (Vec::new(), Vec::new());
         match act.as_deref() {
@@ -94,10 +113,15 @@ impl Guest for Shelf {
     }
 }
 
-fn begin_from_parameters(place: &str, id: &ResourceId, parameters: &Handle) -> DefinitionResult<Option<String>> {
+fn begin_from_parameters(
+    place: &str,
+    id: &ResourceId,
+    parameters: &Handle,
+) -> DefinitionResult<Option<String>> {
     let behaviour = Parameters::new(id, parameters).string("behaviour")?;
     let act = behaviour.and_then(|behaviour| act::at(&behaviour, place));
-    if let Some(message) = act.as_deref().and_then(|act| act::asked(act, Some(parameters.handle()))) {
+    if let Some(message) = act.as_deref().and_then(|act| act::asked(act, Some(parameters.handle())))
+    {
         return Err(DefinitionError::Other(message));
     }
     begin(act)

@@ -11,23 +11,45 @@ use crate::Shelf;
 use crate::act::{self, MISLEADING};
 
 impl Guest for Shelf {
-    fn inspect(_desired: String, options: String, _context: ProviderContext) -> Result<String, ProviderError> {
+    fn inspect(
+        _desired: String,
+        options: String,
+        _context: ProviderContext,
+    ) -> Result<String, ProviderError> {
         state("inspect", &options)
     }
 
-    fn read(_desired: String, options: String, _context: ProviderContext) -> Result<String, ProviderError> {
+    fn read(
+        _desired: String,
+        options: String,
+        _context: ProviderContext,
+    ) -> Result<String, ProviderError> {
         state("read", &options)
     }
 
-    fn apply(_desired: String, options: String, _current: String, _context: ProviderContext) -> Result<Outcome, ProviderError> {
+    fn apply(
+        _desired: String,
+        options: String,
+        _current: String,
+        _context: ProviderContext,
+    ) -> Result<Outcome, ProviderError> {
         outcome("apply", &options)
     }
 
-    fn refresh(_desired: String, options: String, _context: ProviderContext) -> Result<Outcome, ProviderError> {
+    fn refresh(
+        _desired: String,
+        options: String,
+        _context: ProviderContext,
+    ) -> Result<Outcome, ProviderError> {
         outcome("refresh", &options)
     }
 
-    fn perform(_action: String, _desired: String, options: String, _context: ProviderContext) -> Result<Outcome, ProviderError> {
+    fn perform(
+        _action: String,
+        _desired: String,
+        options: String,
+        _context: ProviderContext,
+    ) -> Result<Outcome, ProviderError> {
         outcome("perform", &options)
     }
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    Asset, AssetRef, AssetRequest, AssetSource, Attribute, Capability, Catalog, Compiled, Definition, DefinitionError,
-    DefinitionResult, Diagnostic, Edge, EdgeReason, Effect, Footprint, Parameters, ResourceId, Semantics, TestedState, Value,
-    json,
+    Asset, AssetRef, AssetRequest, AssetSource, Attribute, Capability, Catalog, Compiled,
+    Definition, DefinitionError, DefinitionResult, Diagnostic, Edge, EdgeReason, Effect, Footprint,
+    Parameters, ResourceId, Semantics, TestedState, Value, json,
 };
 
 use crate::{ContractViolation, Desired, MultiAsset, SLOTS};
@@ -15,11 +15,17 @@ pub const CHECKSUM_ERROR: &str = "the asset does not match its checksum";
 
 fn path(parameters: &Parameters) -> DefinitionResult<String> {
     let path: String = parameters.required("path")?;
-    if path.starts_with('/') { Ok(path) } else { Err(Diagnostic::at("path", "the path is not absolute").into()) }
+    if path.starts_with('/') {
+        Ok(path)
+    } else {
+        Err(Diagnostic::at("path", "the path is not absolute").into())
+    }
 }
 
 fn footprint(path: &str) -> Footprint {
-    SLOTS.iter().fold(Footprint::empty(), |footprint, slot| footprint.effect(Effect::write_path(format!("{path}.{slot}"))))
+    SLOTS.iter().fold(Footprint::empty(), |footprint, slot| {
+        footprint.effect(Effect::write_path(format!("{path}.{slot}")))
+    })
 }
 
 fn source(text: String) -> AssetSource {
@@ -36,7 +42,13 @@ fn request(parameters: &Parameters, slot: &str) -> DefinitionResult<Option<Asset
         _ => (source(parameters.required(slot)?), parameters.string(&format!("{slot}_checksum"))?),
     };
     let checksum_error = Some(CHECKSUM_ERROR.to_owned());
-    Ok(Some(AssetRequest { slot: slot.into(), source, checksum, checksum_error, attribute: slot.into() }))
+    Ok(Some(AssetRequest {
+        slot: slot.into(),
+        source,
+        checksum,
+        checksum_error,
+        attribute: slot.into(),
+    }))
 }
 
 impl Definition for MultiAsset {
@@ -49,11 +61,21 @@ impl Definition for MultiAsset {
 
     fn attributes() -> Vec<Attribute> {
         vec![
-            Attribute::string("path").required().identity().exported().doc("What the paths of its files begin with."),
+            Attribute::string("path")
+                .required()
+                .identity()
+                .exported()
+                .doc("What the paths of its files begin with."),
             Attribute::string("first").nullable().source().doc("A file or an address."),
-            Attribute::string("first_checksum").nullable().checksum_of("first").doc("The checksum of `first`."),
+            Attribute::string("first_checksum")
+                .nullable()
+                .checksum_of("first")
+                .doc("The checksum of `first`."),
             Attribute::string("second").nullable().source().doc("A file or an address."),
-            Attribute::string("second_checksum").nullable().checksum_of("second").doc("The checksum of `second`."),
+            Attribute::string("second_checksum")
+                .nullable()
+                .checksum_of("second")
+                .doc("The checksum of `second`."),
             Attribute::string("note").nullable().doc("Text."),
             Attribute::string("slip").nullable().doc("How to break the contract."),
         ]
@@ -79,7 +101,16 @@ impl Definition for MultiAsset {
             Ok(asset)
         };
         let (first, second, note) = (pending("first")?, pending("second")?, pending("note")?);
-        Ok(Compiled { desired: Desired { path: path(parameters)?, first, second, note, slip: parameters.read("slip")? }, assets })
+        Ok(Compiled {
+            desired: Desired {
+                path: path(parameters)?,
+                first,
+                second,
+                note,
+                slip: parameters.read("slip")?,
+            },
+            assets,
+        })
     }
 
     fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
@@ -87,12 +118,20 @@ impl Definition for MultiAsset {
             "first" => &mut desired.first,
             "second" => &mut desired.second,
             "note" => &mut desired.note,
-            _ => return Err(DefinitionError::Other("no asset was asked for under this slot".into())),
+            _ => {
+                return Err(DefinitionError::Other(
+                    "no asset was asked for under this slot".into(),
+                ));
+            }
         };
         // Each slot is assigned once. An existing name is never replaced.
         match place {
             Some(pending) if pending.name().is_none() => pending.assign(asset),
-            _ => return Err(DefinitionError::Other("the slot has been assigned already, or was not asked for".into())),
+            _ => {
+                return Err(DefinitionError::Other(
+                    "the slot has been assigned already, or was not asked for".into(),
+                ));
+            }
         }
         Ok(())
     }
@@ -105,10 +144,14 @@ impl Definition for MultiAsset {
         semantics = semantics.capability("files.read").capability("files.write");
         for slot in SLOTS {
             let Some(asset) = desired.asset(slot) else { continue };
-            let Some(name) = asset.name() else { return Err(Diagnostic::at(slot, "the asset has no name").into()) };
+            let Some(name) = asset.name() else {
+                return Err(Diagnostic::at(slot, "the asset has no name").into());
+            };
             if slot == "first" && desired.slip == Some(ContractViolation::Times) {
-                semantics.timeout_ms =
-                    1 + u64::from(name.bytes().fold(0_u32, |sum, byte| sum.wrapping_mul(31) + u32::from(byte)) >> 8);
+                semantics.timeout_ms = 1 + u64::from(
+                    name.bytes().fold(0_u32, |sum, byte| sum.wrapping_mul(31) + u32::from(byte))
+                        >> 8,
+                );
             }
             if slot == "second" && desired.slip == Some(ContractViolation::Forgets) {
                 continue;
@@ -118,8 +161,14 @@ impl Definition for MultiAsset {
         Ok(semantics)
     }
 
-    fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-        let Some(desired) = desired.filter(|desired| desired.slip == Some(ContractViolation::Orders)) else {
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Desired>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
+        let Some(desired) =
+            desired.filter(|desired| desired.slip == Some(ContractViolation::Orders))
+        else {
             return Ok(Vec::new());
         };
         let name = desired.first.as_ref().and_then(Asset::name).unwrap_or_default();
@@ -129,7 +178,8 @@ impl Definition for MultiAsset {
             reason: EdgeReason::Order(format!("because of {name}")),
             way_out: None,
         };
-        let is_other = |other: &ResourceId| (&other.type_name, &other.name) != (&id.type_name, &id.name);
+        let is_other =
+            |other: &ResourceId| (&other.type_name, &other.name) != (&id.type_name, &id.name);
         Ok(catalog.all().into_iter().map(|peer| peer.id).filter(is_other).map(edge).collect())
     }
 
@@ -141,8 +191,12 @@ impl Definition for MultiAsset {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let attributes = json::canonical(&std::collections::BTreeMap::from([("path", &desired.path)]))?;
-        Ok(TestedState { attributes, content: desired.first.as_ref().and_then(Asset::name).map(str::to_owned) })
+        let attributes =
+            json::canonical(&std::collections::BTreeMap::from([("path", &desired.path)]))?;
+        Ok(TestedState {
+            attributes,
+            content: desired.first.as_ref().and_then(Asset::name).map(str::to_owned),
+        })
     }
 }
 
@@ -155,8 +209,11 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<MultiAsset>();
-        let declaration =
-            Declaration::new().set("path", "/srv/it").set("first", "a").set("second", "https://example.org/b").set("note", "c");
+        let declaration = Declaration::new()
+            .set("path", "/srv/it")
+            .set("first", "a")
+            .set("second", "https://example.org/b")
+            .set("note", "c");
         assert_eq!(testing::agree::<MultiAsset>(&declaration).assets.len(), 3);
     }
 }

@@ -1,7 +1,9 @@
 //! The half that accesses the node.
 
 use runtime_sdk::files::{Attributes, Content, Detail, Object};
-use runtime_sdk::{Action, Asset, Change, Context, HostCall, NodeResult, Outcome, Progress, StateType};
+use runtime_sdk::{
+    Action, Asset, Change, Context, HostCall, NodeResult, Outcome, Progress, StateType,
+};
 use serde::Serialize;
 
 use crate::{Desired, MultiAsset, SLOTS};
@@ -50,7 +52,10 @@ impl StateType for MultiAsset {
         for (slot, name) in wrong(desired, state) {
             let (handle, _) = look(&desired.file(slot))?;
             let attributes = Attributes { owner: None, group: None, mode: Some(0o644) };
-            let staged = progress.harmless("stage the file", handle.stage(&Content::Asset(name.to_owned()), attributes))?;
+            let staged = progress.harmless(
+                "stage the file",
+                handle.stage(&Content::Asset(name.to_owned()), attributes),
+            )?;
             progress.whole("put the file in place", staged.commit())?;
         }
         Ok(Outcome::changed())

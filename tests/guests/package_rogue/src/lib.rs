@@ -7,9 +7,16 @@
 
 use package_provider::{Desired, Observation, PackageOperations};
 use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object};
-use runtime_sdk::packages::{self, Change, ChangeKind, ConfigurationFiles, Manager, Subject, Transaction};
-use runtime_sdk::provider::{OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System};
-use runtime_sdk::{AttributeType, Capability, Compiled, DefinitionResult, Footprint, NodeResult, Outcome, Parameters};
+use runtime_sdk::packages::{
+    self, Change, ChangeKind, ConfigurationFiles, Manager, Subject, Transaction,
+};
+use runtime_sdk::provider::{
+    OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System,
+};
+use runtime_sdk::{
+    AttributeType, Capability, Compiled, DefinitionResult, Footprint, NodeResult, Outcome,
+    Parameters,
+};
 use serde::{Deserialize, Serialize};
 
 pub struct Rogue;
@@ -74,26 +81,49 @@ impl ProviderDefinition for Rogue {
         Ok(Compiled::new(Options { attempt: Attributes::attempt(parameters)? }))
     }
 
-    fn validate(_options: &Options, _base: &Footprint, _desired: Option<&Desired>) -> DefinitionResult<OptionsSemantics> {
+    fn validate(
+        _options: &Options,
+        _base: &Footprint,
+        _desired: Option<&Desired>,
+    ) -> DefinitionResult<OptionsSemantics> {
         Ok(OptionsSemantics::new(Footprint::empty()).capability("packages.read"))
     }
 }
 
-const OPERATIONS: PackageOperations<'static> =
-    PackageOperations { manager: Manager::Apt, index_max_age: None, recommends: None, start_services: true, source: None };
+const OPERATIONS: PackageOperations<'static> = PackageOperations {
+    manager: Manager::Apt,
+    index_max_age: None,
+    recommends: None,
+    start_services: true,
+    source: None,
+};
 
 impl ProviderLifecycle for Rogue {
     type Observation = Observation;
 
-    fn read(desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Observation> {
+    fn read(
+        desired: &Desired,
+        _options: &Options,
+        _context: &ProviderContext,
+    ) -> NodeResult<Observation> {
         OPERATIONS.read(desired)
     }
 
-    fn apply(desired: &Desired, options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
+    fn apply(
+        desired: &Desired,
+        options: &Options,
+        current: &Observation,
+        _context: &ProviderContext,
+    ) -> NodeResult<Outcome> {
         match options.attempt {
-            Attempt::Another => transact(vec![install(&desired.name, None), install("other", None)]),
+            Attempt::Another => {
+                transact(vec![install(&desired.name, None), install("other", None)])
+            }
             Attempt::Option => transact(vec![install("--allow-unauthenticated", None)]),
-            Attempt::Version => transact(vec![install(&desired.name, Some("1.0 -oAPT::Get::AllowUnauthenticated=1"))]),
+            Attempt::Version => transact(vec![install(
+                &desired.name,
+                Some("1.0 -oAPT::Get::AllowUnauthenticated=1"),
+            )]),
             Attempt::Removal => transact(vec![change("other", ChangeKind::Remove)]),
             Attempt::Repository => add_repository(),
             Attempt::Index => drop(packages::refresh_index(Manager::Apt)),
@@ -107,7 +137,13 @@ fn transact(changes: Vec<Change>) {
     let configuration_files = ConfigurationFiles::Replace;
     drop(packages::apply(
         Manager::Apt,
-        &Transaction { changes, configuration_files, change_held: true, recommends: Some(true), start_services: true },
+        &Transaction {
+            changes,
+            configuration_files,
+            change_held: true,
+            recommends: Some(true),
+            start_services: true,
+        },
     ));
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    Attribute, Capability, Compiled, Definition, DefinitionError, DefinitionResult, Diagnostic, Effect, Footprint, Output,
-    Parameters, Semantics, TestedState, Value, json,
+    Attribute, Capability, Compiled, Definition, DefinitionError, DefinitionResult, Diagnostic,
+    Effect, Footprint, Output, Parameters, Semantics, TestedState, Value, json,
 };
 
 use crate::{Desired, RELOAD, Refreshable};
@@ -17,14 +17,18 @@ fn footprint(path: &str) -> DefinitionResult<Footprint> {
     if !path.starts_with('/') {
         return Err(Diagnostic::at("path", "the path is not absolute").into());
     }
-    let footprint = Footprint::empty().effect(Effect::write_path(path)).effect(Effect::write_path(format!("{path}.refreshes")));
+    let footprint = Footprint::empty()
+        .effect(Effect::write_path(path))
+        .effect(Effect::write_path(format!("{path}.refreshes")));
     let look = |suffix: &str| Effect {
         domain: "path".into(),
         key: format!("{path}.{suffix}").into_bytes(),
         actions: vec!["read".into()],
         qualifier: None,
     };
-    Ok(["fail", "drift", "reload", "moved"].into_iter().fold(footprint, |footprint, suffix| footprint.effect(look(suffix))))
+    Ok(["fail", "drift", "reload", "moved"]
+        .into_iter()
+        .fold(footprint, |footprint, suffix| footprint.effect(look(suffix))))
 }
 
 impl Definition for Refreshable {
@@ -38,7 +42,9 @@ impl Definition for Refreshable {
     fn attributes() -> Vec<Attribute> {
         vec![
             Attribute::string("path").required().identity().exported().doc("The file."),
-            Attribute::boolean("active").nullable().doc("Whether it accepts refreshes. Default: true."),
+            Attribute::boolean("active")
+                .nullable()
+                .doc("Whether it accepts refreshes. Default: true."),
             Attribute::string("note").nullable().doc("A text in the file."),
         ]
     }
@@ -61,7 +67,10 @@ impl Definition for Refreshable {
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let active = parameters.read("active")?.unwrap_or(true);
         let note = parameters.string("note")?.unwrap_or_default();
-        Ok(Compiled { desired: Desired { path: path(parameters)?, active, note }, assets: Vec::new() })
+        Ok(Compiled {
+            desired: Desired { path: path(parameters)?, active, note },
+            assets: Vec::new(),
+        })
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -93,7 +102,9 @@ mod tests {
     #[test]
     fn definition_functions_agree() {
         testing::check_description::<Refreshable>();
-        let semantics = testing::agree::<Refreshable>(&Declaration::new().set("path", "/srv/refreshable").set("note", "text"));
+        let semantics = testing::agree::<Refreshable>(
+            &Declaration::new().set("path", "/srv/refreshable").set("note", "text"),
+        );
         assert!(semantics.accepts_refresh);
         assert_eq!(semantics.prerequisites, [RELOAD]);
     }

@@ -10,8 +10,9 @@ use runtime_sdk::bindings::runtime::module::parameters as wit;
 use runtime_sdk::files::{Attributes, Content, Detail, Object};
 use runtime_sdk::node::{not_supported, unchanged};
 use runtime_sdk::{
-    Action, Adapter, AssetRef, CatalogView, Change, Claim, Context, DefinitionResult, Diagnostic, Edge, Footprint, HostCall,
-    InterruptedOperation, NodeResult, Outcome, Prior, Progress, RecordedState, ResourceId, Safety, Semantics, TestedState, json,
+    Action, Adapter, AssetRef, CatalogView, Change, Claim, Context, DefinitionResult, Diagnostic,
+    Edge, Footprint, HostCall, InterruptedOperation, NodeResult, Outcome, Prior, Progress,
+    RecordedState, ResourceId, Safety, Semantics, TestedState, json,
 };
 
 use crate::{Desired, RELOAD, Refreshable};
@@ -51,7 +52,10 @@ fn put(path: &str, text: String, progress: &mut Progress) -> NodeResult<()> {
     let handle = open(path)?;
     progress.harmless("look at the path", handle.observe(Detail::empty()))?;
     let attributes = Attributes { owner: None, group: None, mode: Some(0o644) };
-    let staged = progress.harmless("stage the file", handle.stage(&Content::Inline(text.into_bytes()), attributes))?;
+    let staged = progress.harmless(
+        "stage the file",
+        handle.stage(&Content::Inline(text.into_bytes()), attributes),
+    )?;
     progress.whole("put the file in place", staged.commit())
 }
 
@@ -81,12 +85,19 @@ impl Guest for Refreshable {
 
     fn inspect_safety(desired: String, _context: Context) -> NodeResult<Safety> {
         let desired = parse(&desired)?;
-        let also = || Claim { domain: "path".into(), key: desired.beside("also").into_bytes(), qualifier: String::new() };
+        let also = || Claim {
+            domain: "path".into(),
+            key: desired.beside("also").into_bytes(),
+            qualifier: String::new(),
+        };
         let claims = if is_there(&desired.beside("moved"))? { vec![also()] } else { Vec::new() };
         Ok(Safety { claims, affected_paths: Vec::new() })
     }
 
-    fn composition_conflicts(_group: Vec<Declared>, _context: Context) -> NodeResult<Vec<Conflict>> {
+    fn composition_conflicts(
+        _group: Vec<Declared>,
+        _context: Context,
+    ) -> NodeResult<Vec<Conflict>> {
         Err(not_supported("only claims conflict".into()))
     }
 
@@ -119,7 +130,13 @@ impl Guest for Refreshable {
         if action != RELOAD {
             return Err(not_supported(format!("the type has no shared action `{action}`")));
         }
-        Ok(Outcome { outputs: None, executed: true, handled_refresh: false, unchanged: false, output: Some("reloaded".into()) })
+        Ok(Outcome {
+            outputs: None,
+            executed: true,
+            handled_refresh: false,
+            unchanged: false,
+            output: Some("reloaded".into()),
+        })
     }
 
     fn refresh(desired: String, _context: Context) -> NodeResult<Outcome> {
@@ -133,11 +150,21 @@ impl Guest for Refreshable {
         if is_there(&desired.beside("drift"))? {
             put(&desired.path, "drifted\n".into(), &mut progress)?;
         }
-        Ok(Outcome { outputs: None, executed: true, handled_refresh: false, unchanged: false, output: None })
+        Ok(Outcome {
+            outputs: None,
+            executed: true,
+            handled_refresh: false,
+            unchanged: false,
+            output: None,
+        })
     }
 
     /// No cleanup is needed, because the host removes the staged file.
-    fn recover_interrupted(_desired: String, _operation: InterruptedOperation, _context: Context) -> NodeResult<()> {
+    fn recover_interrupted(
+        _desired: String,
+        _operation: InterruptedOperation,
+        _context: Context,
+    ) -> NodeResult<()> {
         Ok(())
     }
 
@@ -152,12 +179,22 @@ impl GuestWork for HeldWork {
         let found = read(&desired.path)?;
         put(&desired.path, desired.text(), &mut Progress::new())?;
         let handled_refresh = activates(&desired, found.as_deref());
-        Ok(Outcome { outputs: outputs(&desired)?, executed: false, handled_refresh, unchanged: false, output: None })
+        Ok(Outcome {
+            outputs: outputs(&desired)?,
+            executed: false,
+            handled_refresh,
+            unchanged: false,
+            output: None,
+        })
     }
 
     fn verify(&self, _context: Context) -> NodeResult<Verification> {
         let (changes, _) = changes(&self.0.borrow())?;
-        Ok(if changes.is_empty() { Verification::Converged(None) } else { Verification::NotConverged(changes) })
+        Ok(if changes.is_empty() {
+            Verification::Converged(None)
+        } else {
+            Verification::NotConverged(changes)
+        })
     }
 }
 
@@ -182,11 +219,19 @@ impl pure::Guest for Refreshable {
         <DefinitionAdapter as pure::Guest>::validate(desired)
     }
 
-    fn relationships(id: ResourceId, desired: Option<String>, catalog: &CatalogView) -> DefinitionResult<Vec<Edge>> {
+    fn relationships(
+        id: ResourceId,
+        desired: Option<String>,
+        catalog: &CatalogView,
+    ) -> DefinitionResult<Vec<Edge>> {
         <DefinitionAdapter as pure::Guest>::relationships(id, desired, catalog)
     }
 
-    fn resolve_export(id: ResourceId, attribute: String, parameters: &wit::Parameters) -> DefinitionResult<String> {
+    fn resolve_export(
+        id: ResourceId,
+        attribute: String,
+        parameters: &wit::Parameters,
+    ) -> DefinitionResult<String> {
         <DefinitionAdapter as pure::Guest>::resolve_export(id, attribute, parameters)
     }
 
@@ -206,7 +251,11 @@ impl pure::Guest for Refreshable {
         <DefinitionAdapter as pure::Guest>::must_replace(attribute, prior, desired)
     }
 
-    fn must_replace_on_drift(output: String, recorded: String, observed: String) -> DefinitionResult<bool> {
+    fn must_replace_on_drift(
+        output: String,
+        recorded: String,
+        observed: String,
+    ) -> DefinitionResult<bool> {
         <DefinitionAdapter as pure::Guest>::must_replace_on_drift(output, recorded, observed)
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{
-    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Effect, Footprint,
-    InterruptedOperation, NodeResult, Outcome, Output, Parameters, Presence, Prior, Progress, RecordedState, Rules, Semantics,
-    StateType, TestedState, Value, json,
+    Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
+    Effect, Footprint, InterruptedOperation, NodeResult, Outcome, Output, Parameters, Presence,
+    Prior, Progress, RecordedState, Rules, Semantics, StateType, TestedState, Value, json,
 };
 use serde::{Deserialize, Serialize};
 use store::StoredVolume;
@@ -88,7 +88,10 @@ impl Definition for Volume {
     type Desired = Desired;
 
     fn outputs() -> Vec<Output> {
-        vec![Output::string("id").doc("Id of the volume."), Output::integer("restored").doc("Number of restored backups.")]
+        vec![
+            Output::string("id").doc("Id of the volume."),
+            Output::integer("restored").doc("Number of restored backups."),
+        ]
     }
 
     fn capabilities() -> Vec<Capability> {
@@ -111,14 +114,17 @@ impl Definition for Volume {
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
         let children = parameters.children("configuration")?;
-        let Some(child) = children.first() else { return Err(parameters.at("configuration", "the server is missing").into()) };
+        let Some(child) = children.first() else {
+            return Err(parameters.at("configuration", "the server is missing").into());
+        };
         let server = Configuration::server(&child.parameters())?;
         Ok(footprint(&format!("{server}/{}", Attributes::name(parameters)?)))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         use runtime_sdk::Attributes as _;
-        let Attributes { name, ensure, size, filesystem, label, copy_of, configuration } = Attributes::read(parameters)?;
+        let Attributes { name, ensure, size, filesystem, label, copy_of, configuration } =
+            Attributes::read(parameters)?;
         Ok(Compiled::new(Desired { name, ensure, size, filesystem, label, copy_of, configuration }))
     }
 
@@ -158,13 +164,21 @@ impl StateType for Volume {
         Ok(store::read(&recorded.path())?.map(|stored| stored.outputs()))
     }
 
-    fn expected_changes(desired: &Desired, state: &Option<StoredVolume>) -> NodeResult<Vec<Change>> {
+    fn expected_changes(
+        desired: &Desired,
+        state: &Option<StoredVolume>,
+    ) -> NodeResult<Vec<Change>> {
         if desired.label.as_deref() == Some("refused") {
             return Err(unchanged(Diagnostic::at("label", "the server refuses this label")));
         }
         let (should_exist, found) = (desired.ensure == Presence::Present, state.is_some());
         if should_exist != found {
-            return Ok(vec![Change::new("ensure", None, Some(json::value(&desired.ensure)?), "it must change")?]);
+            return Ok(vec![Change::new(
+                "ensure",
+                None,
+                Some(json::value(&desired.ensure)?),
+                "it must change",
+            )?]);
         }
         let Some(stored) = state.as_ref().filter(|_| should_exist) else { return Ok(Vec::new()) };
         let mut changes = Vec::new();
@@ -175,7 +189,11 @@ impl StateType for Volume {
             NodeResult::Ok(())
         };
         compare("size", stored.size.into(), desired.size.map(Into::into))?;
-        compare("filesystem", stored.filesystem.clone().into(), desired.filesystem.clone().map(Into::into))?;
+        compare(
+            "filesystem",
+            stored.filesystem.clone().into(),
+            desired.filesystem.clone().map(Into::into),
+        )?;
         compare("label", stored.label.clone().into(), desired.label.clone().map(Into::into))?;
         Ok(changes)
     }
@@ -188,17 +206,29 @@ impl StateType for Volume {
         }
     }
 
-    fn current_outputs(_desired: &Desired, state: &Option<StoredVolume>) -> NodeResult<Option<Value>> {
+    fn current_outputs(
+        _desired: &Desired,
+        state: &Option<StoredVolume>,
+    ) -> NodeResult<Option<Value>> {
         Ok(state.as_ref().map(StoredVolume::outputs))
     }
 
-    fn apply(desired: &Desired, state: &Option<StoredVolume>, context: &Context) -> NodeResult<Outcome> {
+    fn apply(
+        desired: &Desired,
+        state: &Option<StoredVolume>,
+        context: &Context,
+    ) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         if desired.ensure == Presence::Absent {
             store::remove(&desired.path(), &mut progress)?;
             return Ok(Outcome::changed());
         }
-        let new_id = || context.staging_name.clone().ok_or_else(|| unchanged(Diagnostic::new("no operation is open")));
+        let new_id = || {
+            context
+                .staging_name
+                .clone()
+                .ok_or_else(|| unchanged(Diagnostic::new("no operation is open")))
+        };
         let mut stored = match state {
             Some(stored) => stored.clone(),
             None => StoredVolume { id: new_id()?, ..StoredVolume::default() },
@@ -223,7 +253,11 @@ impl StateType for Volume {
     }
 
     /// No cleanup is needed, because a volume is written in one step.
-    fn recover(_desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+    fn recover(
+        _desired: &Desired,
+        _operation: &InterruptedOperation,
+        _context: &Context,
+    ) -> NodeResult<()> {
         Ok(())
     }
 }

@@ -17,7 +17,11 @@ pub struct StoredVolume {
 
 impl StoredVolume {
     pub fn outputs(&self) -> Value {
-        Value::Object([("id".into(), self.id.clone().into()), ("restored".into(), self.restored.into())].into_iter().collect())
+        Value::Object(
+            [("id".into(), self.id.clone().into()), ("restored".into(), self.restored.into())]
+                .into_iter()
+                .collect(),
+        )
     }
 }
 

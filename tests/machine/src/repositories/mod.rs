@@ -52,7 +52,8 @@ pub fn make_of(machine: &Machine, manager: Manager, packages: &str) {
 /// If the repository cannot be created.
 #[track_caller]
 pub fn stock(machine: &Machine, manager: Manager, packages: &[(String, &str)]) {
-    let packages: Vec<String> = packages.iter().map(|(name, version)| format!("{name} {version}")).collect();
+    let packages: Vec<String> =
+        packages.iter().map(|(name, version)| format!("{name} {version}")).collect();
     run(machine, manager, &packages.join(", "), "configure");
 }
 

@@ -172,17 +172,20 @@ impl SyscallStep {
         let caller = Caller { call };
         let opens = match act {
             SyscallEffect::Open(flags) => Some(call.arguments[*flags]),
-            SyscallEffect::OpenHow(how) => Some(u64::from_ne_bytes(caller.bytes(call.arguments[*how], 8)?.try_into().ok()?)),
+            SyscallEffect::OpenHow(how) => {
+                Some(u64::from_ne_bytes(caller.bytes(call.arguments[*how], 8)?.try_into().ok()?))
+            }
             _ => None,
         };
-        if opens.is_some_and(|flags| flags & u64::from((libc::O_CREAT | libc::O_TRUNC).cast_unsigned()) == 0) {
+        if opens.is_some_and(|flags| {
+            flags & u64::from((libc::O_CREAT | libc::O_TRUNC).cast_unsigned()) == 0
+        }) {
             return None;
         }
         let (path, to) = caller.paths(*form)?;
-        if !directories
-            .iter()
-            .any(|directory| path.starts_with(directory) || to.as_ref().is_some_and(|to| to.starts_with(directory)))
-        {
+        if !directories.iter().any(|directory| {
+            path.starts_with(directory) || to.as_ref().is_some_and(|to| to.starts_with(directory))
+        }) {
             return None;
         }
         let change = caller.change(*act, opens)?;
@@ -198,7 +201,8 @@ impl SyscallStep {
 
     /// Returns true if the step affects something in `directory`.
     pub fn is_in(&self, directory: &Path) -> bool {
-        self.path.starts_with(directory) || self.to.as_ref().is_some_and(|to| to.starts_with(directory))
+        self.path.starts_with(directory)
+            || self.to.as_ref().is_some_and(|to| to.starts_with(directory))
     }
 }
 
@@ -214,8 +218,12 @@ impl Caller<'_> {
         Some(match form {
             PathArgument::Descriptor(index) => (self.descriptor(argument(index))?, None),
             PathArgument::Path(index) => (self.path(own, argument(index))?, None),
-            PathArgument::At(directory, path) => (self.path(argument(directory), argument(path))?, None),
-            PathArgument::Paths(from, to) => (self.path(own, argument(from))?, Some(self.path(own, argument(to))?)),
+            PathArgument::At(directory, path) => {
+                (self.path(argument(directory), argument(path))?, None)
+            }
+            PathArgument::Paths(from, to) => {
+                (self.path(own, argument(from))?, Some(self.path(own, argument(to))?))
+            }
             PathArgument::AtAndAt([directory, from, other, to]) => {
                 let from = self.path(argument(directory), argument(from))?;
                 (from, Some(self.path(argument(other), argument(to))?))
@@ -257,12 +265,14 @@ impl Caller<'_> {
                 Change::Open { truncate: opens? & u64::from(libc::O_TRUNC.cast_unsigned()) != 0 }
             }
             SyscallEffect::Create => Change::Open { truncate: true },
-            SyscallEffect::Write(bytes, count) => {
-                Change::Write { offset: self.position(argument(0))?, bytes: self.bytes(argument(bytes), argument(count))? }
-            }
-            SyscallEffect::WriteAt(bytes, count, offset) => {
-                Change::Write { offset: argument(offset), bytes: self.bytes(argument(bytes), argument(count))? }
-            }
+            SyscallEffect::Write(bytes, count) => Change::Write {
+                offset: self.position(argument(0))?,
+                bytes: self.bytes(argument(bytes), argument(count))?,
+            },
+            SyscallEffect::WriteAt(bytes, count, offset) => Change::Write {
+                offset: argument(offset),
+                bytes: self.bytes(argument(bytes), argument(count))?,
+            },
             SyscallEffect::Truncate(length) => Change::Truncate(argument(length)),
             SyscallEffect::Sync => Change::Sync,
             SyscallEffect::Remove => Change::Remove,
@@ -273,13 +283,17 @@ impl Caller<'_> {
 
     /// Returns the position of the next write to a descriptor.
     fn position(&self, descriptor: u64) -> Option<u64> {
-        let fdinfo = std::fs::read_to_string(self.process(&format!("fdinfo/{}", descriptor as c_int))).ok()?;
+        let fdinfo =
+            std::fs::read_to_string(self.process(&format!("fdinfo/{}", descriptor as c_int)))
+                .ok()?;
         fdinfo.lines().find_map(|line| line.strip_prefix("pos:")?.trim().parse().ok())
     }
 
     fn bytes(&self, address: u64, count: u64) -> Option<Vec<u8>> {
         let mut bytes = vec![0; usize::try_from(count).ok().filter(|count| *count <= MAX_BYTES)?];
-        File::open(self.process("mem")).and_then(|memory| memory.read_exact_at(&mut bytes, address)).ok()?;
+        File::open(self.process("mem"))
+            .and_then(|memory| memory.read_exact_at(&mut bytes, address))
+            .ok()?;
         Some(bytes)
     }
 

@@ -35,7 +35,10 @@ impl Disk {
     /// # Panics
     /// If the directory cannot be read.
     pub fn new(directory: &Path) -> Self {
-        let content = |path: &PathBuf| Content { on_disk: fs::read(path).expect("a file can be read"), pending: Vec::new() };
+        let content = |path: &PathBuf| Content {
+            on_disk: fs::read(path).expect("a file can be read"),
+            pending: Vec::new(),
+        };
         let names = names(directory);
         let files = names.iter().map(|path| (path.clone(), content(path))).collect();
         Self { directory: directory.to_owned(), files, names }
@@ -85,7 +88,8 @@ impl Disk {
         let left = tempfile::tempdir().expect("a temporary directory can be made");
         for path in self.names.iter().filter(|path| self.files.contains_key(*path)) {
             let name = path.file_name().expect("a file has a name");
-            fs::write(left.path().join(name), &self.files[path].on_disk).expect("a file can be written");
+            fs::write(left.path().join(name), &self.files[path].on_disk)
+                .expect("a file can be written");
         }
         left
     }
@@ -94,7 +98,10 @@ impl Disk {
 /// Returns the current paths in a directory.
 fn names(directory: &Path) -> BTreeSet<PathBuf> {
     let Ok(entries) = fs::read_dir(directory) else { return BTreeSet::new() };
-    entries.map(|entry| entry.expect("a directory can be listed").path()).filter(|path| !path.is_dir()).collect()
+    entries
+        .map(|entry| entry.expect("a directory can be listed").path())
+        .filter(|path| !path.is_dir())
+        .collect()
 }
 
 impl Content {
@@ -107,8 +114,14 @@ impl Content {
                     self.on_disk.resize(self.on_disk.len().max(end), 0);
                     self.on_disk[start..end].copy_from_slice(&bytes);
                 }
-                Change::Truncate(length) => self.on_disk.resize(usize::try_from(length).expect("it is small"), 0),
-                Change::Open { .. } | Change::Sync | Change::Remove | Change::Rename | Change::Other => {}
+                Change::Truncate(length) => {
+                    self.on_disk.resize(usize::try_from(length).expect("it is small"), 0)
+                }
+                Change::Open { .. }
+                | Change::Sync
+                | Change::Remove
+                | Change::Rename
+                | Change::Other => {}
             }
         }
     }

@@ -22,7 +22,12 @@ pub(super) fn install(numbers: &[c_long]) -> io::Result<OwnedFd> {
     // SAFETY: pointer and length belong to a vector that lives until the kernel has copied it.
     let listener = unsafe {
         let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-        libc::syscall(libc::SYS_seccomp, c_long::from(libc::SECCOMP_SET_MODE_FILTER), flags, &raw const program)
+        libc::syscall(
+            libc::SYS_seccomp,
+            c_long::from(libc::SECCOMP_SET_MODE_FILTER),
+            flags,
+            &raw const program,
+        )
     };
     match RawFd::try_from(listener) {
         // SAFETY: the kernel has just created this descriptor, and nothing else owns it.
@@ -34,7 +39,8 @@ pub(super) fn install(numbers: &[c_long]) -> io::Result<OwnedFd> {
 /// Builds the filter. It compares the call with each number in turn, and a match jumps to the end.
 fn program(numbers: &[c_long]) -> Vec<sock_filter> {
     let compare = |(index, number): (usize, &c_long)| {
-        let to_the_end = u8::try_from(numbers.len() - index).expect("there are fewer than 256 of them");
+        let to_the_end =
+            u8::try_from(numbers.len() - index).expect("there are fewer than 256 of them");
         let code = libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K;
         let number = u32::try_from(*number).expect("numbers of calls are small");
         sock_filter { jt: to_the_end, ..statement(code, number) }

@@ -66,7 +66,12 @@ impl Listener {
 
     /// Makes the call fail without effect.
     pub(super) fn fail(&self, call: u64, errno: Errno) {
-        self.answer(seccomp_notif_resp { id: call, val: 0, error: -errno.raw_os_error(), flags: 0 });
+        self.answer(seccomp_notif_resp {
+            id: call,
+            val: 0,
+            error: -errno.raw_os_error(),
+            flags: 0,
+        });
     }
 
     fn answer(&self, mut answer: seccomp_notif_resp) {

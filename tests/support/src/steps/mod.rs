@@ -55,21 +55,26 @@ pub struct WatchedRun {
 /// # Panics
 /// If system calls cannot be watched (this needs root), or if the program cannot be started.
 #[track_caller]
-pub fn watch(command: &mut Command, directories: &[PathBuf], decide: impl FnMut(&SyscallStep) -> Verdict) -> WatchedRun {
+pub fn watch(
+    command: &mut Command,
+    directories: &[PathBuf],
+    decide: impl FnMut(&SyscallStep) -> Verdict,
+) -> WatchedRun {
     let (listeners, listener) = channel();
     let (pids, pid) = channel();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     std::thread::scope(|scope| {
         let program = scope.spawn(move || {
-            let watched =
-                filter::install(&calls::numbers()).expect("system calls can be watched: by root, on Linux 5.9 or later");
+            let watched = filter::install(&calls::numbers())
+                .expect("system calls can be watched: by root, on Linux 5.9 or later");
             listeners.send(watched).expect("the process can be waited for");
             let child = command.spawn().expect("the program can be started");
             pids.send(child.id()).expect("the process can be waited for");
             child.wait_with_output().expect("its output can be read")
         });
         // If the thread panicked, there is no listener, and `join` returns the panic.
-        let mut watch = StepWatcher { pid, decide, steps: Vec::new(), held: Vec::new(), killed: false };
+        let mut watch =
+            StepWatcher { pid, decide, steps: Vec::new(), held: Vec::new(), killed: false };
         if let Ok(watched) = listener.recv() {
             watch.go(&Listener::new(watched), directories, || program.is_finished());
         }
@@ -97,10 +102,12 @@ impl<D: FnMut(&SyscallStep) -> Verdict> StepWatcher<D> {
                 // The caller is dead as well, or it is another process, which may change nothing
                 // any more.
                 ListenerEvent::Call(call) if self.killed => listener.fail(call.id, Errno::IO),
-                ListenerEvent::Call(call) => match SyscallStep::of(&call, directories, self.steps.len() + 1) {
-                    None => listener.go_on(call.id),
-                    Some(step) => self.decide(listener, call.id, step),
-                },
+                ListenerEvent::Call(call) => {
+                    match SyscallStep::of(&call, directories, self.steps.len() + 1) {
+                        None => listener.go_on(call.id),
+                        Some(step) => self.decide(listener, call.id, step),
+                    }
+                }
             }
         }
     }
@@ -121,7 +128,8 @@ impl<D: FnMut(&SyscallStep) -> Verdict> StepWatcher<D> {
     fn kill(&mut self) {
         let pid = self.pid.recv().expect("the program was started");
         let pid = Pid::from_raw(pid.cast_signed()).expect("a process has a number");
-        rustix::process::kill_process(pid, Signal::KILL).expect("the program is alive while its call is blocked");
+        rustix::process::kill_process(pid, Signal::KILL)
+            .expect("the program is alive while its call is blocked");
         self.killed = true;
     }
 
@@ -158,8 +166,10 @@ mod tests {
     }
 
     fn names(directory: &Path) -> Vec<String> {
-        let mut names: Vec<String> =
-            std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        let mut names: Vec<String> = std::fs::read_dir(directory)
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect();
         names.sort();
         names
     }
@@ -167,11 +177,11 @@ mod tests {
     #[test]
     fn only_file_changes_are_steps() {
         let (directory, directories) = scratch();
-        let script =
-            "echo one > a; cat a > /dev/null; ls > /dev/null; mv a b; ln -s x l; mkdir d; chmod 700 d; rmdir d; sync b; rm b l";
+        let script = "echo one > a; cat a > /dev/null; ls > /dev/null; mv a b; ln -s x l; mkdir d; chmod 700 d; rmdir d; sync b; rm b l";
         let watched = watch(&mut shell(directory.path(), script), &directories, |_| Verdict::Go);
         assert!(watched.output.status.success(), "{watched:?}");
-        let descriptions: Vec<String> = watched.steps.iter().map(|step| step.describe(&directories[0])).collect();
+        let descriptions: Vec<String> =
+            watched.steps.iter().map(|step| step.describe(&directories[0])).collect();
         let expected = [
             "open a",
             "write a",
@@ -194,7 +204,8 @@ mod tests {
         let script = "mkdir a; mkdir b; mkdir c";
         for last in 1..=3 {
             let (directory, directories) = scratch();
-            let kill = |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
+            let kill =
+                |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
             let watched = watch(&mut shell(directory.path(), script), &directories, kill);
             assert_eq!(names(directory.path()), ["a", "b", "c"][..last - 1], "{watched:?}");
             assert_eq!(watched.steps.len(), last);
@@ -208,9 +219,14 @@ mod tests {
     #[test]
     fn failed_step_returns_error() {
         let (directory, directories) = scratch();
-        let fail = |step: &SyscallStep| if step.call == "mkdir" { Verdict::Fail(Errno::NOSPC) } else { Verdict::Go };
+        let fail = |step: &SyscallStep| {
+            if step.call == "mkdir" { Verdict::Fail(Errno::NOSPC) } else { Verdict::Go }
+        };
         let watched = watch(&mut shell(directory.path(), "mkdir a || : > b"), &directories, fail);
-        assert!(String::from_utf8_lossy(&watched.output.stderr).contains("No space left on device"), "{watched:?}");
+        assert!(
+            String::from_utf8_lossy(&watched.output.stderr).contains("No space left on device"),
+            "{watched:?}"
+        );
         assert_eq!(names(directory.path()), ["b"]);
     }
 
@@ -222,7 +238,11 @@ mod tests {
             true => Verdict::Hold(Duration::from_millis(200)),
             false => Verdict::Go,
         };
-        let watched = watch(&mut shell(directory.path(), "mkdir slow & sleep 0.05; mkdir quick; wait"), &directories, hold);
+        let watched = watch(
+            &mut shell(directory.path(), "mkdir slow & sleep 0.05; mkdir quick; wait"),
+            &directories,
+            hold,
+        );
         assert!(watched.output.status.success() && since.elapsed() >= Duration::from_millis(200));
         assert_eq!(names(directory.path()), ["quick", "slow"]);
     }

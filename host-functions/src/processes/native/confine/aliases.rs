@@ -15,32 +15,49 @@ struct Mount<'t> {
     point: PathBuf,
 }
 
-/// Returns `paths` of the node at `root`, with their aliases. `mountinfo` is the content of `/proc/self/mountinfo`.
+/// Returns `paths` of the node at `root`, with their aliases. `mountinfo` is the content of
+/// `/proc/self/mountinfo`.
 #[allow(clippy::disallowed_methods, reason = "resolves paths only to hide or watch more")]
 pub(super) fn with_aliases(paths: &[PathBuf], root: &Path, mountinfo: &[u8]) -> BTreeSet<PathBuf> {
     let mounts: Vec<Mount<'_>> = mountinfo.split(|byte| *byte == b'\n').filter_map(parse).collect();
     let real = paths.iter().filter_map(|path| std::fs::canonicalize(beneath(root, path)).ok());
     let aliases = real.flat_map(|path| aliases(&path, &mounts));
-    let aliases = aliases.filter_map(|path| Some(Path::new("/").join(path.strip_prefix(root).ok()?)));
+    let aliases =
+        aliases.filter_map(|path| Some(Path::new("/").join(path.strip_prefix(root).ok()?)));
     aliases.chain(paths.iter().cloned()).collect()
 }
 
 fn parse(line: &[u8]) -> Option<Mount<'_>> {
     let mut fields = line.split(|byte| *byte == b' ').skip(2);
     let path = |field| PathBuf::from(OsString::from_vec(unescape(field)));
-    Some(Mount { device: fields.next()?, source: path(fields.next()?), point: path(fields.next()?) })
+    Some(Mount {
+        device: fields.next()?,
+        source: path(fields.next()?),
+        point: path(fields.next()?),
+    })
 }
 
 /// Returns all paths at which the object at `path`, or something beneath it, is mounted.
 fn aliases(path: &Path, mounts: &[Mount<'_>]) -> Vec<PathBuf> {
-    let own = mounts.iter().filter(|mount| path.starts_with(&mount.point)).max_by_key(|mount| mount.point.as_os_str().len());
-    let own = own.and_then(|mount| Some((mount.device, rebase(path, &mount.point, &mount.source)?)));
-    let within = mounts.iter().filter(|mount| mount.point.starts_with(path)).map(|mount| (mount.device, mount.source.clone()));
+    let own = mounts
+        .iter()
+        .filter(|mount| path.starts_with(&mount.point))
+        .max_by_key(|mount| mount.point.as_os_str().len());
+    let own =
+        own.and_then(|mount| Some((mount.device, rebase(path, &mount.point, &mount.source)?)));
+    let within = mounts
+        .iter()
+        .filter(|mount| mount.point.starts_with(path))
+        .map(|mount| (mount.device, mount.source.clone()));
     let mut found = Vec::new();
     for (device, object) in own.into_iter().chain(within) {
         for mount in mounts.iter().filter(|mount| mount.device == device) {
             let is_part = mount.source.starts_with(&object);
-            found.extend(if is_part { Some(mount.point.clone()) } else { rebase(&object, &mount.source, &mount.point) });
+            found.extend(if is_part {
+                Some(mount.point.clone())
+            } else {
+                rebase(&object, &mount.source, &mount.point)
+            });
         }
     }
     found
@@ -62,7 +79,11 @@ mod tests {
         let mounts: Vec<_> = text.lines().filter_map(|line| parse(line.as_bytes())).collect();
         let of = |path: &str| aliases(Path::new(path), &mounts);
         assert_eq!(of("/etc/shadow"), ["/etc/shadow", "/mnt/etc/shadow"].map(PathBuf::from));
-        assert_eq!(of("/etc/keys"), ["/etc/keys", "/mnt/etc/keys", "/srv/a b", "/etc/keys/more", "/run/more"].map(PathBuf::from));
+        assert_eq!(
+            of("/etc/keys"),
+            ["/etc/keys", "/mnt/etc/keys", "/srv/a b", "/etc/keys/more", "/run/more"]
+                .map(PathBuf::from)
+        );
         assert_eq!(of("/home/a"), [PathBuf::from("/home/a")]);
     }
 }

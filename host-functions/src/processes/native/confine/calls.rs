@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use libc::c_long;
 use seccompiler::{
-    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule, TargetArch,
-    apply_filter, sock_filter,
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule, TargetArch, apply_filter, sock_filter,
 };
 
 use super::super::spec::HelperError;
@@ -76,7 +76,8 @@ const DENIED: &[c_long] = &[
 
 /// More calls of this kind, which only this architecture has.
 #[cfg(target_arch = "x86_64")]
-const DENIED_HERE: &[c_long] = &[libc::SYS_iopl, libc::SYS_ioperm, libc::SYS_modify_ldt, libc::SYS_kexec_file_load];
+const DENIED_HERE: &[c_long] =
+    &[libc::SYS_iopl, libc::SYS_ioperm, libc::SYS_modify_ldt, libc::SYS_kexec_file_load];
 #[cfg(not(target_arch = "x86_64"))]
 const DENIED_HERE: &[c_long] = &[];
 
@@ -130,19 +131,28 @@ pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), Hel
 
 /// Denies every connection, and the sockets that the program does not need in this network.
 pub(super) fn deny_connections(network: Network) -> Result<(), HelperError> {
-    apply(BTreeMap::from([(libc::SYS_connect, vec![]), (libc::SYS_socket, other_domains(network))]), libc::EACCES)
+    apply(
+        BTreeMap::from([(libc::SYS_connect, vec![]), (libc::SYS_socket, other_domains(network))]),
+        libc::EACCES,
+    )
 }
 
 fn apply(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Result<(), HelperError> {
-    let failed = |error: &dyn std::error::Error| HelperError::confine("installing the seccomp filter", error);
+    let failed = |error: &dyn std::error::Error| {
+        HelperError::confine("installing the seccomp filter", error)
+    };
     let program = filter(rules, errno).map_err(|error| failed(&error))?;
     apply_filter(&program).map_err(|error| failed(&error))
 }
 
 fn always_denied() -> BTreeMap<c_long, Vec<SeccompRule>> {
-    let mut rules: BTreeMap<_, _> = DENIED.iter().chain(DENIED_HERE).map(|call| (*call, vec![])).collect();
+    let mut rules: BTreeMap<_, _> =
+        DENIED.iter().chain(DENIED_HERE).map(|call| (*call, vec![])).collect();
     let bits = (0..32).map(|bit| 1 << bit).filter(|bit| NEW_NAMESPACES as u64 & bit != 0);
-    rules.insert(libc::SYS_clone, bits.flat_map(|bit| all(&[(0, SeccompCmpOp::MaskedEq(bit), bit)])).collect());
+    rules.insert(
+        libc::SYS_clone,
+        bits.flat_map(|bit| all(&[(0, SeccompCmpOp::MaskedEq(bit), bit)])).collect(),
+    );
     rules
 }
 
@@ -154,8 +164,12 @@ fn other_domains(network: Network) -> Vec<SeccompRule> {
     if network == Network::Node {
         return all(&[unix]);
     }
-    let others = [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK].map(|domain| (0, SeccompCmpOp::Ne, value(domain)));
-    let netlink = [(0, SeccompCmpOp::Eq, value(libc::AF_NETLINK)), (2, SeccompCmpOp::Ne, value(libc::NETLINK_ROUTE))];
+    let others = [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK]
+        .map(|domain| (0, SeccompCmpOp::Ne, value(domain)));
+    let netlink = [
+        (0, SeccompCmpOp::Eq, value(libc::AF_NETLINK)),
+        (2, SeccompCmpOp::Ne, value(libc::NETLINK_ROUTE)),
+    ];
     [all(&[&[unix][..], &others].concat()), all(&netlink)].concat()
 }
 
@@ -169,10 +183,14 @@ fn all(conditions: &[(u8, SeccompCmpOp, u64)]) -> Vec<SeccompRule> {
     SeccompRule::new(conditions.collect()).into_iter().collect()
 }
 
-fn filter(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Result<BpfProgram, seccompiler::BackendError> {
+fn filter(
+    rules: BTreeMap<c_long, Vec<SeccompRule>>,
+    errno: libc::c_int,
+) -> Result<BpfProgram, seccompiler::BackendError> {
     let here = TargetArch::try_from(std::env::consts::ARCH)?;
     let action = SeccompAction::Errno(errno.unsigned_abs());
-    let program: BpfProgram = SeccompFilter::new(rules, SeccompAction::Allow, action, here)?.try_into()?;
+    let program: BpfProgram =
+        SeccompFilter::new(rules, SeccompAction::Allow, action, here)?.try_into()?;
     Ok(if here == TargetArch::x86_64 { without_second_numbering(program) } else { program })
 }
 
@@ -181,6 +199,7 @@ fn filter(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Resu
 fn without_second_numbering(program: BpfProgram) -> BpfProgram {
     const LOAD_NUMBER: sock_filter = sock_filter { code: 0x20, jt: 0, jf: 0, k: 0 };
     const SKIP_IF_BELOW: sock_filter = sock_filter { code: 0x35, jt: 0, jf: 1, k: 0x4000_0000 };
-    let deny = sock_filter { code: 0x06, jt: 0, jf: 0, k: 0x0005_0000 | libc::EPERM.unsigned_abs() };
+    let deny =
+        sock_filter { code: 0x06, jt: 0, jf: 0, k: 0x0005_0000 | libc::EPERM.unsigned_abs() };
     [LOAD_NUMBER, SKIP_IF_BELOW, deny].into_iter().chain(program).collect()
 }

@@ -33,16 +33,18 @@ const MAX_BLOCKED: usize = 16;
 const MAX_ADDRESS: usize = size_of::<libc::sockaddr_un>();
 
 /// Sockets of name services and logs. Programs work without them, so they are not reported.
-const BY_THE_WAY: [&str; 5] = ["/run/nscd", "/var/run/nscd", "/run/systemd/userdb", "/run/systemd/journal", "/dev/log"];
+const BY_THE_WAY: [&str; 5] =
+    ["/run/nscd", "/var/run/nscd", "/run/systemd/userdb", "/run/systemd/journal", "/dev/log"];
 
-/// Lets every user listen on every port in the network namespace of this process. Mounts `/proc` again, as that
-/// of a container is often read-only.
+/// Lets every user listen on every port in the network namespace of this process. Mounts `/proc`
+/// again, as that of a container is often read-only.
 fn open_ports() -> Result<(), Errno> {
     let proc = fsopen("proc", FsOpenFlags::FSOPEN_CLOEXEC)?;
     fsconfig_create(&proc)?;
     let mounted = fsmount(&proc, FsMountFlags::FSMOUNT_CLOEXEC, MountAttrFlags::empty())?;
     let setting = "sys/net/ipv4/ip_unprivileged_port_start";
-    let setting = rustix::fs::openat(&mounted, setting, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
+    let setting =
+        rustix::fs::openat(&mounted, setting, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
     rustix::io::write(&setting, b"0").map(drop)
 }
 
@@ -67,7 +69,11 @@ pub(super) fn open_loopback() -> Result<(), Errno> {
             return Err(last());
         }
         let socket = OwnedFd::from_raw_fd(socket);
-        if libc::ioctl(socket.as_raw_fd(), SET_FLAGS, &raw const request) < 0 { Err(last()) } else { Ok(()) }
+        if libc::ioctl(socket.as_raw_fd(), SET_FLAGS, &raw const request) < 0 {
+            Err(last())
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -110,15 +116,22 @@ impl ListenerSender {
 impl Listener {
     /// Receives the listener of `program` and answers its connections on a new thread. Returns the
     /// list to which that thread adds the blocked addresses.
-    pub(in super::super) fn answer(self, program: Pid, open: OpenSockets) -> Arc<Mutex<Vec<String>>> {
+    pub(in super::super) fn answer(
+        self,
+        program: Pid,
+        open: OpenSockets,
+    ) -> Arc<Mutex<Vec<String>>> {
         let blocked = Arc::default();
         let mut number = [0; size_of::<RawFd>()];
         let offered = rustix::io::read(&self.number, &mut number) == Ok(number.len());
-        let taken = pidfd_open(program, PidfdFlags::empty())
-            .and_then(|program| pidfd_getfd(program, RawFd::from_ne_bytes(number), PidfdGetfdFlags::empty()));
+        let taken = pidfd_open(program, PidfdFlags::empty()).and_then(|program| {
+            pidfd_getfd(program, RawFd::from_ne_bytes(number), PidfdGetfdFlags::empty())
+        });
         if let (true, Ok(listener)) = (offered, taken) {
             let thread_blocked = Arc::clone(&blocked);
-            std::thread::spawn(move || while answer_one(&listener, &open, &thread_blocked).is_ok() {});
+            std::thread::spawn(
+                move || while answer_one(&listener, &open, &thread_blocked).is_ok() {},
+            );
         }
         let _ = rustix::io::write(&self.taken, &[0]);
         blocked
@@ -140,7 +153,11 @@ impl OpenSockets {
 }
 
 /// Answers the next connection. Fails with `PIPE` once the program and its children have ended.
-fn answer_one(listener: &OwnedFd, open: &OpenSockets, blocked: &Mutex<Vec<String>>) -> Result<(), Errno> {
+fn answer_one(
+    listener: &OwnedFd,
+    open: &OpenSockets,
+    blocked: &Mutex<Vec<String>>,
+) -> Result<(), Errno> {
     // After the last process, the request below returns at once, so a loop over it would spin.
     let mut polled = [PollFd::new(listener, PollFlags::IN)];
     rustix::io::retry_on_intr(|| poll(&mut polled, None))?;
@@ -156,8 +173,11 @@ fn answer_one(listener: &OwnedFd, open: &OpenSockets, blocked: &Mutex<Vec<String
         Err(errno) => return Err(errno),
     }
     let is_socket = libc::c_long::from(notification.data.nr) == libc::SYS_socket;
-    let blocked_address =
-        if is_socket { network_of(&notification) } else { address(&notification).and_then(|bytes| unreachable(&bytes, open)) };
+    let blocked_address = if is_socket {
+        network_of(&notification)
+    } else {
+        address(&notification).and_then(|bytes| unreachable(&bytes, open))
+    };
     if let Some(address) = blocked_address {
         let mut blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner);
         if blocked.len() < MAX_BLOCKED && !blocked.contains(&address) {
@@ -175,12 +195,13 @@ fn answer_one(listener: &OwnedFd, open: &OpenSockets, blocked: &Mutex<Vec<String
     Ok(())
 }
 
-/// Returns a name for the report if a `socket` call is for the network, or for the kernel's knowledge of it.
+/// Returns a name for the report if a `socket` call is for the network, or for the kernel's
+/// knowledge of it.
 fn network_of(notification: &seccomp_notif) -> Option<String> {
     let [domain, _, protocol] = [0, 1, 2].map(|index| notification.data.args[index] as libc::c_int);
     // `su` and others work without their audit log.
-    let is_network =
-        matches!(domain, libc::AF_INET | libc::AF_INET6) || (domain == libc::AF_NETLINK && protocol != libc::NETLINK_AUDIT);
+    let is_network = matches!(domain, libc::AF_INET | libc::AF_INET6)
+        || (domain == libc::AF_NETLINK && protocol != libc::NETLINK_AUDIT);
     is_network.then(|| "the network".to_owned())
 }
 
@@ -189,7 +210,10 @@ fn network_of(notification: &seccomp_notif) -> Option<String> {
 fn address(notification: &seccomp_notif) -> Option<Vec<u8>> {
     let [_, at, length, ..] = notification.data.args;
     let mut bytes = vec![0; usize::try_from(length).ok()?.min(MAX_ADDRESS)];
-    fs::File::open(format!("/proc/{}/mem", notification.pid)).ok()?.read_exact_at(&mut bytes, at).ok()?;
+    fs::File::open(format!("/proc/{}/mem", notification.pid))
+        .ok()?
+        .read_exact_at(&mut bytes, at)
+        .ok()?;
     Some(bytes)
 }
 
@@ -202,11 +226,13 @@ fn unreachable(address: &[u8], open: &OpenSockets) -> Option<String> {
         libc::AF_UNIX if rest.first() == Some(&0) => Some(format!("@{}", escape_bytes(&rest[1..]))),
         libc::AF_UNIX => {
             let path = rest.split(|byte| *byte == 0).next()?;
-            let path = Path::new(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(path));
+            let path =
+                Path::new(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(path));
             let is_socket = fs::metadata(path).is_ok_and(|found| found.file_type().is_socket());
             let is_by_the_way = BY_THE_WAY.iter().any(|known| path.starts_with(known));
             let real = path.canonicalize().ok()?;
-            (is_socket && !is_by_the_way && !open.has(&real)).then(|| escape_bytes(real.as_os_str().as_encoded_bytes()))
+            (is_socket && !is_by_the_way && !open.has(&real))
+                .then(|| escape_bytes(real.as_os_str().as_encoded_bytes()))
         }
         libc::AF_INET => {
             let ip: [u8; 4] = *rest.get(2..)?.first_chunk()?;
@@ -224,7 +250,11 @@ fn unreachable(address: &[u8], open: &OpenSockets) -> Option<String> {
 fn request<T>(listener: &OwnedFd, request: libc::Ioctl, value: &mut T) -> Result<(), Errno> {
     // SAFETY: every caller passes a value of the type that its request expects.
     let result = unsafe { libc::ioctl(listener.as_raw_fd(), request, std::ptr::from_mut(value)) };
-    if result == 0 { Ok(()) } else { Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO)) }
+    if result == 0 {
+        Ok(())
+    } else {
+        Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO))
+    }
 }
 
 /// Installs the filter on this process and returns its listener, which closes when the program
@@ -234,7 +264,11 @@ fn install(network: Network) -> Result<OwnedFd, Errno> {
     let statement = |code: u32, k: u32| sock_filter { code: code as u16, jt: 0, jf: 0, k };
     let [connect, socket] = [libc::SYS_connect, libc::SYS_socket].map(|number| number as u32);
     let load = |offset: usize| statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32);
-    let jump = |k, jt, jf| sock_filter { jt, jf, ..statement(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, k) };
+    let jump = |k, jt, jf| sock_filter {
+        jt,
+        jf,
+        ..statement(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, k)
+    };
     let low_half = if cfg!(target_endian = "big") { 4 } else { 0 };
     let filter = [
         load(std::mem::offset_of!(seccomp_data, nr)),
@@ -250,8 +284,12 @@ fn install(network: Network) -> Result<OwnedFd, Errno> {
     // descriptor is new.
     unsafe {
         let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-        let listener =
-            libc::syscall(libc::SYS_seccomp, libc::c_long::from(libc::SECCOMP_SET_MODE_FILTER), flags, &raw const program);
+        let listener = libc::syscall(
+            libc::SYS_seccomp,
+            libc::c_long::from(libc::SECCOMP_SET_MODE_FILTER),
+            flags,
+            &raw const program,
+        );
         match RawFd::try_from(listener) {
             Ok(listener) if listener >= 0 => Ok(OwnedFd::from_raw_fd(listener)),
             _ => Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO)),
@@ -270,7 +308,9 @@ mod tests {
 
     #[test]
     fn listener_ends_with_program() {
-        let program = std::thread::spawn(|| rustix::thread::set_no_new_privs(true).and_then(|()| install(Network::Node)));
+        let program = std::thread::spawn(|| {
+            rustix::thread::set_no_new_privs(true).and_then(|()| install(Network::Node))
+        });
         let listener = program.join().unwrap().unwrap();
         let open = OpenSockets { named: Vec::new(), reaches_nobody: true };
         assert_eq!(answer_one(&listener, &open, &Mutex::default()), Err(Errno::PIPE));
@@ -278,7 +318,10 @@ mod tests {
 
     #[test]
     fn unreachable_addresses_are_readable() {
-        assert_eq!(blocked_address(libc::AF_INET, &[0x1f, 0x90, 127, 0, 0, 1]).as_deref(), Some("127.0.0.1:8080"));
+        assert_eq!(
+            blocked_address(libc::AF_INET, &[0x1f, 0x90, 127, 0, 0, 1]).as_deref(),
+            Some("127.0.0.1:8080")
+        );
         let loopback = [&[0, 80, 0, 0, 0, 0][..], &Ipv6Addr::LOCALHOST.octets()].concat();
         assert_eq!(blocked_address(libc::AF_INET6, &loopback).as_deref(), Some("[::1]:80"));
         assert_eq!(blocked_address(libc::AF_UNIX, b"\0/tmp/x").as_deref(), Some("@/tmp/x"));
@@ -291,8 +334,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().canonicalize().unwrap().join("s");
         let _listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
-        let address = [&1_u16.to_ne_bytes()[..], path.as_os_str().as_encoded_bytes(), b"\0"].concat();
-        let with = |named: Vec<PathBuf>| unreachable(&address, &OpenSockets { named, reaches_nobody: true });
+        let address =
+            [&1_u16.to_ne_bytes()[..], path.as_os_str().as_encoded_bytes(), b"\0"].concat();
+        let with = |named: Vec<PathBuf>| {
+            unreachable(&address, &OpenSockets { named, reaches_nobody: true })
+        };
         assert_eq!(with(vec![]), Some(path.display().to_string()));
         assert_eq!(with(vec![path.parent().unwrap().to_owned()]), None);
     }

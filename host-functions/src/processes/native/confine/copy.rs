@@ -10,8 +10,9 @@ use nix::sched::CloneFlags;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, chmodat, chownat, fstat};
 use rustix::io::Errno;
 use rustix::mount::{
-    FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags,
-    fsconfig_create, fsmount, fsopen, mount, mount_change, move_mount, open_tree, unmount,
+    FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags,
+    OpenTreeFlags, UnmountFlags, fsconfig_create, fsmount, fsopen, mount, mount_change, move_mount,
+    open_tree, unmount,
 };
 
 use super::super::spec::HelperError;
@@ -72,7 +73,10 @@ impl Enclosure {
 
     /// Returns the connections that a program in this copy may make.
     pub(in super::super) fn open_sockets(self, view: &PrivateCopy) -> connections::OpenSockets {
-        connections::OpenSockets { named: view.sockets.clone(), reaches_nobody: self.reaches_nobody(view) }
+        connections::OpenSockets {
+            named: view.sockets.clone(),
+            reaches_nobody: self.reaches_nobody(view),
+        }
     }
 }
 
@@ -94,35 +98,55 @@ pub(in super::super) fn enclose(
     mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
         .map_err(|errno| HelperError::confine("making the mounts private", errno))?;
     if view.network == Network::Own {
-        connections::open_loopback().map_err(|errno| HelperError::confine("starting the loopback interface", errno))?;
+        connections::open_loopback()
+            .map_err(|errno| HelperError::confine("starting the loopback interface", errno))?;
     }
     let root = root.unwrap_or(Path::new("/"));
     let devices = DEVICES.map(|name| (name, clone_mount(Path::new("/dev").join(name).as_path())));
-    let sockets =
-        view.sockets.iter().filter_map(|path| Some((path, clone_mount(&beneath(root, path)).ok()?))).collect::<Vec<_>>();
-    let mountinfo = std::fs::read("/proc/self/mountinfo").map_err(|error| HelperError::confine("listing the mounts", error))?;
-    let [hidden, watched] = [&view.hidden, &view.watched].map(|paths| with_aliases(paths, root, &mountinfo));
+    let sockets = view
+        .sockets
+        .iter()
+        .filter_map(|path| Some((path, clone_mount(&beneath(root, path)).ok()?)))
+        .collect::<Vec<_>>();
+    let mountinfo = std::fs::read("/proc/self/mountinfo")
+        .map_err(|error| HelperError::confine("listing the mounts", error))?;
+    let [hidden, watched] =
+        [&view.hidden, &view.watched].map(|paths| with_aliases(paths, root, &mountinfo));
     // In a user namespace, the kernel mounts `/proc` only while another one is visible.
     let proc = new_proc().map_err(|errno| HelperError::confine("creating `/proc`", errno))?;
-    let hides_sockets = build(root, &mountinfo).map_err(|errno| HelperError::confine("copying the node's mounts", errno))?;
-    enter().map_err(|errno| HelperError::confine("entering the copy of the node's mounts", errno))?;
-    mount_dev_and_proc(&proc, devices).map_err(|errno| HelperError::confine("mounting `/dev` and `/proc`", errno))?;
-    planned::make(view).map_err(|error| HelperError::confine("showing the planned files", error))?;
-    for (watch, path) in watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path))) {
-        watch.add(path).map_err(|errno| HelperError::other(format!("watching `{}`", path.display()), errno))?;
+    let hides_sockets = build(root, &mountinfo)
+        .map_err(|errno| HelperError::confine("copying the node's mounts", errno))?;
+    enter()
+        .map_err(|errno| HelperError::confine("entering the copy of the node's mounts", errno))?;
+    mount_dev_and_proc(&proc, devices)
+        .map_err(|errno| HelperError::confine("mounting `/dev` and `/proc`", errno))?;
+    planned::make(view)
+        .map_err(|error| HelperError::confine("showing the planned files", error))?;
+    for (watch, path) in
+        watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path)))
+    {
+        watch
+            .add(path)
+            .map_err(|errno| HelperError::other(format!("watching `{}`", path.display()), errno))?;
     }
     if let Some(opens) = opens {
-        for NodeMount { path, .. } in mounts(&mountinfo, root).into_iter().filter(|mounted| !mounted.is_read_only_type) {
+        for NodeMount { path, .. } in
+            mounts(&mountinfo, root).into_iter().filter(|mounted| !mounted.is_read_only_type)
+        {
             opens.add_mount(&Path::new("/").join(path));
         }
     }
     for path in &hidden {
-        hide(path).map_err(|errno| HelperError::confine(format!("hiding `{}`", path.display()), errno))?;
+        hide(path)
+            .map_err(|errno| HelperError::confine(format!("hiding `{}`", path.display()), errno))?;
     }
     for (path, socket) in sockets {
-        let failed = |errno| HelperError::confine(format!("mounting the socket `{}`", path.display()), errno);
+        let failed = |errno| {
+            HelperError::confine(format!("mounting the socket `{}`", path.display()), errno)
+        };
         make_read_only(&socket).map_err(failed)?;
-        move_mount(&socket, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH).map_err(failed)?;
+        move_mount(&socket, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
+            .map_err(failed)?;
     }
     Ok(Enclosure { hides_sockets })
 }
@@ -138,7 +162,13 @@ fn hide(path: &Path) -> Result<(), Errno> {
         let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::RDONLY;
         return mount("tmpfs", path, "tmpfs", flags, Some(c"size=4k,mode=700"));
     }
-    move_mount(clone_mount(Path::new("/dev/null"))?, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
+    move_mount(
+        clone_mount(Path::new("/dev/null"))?,
+        "",
+        CWD,
+        path,
+        MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH,
+    )
 }
 
 /// Converts an absolute path of the node to a path of this process.
@@ -164,7 +194,11 @@ fn mounts(text: &[u8], root: &Path) -> Vec<NodeMount> {
     let mut found = vec![NodeMount { path: PathBuf::new(), is_read_only_type: false }];
     for line in text.split(|byte| *byte == b'\n') {
         let mut fields = line.split(|byte| *byte == b' ');
-        let (Some(point), Some(kind)) = (fields.nth(4), fields.skip_while(|field| *field != b"-").nth(1)) else { continue };
+        let (Some(point), Some(kind)) =
+            (fields.nth(4), fields.skip_while(|field| *field != b"-").nth(1))
+        else {
+            continue;
+        };
         let point = PathBuf::from(OsString::from_vec(unescape(point)));
         let Ok(path) = point.strip_prefix(root) else { continue };
         if path.as_os_str().is_empty() || path.starts_with("proc") || path.starts_with("dev") {
@@ -183,7 +217,10 @@ pub(super) fn unescape(field: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
     while let Some((first, tail)) = rest.split_first() {
-        let code = tail.get(..3).filter(|_| *first == b'\\').and_then(|digits| std::str::from_utf8(digits).ok());
+        let code = tail
+            .get(..3)
+            .filter(|_| *first == b'\\')
+            .and_then(|digits| std::str::from_utf8(digits).ok());
         match code.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
             Some(byte) => (bytes.push(byte), rest = &tail[3..]).0,
             None => (bytes.push(*first), rest = tail).0,
@@ -197,7 +234,9 @@ pub(super) fn unescape(field: &[u8]) -> Vec<u8> {
 #[allow(clippy::disallowed_methods, reason = "creates directories that only this process sees")]
 fn build(root: &Path, mountinfo: &[u8]) -> Result<bool, Errno> {
     // Clone all mounts before the stage hides some of them.
-    let mounted = mounts(mountinfo, root).into_iter().map(|mounted| (clone_mount(&root.join(&mounted.path)), mounted));
+    let mounted = mounts(mountinfo, root)
+        .into_iter()
+        .map(|mounted| (clone_mount(&root.join(&mounted.path)), mounted));
     let mounted = mounted.collect::<Vec<_>>();
     mount("tmpfs", STAGE, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, Some(STAGE_OPTIONS))?;
     std::fs::create_dir(format!("{STAGE}/root")).map_err(|_| Errno::IO)?;
@@ -248,9 +287,20 @@ fn overlay(index: usize, tree: &OwnedFd, target: &Path) -> Result<(), Errno> {
         AtFlags::empty(),
     )?;
     chmodat(CWD, &upper, Mode::from_raw_mode(top.st_mode & 0o7777), AtFlags::empty())?;
-    let options = format!("lowerdir={},upperdir={},workdir={}", lower.display(), upper.display(), work.display());
+    let options = format!(
+        "lowerdir={},upperdir={},workdir={}",
+        lower.display(),
+        upper.display(),
+        work.display()
+    );
     let options = CString::new(options).map_err(|_| Errno::INVAL)?;
-    mount("overlay", target, "overlay", MountFlags::NOSUID | MountFlags::NODEV, Some(options.as_c_str()))
+    mount(
+        "overlay",
+        target,
+        "overlay",
+        MountFlags::NOSUID | MountFlags::NODEV,
+        Some(options.as_c_str()),
+    )
 }
 
 fn attach_read_only(tree: &OwnedFd, target: &Path) -> Result<(), Errno> {
@@ -278,7 +328,11 @@ fn make_read_only(tree: &OwnedFd) -> Result<(), Errno> {
             size_of::<libc::mount_attr>(),
         )
     };
-    if result == 0 { Ok(()) } else { Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::INVAL)) }
+    if result == 0 {
+        Ok(())
+    } else {
+        Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::INVAL))
+    }
 }
 
 /// Makes the copy the root of this process, and unmounts the old root.
@@ -294,17 +348,28 @@ fn enter() -> Result<(), Errno> {
 fn new_proc() -> Result<OwnedFd, Errno> {
     let proc = fsopen("proc", FsOpenFlags::FSOPEN_CLOEXEC)?;
     fsconfig_create(&proc)?;
-    let flags = MountAttrFlags::MOUNT_ATTR_RDONLY | MountAttrFlags::MOUNT_ATTR_NOSUID | MountAttrFlags::MOUNT_ATTR_NODEV;
+    let flags = MountAttrFlags::MOUNT_ATTR_RDONLY
+        | MountAttrFlags::MOUNT_ATTR_NOSUID
+        | MountAttrFlags::MOUNT_ATTR_NODEV;
     fsmount(&proc, FsMountFlags::FSMOUNT_CLOEXEC, flags | MountAttrFlags::MOUNT_ATTR_NOEXEC)
 }
 
 /// Mounts a separate `/dev` and `/proc` for the program, if the root has these directories.
-fn mount_dev_and_proc(proc: &OwnedFd, devices: [(&str, Result<OwnedFd, Errno>); DEVICES.len()]) -> Result<(), Errno> {
+fn mount_dev_and_proc(
+    proc: &OwnedFd,
+    devices: [(&str, Result<OwnedFd, Errno>); DEVICES.len()],
+) -> Result<(), Errno> {
     match move_mount(proc, "", CWD, "/proc", MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH) {
         Ok(()) | Err(Errno::NOENT) => {}
         Err(errno) => return Err(errno),
     }
-    match mount("tmpfs", "/dev", "tmpfs", MountFlags::NOSUID | MountFlags::NOEXEC, Some(c"size=16m,mode=755")) {
+    match mount(
+        "tmpfs",
+        "/dev",
+        "tmpfs",
+        MountFlags::NOSUID | MountFlags::NOEXEC,
+        Some(c"size=16m,mode=755"),
+    ) {
         Ok(()) => {}
         Err(Errno::NOENT | Errno::NOTDIR) => return Ok(()),
         Err(errno) => return Err(errno),
@@ -317,7 +382,12 @@ fn mount_dev_and_proc(proc: &OwnedFd, devices: [(&str, Result<OwnedFd, Errno>); 
     }
     rustix::fs::mkdir("/dev/shm", Mode::empty())?;
     chmodat(CWD, "/dev/shm", Mode::from_raw_mode(0o1777), AtFlags::empty())?;
-    let links = [("/proc/self/fd", "/dev/fd"), ("fd/0", "/dev/stdin"), ("fd/1", "/dev/stdout"), ("fd/2", "/dev/stderr")];
+    let links = [
+        ("/proc/self/fd", "/dev/fd"),
+        ("fd/0", "/dev/stdin"),
+        ("fd/1", "/dev/stdout"),
+        ("fd/2", "/dev/stderr"),
+    ];
     links.iter().try_for_each(|(target, path)| rustix::fs::symlink(*target, *path))
 }
 
@@ -335,9 +405,15 @@ mod tests {
             6 1 0:9 / /sys rw - sysfs sysfs rw\n\
             7 1 0:9 / /srv rw - nfs4 server:/ rw\n";
         let found = mounts(text, Path::new("/"));
-        let listed: Vec<_> = found.iter().map(|mounted| (mounted.path.to_str().unwrap(), mounted.is_read_only_type)).collect();
+        let listed: Vec<_> = found
+            .iter()
+            .map(|mounted| (mounted.path.to_str().unwrap(), mounted.is_read_only_type))
+            .collect();
         assert_eq!(listed, [("", false), ("sys", true), ("srv", false), ("srv/data x", false)]);
         let found = mounts(text, Path::new("/srv"));
-        assert_eq!(found.iter().map(|mounted| mounted.path.to_str().unwrap()).collect::<Vec<_>>(), ["", "data x"]);
+        assert_eq!(
+            found.iter().map(|mounted| mounted.path.to_str().unwrap()).collect::<Vec<_>>(),
+            ["", "data x"]
+        );
     }
 }

@@ -14,7 +14,8 @@ const UNITS: [&str; 3] = ["/usr/lib/systemd/system", "/lib/systemd/system", "/et
 /// all services. An object that cannot be created is left out, so the program finds it missing.
 ///
 /// # Errors
-/// If the copy is read-only, because the kernel has put no overlay on it. The program would judge the old files.
+/// If the copy is read-only, because the kernel has put no overlay on it. The program would judge
+/// the old files.
 #[allow(clippy::disallowed_methods, reason = "this process is in a private copy of the node")]
 pub(super) fn make(view: &PrivateCopy) -> io::Result<()> {
     if view.objects.is_empty() {
@@ -25,7 +26,9 @@ pub(super) fn make(view: &PrivateCopy) -> io::Result<()> {
     }
     let mut errors = view.objects.iter().filter_map(|object| make_object(object).err());
     errors
-        .find(|error| matches!(error.kind(), io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::StorageFull))
+        .find(|error| {
+            matches!(error.kind(), io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::StorageFull)
+        })
         .map_or(Ok(()), Err)
 }
 
@@ -67,13 +70,18 @@ fn make_object(object: &PlannedObject) -> io::Result<()> {
 #[allow(clippy::disallowed_methods, reason = "this process is in a private copy of the node")]
 fn runtime_directories(units: &Path) -> Vec<String> {
     let entries = fs::read_dir(units).into_iter().flatten().filter_map(Result::ok);
-    let services = entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|ending| ending == "service"));
+    let services = entries
+        .map(|entry| entry.path())
+        .filter(|path| path.extension().is_some_and(|ending| ending == "service"));
     let texts = services.filter_map(|path| fs::read_to_string(path).ok());
     texts.flat_map(|text| of_unit(&text)).collect()
 }
 
 fn of_unit(text: &str) -> Vec<String> {
-    let values = text.lines().filter_map(|line| line.trim().strip_prefix("RuntimeDirectory=")).flat_map(str::split_whitespace);
+    let values = text
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("RuntimeDirectory="))
+        .flat_map(str::split_whitespace);
     // `%` starts a specifier of systemd. An absolute path or `..` would leave `/run`, and systemd
     // refuses those too.
     values

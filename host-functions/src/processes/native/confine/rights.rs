@@ -6,8 +6,9 @@ use std::{fs, io};
 use nix::sched::CloneFlags;
 use nix::unistd::ForkResult;
 use rustix::thread::{
-    CapabilitiesSecureBits, CapabilitySet, CapabilitySets, LinkNameSpaceType, capabilities, clear_ambient_capability_set,
-    move_into_link_name_space, set_capabilities, set_capabilities_secure_bits, set_no_new_privs,
+    CapabilitiesSecureBits, CapabilitySet, CapabilitySets, LinkNameSpaceType, capabilities,
+    clear_ambient_capability_set, move_into_link_name_space, set_capabilities,
+    set_capabilities_secure_bits, set_no_new_privs,
 };
 
 use super::super::own_root::drop_all_but;
@@ -35,7 +36,10 @@ impl UserNamespace {
     pub(in super::super) fn make() -> Option<Self> {
         let (ready, ready_end) = rustix::pipe::pipe().ok()?;
         let (over, over_end) = rustix::pipe::pipe().ok()?;
-        #[allow(unsafe_code, reason = "fork: this process has one thread, so its child may do anything")]
+        #[allow(
+            unsafe_code,
+            reason = "fork: this process has one thread, so its child may do anything"
+        )]
         // SAFETY: the helper never starts a thread.
         match unsafe { nix::unistd::fork() }.ok()? {
             ForkResult::Child => {
@@ -45,7 +49,10 @@ impl UserNamespace {
                 // The parent looks up the namespace of this process, so this process has to wait
                 // for that.
                 let _ = rustix::io::read(&over, &mut [0]);
-                #[allow(unsafe_code, reason = "skips the exit handlers, which belong to the parent")]
+                #[allow(
+                    unsafe_code,
+                    reason = "skips the exit handlers, which belong to the parent"
+                )]
                 // SAFETY: it only ends the process.
                 unsafe {
                     libc::_exit(0)
@@ -107,8 +114,10 @@ pub(in super::super) fn enter(users: Option<&UserNamespace>) -> Result<(), Helpe
 pub(in super::super) fn restrict(users: Option<&UserNamespace>) -> Result<(), HelperError> {
     let failed = |errno| HelperError::confine("dropping capabilities", errno);
     clear_ambient_capability_set().map_err(failed)?;
-    let held = capabilities(None).map_err(failed)?.permitted.intersection(retained_capabilities(users));
-    let sets = CapabilitySets { effective: held, permitted: held, inheritable: CapabilitySet::empty() };
+    let held =
+        capabilities(None).map_err(failed)?.permitted.intersection(retained_capabilities(users));
+    let sets =
+        CapabilitySets { effective: held, permitted: held, inheritable: CapabilitySet::empty() };
     set_capabilities(None, sets).map_err(failed)?;
     set_no_new_privs(true).map_err(failed)
 }

@@ -1,7 +1,8 @@
 use super::*;
 
 fn expanded(fields: &str) -> syn::Result<String> {
-    expand(&syn::parse_str(&format!("struct G {{ {fields} }}")).unwrap()).map(|tokens| tokens.to_string().replace(' ', ""))
+    expand(&syn::parse_str(&format!("struct G {{ {fields} }}")).unwrap())
+        .map(|tokens| tokens.to_string().replace(' ', ""))
 }
 
 fn refusal(fields: &str) -> String {
@@ -57,26 +58,53 @@ fn field_type_determines_block_kind() {
 #[test]
 fn errors_name_field_and_fix() {
     assert!(refusal("path: String").starts_with("`path` has no documentation: describe it"));
-    assert!(of("secret", "a: String").starts_with("unknown option: expected one of `alias`, `block`"));
+    assert!(
+        of("secret", "a: String").starts_with("unknown option: expected one of `alias`, `block`")
+    );
     assert_eq!(of("identity, identity", "a: String"), "duplicate option");
     assert_eq!(
         of("name = \"A-b\"", "a: String"),
         "`A-b` is not a valid attribute name: use lower-case letters, digits and `_`, starting with a letter, at most 63 bytes"
     );
     assert_eq!(of("alias = \"meta\"", "a: String"), "`meta` is reserved: choose another name");
-    assert!(of("default = 1", "a: Option<u8>").starts_with("`a` has a default, so it always has a value"));
+    assert!(
+        of("default = 1", "a: Option<u8>")
+            .starts_with("`a` has a default, so it always has a value")
+    );
     assert!(of("default", "a: u8").contains("expected"));
     assert!(of("required", "a: u8").starts_with("`a` is required unless its type is `Option`"));
     assert!(of("nullable", "a: u8").starts_with("`a` is required, so it cannot be null"));
-    assert!(of("identity, sensitive", "a: String").starts_with("`a` identifies the object, so it cannot be sensitive"));
-    assert!(of("source, sensitive", "a: String").starts_with("`a` describes the source of an asset"));
-    assert!(of("ensure", "state: E").starts_with("`state` has the option `ensure`, so its name must be `ensure`"));
-    assert!(of("ensure, default = 1", "ensure: E").starts_with("`ensure` gets its default from its vocabulary"));
-    assert!(of("ensure, nullable", "ensure: E").starts_with("`ensure` gets `nullable` from its vocabulary"));
+    assert!(
+        of("identity, sensitive", "a: String")
+            .starts_with("`a` identifies the object, so it cannot be sensitive")
+    );
+    assert!(
+        of("source, sensitive", "a: String").starts_with("`a` describes the source of an asset")
+    );
+    assert!(
+        of("ensure", "state: E")
+            .starts_with("`state` has the option `ensure`, so its name must be `ensure`")
+    );
+    assert!(
+        of("ensure, default = 1", "ensure: E")
+            .starts_with("`ensure` gets its default from its vocabulary")
+    );
+    assert!(
+        of("ensure, nullable", "ensure: E")
+            .starts_with("`ensure` gets `nullable` from its vocabulary")
+    );
     assert!(of("block, identity", "a: B").starts_with("`a` is a block, which accepts only"));
-    assert!(of("block, default = 1", "a: B").starts_with("`a` is a block, which cannot have a default"));
-    assert!(of("block, required", "a: Option<B>").starts_with("`a` is required: use a type without `Option`"));
-    assert!(of("checksum_of = \"b\"", "a: String").starts_with("`a` is the checksum of `b`, which is not a source"));
+    assert!(
+        of("block, default = 1", "a: B").starts_with("`a` is a block, which cannot have a default")
+    );
+    assert!(
+        of("block, required", "a: Option<B>")
+            .starts_with("`a` is required: use a type without `Option`")
+    );
+    assert!(
+        of("checksum_of = \"b\"", "a: String")
+            .starts_with("`a` is the checksum of `b`, which is not a source")
+    );
 }
 
 #[test]
@@ -87,7 +115,10 @@ fn errors_of_all_fields_are_combined() {
 #[test]
 fn names_share_one_namespace() {
     let fields = "#[doc = \"A.\"] a: u8, #[doc = \"B.\"] #[attribute(alias = \"a\")] b: u8";
-    assert_eq!(refusal(fields), "duplicate name `a`: attributes, their aliases and blocks share one namespace");
+    assert_eq!(
+        refusal(fields),
+        "duplicate name `a`: attributes, their aliases and blocks share one namespace"
+    );
 }
 
 #[test]
@@ -95,5 +126,8 @@ fn only_plain_structs_are_accepted() {
     let refusal = |text: &str| expand(&syn::parse_str(text).unwrap()).unwrap_err().to_string();
     assert_eq!(refusal("struct G(u8);"), "`G` must be a struct with named fields");
     assert_eq!(refusal("enum G {}"), "`G` must be a struct with named fields");
-    assert_eq!(refusal("struct G<T> { a: T }"), "a struct of attributes cannot have generic parameters");
+    assert_eq!(
+        refusal("struct G<T> { a: T }"),
+        "a struct of attributes cannot have generic parameters"
+    );
 }

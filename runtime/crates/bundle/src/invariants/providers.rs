@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use host_access::text::truncate;
-use runtime_model::catalog::{Catalog, CatalogModule, CatalogState, Footprint, ProviderCandidates, ProviderOptions, Resource};
+use runtime_model::catalog::{
+    Catalog, CatalogModule, CatalogState, Footprint, ProviderCandidates, ProviderOptions, Resource,
+};
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::provider::module_name;
 
@@ -23,23 +25,43 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
         let known = catalog.providers.get(type_name);
         let Some(providers) = &resource.providers else {
             if known.is_some() && resource.state != CatalogState::Skipped {
-                return Err(refuse(resource, "`providers` is missing, although its type has providers"));
+                return Err(refuse(
+                    resource,
+                    "`providers` is missing, although its type has providers",
+                ));
             }
             continue;
         };
-        if let Some(name) = providers.candidates.keys().find(|name| !known.is_some_and(|known| known.contains_key(*name))) {
-            return Err(refuse(resource, &format!("its provider `{name}` is not in the `providers` of the catalog")));
+        if let Some(name) = providers
+            .candidates
+            .keys()
+            .find(|name| !known.is_some_and(|known| known.contains_key(*name)))
+        {
+            return Err(refuse(
+                resource,
+                &format!("its provider `{name}` is not in the `providers` of the catalog"),
+            ));
         }
         used.extend(providers.candidates.keys().map(|name| (type_name, name)));
         check_provider_options(resource, providers)?;
     }
-    let listed = catalog.providers.iter().flat_map(|(type_name, known)| known.keys().map(move |name| (type_name, name)));
+    let listed = catalog
+        .providers
+        .iter()
+        .flat_map(|(type_name, known)| known.keys().map(move |name| (type_name, name)));
     for (type_name, name) in listed {
         if !used.contains(&(type_name, name)) {
-            return Err(CatalogError::rule(format!("provider `{name}` of `{type_name}`"), "no resource can use it"));
+            return Err(CatalogError::rule(
+                format!("provider `{name}` of `{type_name}`"),
+                "no resource can use it",
+            ));
         }
     }
-    match catalog.providers.iter().find(|(_, known)| known.is_empty() || known.len() > MAX_PROVIDERS) {
+    match catalog
+        .providers
+        .iter()
+        .find(|(_, known)| known.is_empty() || known.len() > MAX_PROVIDERS)
+    {
         Some((type_name, _)) => Err(CatalogError::rule(
             format!("providers of `{type_name}`"),
             format!("their number must be between 1 and {MAX_PROVIDERS}"),
@@ -55,9 +77,13 @@ pub(super) fn modules(catalog: &Catalog) -> Result<Vec<(TypeName, &CatalogModule
     for (type_name, known) in &catalog.providers {
         for (provider, module) in known {
             let at = || format!("provider `{provider}` of `{type_name}`");
-            let name = module_name(type_name, provider).map_err(|error| CatalogError::rule(at(), error.to_string()))?;
+            let name = module_name(type_name, provider)
+                .map_err(|error| CatalogError::rule(at(), error.to_string()))?;
             if !names.insert(name.clone()) {
-                return Err(CatalogError::rule(at(), format!("another module has the same name `{name}`")));
+                return Err(CatalogError::rule(
+                    at(),
+                    format!("another module has the same name `{name}`"),
+                ));
             }
             modules.push((name, module));
         }
@@ -65,11 +91,17 @@ pub(super) fn modules(catalog: &Catalog) -> Result<Vec<(TypeName, &CatalogModule
     Ok(modules)
 }
 
-fn check_provider_options(resource: &Resource, providers: &ProviderCandidates) -> Result<(), CatalogError> {
+fn check_provider_options(
+    resource: &Resource,
+    providers: &ProviderCandidates,
+) -> Result<(), CatalogError> {
     if let Some(forced) = &providers.forced
         && (providers.candidates.len() != 1 || !providers.candidates.contains_key(forced))
     {
-        return Err(refuse(resource, &format!("it requires the provider `{forced}`, which is not its only candidate")));
+        return Err(refuse(
+            resource,
+            &format!("it requires the provider `{forced}`, which is not its only candidate"),
+        ));
     }
     providers.candidates.values().try_for_each(|candidate| check_candidate(resource, candidate))
 }
@@ -79,22 +111,32 @@ fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(
         ProviderOptions::Compiled { semantics, added, .. } => {
             check_ascends(resource, "capabilities of options", &semantics.capabilities)?;
             check_ascends(resource, "assets of options", &semantics.assets)?;
-            semantics.capabilities.iter().try_for_each(|capability| check_capability(resource, capability))?;
+            semantics
+                .capabilities
+                .iter()
+                .try_for_each(|capability| check_capability(resource, capability))?;
             check_added_footprint(resource, added)
         }
         ProviderOptions::Deferred { attributes, sources, added } => {
             attributes.keys().try_for_each(|name| check_word(resource, "option", name))?;
             if let Some(name) = sources.keys().find(|name| !attributes.contains_key(*name)) {
                 let name: String = truncate(name, 80);
-                return Err(refuse(resource, &format!("the source `{name}` is not an option of its provider")));
+                return Err(refuse(
+                    resource,
+                    &format!("the source `{name}` is not an option of its provider"),
+                ));
             }
             check_added_footprint(resource, added)
         }
         ProviderOptions::Refused { message, hint } => {
             let too_long = |text: &String| text.chars().count() > MAX_MESSAGE;
             let unsafe_text = |text: &String| text.chars().any(host_access::text::needs_escape);
-            if std::iter::once(message).chain(hint).any(|text| too_long(text) || unsafe_text(text)) {
-                return Err(refuse(resource, "a message of a provider is too long or contains control characters"));
+            if std::iter::once(message).chain(hint).any(|text| too_long(text) || unsafe_text(text))
+            {
+                return Err(refuse(
+                    resource,
+                    "a message of a provider is too long or contains control characters",
+                ));
             }
             Ok(())
         }
@@ -103,7 +145,10 @@ fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(
 
 fn check_capability(resource: &Resource, capability: &str) -> Result<(), CatalogError> {
     let Some((interface, action)) = capability.split_once('.') else {
-        return Err(refuse(resource, &format!("the capability `{capability}` must have the form INTERFACE.ACTION")));
+        return Err(refuse(
+            resource,
+            &format!("the capability `{capability}` must have the form INTERFACE.ACTION"),
+        ));
     };
     check_word(resource, "interface", interface)?;
     check_word(resource, "action", action)

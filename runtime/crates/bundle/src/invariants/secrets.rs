@@ -14,7 +14,10 @@ use crate::catalog::CatalogError;
 
 pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
     if !ascends(&catalog.secrets) || !ascends(&catalog.node_secrets) {
-        return Err(CatalogError::rule("`secrets` or `node_secrets`", "the entries are out of order or contain a duplicate"));
+        return Err(CatalogError::rule(
+            "`secrets` or `node_secrets`",
+            "the entries are out of order or contain a duplicate",
+        ));
     }
     let (mut slots, mut names) = (BTreeSet::new(), BTreeSet::new());
     for resource in &catalog.resources {
@@ -22,13 +25,23 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
         let named = SecretReferences::of(resource)?;
         let is_own = |slot: &&SecretSlot| slot.resource().as_ref() == Some(&resource.id);
         if let Some(other) = named.slots.iter().find(|slot| !is_own(slot)) {
-            return Err(refuse(resource, &format!("it refers to the secret `{other}`, which does not belong to it")));
+            return Err(refuse(
+                resource,
+                &format!("it refers to the secret `{other}`, which does not belong to it"),
+            ));
         }
-        if let Some(missing) = named.slots.iter().find(|slot| catalog.secrets.binary_search(slot).is_err()) {
+        if let Some(missing) =
+            named.slots.iter().find(|slot| catalog.secrets.binary_search(slot).is_err())
+        {
             return Err(refuse(resource, &format!("its secret `{missing}` is not in `secrets`")));
         }
-        if let Some(missing) = named.names.iter().find(|name| catalog.node_secrets.binary_search(name).is_err()) {
-            return Err(refuse(resource, &format!("it reads the secret `{missing}`, which is not in `node_secrets`")));
+        if let Some(missing) =
+            named.names.iter().find(|name| catalog.node_secrets.binary_search(name).is_err())
+        {
+            return Err(refuse(
+                resource,
+                &format!("it reads the secret `{missing}`, which is not in `node_secrets`"),
+            ));
         }
         slots.extend(named.slots);
         names.extend(named.names);
@@ -54,14 +67,18 @@ impl SecretReferences {
         let mut named = Self::default();
         match &resource.state {
             CatalogState::Compiled { desired, semantics } => {
-                secret::add_slots_of_text(desired, &mut named.slots).map_err(|error| refuse(resource, &error.to_string()))?;
+                secret::add_slots_of_text(desired, &mut named.slots)
+                    .map_err(|error| refuse(resource, &error.to_string()))?;
                 named.slots.extend(semantics.assets.iter().filter_map(AssetRef::slot).cloned());
             }
             CatalogState::Deferred { .. } | CatalogState::Skipped => {}
         }
-        for candidate in resource.providers.iter().flat_map(|providers| providers.candidates.values()) {
+        for candidate in
+            resource.providers.iter().flat_map(|providers| providers.candidates.values())
+        {
             if let ProviderOptions::Compiled { options, semantics, .. } = candidate {
-                secret::add_slots(options, &mut named.slots).map_err(|error| refuse(resource, &error.to_string()))?;
+                secret::add_slots(options, &mut named.slots)
+                    .map_err(|error| refuse(resource, &error.to_string()))?;
                 named.slots.extend(semantics.assets.iter().filter_map(AssetRef::slot).cloned());
             }
         }
@@ -70,7 +87,9 @@ impl SecretReferences {
         named.slots.extend(reads.slots.into_iter().cloned());
         for name in reads.names {
             let name = name.and_then(|name| name.parse().ok());
-            named.names.insert(name.ok_or_else(|| refuse(resource, "it calls `secret` without a constant, valid name"))?);
+            named.names.insert(name.ok_or_else(|| {
+                refuse(resource, "it calls `secret` without a constant, valid name")
+            })?);
         }
         Ok(named)
     }

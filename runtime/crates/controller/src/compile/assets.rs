@@ -52,13 +52,18 @@ impl PendingAsset {
         match &self.origin {
             AssetOrigin::Secret(slot) => AssetRef::Secret(slot.clone()),
             AssetOrigin::Text(bytes) => AssetRef::Plain(AssetDigest::of(bytes)),
-            AssetOrigin::Local(_) | AssetOrigin::Directory(_) | AssetOrigin::Url(_) => AssetRef::placeholder(&self.name),
+            AssetOrigin::Local(_) | AssetOrigin::Directory(_) | AssetOrigin::Url(_) => {
+                AssetRef::placeholder(&self.name)
+            }
         }
     }
 
     /// Returns true if the asset is read later, so that the draft has a placeholder for it.
     pub(super) fn is_open(&self) -> bool {
-        matches!(self.origin, AssetOrigin::Local(_) | AssetOrigin::Directory(_) | AssetOrigin::Url(_))
+        matches!(
+            self.origin,
+            AssetOrigin::Local(_) | AssetOrigin::Directory(_) | AssetOrigin::Url(_)
+        )
     }
 }
 
@@ -85,7 +90,12 @@ impl CollectedAssets {
     /// Adds an asset. It is sensitive if any of its uses is.
     fn add(&self, digest: AssetDigest, asset: CompiledAsset) {
         let sensitive = asset.sensitive;
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(digest).or_insert(asset).sensitive |= sensitive;
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(digest)
+            .or_insert(asset)
+            .sensitive |= sensitive;
     }
 
     pub(super) fn into_map(self) -> BTreeMap<AssetDigest, CompiledAsset> {
@@ -95,7 +105,12 @@ impl CollectedAssets {
 
 impl Compiler {
     /// Acquires all assets that a draft needs. Returns `None` if one fails. The error is reported.
-    pub(super) fn acquire(&self, pending: &[PendingAsset], sensitive: bool, assets: &CollectedAssets) -> Option<AssetNames> {
+    pub(super) fn acquire(
+        &self,
+        pending: &[PendingAsset],
+        sensitive: bool,
+        assets: &CollectedAssets,
+    ) -> Option<AssetNames> {
         // Try all sources, so that all errors are reported at once.
         let acquired: Vec<Option<(String, AssetRef)>> = pending
             .iter()
@@ -113,15 +128,19 @@ impl Compiler {
 
     fn acquire_one(&self, pending: &PendingAsset) -> Option<(AssetDigest, u64, AssetLocation)> {
         let acquired = match (&pending.origin, self.checksum_of(pending)) {
-            (AssetOrigin::Directory(path), _) => {
-                self.acquire.directory(path).map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored)))
-            }
-            (AssetOrigin::Text(bytes), _) => {
-                Ok((AssetDigest::of(bytes), bytes.len() as u64, AssetLocation::Bytes(Arc::clone(bytes))))
-            }
-            (AssetOrigin::Local(path), _) => {
-                self.acquire.local(path).map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored)))
-            }
+            (AssetOrigin::Directory(path), _) => self
+                .acquire
+                .directory(path)
+                .map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored))),
+            (AssetOrigin::Text(bytes), _) => Ok((
+                AssetDigest::of(bytes),
+                bytes.len() as u64,
+                AssetLocation::Bytes(Arc::clone(bytes)),
+            )),
+            (AssetOrigin::Local(path), _) => self
+                .acquire
+                .local(path)
+                .map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored))),
             (AssetOrigin::Url(address), Some(checksum)) => self
                 .acquire
                 .fetch(address, checksum)
@@ -148,9 +167,13 @@ impl Compiler {
 
     /// Returns the checksum from the manifest, or else from the lock file.
     fn checksum_of(&self, pending: &PendingAsset) -> Option<AssetDigest> {
-        pending
-            .checksum
-            .or_else(|| if let AssetOrigin::Url(address) = &pending.origin { self.acquire.pinned(address) } else { None })
+        pending.checksum.or_else(|| {
+            if let AssetOrigin::Url(address) = &pending.origin {
+                self.acquire.pinned(address)
+            } else {
+                None
+            }
+        })
     }
 
     /// Checks a source before anything is acquired: the address must be allowed and have a
@@ -179,14 +202,23 @@ fn acquire_diagnostic(pending: &PendingAsset, error: &AcquireError) -> Diagnosti
     let span = &pending.span;
     if let AcquireError::Mismatch { found } = error {
         let summary = pending.checksum_error.clone().unwrap_or_else(|| error.to_string());
-        let hint = pending.checksum.is_none().then(|| "if the change is expected, run `runtime fetch --update`".to_owned());
-        return Diagnostic::error(span, summary).note(format!("the actual checksum is {found}")).hint(hint);
+        let hint = pending
+            .checksum
+            .is_none()
+            .then(|| "if the change is expected, run `runtime fetch --update`".to_owned());
+        return Diagnostic::error(span, summary)
+            .note(format!("the actual checksum is {found}"))
+            .hint(hint);
     }
     let summary = match &pending.origin {
         AssetOrigin::Text(_) | AssetOrigin::Secret(_) => "cannot read the content".to_owned(),
-        AssetOrigin::Local(path) | AssetOrigin::Directory(path) => format!("cannot read the file `{path}`"),
+        AssetOrigin::Local(path) | AssetOrigin::Directory(path) => {
+            format!("cannot read the file `{path}`")
+        }
         // Omit the query, which may contain a token.
-        AssetOrigin::Url(address) => format!("cannot download `{}`", address.split(['?', '#']).next().unwrap_or_default()),
+        AssetOrigin::Url(address) => {
+            format!("cannot download `{}`", address.split(['?', '#']).next().unwrap_or_default())
+        }
     };
     Diagnostic::error(span, summary).label(error.to_string()).hint(error.hint())
 }
@@ -206,7 +238,11 @@ mod tests {
         for (digest, sensitive) in [(one, false), (one, true), (one, false), (other, false)] {
             assets.add(digest, asset(sensitive));
         }
-        let found: Vec<_> = assets.into_map().into_iter().map(|(digest, asset)| (digest, asset.sensitive)).collect();
+        let found: Vec<_> = assets
+            .into_map()
+            .into_iter()
+            .map(|(digest, asset)| (digest, asset.sensitive))
+            .collect();
         assert_eq!(found.len(), 2);
         assert!(found.contains(&(one, true)) && found.contains(&(other, false)));
     }

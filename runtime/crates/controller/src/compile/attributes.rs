@@ -83,10 +83,13 @@ impl DeclaredAttributes {
     /// Returns the value and position of an attribute by canonical name. `None` if it is not set.
     pub(super) fn value(&self, name: &str) -> Result<Option<(Value, SourceSpan)>, ParameterError> {
         let compiler = &self.scope.0;
-        let Some(spelling) = compiler.declared.get(&self.id).and_then(|declared| declared.spelling(self.part, name)) else {
+        let Some(spelling) =
+            compiler.declared.get(&self.id).and_then(|declared| declared.spelling(self.part, name))
+        else {
             return Ok(None);
         };
-        let evaluated = compiler.evaluation.attribute(&self.id, self.part, spelling, &self.stack, &self.scope);
+        let evaluated =
+            compiler.evaluation.attribute(&self.id, self.part, spelling, &self.stack, &self.scope);
         let value = evaluated.map_err(|_| self.fail())?.ok_or(ParameterError::Unknown)?;
         let attribute = self.descriptor(name)?;
         let span = compiler.span_of(&self.id, self.part, name);
@@ -97,8 +100,11 @@ impl DeclaredAttributes {
         }
         self.note(&marks, name);
         // A module decides on texts, alone or in an object. It gets only their slots.
-        let has_texts = matches!(attribute.attribute_type, AttributeType::String | AttributeType::Any);
-        if (attribute.source || attribute.checksum_of.is_some() || (attribute.identity && !has_texts))
+        let has_texts =
+            matches!(attribute.attribute_type, AttributeType::String | AttributeType::Any);
+        if (attribute.source
+            || attribute.checksum_of.is_some()
+            || (attribute.identity && !has_texts))
             && marks.is_sensitive()
             && value.is_known()
         {
@@ -109,17 +115,25 @@ impl DeclaredAttributes {
     }
 
     /// Checks that the facts of a host select no file that they must not.
-    fn check_selection(&self, attribute: &Attribute, value: &Value, span: &SourceSpan) -> Result<(), Box<Diagnostic>> {
+    fn check_selection(
+        &self,
+        attribute: &Attribute,
+        value: &Value,
+        span: &SourceSpan,
+    ) -> Result<(), Box<Diagnostic>> {
         let marks = value.marks();
         if let (true, ValueData::Text(path)) = (attribute.source, value.data()) {
             self.scope.0.evaluation.check_path(path, marks.taint(), span)?;
         }
-        let is_selected = marks.file() == FileUse::Selected || (attribute.source && marks.taint() != Taint::None);
+        let is_selected =
+            marks.file() == FileUse::Selected || (attribute.source && marks.taint() != Taint::None);
         let is_declared_sensitive = || {
-            let flag = (attribute.name != SENSITIVE).then(|| self.of(DeclarationPart::Own).value(SENSITIVE));
+            let flag = (attribute.name != SENSITIVE)
+                .then(|| self.of(DeclarationPart::Own).value(SENSITIVE));
             matches!(flag, Some(Ok(Some((flag, _)))) if *flag.data() != ValueData::Bool(false))
         };
-        let becomes_secret = (is_selected || marks.is_selected()) && (attribute.sensitive || is_declared_sensitive());
+        let becomes_secret = (is_selected || marks.is_selected())
+            && (attribute.sensitive || is_declared_sensitive());
         if becomes_secret || (is_selected && has_controller_secret(value, span)) {
             return Err(Box::new(selects_secret(span)));
         }
@@ -128,14 +142,21 @@ impl DeclaredAttributes {
 
     /// Converts resources in a value to their addresses. Reports an error if the attribute does
     /// not accept them.
-    fn with_addresses(&self, attribute: &Attribute, value: Value, span: &SourceSpan) -> Result<Value, ParameterError> {
+    fn with_addresses(
+        &self,
+        attribute: &Attribute,
+        value: Value,
+        span: &SourceSpan,
+    ) -> Result<Value, ParameterError> {
         if attribute.attribute_type.holds_addresses() {
-            let is_list = attribute.attribute_type == AttributeType::List(Box::new(AttributeType::Resource));
-            let value = if is_list && matches!(value.data(), ValueData::List(_) | ValueData::Object(_)) {
-                flat_list(&value)
-            } else {
-                Ok(value)
-            };
+            let is_list =
+                attribute.attribute_type == AttributeType::List(Box::new(AttributeType::Resource));
+            let value =
+                if is_list && matches!(value.data(), ValueData::List(_) | ValueData::Object(_)) {
+                    flat_list(&value)
+                } else {
+                    Ok(value)
+                };
             return value
                 .and_then(|value| value.with_addresses())
                 .map_err(|error| self.refuse(Diagnostic::error(span, error.to_string())));
@@ -149,7 +170,10 @@ impl DeclaredAttributes {
     /// Records the origins of an attribute's value.
     fn note(&self, marks: &Marks, name: &str) {
         self.reads.marks.borrow_mut().join(marks);
-        self.reads.origins.borrow_mut().note(marks, &self.scope.0.name_span_of(&self.id, self.part, name));
+        self.reads
+            .origins
+            .borrow_mut()
+            .note(marks, &self.scope.0.name_span_of(&self.id, self.part, name));
     }
 
     /// Returns the error for an attribute that identifies the object and is sensitive.
@@ -158,10 +182,13 @@ impl DeclaredAttributes {
         let (value, span) = self.value(name).ok()??;
         let message = sensitive_value_error(attribute, &span);
         let hint = "use a value without secrets; secrets are allowed in content and in attributes that accept them";
-        value
-            .marks()
-            .is_sensitive()
-            .then(|| value.marks().explain(if value.is_known() { message } else { message.hint(hint.to_owned()) }))
+        value.marks().is_sensitive().then(|| {
+            value.marks().explain(if value.is_known() {
+                message
+            } else {
+                message.hint(hint.to_owned())
+            })
+        })
     }
 
     /// Returns the first output that the attribute depends on, as `TYPE.NAME.OUTPUT`.
@@ -170,7 +197,9 @@ impl DeclaredAttributes {
         let deferred = value.to_expression(&span);
         let mut found = None;
         deferred.walk(&mut |part| match &part.kind {
-            ExpressionKind::Export { resource, attribute } if found.is_none() && self.is_output(resource, attribute) => {
+            ExpressionKind::Export { resource, attribute }
+                if found.is_none() && self.is_output(resource, attribute) =>
+            {
                 found = Some(format!("{resource}.{attribute}"));
             }
             _ => {}
@@ -179,7 +208,11 @@ impl DeclaredAttributes {
     }
 
     fn is_output(&self, resource: &ResourceId, name: &str) -> bool {
-        self.scope.0.modules.get(&resource.type_name).is_some_and(|module| module.description().output(name).is_some())
+        self.scope
+            .0
+            .modules
+            .get(&resource.type_name)
+            .is_some_and(|module| module.description().output(name).is_some())
     }
 
     /// Returns the sensitive value behind a slot that the module received.
@@ -194,13 +227,20 @@ impl DeclaredAttributes {
 
     /// Returns the expression of an attribute for the node to evaluate. Its sensitive values go
     /// into the bundle.
-    pub(super) fn deferred_value(&self, name: &str, value: &Value, span: &SourceSpan) -> Result<Expression, ParameterError> {
+    pub(super) fn deferred_value(
+        &self,
+        name: &str,
+        value: &Value,
+        span: &SourceSpan,
+    ) -> Result<Expression, ParameterError> {
         let mut secrets = Secrets::new();
         let expression = slots::to_node_expression(value, self.descriptor(name)?.sensitive, span);
         let expression = slots::extract(expression, &self.slot_path(name), &mut secrets);
         let expression = expression.map_err(|_| self.refuse(slot_path_error(name, span)))?;
         if expression.depth() > MAX_EXPRESSION_DEPTH {
-            return Err(self.refuse(Diagnostic::error(span, ValueError::ExpressionTooDeep.to_string())));
+            return Err(
+                self.refuse(Diagnostic::error(span, ValueError::ExpressionTooDeep.to_string()))
+            );
         }
         self.reads.origins.borrow_mut().note_deferred(&expression, span);
         self.scope.0.secrets().extend(secrets);
@@ -224,29 +264,46 @@ impl DeclaredAttributes {
 
     /// Returns the descriptors of the attributes in this part.
     pub(super) fn descriptors(&self) -> Result<&[Attribute], ParameterError> {
-        let described = self.scope.0.described.get(&self.id.type_name).ok_or(ParameterError::Failed)?;
+        let described =
+            self.scope.0.described.get(&self.id.type_name).ok_or(ParameterError::Failed)?;
         let block = match self.part {
             DeclarationPart::Own => None,
-            DeclarationPart::Block(index) => self.declaration().blocks.get(index).map(|block| block.name.as_str()),
+            DeclarationPart::Block(index) => {
+                self.declaration().blocks.get(index).map(|block| block.name.as_str())
+            }
         };
         Ok(described.attributes_of(block))
     }
 
     fn descriptor(&self, name: &str) -> Result<&Attribute, ParameterError> {
-        self.descriptors()?.iter().find(|attribute| attribute.name == name).ok_or(ParameterError::Unknown)
+        self.descriptors()?
+            .iter()
+            .find(|attribute| attribute.name == name)
+            .ok_or(ParameterError::Unknown)
     }
 
     /// Checks that the resource addresses in a value are declared, and records them. The
     /// declaration is applied after each resource that it names.
-    fn note_addresses(&self, attribute: &Attribute, json: &Json, span: &SourceSpan) -> Result<(), ParameterError> {
+    fn note_addresses(
+        &self,
+        attribute: &Attribute,
+        json: &Json,
+        span: &SourceSpan,
+    ) -> Result<(), ParameterError> {
         for text in attribute.attribute_type.addresses(json) {
             // The type guarantees a valid address. Do not quote the value, which may be secret.
             let id: ResourceId = text.parse().map_err(|_| ParameterError::Unknown)?;
             let message = if id == self.id {
-                Diagnostic::error(span, format!("`{}` refers to itself in `{}`", self.id, attribute.name))
+                Diagnostic::error(
+                    span,
+                    format!("`{}` refers to itself in `{}`", self.id, attribute.name),
+                )
             } else if self.scope.0.manifest().resource(&id).is_none() {
-                Diagnostic::error(span, format!("`{}` refers to a resource that is not declared", attribute.name))
-                    .hint("write the address without quotes: `TYPE.NAME`".to_owned())
+                Diagnostic::error(
+                    span,
+                    format!("`{}` refers to a resource that is not declared", attribute.name),
+                )
+                .hint("write the address without quotes: `TYPE.NAME`".to_owned())
             } else {
                 self.note(&Marks::resource(&id), &attribute.name);
                 continue;
@@ -287,15 +344,21 @@ fn flat_list(value: &Value) -> Result<Value, ValueError> {
 /// Returns the error for a sensitive value in an attribute that is visible in claims or file
 /// names.
 fn sensitive_value_error(attribute: &Attribute, span: &SourceSpan) -> Diagnostic {
-    let why = if attribute.identity { "it identifies the managed object" } else { "it identifies a file for the bundle" };
+    let why = if attribute.identity {
+        "it identifies the managed object"
+    } else {
+        "it identifies a file for the bundle"
+    };
     Diagnostic::error(span, format!("`{}` cannot be sensitive: {why}", attribute.name))
         .label("sensitive")
         .hint("if the value is not secret, use `nonsensitive()`".to_owned())
 }
 
 fn slot_path_error(name: &str, span: &SourceSpan) -> Diagnostic {
-    let summary = format!("a sensitive part of `{name}` is nested too deep, or its keys are too long");
-    Diagnostic::error(span, summary).hint("mark the whole value as sensitive with `sensitive()`".to_owned())
+    let summary =
+        format!("a sensitive part of `{name}` is nested too deep, or its keys are too long");
+    Diagnostic::error(span, summary)
+        .hint("mark the whole value as sensitive with `sensitive()`".to_owned())
 }
 
 impl Parameters for DeclaredAttributes {
@@ -307,36 +370,54 @@ impl Parameters for DeclaredAttributes {
             return Err(ParameterError::Deferred);
         };
         if holds_reserved_key(&json) {
-            return Err(self.refuse(Diagnostic::error(&span, "the key `$secret` is reserved").label("in this value")));
+            return Err(self.refuse(
+                Diagnostic::error(&span, "the key `$secret` is reserved").label("in this value"),
+            ));
         }
         let checked = attribute.check(json);
-        let checked = checked.map_err(|mismatch| self.refuse(Diagnostic::error(&span, mismatch.to_string())))?;
+        let checked = checked
+            .map_err(|mismatch| self.refuse(Diagnostic::error(&span, mismatch.to_string())))?;
         let Some(json) = checked else { return Ok(None) };
         self.note_addresses(attribute, &json, &span)?;
         // The checks need the real value. The module receives slots instead of sensitive parts.
-        let concealed = slots::conceal(&value, attribute.sensitive, &self.slot_path(name), &mut self.reads.slots.borrow_mut());
+        let concealed = slots::conceal(
+            &value,
+            attribute.sensitive,
+            &self.slot_path(name),
+            &mut self.reads.slots.borrow_mut(),
+        );
         concealed.map_err(|_| self.refuse(slot_path_error(name, &span)))
     }
 
     fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         let module = self.scope.0.modules.get(&self.id.type_name).ok_or(ParameterError::Failed)?;
-        let described =
-            module.description().block(block).filter(|_| self.part == DeclarationPart::Own).ok_or(ParameterError::Unknown)?;
+        let described = module
+            .description()
+            .block(block)
+            .filter(|_| self.part == DeclarationPart::Own)
+            .ok_or(ParameterError::Unknown)?;
         let children = self.declaration().blocks_named(block).map(|(part, child)| ChildBlock {
-            label: child.labels.first().map(|(label, _)| label.clone()).filter(|_| described.kind == BlockKind::Labelled),
+            label: child
+                .labels
+                .first()
+                .map(|(label, _)| label.clone())
+                .filter(|_| described.kind == BlockKind::Labelled),
             parameters: self.of(part),
         });
         Ok(children.collect())
     }
 }
 
-/// Attributes for the claims of a resource. Sensitive parts are slots, even those that only the node knows.
+/// Attributes for the claims of a resource. Sensitive parts are slots, even those that only the
+/// node knows.
 pub(super) struct ClaimAttributes(pub(super) Rc<DeclaredAttributes>);
 
 impl Parameters for ClaimAttributes {
     fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
         let deferred = self.0.value(name)?.filter(|(value, _)| !value.is_known());
-        match deferred.and_then(|(value, span)| slots::outline(&slots::to_node_expression(&value, false, &span))) {
+        match deferred.and_then(|(value, span)| {
+            slots::outline(&slots::to_node_expression(&value, false, &span))
+        }) {
             Some(json) => Ok(Some(json)),
             None => self.0.read(name),
         }
@@ -348,34 +429,62 @@ impl Parameters for ClaimAttributes {
 }
 
 impl Compiler {
-    pub(super) fn attributes(self: &Arc<Self>, declaration: &Declaration) -> Rc<DeclaredAttributes> {
-        DeclaredAttributes::new(ExportScope(Arc::clone(self)), declaration.id.clone(), EvaluationStack::default())
+    pub(super) fn attributes(
+        self: &Arc<Self>,
+        declaration: &Declaration,
+    ) -> Rc<DeclaredAttributes> {
+        DeclaredAttributes::new(
+            ExportScope(Arc::clone(self)),
+            declaration.id.clone(),
+            EvaluationStack::default(),
+        )
     }
 
     /// Returns the position of an attribute's value by canonical name, or of the whole part if it
     /// is not set.
     pub(super) fn span_of(&self, id: &ResourceId, part: DeclarationPart, name: &str) -> SourceSpan {
         let declaration = self.declaration(id);
-        let spelling = self.declared.get(id).and_then(|declared| declared.spelling(part, name)).unwrap_or(name);
-        let attribute = declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
-        attribute.map_or_else(|| declaration.span_of(part).clone(), |attribute| attribute.value.span.clone())
+        let spelling = self
+            .declared
+            .get(id)
+            .and_then(|declared| declared.spelling(part, name))
+            .unwrap_or(name);
+        let attribute =
+            declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
+        attribute.map_or_else(
+            || declaration.span_of(part).clone(),
+            |attribute| attribute.value.span.clone(),
+        )
     }
 
     /// Returns the position of an attribute's name by canonical name, or of the whole part if it
     /// is not set.
     fn name_span_of(&self, id: &ResourceId, part: DeclarationPart, name: &str) -> SourceSpan {
         let declaration = self.declaration(id);
-        let spelling = self.declared.get(id).and_then(|declared| declared.spelling(part, name)).unwrap_or(name);
-        let attribute = declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
-        attribute.map_or_else(|| declaration.span_of(part).clone(), |attribute| attribute.name_span.clone())
+        let spelling = self
+            .declared
+            .get(id)
+            .and_then(|declared| declared.spelling(part, name))
+            .unwrap_or(name);
+        let attribute =
+            declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
+        attribute.map_or_else(
+            || declaration.span_of(part).clone(),
+            |attribute| attribute.name_span.clone(),
+        )
     }
 
     /// Returns the position for an attribute path from a module, or of the declaration if the path
     /// is invalid.
     pub(super) fn span_at(&self, declaration: &Declaration, path: &str) -> SourceSpan {
-        let found = path.parse::<AttributePath>().ok().and_then(|path| Some((declaration.part(&path)?, path)));
+        let found = path
+            .parse::<AttributePath>()
+            .ok()
+            .and_then(|path| Some((declaration.part(&path)?, path)));
         match found {
-            Some((part, AttributePath { name: Some(name), .. })) => self.span_of(&declaration.id, part, &name),
+            Some((part, AttributePath { name: Some(name), .. })) => {
+                self.span_of(&declaration.id, part, &name)
+            }
             Some((part, AttributePath { name: None, .. })) => declaration.span_of(part).clone(),
             None => declaration.span.clone(),
         }

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime_engine::declaration::compile::{AssetNames, CompileContext, CompiledState, Definition, HasAssets, assign, compile};
+use runtime_engine::declaration::compile::{
+    AssetNames, CompileContext, CompiledState, Definition, HasAssets, assign, compile,
+};
 use runtime_engine::declaration::providers::NoOptions;
 use runtime_engine::{
-    AssetRequest, CompiledDeclaration, DefinitionError, ModuleDiagnostic, ParameterError, Parameters, Provider, RequestedContent,
-    ValidatedState,
+    AssetRequest, CompiledDeclaration, DefinitionError, ModuleDiagnostic, ParameterError,
+    Parameters, Provider, RequestedContent, ValidatedState,
 };
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::value::Taint;
@@ -60,7 +62,11 @@ pub(super) enum NotCompiled {
 }
 
 impl<'c> Compilation<'c> {
-    pub(super) fn new(compiler: &'c Arc<Compiler>, declaration: &'c Declaration, provider: Option<OptionsBlock<'c>>) -> Self {
+    pub(super) fn new(
+        compiler: &'c Arc<Compiler>,
+        declaration: &'c Declaration,
+        provider: Option<OptionsBlock<'c>>,
+    ) -> Self {
         Self {
             compiler,
             declaration,
@@ -73,12 +79,21 @@ impl<'c> Compilation<'c> {
 
     /// Checks the result of `identity`. All attributes that it reads must be known on the
     /// controller.
-    pub(super) fn check_identity(&self, answer: Result<Footprint, DefinitionError>) -> Result<Footprint, NotCompiled> {
+    pub(super) fn check_identity(
+        &self,
+        answer: Result<Footprint, DefinitionError>,
+    ) -> Result<Footprint, NotCompiled> {
         match (answer, self.attributes.deferred()) {
             (Ok(_) | Err(DefinitionError::Parameter), Some((part, name))) => {
                 let attributes = self.attributes.of(part);
                 let why = "it identifies the managed object";
-                self.report(self.compiler.deferred_attribute_error(&attributes, self.declaration, part, &name, why))
+                self.report(self.compiler.deferred_attribute_error(
+                    &attributes,
+                    self.declaration,
+                    part,
+                    &name,
+                    why,
+                ))
             }
             (Ok(_), None) if self.attributes.has_failed() => Err(NotCompiled::Reported),
             (answer, _) => answer.map_err(|error| self.failed(error)),
@@ -94,7 +109,9 @@ impl<'c> Compilation<'c> {
     ) -> Result<CompiledState<D::Semantics>, NotCompiled> {
         let compiled = compile(definition, &self.declaration.id, self)?;
         if compiled.validated.footprint != *footprint {
-            return Err(self.broken("returns different claims or effects in `validate` and `identity`".to_owned()));
+            return Err(self.broken(
+                "returns different claims or effects in `validate` and `identity`".to_owned(),
+            ));
         }
         let value = |slot: &SecretSlot| Some((slot.clone(), self.attributes.slot_value(slot)?));
         self.compiler.secrets().extend(compiled.slots.iter().filter_map(value));
@@ -109,7 +126,8 @@ impl<'c> Compilation<'c> {
         names: &AssetNames,
         mut draft: ValidatedState<D::Semantics>,
     ) -> Result<(Json, D::Semantics), NotCompiled> {
-        let (desired, validated) = assign(definition, unassigned, names).map_err(|error| self.failed(error))?;
+        let (desired, validated) =
+            assign(definition, unassigned, names).map_err(|error| self.failed(error))?;
         let assets: BTreeSet<&AssetRef> = names.iter().map(|(_, asset)| asset).collect();
         *draft.semantics.assets() = assets.into_iter().cloned().collect();
         if validated == draft && self.compiler.has_same_slots(&self.declaration.id, &desired) {
@@ -141,7 +159,9 @@ impl<'c> Compilation<'c> {
         let span = self.compiler.span_at(self.declaration, &self.path(&request.attribute));
         let origin = match &request.source {
             RequestedContent::Inline(text) => AssetOrigin::Text(Arc::from(text.as_bytes())),
-            RequestedContent::Parameter(path) => self.content(&self.path(path), request.checksum)?,
+            RequestedContent::Parameter(path) => {
+                self.content(&self.path(path), request.checksum)?
+            }
             RequestedContent::Local(path) => self.local(path, &span)?,
             RequestedContent::Url(address) => AssetOrigin::Url(address.clone()),
         };
@@ -160,26 +180,44 @@ impl<'c> Compilation<'c> {
     pub(super) fn local(&self, path: &str, span: &SourceSpan) -> Result<AssetOrigin, NotCompiled> {
         let located = self.compiler.manifest().located(path, span);
         // A directory may contain any file, so no fact selects one.
-        let is_constant =
-            || matches!(self.attributes.value("source"), Ok(Some((value, _))) if value.marks().taint() == Taint::None);
-        located.map(if self.fills_directory && is_constant() { AssetOrigin::Directory } else { AssetOrigin::Local }).or_else(
-            |error| self.report(Diagnostic::error(span, format!("cannot read the file `{path}`")).label(error.describe())),
-        )
+        let is_constant = || matches!(self.attributes.value("source"), Ok(Some((value, _))) if value.marks().taint() == Taint::None);
+        located
+            .map(if self.fills_directory && is_constant() {
+                AssetOrigin::Directory
+            } else {
+                AssetOrigin::Local
+            })
+            .or_else(|error| {
+                self.report(
+                    Diagnostic::error(span, format!("cannot read the file `{path}`"))
+                        .label(error.describe()),
+                )
+            })
     }
 
     /// Returns the text of an attribute as content. An error about sensitive text omits its
     /// digest.
-    fn content(&self, path: &str, checksum: Option<AssetDigest>) -> Result<AssetOrigin, NotCompiled> {
+    fn content(
+        &self,
+        path: &str,
+        checksum: Option<AssetDigest>,
+    ) -> Result<AssetOrigin, NotCompiled> {
         let not_text = || self.broken(format!("requests `{path}` as content, which is not text"));
         let value = match self.attributes.read_path(path) {
-            Ok(Some(Json::String(text))) => return Ok(AssetOrigin::Text(Arc::from(text.into_bytes()))),
+            Ok(Some(Json::String(text))) => {
+                return Ok(AssetOrigin::Text(Arc::from(text.into_bytes())));
+            }
             Ok(Some(value)) if is_secret_slot(&value) => value,
             Err(ParameterError::Deferred) => return Err(NotCompiled::Deferred),
             Err(ParameterError::Failed) => return Err(NotCompiled::Reported),
             Ok(_) | Err(ParameterError::Unknown) => return Err(not_text()),
         };
         let slot = secret::slot_of(&value).ok().flatten().ok_or_else(not_text)?;
-        let content = self.attributes.slot_value(&slot).and_then(|value| value.content()).ok_or_else(not_text)?;
+        let content = self
+            .attributes
+            .slot_value(&slot)
+            .and_then(|value| value.content())
+            .ok_or_else(not_text)?;
         if checksum.is_some_and(|expected| AssetDigest::of(&content) != expected) {
             let span = self.compiler.span_at(self.declaration, path);
             return self.report(Diagnostic::error(&span, "checksum mismatch"));
@@ -199,10 +237,15 @@ impl CompileContext for Compilation<'_> {
         }
     }
 
-    fn check_reads(&self, answer: Result<CompiledDeclaration, DefinitionError>) -> Result<CompiledDeclaration, NotCompiled> {
+    fn check_reads(
+        &self,
+        answer: Result<CompiledDeclaration, DefinitionError>,
+    ) -> Result<CompiledDeclaration, NotCompiled> {
         match answer {
             Ok(_) if self.attributes.has_failed() => Err(NotCompiled::Reported),
-            Ok(_) | Err(DefinitionError::Parameter) if self.attributes.deferred().is_some() => Err(NotCompiled::Deferred),
+            Ok(_) | Err(DefinitionError::Parameter) if self.attributes.deferred().is_some() => {
+                Err(NotCompiled::Deferred)
+            }
             answer => answer.map_err(|error| self.failed(error)),
         }
     }
@@ -215,7 +258,11 @@ impl CompileContext for Compilation<'_> {
             return Err(NotCompiled::Reported);
         }
         self.pending = pending.into_iter().collect::<Result<_, _>>()?;
-        Ok(self.pending.iter().map(|pending| (pending.name.clone(), pending.placeholder())).collect())
+        Ok(self
+            .pending
+            .iter()
+            .map(|pending| (pending.name.clone(), pending.placeholder()))
+            .collect())
     }
 
     fn has_slot(&self, slot: &SecretSlot) -> bool {
@@ -229,9 +276,15 @@ impl CompileContext for Compilation<'_> {
         };
         let diagnostic = match error {
             DefinitionError::Invalid(diagnostic) => diagnostic,
-            DefinitionError::Unsupported { message, .. } => ModuleDiagnostic { attribute: None, message, hint: None },
+            DefinitionError::Unsupported { message, .. } => {
+                ModuleDiagnostic { attribute: None, message, hint: None }
+            }
             error => {
-                self.compiler.report_definition_error(self.declaration, Some(&self.attributes), error);
+                self.compiler.report_definition_error(
+                    self.declaration,
+                    Some(&self.attributes),
+                    error,
+                );
                 return NotCompiled::Reported;
             }
         };
@@ -240,15 +293,22 @@ impl CompileContext for Compilation<'_> {
         }
         let span = match &diagnostic.attribute {
             Some(path) => self.compiler.span_at(self.declaration, &self.path(path)),
-            None => part.map_or(&self.declaration.span, |part| self.declaration.span_of(part)).clone(),
+            None => {
+                part.map_or(&self.declaration.span, |part| self.declaration.span_of(part)).clone()
+            }
         };
-        self.compiler.evaluation.add(Diagnostic::error(&span, diagnostic.message).hint(diagnostic.hint));
+        self.compiler
+            .evaluation
+            .add(Diagnostic::error(&span, diagnostic.message).hint(diagnostic.hint));
         NotCompiled::Reported
     }
 
     fn broken(&self, what: String) -> NotCompiled {
         let type_name = &self.declaration.id.type_name;
-        let module = self.provider.as_ref().map_or_else(|| type_name.clone(), |options| options.provider.module_name());
+        let module = self
+            .provider
+            .as_ref()
+            .map_or_else(|| type_name.clone(), |options| options.provider.module_name());
         self.compiler.report_broken_module(&module, self.declaration, &what);
         NotCompiled::Reported
     }

@@ -20,8 +20,8 @@ use crate::manifest::{AttributeMap, Declaration, DeclarationPart, Evaluation};
 /// Attributes of one declaration, with the names that the manifest uses for them.
 #[derive(Debug, Default)]
 pub(super) struct SpelledAttributes {
-    /// Part, canonical name and name in the manifest, sorted. Attributes that are set under two names are
-    /// missing.
+    /// Part, canonical name and name in the manifest, sorted. Attributes that are set under two
+    /// names are missing.
     spellings: Vec<(DeclarationPart, String, String)>,
     /// True if the declaration has no errors. Otherwise its module is not called.
     pub(super) sound: bool,
@@ -30,7 +30,10 @@ pub(super) struct SpelledAttributes {
 impl SpelledAttributes {
     /// Returns the name that the manifest uses for an attribute. `None` if it is not set.
     pub(super) fn spelling(&self, part: DeclarationPart, name: &str) -> Option<&str> {
-        let index = self.spellings.binary_search_by_key(&(part, name), |(part, name, _)| (*part, name)).ok()?;
+        let index = self
+            .spellings
+            .binary_search_by_key(&(part, name), |(part, name, _)| (*part, name))
+            .ok()?;
         Some(&self.spellings[index].2)
     }
 
@@ -41,7 +44,8 @@ impl SpelledAttributes {
 }
 
 /// Checks all declarations before anything is evaluated, and adds errors to `evaluation`. The
-/// instances of a `for_each` share one declaration, which is checked once, unless their blocks differ.
+/// instances of a `for_each` share one declaration, which is checked once, unless their blocks
+/// differ.
 pub(super) fn check_all(
     evaluation: &Evaluation,
     described: &BTreeMap<TypeName, Description>,
@@ -50,7 +54,9 @@ pub(super) fn check_all(
     let declare = |declaration: &Declaration| {
         let type_name = &declaration.id.type_name;
         Arc::new(match described.get(type_name) {
-            Some(description) => check_declaration(evaluation, declaration, description, providers.get(type_name)),
+            Some(description) => {
+                check_declaration(evaluation, declaration, description, providers.get(type_name))
+            }
             None => {
                 evaluation.add(unknown_type(declaration, described));
                 SpelledAttributes::default()
@@ -59,17 +65,23 @@ pub(super) fn check_all(
     };
     let manifest = evaluation.manifest();
     let groups = manifest.groups.iter().filter(|group| !group.repeats_blocks());
-    let groups: BTreeMap<&ResourceId, Arc<SpelledAttributes>> = groups.map(|group| (&group.id, declare(group))).collect();
+    let groups: BTreeMap<&ResourceId, Arc<SpelledAttributes>> =
+        groups.map(|group| (&group.id, declare(group))).collect();
     let of_group = |id: &ResourceId| groups.get(&id.split_key()?.0).cloned();
     let resources = manifest.resources.iter();
-    resources.map(|one| (one.id.clone(), of_group(&one.id).unwrap_or_else(|| declare(one)))).collect()
+    resources
+        .map(|one| (one.id.clone(), of_group(&one.id).unwrap_or_else(|| declare(one))))
+        .collect()
 }
 
-fn unknown_type(declaration: &Declaration, modules: &BTreeMap<TypeName, Description>) -> Diagnostic {
+fn unknown_type(
+    declaration: &Declaration,
+    modules: &BTreeMap<TypeName, Description>,
+) -> Diagnostic {
     let name = declaration.id.type_name.as_str();
     let known = modules.keys().map(TypeName::as_str);
-    let hint =
-        suggest::did_you_mean(name, known).unwrap_or_else(|| format!("pass a module for this type: `--module {name}=PATH.wasm`"));
+    let hint = suggest::did_you_mean(name, known)
+        .unwrap_or_else(|| format!("pass a module for this type: `--module {name}=PATH.wasm`"));
     Diagnostic::error(&declaration.type_span, format!("unknown resource type `{name}`"))
         .label("no module for this type")
         .hint(hint)
@@ -136,17 +148,23 @@ impl DeclarationChecker<'_> {
         let type_name = &declaration.id.type_name;
         if !self.description.has_providers {
             let summary = format!("the resource type `{type_name}` has no providers");
-            return self.refuse(Diagnostic::error(span, summary).hint("remove `provider`".to_owned()));
+            return self
+                .refuse(Diagnostic::error(span, summary).hint("remove `provider`".to_owned()));
         }
         let names = || known.into_iter().flat_map(|known| known.keys().map(ProviderName::as_str));
         if !names().any(|name| name == forced.as_str()) {
             let summary = format!("the resource type `{type_name}` has no provider `{forced}`");
             let hint = suggest::one_of(forced.as_str(), names());
-            return self.refuse(Diagnostic::error(span, summary).label("no module for this provider").hint(hint));
+            return self.refuse(
+                Diagnostic::error(span, summary).label("no module for this provider").hint(hint),
+            );
         }
         for block in declaration.blocks.iter().filter(|block| block.name != forced.as_str()) {
             if names().any(|name| name == block.name) {
-                let summary = format!("options for the provider `{}`, but `{}` uses `{forced}`", block.name, declaration.id);
+                let summary = format!(
+                    "options for the provider `{}`, but `{}` uses `{forced}`",
+                    block.name, declaration.id
+                );
                 self.refuse(Diagnostic::error(&block.span, summary).related(span, "selected here"));
             }
         }
@@ -165,7 +183,8 @@ impl DeclarationChecker<'_> {
         }
         for attribute in namespace.known.iter().filter(|attribute| attribute.required) {
             if !canonical.contains_key(attribute.name.as_str()) {
-                let summary = format!("{} needs the attribute `{}`", namespace.subject, attribute.name);
+                let summary =
+                    format!("{} needs the attribute `{}`", namespace.subject, attribute.name);
                 let message = Diagnostic::error(namespace.span, summary).label("missing attribute");
                 self.refuse(message.hint(first_sentence(&attribute.doc)));
             }
@@ -174,30 +193,43 @@ impl DeclarationChecker<'_> {
             self.report_duplicate_spellings(namespace, spellings);
         }
         canonical.retain(|_, spellings| spellings.len() == 1);
-        let single = canonical.into_iter().map(|(name, spellings)| (namespace.part, name.to_owned(), spellings[0].to_owned()));
+        let single = canonical
+            .into_iter()
+            .map(|(name, spellings)| (namespace.part, name.to_owned(), spellings[0].to_owned()));
         self.declared.spellings.extend(single);
     }
 
     /// Reports an attribute that is set under several names. None of them is evaluated.
-    fn report_duplicate_spellings(&mut self, namespace: &AttributeNamespace<'_>, spellings: &[&str]) {
+    fn report_duplicate_spellings(
+        &mut self,
+        namespace: &AttributeNamespace<'_>,
+        spellings: &[&str],
+    ) {
         let mut spans: Vec<(&str, &SourceSpan)> =
             spellings.iter().map(|name| (*name, &namespace.attributes[*name].name_span)).collect();
         spans.sort_by_key(|(_, span)| (*span).clone());
         let (first, first_span) = spans[0];
         for (other, span) in &spans[1..] {
             let summary = format!("`{first}` and `{other}` are names of the same attribute");
-            self.refuse(Diagnostic::error(span, summary).label("set again").related(first_span, "first set here"));
+            self.refuse(
+                Diagnostic::error(span, summary)
+                    .label("set again")
+                    .related(first_span, "first set here"),
+            );
         }
     }
 
     fn unknown_attribute(&self, namespace: &AttributeNamespace<'_>, spelling: &str) -> Diagnostic {
         let span = &namespace.attributes[spelling].name_span;
-        let block = self.description.block(spelling).filter(|_| namespace.part == DeclarationPart::Own);
+        let block =
+            self.description.block(spelling).filter(|_| namespace.part == DeclarationPart::Own);
         let hint = match block {
             Some(block) => Some(format!("`{spelling}` is a block: write `{}`", block.written())),
-            None => other_tool_hint(spelling, namespace.part).or_else(|| known_attributes(spelling, namespace.known)),
+            None => other_tool_hint(spelling, namespace.part)
+                .or_else(|| known_attributes(spelling, namespace.known)),
         };
-        Diagnostic::error(span, format!("{} has no attribute `{spelling}`", namespace.kind)).hint(hint)
+        Diagnostic::error(span, format!("{} has no attribute `{spelling}`", namespace.kind))
+            .hint(hint)
     }
 
     /// Reports resource addresses in an attribute that does not accept them.
@@ -234,7 +266,10 @@ fn other_tool_hint(spelling: &str, part: DeclarationPart) -> Option<String> {
     let hint = match (part, spelling) {
         (DeclarationPart::Own, "count") => "use `for_each` with a map or a list of strings",
         (DeclarationPart::Own, "depends_on") => "write `meta { require = [TYPE.NAME] }`",
-        (DeclarationPart::Own, "require" | "before" | "notify" | "subscribe" | "timeout" | "provider") => {
+        (
+            DeclarationPart::Own,
+            "require" | "before" | "notify" | "subscribe" | "timeout" | "provider",
+        ) => {
             return Some(format!("write `meta {{ {spelling} = … }}`"));
         }
         _ => return None,

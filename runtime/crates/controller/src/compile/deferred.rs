@@ -25,7 +25,11 @@ impl Compilation<'_> {
         for (index, block) in self.declaration.blocks.iter().enumerate() {
             // All other blocks are options of a provider.
             let Some(known) = module.description().block(&block.name) else { continue };
-            let label = block.labels.first().map(|(label, _)| label.clone()).filter(|_| known.kind == BlockKind::Labelled);
+            let label = block
+                .labels
+                .first()
+                .map(|(label, _)| label.clone())
+                .filter(|_| known.kind == BlockKind::Labelled);
             let attributes = self.deferred_attributes(DeclarationPart::Block(index))?;
             blocks.push(DeferredBlock { name: block.name.clone(), label, attributes });
         }
@@ -34,17 +38,27 @@ impl Compilation<'_> {
 
     /// Returns the attributes of one part as expressions for the node. Adds their files to the
     /// pending assets.
-    pub(super) fn deferred_attributes(&mut self, part: DeclarationPart) -> Result<BTreeMap<String, Expression>, NotCompiled> {
+    pub(super) fn deferred_attributes(
+        &mut self,
+        part: DeclarationPart,
+    ) -> Result<BTreeMap<String, Expression>, NotCompiled> {
         let attributes = self.attributes.of(part);
         let known = attributes.descriptors().map_err(|_| NotCompiled::Reported)?;
         let mut deferred = BTreeMap::new();
         for attribute in known {
             let Ok(Some((value, span))) = attributes.value(&attribute.name) else { continue };
-            let Ok(expression) = attributes.deferred_value(&attribute.name, &value, &span) else { continue };
+            let Ok(expression) = attributes.deferred_value(&attribute.name, &value, &span) else {
+                continue;
+            };
             deferred.insert(attribute.name.clone(), expression);
             if !value.is_known() {
                 if attribute.source {
-                    self.needs_value(&attributes, part, &attribute.name, "it identifies a file for the bundle")?;
+                    self.needs_value(
+                        &attributes,
+                        part,
+                        &attribute.name,
+                        "it identifies a file for the bundle",
+                    )?;
                 }
                 continue;
             }
@@ -65,7 +79,13 @@ impl Compilation<'_> {
         name: &str,
         why: &str,
     ) -> Result<(), NotCompiled> {
-        self.compiler.evaluation.add(self.compiler.deferred_attribute_error(attributes, self.declaration, part, name, why));
+        self.compiler.evaluation.add(self.compiler.deferred_attribute_error(
+            attributes,
+            self.declaration,
+            part,
+            name,
+            why,
+        ));
         Err(NotCompiled::Reported)
     }
 
@@ -77,14 +97,22 @@ impl Compilation<'_> {
         known: &[Attribute],
         source: &str,
     ) -> Result<Option<AssetDigest>, NotCompiled> {
-        let checksum = known.iter().find(|attribute| attribute.checksum_of.as_deref() == Some(source));
+        let checksum =
+            known.iter().find(|attribute| attribute.checksum_of.as_deref() == Some(source));
         let Some(Attribute { name, .. }) = checksum else { return Ok(None) };
         let value = attributes.value(name).map_err(|_| NotCompiled::Reported)?;
         let Some((value, span)) = value else { return Ok(None) };
         if !value.is_known() {
-            self.needs_value(attributes, part, name, "it is the checksum of a file for the bundle")?;
+            self.needs_value(
+                attributes,
+                part,
+                name,
+                "it is the checksum of a file for the bundle",
+            )?;
         }
-        let Some(value) = attributes.read(name).map_err(|_| NotCompiled::Reported)? else { return Ok(None) };
+        let Some(value) = attributes.read(name).map_err(|_| NotCompiled::Reported)? else {
+            return Ok(None);
+        };
         let digest = value.as_str().and_then(|text| text.parse().ok());
         if digest.is_none() {
             let message = Diagnostic::error(&span, "invalid checksum");
@@ -108,7 +136,8 @@ impl Compilation<'_> {
             Some(_) => name.to_owned(),
             None => self.declaration.path(part, name).to_string(),
         };
-        let origin = if is_address(&text) { AssetOrigin::Url(text) } else { self.local(&text, &span)? };
+        let origin =
+            if is_address(&text) { AssetOrigin::Url(text) } else { self.local(&text, &span)? };
         let pending = PendingAsset { name, origin, checksum, checksum_error: None, span };
         self.compiler.check_pending(&pending).ok_or(NotCompiled::Reported)?;
         Ok(pending)

@@ -1,4 +1,5 @@
-//! Equal declarations of one object count as one resource, so that two roles can both ask for a package.
+//! Equal declarations of one object count as one resource, so that two roles can both ask for a
+//! package.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use super::resource::CompiledResource;
 pub(super) struct Duplicates(BTreeMap<ResourceId, ResourceId>);
 
 impl Duplicates {
-    /// Finds declarations that claim an object and equal an earlier one. Those that the node reads must stay.
+    /// Finds declarations that claim an object and equal an earlier one. Those that the node reads
+    /// must stay.
     pub(super) fn find(compiled: &[CompiledResource]) -> Self {
         let mut firsts = BTreeMap::<_, Vec<&CompiledResource>>::new();
         let mut duplicates = BTreeMap::new();
@@ -21,7 +23,9 @@ impl Duplicates {
             let Some(claim) = one.resource.claims.first() else { continue };
             let earlier = firsts.entry(claim).or_default();
             match earlier.iter().find(|first| is_equal(first, one)) {
-                Some(first) => drop(duplicates.insert(one.resource.id.clone(), first.resource.id.clone())),
+                Some(first) => {
+                    drop(duplicates.insert(one.resource.id.clone(), first.resource.id.clone()))
+                }
                 // More than a few on one object are a conflict in any case.
                 None => earlier.extend((earlier.len() < 16).then_some(one)),
             }
@@ -44,7 +48,8 @@ impl Duplicates {
 
     /// Moves the edges of duplicates to the resources that stand for them.
     ///
-    /// If one role requires another, their common resource would have to come both first and last. It then comes first.
+    /// If one role requires another, their common resource would have to come both first and last.
+    /// It then comes first.
     pub(super) fn redirect(&self, edges: Vec<Edge>) -> Vec<Edge> {
         if self.0.is_empty() {
             return edges;
@@ -55,11 +60,17 @@ impl Duplicates {
             dependent: representative(&edge.dependent),
             ..edge
         });
-        let mut edges: Vec<Edge> = edges.filter(|edge| edge.prerequisite != edge.dependent).collect();
+        let mut edges: Vec<Edge> =
+            edges.filter(|edge| edge.prerequisite != edge.dependent).collect();
         for merged in self.0.values().collect::<BTreeSet<_>>() {
             let later = reachable(&edges, merged);
-            let is_only_order = |edge: &Edge| matches!(edge.reason, EdgeReason::Require | EdgeReason::Before);
-            edges.retain(|edge| !(edge.dependent == *merged && is_only_order(edge) && later.contains(&edge.prerequisite)));
+            let is_only_order =
+                |edge: &Edge| matches!(edge.reason, EdgeReason::Require | EdgeReason::Before);
+            edges.retain(|edge| {
+                !(edge.dependent == *merged
+                    && is_only_order(edge)
+                    && later.contains(&edge.prerequisite))
+            });
         }
         edges
     }
@@ -67,10 +78,18 @@ impl Duplicates {
 
 fn reachable(edges: &[Edge], start: &ResourceId) -> BTreeSet<ResourceId> {
     let mut dependents = BTreeMap::<_, Vec<_>>::new();
-    edges.iter().for_each(|edge| dependents.entry(&edge.prerequisite).or_default().push(&edge.dependent));
+    edges
+        .iter()
+        .for_each(|edge| dependents.entry(&edge.prerequisite).or_default().push(&edge.dependent));
     let (mut reached, mut open) = (BTreeSet::new(), vec![start]);
     while let Some(id) = open.pop() {
-        open.extend(dependents.remove(id).into_iter().flatten().filter(|next| reached.insert((*next).clone())));
+        open.extend(
+            dependents
+                .remove(id)
+                .into_iter()
+                .flatten()
+                .filter(|next| reached.insert((*next).clone())),
+        );
     }
     reached
 }
@@ -93,10 +112,15 @@ fn is_equal(first: &CompiledResource, second: &CompiledResource) -> bool {
 
 /// Returns the expressions that the node evaluates for a resource.
 fn expressions(resource: &Resource) -> Vec<&Expression> {
-    let mut all: Vec<&Expression> =
-        resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless)).collect();
+    let mut all: Vec<&Expression> = resource
+        .control
+        .iter()
+        .flat_map(|control| control.if_.iter().chain(&control.unless))
+        .collect();
     if let CatalogState::Deferred { attributes, blocks, .. } = &resource.state {
-        all.extend(attributes.values().chain(blocks.iter().flat_map(|block| block.attributes.values())));
+        all.extend(
+            attributes.values().chain(blocks.iter().flat_map(|block| block.attributes.values())),
+        );
     }
     let options = resource.providers.iter().flat_map(|providers| providers.candidates.values());
     all.extend(options.filter_map(ProviderOptions::deferred).flat_map(BTreeMap::values));

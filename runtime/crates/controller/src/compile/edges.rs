@@ -18,33 +18,77 @@ use crate::manifest::Declaration;
 impl Compiler {
     /// Returns all edges, sorted: declared ones, references, and those that modules derive. Also
     /// returns the modules' advice for avoiding derived edges.
-    pub(super) fn edges(&self, compiled: &[CompiledResource], declared: Vec<Edge>) -> (Vec<Edge>, CycleHints) {
+    pub(super) fn edges(
+        &self,
+        compiled: &[CompiledResource],
+        declared: Vec<Edge>,
+    ) -> (Vec<Edge>, CycleHints) {
         let mut edges = self.derived(compiled);
         declared.into_iter().for_each(|edge| edges.add(edge));
         let cycle_hints = edges.cycle_hints().clone();
         (edges.into_sorted(), cycle_hints)
     }
 
-    /// Returns the edges from `meta` blocks and references. `compiled` has all resources of the manifest.
+    /// Returns the edges from `meta` blocks and references. `compiled` has all resources of the
+    /// manifest.
     pub(super) fn declared_edges(&self, compiled: &[CompiledResource]) -> Vec<Edge> {
         let (mut edges, unrefreshable) = (Vec::new(), without_refresh(compiled));
         let mut add = |prerequisite: &ResourceId, dependent: &ResourceId, reason, span| {
             let (prerequisite, dependent) = (prerequisite.clone(), dependent.clone());
-            edges.push(Edge { prerequisite, dependent, reason, source: SourcePosition::from(span) });
+            edges.push(Edge {
+                prerequisite,
+                dependent,
+                reason,
+                source: SourcePosition::from(span),
+            });
         };
         for (compiled, declaration) in compiled.iter().zip(&self.manifest().resources) {
             let id = &compiled.resource.id;
             let others = compiled.origins.iter().filter(|(read, _)| *read != id);
             others.for_each(|(read, span)| add(read, id, EdgeReason::Reference, span));
-            declaration.meta.require.iter().for_each(|(other, span)| add(other, id, EdgeReason::Require, span));
-            declaration.meta.subscribe.iter().for_each(|(other, span)| add(other, id, EdgeReason::Subscribe, span));
-            declaration.meta.notify.iter().for_each(|(other, span)| add(id, other, EdgeReason::Notify, span));
-            declaration.meta.before.iter().for_each(|(other, span)| add(id, other, EdgeReason::Before, span));
+            declaration
+                .meta
+                .require
+                .iter()
+                .for_each(|(other, span)| add(other, id, EdgeReason::Require, span));
+            declaration
+                .meta
+                .subscribe
+                .iter()
+                .for_each(|(other, span)| add(other, id, EdgeReason::Subscribe, span));
+            declaration
+                .meta
+                .notify
+                .iter()
+                .for_each(|(other, span)| add(id, other, EdgeReason::Notify, span));
+            declaration
+                .meta
+                .before
+                .iter()
+                .for_each(|(other, span)| add(id, other, EdgeReason::Before, span));
             for (other, span) in &declaration.meta.notify_role {
-                add(id, other, if unrefreshable.contains(other) { EdgeReason::Before } else { EdgeReason::Notify }, span);
+                add(
+                    id,
+                    other,
+                    if unrefreshable.contains(other) {
+                        EdgeReason::Before
+                    } else {
+                        EdgeReason::Notify
+                    },
+                    span,
+                );
             }
             for (other, span) in &declaration.meta.subscribe_role {
-                add(other, id, if unrefreshable.contains(id) { EdgeReason::Require } else { EdgeReason::Subscribe }, span);
+                add(
+                    other,
+                    id,
+                    if unrefreshable.contains(id) {
+                        EdgeReason::Require
+                    } else {
+                        EdgeReason::Subscribe
+                    },
+                    span,
+                );
             }
         }
         edges
@@ -58,7 +102,8 @@ impl Compiler {
             if !edges.iter().any(|edge| edge.dependent == *id && edge.reason.is_subscription()) {
                 let message = format!("`{id}` acts only on refresh, but no resource refreshes it");
                 let hint = "set `subscribe` in its `meta` block, or `notify` in the `meta` block of another resource".to_owned();
-                self.evaluation.add(Diagnostic::error(&self.declaration(id).span, message).hint(hint));
+                self.evaluation
+                    .add(Diagnostic::error(&self.declaration(id).span, message).hint(hint));
             }
         }
     }
@@ -69,11 +114,17 @@ impl Compiler {
         let report = |subscriber: &ResourceId, span: &SourceSpan| {
             let error = Diagnostic::error(span, format!("`{subscriber}` does not support refresh"));
             let error = error.label("requires a refresh");
-            let hint = "to order the resources without a refresh, use `require` or `before`".to_owned();
+            let hint =
+                "to order the resources without a refresh, use `require` or `before`".to_owned();
             self.evaluation.add(error.hint(hint));
         };
         for declaration in &self.manifest().resources {
-            if let Some((_, span)) = declaration.meta.subscribe.first().filter(|_| unrefreshable.contains(&declaration.id)) {
+            if let Some((_, span)) = declaration
+                .meta
+                .subscribe
+                .first()
+                .filter(|_| unrefreshable.contains(&declaration.id))
+            {
                 report(&declaration.id, span);
             }
             declaration
@@ -87,11 +138,19 @@ impl Compiler {
 
     /// Checks that modules derive the same edges from final states as from drafts.
     pub(super) fn check_final_edges(&self, compiled: &[CompiledResource], edges: &[Edge]) {
-        let drafted: BTreeSet<Edge> = edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
+        let drafted: BTreeSet<Edge> =
+            edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
         let settled: BTreeSet<Edge> = self.derived(compiled).into_sorted().into_iter().collect();
         if let Some(edge) = drafted.symmetric_difference(&settled).next() {
-            let what = format!("orders `{}` and `{}` by the content of an asset", edge.prerequisite, edge.dependent);
-            self.report_broken_module(&edge.dependent.type_name, self.declaration(&edge.dependent), &what);
+            let what = format!(
+                "orders `{}` and `{}` by the content of an asset",
+                edge.prerequisite, edge.dependent
+            );
+            self.report_broken_module(
+                &edge.dependent.type_name,
+                self.declaration(&edge.dependent),
+                &what,
+            );
         }
     }
 
@@ -102,7 +161,9 @@ impl Compiler {
         for error in errors {
             let declaration = self.declaration(error.deriving());
             match error {
-                RelationError::Definition { source, .. } => self.report_definition_error(declaration, None, source),
+                RelationError::Definition { source, .. } => {
+                    self.report_definition_error(declaration, None, source)
+                }
                 error => self.evaluation.add(self.invalid_edge_error(declaration, &error)),
             }
         }
@@ -111,27 +172,38 @@ impl Compiler {
 
     /// Returns the error for an invalid derived edge, with the positions of both ends.
     fn invalid_edge_error(&self, declaration: &Declaration, error: &RelationError) -> Diagnostic {
-        let message = Diagnostic::error(&declaration.span, error.to_string()).label("derived for this resource");
+        let message = Diagnostic::error(&declaration.span, error.to_string())
+            .label("derived for this resource");
         let ends = match error {
-            RelationError::UnknownEnd { prerequisite, dependent, .. } | RelationError::Action { prerequisite, dependent, .. } => {
+            RelationError::UnknownEnd { prerequisite, dependent, .. }
+            | RelationError::Action { prerequisite, dependent, .. } => {
                 [Some(prerequisite), Some(dependent)]
             }
             RelationError::Definition { .. } => [None, None],
         };
         let others = ends.into_iter().flatten().filter(|end| **end != declaration.id);
         let others = others.filter_map(|end| self.manifest().resource(end));
-        let message = others.fold(message, |message, other| message.related(&other.span, "the other resource"));
+        let message = others
+            .fold(message, |message, other| message.related(&other.span, "the other resource"));
         message.note("this is a bug in the module, not in the manifest")
     }
 
     /// Returns the indices of resources in an order that respects `edges`. `None` if there is a
     /// cycle, which is reported.
-    pub(super) fn order(&self, compiled: &[CompiledResource], edges: &[Edge], cycle_hints: &CycleHints) -> Option<Vec<usize>> {
-        let ids: Vec<ResourceId> = compiled.iter().map(|compiled| compiled.resource.id.clone()).collect();
+    pub(super) fn order(
+        &self,
+        compiled: &[CompiledResource],
+        edges: &[Edge],
+        cycle_hints: &CycleHints,
+    ) -> Option<Vec<usize>> {
+        let ids: Vec<ResourceId> =
+            compiled.iter().map(|compiled| compiled.resource.id.clone()).collect();
         match graph::order(&ids, edges) {
             Ok(order) => Some(order),
             Err(cycles) => {
-                cycles.iter().for_each(|cycle| self.evaluation.add(self.cycle_error(cycle, cycle_hints)));
+                cycles
+                    .iter()
+                    .for_each(|cycle| self.evaluation.add(self.cycle_error(cycle, cycle_hints)));
                 None
             }
         }
@@ -140,47 +212,70 @@ impl Compiler {
     fn cycle_error(&self, cycle: &graph::Cycle, cycle_hints: &CycleHints) -> Diagnostic {
         let (first, _) = &cycle.steps[0];
         let mut message =
-            Diagnostic::error(&self.declaration(first).span, "dependency cycle between resources").note(cycle.display());
+            Diagnostic::error(&self.declaration(first).span, "dependency cycle between resources")
+                .note(cycle.display());
         let ends = cycle.steps.iter().zip(cycle.steps.iter().cycle().skip(1));
         for (edge, (after, _)) in ends.map(|((_, edge), next)| (edge, next)) {
             let Edge { prerequisite, reason, source, .. } = edge;
-            message = message.note(format!("`{prerequisite}` is applied before `{after}`: {reason} ({source})"));
+            message = message
+                .note(format!("`{prerequisite}` is applied before `{after}`: {reason} ({source})"));
         }
-        let key = |edge: &Edge| (edge.prerequisite.clone(), edge.dependent.clone(), edge.reason.clone());
-        let mut hints: Vec<&str> =
-            cycle.steps.iter().filter_map(|(_, edge)| cycle_hints.get(&key(edge))).map(String::as_str).collect();
+        let key =
+            |edge: &Edge| (edge.prerequisite.clone(), edge.dependent.clone(), edge.reason.clone());
+        let mut hints: Vec<&str> = cycle
+            .steps
+            .iter()
+            .filter_map(|(_, edge)| cycle_hints.get(&key(edge)))
+            .map(String::as_str)
+            .collect();
         hints.dedup();
         message.hint((!hints.is_empty()).then(|| hints.join("; or ")))
     }
 
     /// Reports resources that claim the same object.
     pub(super) fn check_overlaps(&self, compiled: &[CompiledResource]) {
-        let claims =
-            compiled.iter().enumerate().flat_map(|(index, compiled)| compiled.resource.all_claims().map(move |c| (index, c)));
+        let claims = compiled
+            .iter()
+            .enumerate()
+            .flat_map(|(index, compiled)| compiled.resource.all_claims().map(move |c| (index, c)));
         let cached: Vec<OnceCell<Properties>> = compiled.iter().map(|_| OnceCell::new()).collect();
-        let properties = |index: usize| cached[index].get_or_init(|| Properties::of(&compiled[index].resource));
+        let properties =
+            |index: usize| cached[index].get_or_init(|| Properties::of(&compiled[index].resource));
         let conflict = |(index, claim): (usize, &Claim), (other, earlier): (usize, &Claim)| {
-            if claim.overlaps(earlier) && !claim.leaves_room(earlier) && !claim.is_object_and_part(earlier) {
+            if claim.overlaps(earlier)
+                && !claim.leaves_room(earlier)
+                && !claim.is_object_and_part(earlier)
+            {
                 return Some(object(claim));
             }
             let is_same_path = claim.domain == PATH && claim.key == earlier.key;
-            let property = is_same_path.then(|| properties(index).contradiction(claim, properties(other), earlier))??;
+            let property = is_same_path
+                .then(|| properties(index).contradiction(claim, properties(other), earlier))??;
             Some(format!("{property} of `{}`", claim.key.display().trim_end_matches("/**")))
         };
         for (first, second, object) in overlaps::find(claims, conflict) {
-            let (first, second) =
-                (self.declaration(&compiled[first].resource.id), self.declaration(&compiled[second].resource.id));
+            let (first, second) = (
+                self.declaration(&compiled[first].resource.id),
+                self.declaration(&compiled[second].resource.id),
+            );
             let summary = format!("`{}` and `{}` both manage the {object}", first.id, second.id);
             let message = Diagnostic::error(&second.span, summary);
             self.evaluation.add(match first.span == second.span {
                 true => {
-                    let name = if first.id.name.is_in_role() { "a variable of the role" } else { "`each.key`" };
+                    let name = if first.id.name.is_in_role() {
+                        "a variable of the role"
+                    } else {
+                        "`each.key`"
+                    };
                     message.hint(format!("use {name} in the attribute that identifies the object"))
                 }
                 false => {
                     let hint = (first.id.type_name == second.id.type_name)
                         .then(|| "make both declarations equal, or remove one".to_owned());
-                    message.label("declared again").related(&first.span, "first declared here").hint(hint)
+                    message
+                        .label("declared again")
+                        .related(&first.span, "first declared here")
+                        .hint(hint)
                 }
             });
         }
@@ -189,8 +284,7 @@ impl Compiler {
 
 /// Returns the resources that do not support refresh. Deferred ones may support it.
 fn without_refresh(compiled: &[CompiledResource]) -> BTreeSet<&ResourceId> {
-    let lacks_refresh =
-        |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
+    let lacks_refresh = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
     compiled
         .iter()
         .map(|compiled| &compiled.resource)
@@ -202,5 +296,9 @@ fn without_refresh(compiled: &[CompiledResource]) -> BTreeSet<&ResourceId> {
 /// Describes the claimed object for messages: domain, key, and qualifier if it is not empty.
 fn object(Claim { domain, key, qualifier }: &Claim) -> String {
     let (domain, qualifier) = (escape(domain), escape(qualifier));
-    if qualifier.is_empty() { format!("{domain} `{key}`") } else { format!("{domain} `{key}` ({qualifier})") }
+    if qualifier.is_empty() {
+        format!("{domain} `{key}`")
+    } else {
+        format!("{domain} `{key}` ({qualifier})")
+    }
 }

@@ -23,7 +23,12 @@ impl Exports for ExportScope {
         module.description().attribute(attribute).map(|found| found.name.clone())
     }
 
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<ExportedValue, ExportReadError> {
+    fn export(
+        &self,
+        resource: &ResourceId,
+        attribute: &str,
+        stack: &EvaluationStack,
+    ) -> Result<ExportedValue, ExportReadError> {
         let compiler = &self.0;
         let module = compiler.modules.get(&resource.type_name).ok_or(ExportReadError::Reported)?;
         let exported = module.description().attribute(attribute).filter(|found| found.exported);
@@ -41,14 +46,22 @@ impl Exports for ExportScope {
         };
         let attributes = DeclaredAttributes::new(self.clone(), resource.clone(), stack.clone());
         let mut marks = Marks::resource(resource);
-        let resolved = module.resolve_export(resource, canonical, Rc::clone(&attributes) as Rc<dyn Parameters>);
+        let resolved = module.resolve_export(
+            resource,
+            canonical,
+            Rc::clone(&attributes) as Rc<dyn Parameters>,
+        );
         marks.join(&attributes.marks());
         match resolved {
             Err(error @ DefinitionError::Call(_)) => Err(export_error(resource, canonical, &error)),
             _ if attributes.has_failed() => Err(ExportReadError::Reported),
-            Ok(_) | Err(DefinitionError::Parameter) if attributes.deferred().is_some() => Ok(ExportedValue::Deferred(marks)),
+            Ok(_) | Err(DefinitionError::Parameter) if attributes.deferred().is_some() => {
+                Ok(ExportedValue::Deferred(marks))
+            }
             Ok(json) => {
-                let value = attributes.reveal(&json).map_err(|error| export_error(resource, canonical, &error))?;
+                let value = attributes
+                    .reveal(&json)
+                    .map_err(|error| export_error(resource, canonical, &error))?;
                 Ok(ExportedValue::Known(value.marked(&marks)))
             }
             Err(error) => Err(export_error(resource, canonical, &error)),
@@ -56,7 +69,11 @@ impl Exports for ExportScope {
     }
 }
 
-fn export_error(resource: &ResourceId, attribute: &str, error: &dyn std::error::Error) -> ExportReadError {
+fn export_error(
+    resource: &ResourceId,
+    attribute: &str,
+    error: &dyn std::error::Error,
+) -> ExportReadError {
     ExportReadError::Refused(format!("cannot read `{resource}.{attribute}`: {error}"))
 }
 

@@ -21,7 +21,8 @@ use super::resource::{CompiledResource, DraftState};
 
 /// Converts a desired state to the canonical text in the catalog.
 pub(super) fn canonical(desired: &Json) -> CanonicalJson {
-    CanonicalJson::new(desired).expect("a state that a component returned or validated has a canonical form")
+    CanonicalJson::new(desired)
+        .expect("a state that a component returned or validated has a canonical form")
 }
 
 impl DraftState {
@@ -43,26 +44,39 @@ fn digests(names: AssetNames) -> BTreeMap<String, AssetDigest> {
 impl Compiler {
     /// Acquires the assets of a draft and makes it final. `None` if there are errors, which are
     /// reported.
-    pub(super) fn finish(self: &Arc<Self>, mut draft: CompiledResource, assets: &CollectedAssets) -> Option<CompiledResource> {
+    pub(super) fn finish(
+        self: &Arc<Self>,
+        mut draft: CompiledResource,
+        assets: &CollectedAssets,
+    ) -> Option<CompiledResource> {
         let footprint = draft.resource.footprint();
         let is_open = draft.draft.is_open();
-        let CompiledResource { resource, only_refreshed, draft: DraftState { unassigned, pending }, .. } = &mut draft;
+        let CompiledResource {
+            resource,
+            only_refreshed,
+            draft: DraftState { unassigned, pending },
+            ..
+        } = &mut draft;
         let mut is_changed = false;
         match &mut resource.state {
             CatalogState::Skipped => {}
-            CatalogState::Deferred { sources, .. } => *sources = digests(self.acquire(pending, false, assets)?),
+            CatalogState::Deferred { sources, .. } => {
+                *sources = digests(self.acquire(pending, false, assets)?)
+            }
             CatalogState::Compiled { desired, semantics } => {
                 let names = self.acquire(pending, semantics.sensitive, assets)?;
                 if let Some(unassigned) = unassigned.take().filter(|_| is_open) {
-                    let (declaration, module) = (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
+                    let (declaration, module) =
+                        (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
                     let validated = ValidatedState {
                         footprint: footprint.clone(),
                         semantics: semantics.clone(),
                         only_refreshed: *only_refreshed,
                     };
                     let compilation = Compilation::new(self, declaration, None);
-                    let (state, final_semantics) =
-                        compilation.finish(&OneInstance::new(module), &unassigned.json(), &names, validated).ok()?;
+                    let (state, final_semantics) = compilation
+                        .finish(&OneInstance::new(module), &unassigned.json(), &names, validated)
+                        .ok()?;
                     let state = canonical(&state);
                     is_changed = *desired != state;
                     (*desired, *semantics) = (state, final_semantics);
@@ -93,7 +107,9 @@ impl Compiler {
             }
             match candidate {
                 ProviderOptions::Refused { .. } => {}
-                ProviderOptions::Deferred { sources, .. } => *sources = digests(self.acquire(pending, false, assets)?),
+                ProviderOptions::Deferred { sources, .. } => {
+                    *sources = digests(self.acquire(pending, false, assets)?)
+                }
                 ProviderOptions::Compiled { options, semantics, added } => {
                     let names = self.acquire(pending, semantics.sensitive, assets)?;
                     if !is_changed && !own.is_open() {
@@ -101,12 +117,22 @@ impl Compiler {
                     }
                     let provider = &self.providers[&declaration.id.type_name][name];
                     let part = declaration.blocks_named(name.as_str()).next().map(|(part, _)| part);
-                    let compilation = Compilation::new(self, declaration, Some(OptionsBlock { provider, part, is_named: true }));
-                    let definition = OptionsDefinition { provider, footprint, desired: desired.as_ref() };
-                    let unassigned = unassigned.as_ref().map_or_else(|| options.clone(), CanonicalJson::json);
-                    let validated =
-                        ValidatedState { footprint: added.clone(), semantics: semantics.clone(), only_refreshed: false };
-                    (*options, *semantics) = compilation.finish(&definition, &unassigned, &names, validated).ok()?;
+                    let compilation = Compilation::new(
+                        self,
+                        declaration,
+                        Some(OptionsBlock { provider, part, is_named: true }),
+                    );
+                    let definition =
+                        OptionsDefinition { provider, footprint, desired: desired.as_ref() };
+                    let unassigned =
+                        unassigned.as_ref().map_or_else(|| options.clone(), CanonicalJson::json);
+                    let validated = ValidatedState {
+                        footprint: added.clone(),
+                        semantics: semantics.clone(),
+                        only_refreshed: false,
+                    };
+                    (*options, *semantics) =
+                        compilation.finish(&definition, &unassigned, &names, validated).ok()?;
                 }
             }
         }

@@ -23,7 +23,8 @@ pub(super) struct Cycle {
 /// # Errors
 /// Returns one cycle for each group of resources that depend on each other.
 pub(super) fn order(ids: &[ResourceId], edges: &[Edge]) -> Result<Vec<usize>, Vec<Cycle>> {
-    let indices: BTreeMap<&ResourceId, usize> = ids.iter().enumerate().map(|(index, id)| (id, index)).collect();
+    let indices: BTreeMap<&ResourceId, usize> =
+        ids.iter().enumerate().map(|(index, id)| (id, index)).collect();
     let mut after: Vec<BTreeSet<usize>> = vec![BTreeSet::new(); ids.len()];
     let mut waiting = vec![0_usize; ids.len()];
     for edge in edges {
@@ -32,7 +33,8 @@ pub(super) fn order(ids: &[ResourceId], edges: &[Edge]) -> Result<Vec<usize>, Ve
             waiting[to] += 1;
         }
     }
-    let mut ready: BinaryHeap<Reverse<usize>> = (0..ids.len()).filter(|index| waiting[*index] == 0).map(Reverse).collect();
+    let mut ready: BinaryHeap<Reverse<usize>> =
+        (0..ids.len()).filter(|index| waiting[*index] == 0).map(Reverse).collect();
     let mut order = Vec::with_capacity(ids.len());
     while let Some(Reverse(index)) = ready.pop() {
         order.push(index);
@@ -48,13 +50,16 @@ pub(super) fn order(ids: &[ResourceId], edges: &[Edge]) -> Result<Vec<usize>, Ve
 
 fn cycles(ids: &[ResourceId], edges: &[Edge]) -> Vec<Cycle> {
     let mut graph = DiGraph::<(), ()>::new();
-    let nodes: BTreeMap<&ResourceId, NodeIndex> = ids.iter().map(|id| (id, graph.add_node(()))).collect();
+    let nodes: BTreeMap<&ResourceId, NodeIndex> =
+        ids.iter().map(|id| (id, graph.add_node(()))).collect();
     for edge in edges {
         graph.add_edge(nodes[&edge.prerequisite], nodes[&edge.dependent], ());
     }
-    let components =
-        tarjan_scc(&graph).into_iter().map(|component| component.iter().map(|node| &ids[node.index()]).collect::<BTreeSet<_>>());
-    let mut found: Vec<Cycle> = components.filter_map(|component| cycle_in(&component, edges)).collect();
+    let components = tarjan_scc(&graph)
+        .into_iter()
+        .map(|component| component.iter().map(|node| &ids[node.index()]).collect::<BTreeSet<_>>());
+    let mut found: Vec<Cycle> =
+        components.filter_map(|component| cycle_in(&component, edges)).collect();
     found.sort_by(|left, right| left.steps[0].0.cmp(&right.steps[0].0));
     found
 }
@@ -62,14 +67,17 @@ fn cycles(ids: &[ResourceId], edges: &[Edge]) -> Vec<Cycle> {
 /// Returns a cycle within a strongly connected component. `None` for a single resource without an
 /// edge to itself.
 fn cycle_in(component: &BTreeSet<&ResourceId>, edges: &[Edge]) -> Option<Cycle> {
-    let inner: Vec<&Edge> =
-        edges.iter().filter(|e| component.contains(&e.prerequisite) && component.contains(&e.dependent)).collect();
+    let inner: Vec<&Edge> = edges
+        .iter()
+        .filter(|e| component.contains(&e.prerequisite) && component.contains(&e.dependent))
+        .collect();
     let mut path: Vec<&Edge> = Vec::new();
     let mut at: &ResourceId = component.first()?;
     loop {
         let edge = inner.iter().find(|edge| edge.prerequisite == *at)?;
         if let Some(start) = path.iter().position(|earlier| earlier.prerequisite == *at) {
-            let steps = path[start..].iter().map(|edge| (edge.prerequisite.clone(), Edge::clone(edge)));
+            let steps =
+                path[start..].iter().map(|edge| (edge.prerequisite.clone(), Edge::clone(edge)));
             return Some(Cycle { steps: steps.collect() });
         }
         path.push(edge);
@@ -118,8 +126,10 @@ mod tests {
 
     #[test]
     fn order_returns_every_cycle() {
-        let found =
-            order(&ids(&["a", "b", "c", "d", "e"]), &edges(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "d"), ("a", "e")]));
+        let found = order(
+            &ids(&["a", "b", "c", "d", "e"]),
+            &edges(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "d"), ("a", "e")]),
+        );
         let descriptions: Vec<String> = found.unwrap_err().iter().map(Cycle::display).collect();
         assert_eq!(descriptions, ["file.a -> file.b -> file.c -> file.a", "file.d -> file.d"]);
     }

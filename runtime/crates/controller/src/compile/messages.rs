@@ -20,24 +20,38 @@ impl Compiler {
         error: DefinitionError,
     ) {
         let message = match error {
-            DefinitionError::Parameter if attributes.is_some_and(DeclaredAttributes::has_failed) => return,
+            DefinitionError::Parameter
+                if attributes.is_some_and(DeclaredAttributes::has_failed) =>
+            {
+                return;
+            }
             DefinitionError::Parameter => {
-                let summary = format!("the module `{}` failed without a reason", declaration.id.type_name);
+                let summary =
+                    format!("the module `{}` failed without a reason", declaration.id.type_name);
                 Diagnostic::error(&declaration.span, summary)
             }
             DefinitionError::Invalid(message) => {
-                let rejected_attribute = message.attribute.as_ref().filter(|_| message.message.ends_with("cannot be sensitive"));
-                let explained = rejected_attribute.and_then(|name| attributes?.sensitive_identity(name));
+                let rejected_attribute = message
+                    .attribute
+                    .as_ref()
+                    .filter(|_| message.message.ends_with("cannot be sensitive"));
+                let explained =
+                    rejected_attribute.and_then(|name| attributes?.sensitive_identity(name));
                 explained.unwrap_or_else(|| self.at_attribute(declaration, message))
             }
-            DefinitionError::Call(call) => Diagnostic::error(&declaration.span, call.to_string()).hint(call.fault.hint()),
+            DefinitionError::Call(call) => {
+                Diagnostic::error(&declaration.span, call.to_string()).hint(call.fault.hint())
+            }
             error => Diagnostic::error(&declaration.span, error.to_string()),
         };
         self.evaluation.add(message.within(Some(&declaration.id)));
     }
 
     fn at_attribute(&self, declaration: &Declaration, message: ModuleDiagnostic) -> Diagnostic {
-        let span = message.attribute.as_ref().map_or_else(|| declaration.span.clone(), |path| self.span_at(declaration, path));
+        let span = message
+            .attribute
+            .as_ref()
+            .map_or_else(|| declaration.span.clone(), |path| self.span_at(declaration, path));
         Diagnostic::error(&span, message.message).hint(message.hint)
     }
 
@@ -52,27 +66,38 @@ impl Compiler {
     ) -> Diagnostic {
         let span = self.span_of(&declaration.id, part, name);
         let message =
-            Diagnostic::error(&span, format!("`{name}` must be known on the controller: {why}")).label("known only on the node");
+            Diagnostic::error(&span, format!("`{name}` must be known on the controller: {why}"))
+                .label("known only on the node");
         if let Some(output) = attributes.output_of(name) {
             return message
                 .note(format!("`{output}` is known only after its resource is applied"))
                 .hint("use a value that is known when the manifest is compiled, and set it in both resources".to_owned());
         }
-        let value = attributes.value(name).ok().flatten().map(|(value, span)| value.to_expression(&span));
+        let value =
+            attributes.value(name).ok().flatten().map(|(value, span)| value.to_expression(&span));
         if let Some(query) = value.as_ref().and_then(first_query) {
             let hint = "use the function in `control`, or in other attributes, such as the content of a file";
-            return message.note(format!("only the node can answer `{}`", query.as_str())).hint(hint.to_owned());
+            return message
+                .note(format!("only the node can answer `{}`", query.as_str()))
+                .hint(hint.to_owned());
         }
         let secret = value.is_some_and(|value| slots::holds_secret(&value));
         let hint = match secret {
-            true => "use a value without secrets; secrets are allowed in content and in attributes that accept them",
+            true => {
+                "use a value without secrets; secrets are allowed in content and in attributes that accept them"
+            }
             false => TARGET_HINT,
         };
         message.hint(hint.to_owned())
     }
 
     /// Reports a module that violates the contract.
-    pub(super) fn report_broken_module(&self, module: &TypeName, declaration: &Declaration, what: &str) {
+    pub(super) fn report_broken_module(
+        &self,
+        module: &TypeName,
+        declaration: &Declaration,
+        what: &str,
+    ) {
         let message = Diagnostic::error(&declaration.span, format!("the module `{module}` {what}"));
         self.evaluation.add(message.note("this is a bug in the module, not in the manifest"));
     }

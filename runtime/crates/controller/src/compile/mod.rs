@@ -5,7 +5,8 @@
 //! each at its position in the manifest.
 //!
 //! Declarations, claims and edges are checked first, on drafts. Sources are acquired only if there
-//! are no errors. The drafts are then compiled to their final states. Both steps use all processors.
+//! are no errors. The drafts are then compiled to their final states. Both steps use all
+//! processors.
 
 mod assets;
 mod attributes;
@@ -75,14 +76,20 @@ pub struct CompiledManifest {
 }
 
 /// Compiles `manifest`. Runs modules on a separate thread with a large stack.
-pub fn compile(manifest: Arc<Manifest>, sources: &CompileInputs<'_>) -> Result<CompiledManifest, Diagnostics> {
+pub fn compile(
+    manifest: Arc<Manifest>,
+    sources: &CompileInputs<'_>,
+) -> Result<CompiledManifest, Diagnostics> {
     runtime_engine::on_large_stack(|| {
-        let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
+        let evaluation =
+            Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
         let compiler = Arc::new(Compiler::new(evaluation, sources));
         let compiled = compiler.run();
         let diagnostics = compiler.evaluation.diagnostics();
         match compiled {
-            Some(compiled) if !diagnostics.has_errors() => Ok(CompiledManifest { warnings: diagnostics.list, ..compiled }),
+            Some(compiled) if !diagnostics.has_errors() => {
+                Ok(CompiledManifest { warnings: diagnostics.list, ..compiled })
+            }
             _ => Err(diagnostics),
         }
     })
@@ -92,9 +99,13 @@ pub fn compile(manifest: Arc<Manifest>, sources: &CompileInputs<'_>) -> Result<C
 ///
 /// # Errors
 /// Same as [`compile`], for inputs that prevent all checks.
-pub fn check(manifest: Arc<Manifest>, sources: &CompileInputs<'_>) -> Result<Diagnostics, Diagnostics> {
+pub fn check(
+    manifest: Arc<Manifest>,
+    sources: &CompileInputs<'_>,
+) -> Result<Diagnostics, Diagnostics> {
     runtime_engine::on_large_stack(|| {
-        let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
+        let evaluation =
+            Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
         let compiler = Arc::new(Compiler::new(evaluation, sources));
         compiler.ordered();
         Ok(compiler.evaluation.diagnostics())
@@ -126,20 +137,33 @@ impl Compiler {
     fn new(evaluation: Evaluation, sources: &CompileInputs<'_>) -> Self {
         let modules = sources.modules.clone();
         let providers = sources.providers.clone();
-        let described = modules.iter().map(|(name, module)| (name.clone(), with_options(module, providers.get(name)))).collect();
+        let described = modules
+            .iter()
+            .map(|(name, module)| (name.clone(), with_options(module, providers.get(name))))
+            .collect();
         let declared = declared::check_all(&evaluation, &described, &providers);
         let acquire = Arc::clone(&sources.acquire);
-        Self { evaluation, acquire, modules, providers, described, declared, secrets: Mutex::default() }
+        Self {
+            evaluation,
+            acquire,
+            modules,
+            providers,
+            described,
+            declared,
+            secrets: Mutex::default(),
+        }
     }
 
-    /// Compiles all resources to drafts, and orders them. Returns `None` after errors that make further
-    /// checks useless. They are reported.
+    /// Compiles all resources to drafts, and orders them. Returns `None` after errors that make
+    /// further checks useless. They are reported.
     fn ordered(self: &Arc<Self>) -> Option<OrderedDrafts> {
         let scope = exports::ExportScope(Arc::clone(self));
         self.evaluation.check_locals(&scope);
         let declarations = &self.manifest().resources;
-        let mut compiled: Vec<Option<CompiledResource>> = declarations.iter().map(|_| None).collect();
-        // Exports are evaluated on demand, so the errors for cycles and long chains depend on the order.
+        let mut compiled: Vec<Option<CompiledResource>> =
+            declarations.iter().map(|_| None).collect();
+        // Exports are evaluated on demand, so the errors for cycles and long chains depend on the
+        // order.
         for_each(
             declarations.iter().zip(&mut compiled),
             |(declaration, _)| self.evaluation.may_read_exports(declaration),
@@ -153,7 +177,8 @@ impl Compiler {
         // Merge equal declarations first. Otherwise their claims would count as overlaps.
         let duplicates = duplicates::Duplicates::find(&compiled);
         let declared = duplicates.redirect(self.declared_edges(&compiled));
-        let compiled: Vec<CompiledResource> = compiled.into_iter().filter(|one| !duplicates.contains(&one.resource.id)).collect();
+        let compiled: Vec<CompiledResource> =
+            compiled.into_iter().filter(|one| !duplicates.contains(&one.resource.id)).collect();
         self.check_overlaps(&compiled);
         let (edges, cycle_hints) = self.edges(&compiled, declared);
         self.check_refreshed(&compiled, &edges);
@@ -166,7 +191,10 @@ impl Compiler {
         let OrderedDrafts { drafts, edges, order } = self.ordered()?;
         let (compiled, assets) = self.settle(drafts, &edges)?;
         let mut compiled: Vec<Option<CompiledResource>> = compiled.into_iter().map(Some).collect();
-        let resources = order.into_iter().map(|index| compiled[index].take().expect("each index occurs once").resource).collect();
+        let resources = order
+            .into_iter()
+            .map(|index| compiled[index].take().expect("each index occurs once").resource)
+            .collect();
         let catalog = self.catalog(resources, edges, &assets);
         Some(CompiledManifest {
             catalog,
@@ -187,9 +215,11 @@ impl Compiler {
             return None;
         }
         let assets = assets::CollectedAssets::default();
-        // Built-in modules derive no edge from an asset. The node checks the edges of all modules again.
+        // Built-in modules derive no edge from an asset. The node checks the edges of all modules
+        // again.
         let is_foreign = |name: &TypeName| !self.modules[name].is_builtin();
-        let may_differ = drafts.iter().any(|draft| draft.is_draft() && is_foreign(&draft.resource.id.type_name));
+        let may_differ =
+            drafts.iter().any(|draft| draft.is_draft() && is_foreign(&draft.resource.id.type_name));
         let mut settled: Vec<Option<CompiledResource>> = drafts.into_iter().map(Some).collect();
         // Only one download shows its progress at a time.
         for_each(
@@ -213,7 +243,10 @@ impl Compiler {
         let manifest = self.manifest();
         let module = |name: &TypeName| {
             let module = &self.modules[name];
-            catalog::CatalogModule { component: module.digest(), schema_version: module.description().schema_version }
+            catalog::CatalogModule {
+                component: module.digest(),
+                schema_version: module.description().schema_version,
+            }
         };
         Catalog {
             catalog_version: CATALOG_VERSION,
@@ -222,10 +255,21 @@ impl Compiler {
             serial: manifest.serial,
             audience: manifest.audience.clone(),
             host: None,
-            target_facts: self.evaluation.facts_read().into_iter().map(|(path, value)| (path.join("."), value)).collect(),
-            modules: resources.iter().map(|r| (r.id.type_name.clone(), module(&r.id.type_name))).collect(),
+            target_facts: self
+                .evaluation
+                .facts_read()
+                .into_iter()
+                .map(|(path, value)| (path.join("."), value))
+                .collect(),
+            modules: resources
+                .iter()
+                .map(|r| (r.id.type_name.clone(), module(&r.id.type_name)))
+                .collect(),
             providers: self.candidates(&resources),
-            assets: assets.iter().map(|(digest, asset)| (*digest, catalog::CatalogAsset { size: asset.size })).collect(),
+            assets: assets
+                .iter()
+                .map(|(digest, asset)| (*digest, catalog::CatalogAsset { size: asset.size }))
+                .collect(),
             secrets: self.secrets().keys().cloned().collect(),
             node_secrets: secrets::node_secrets(&resources),
             resources,
@@ -234,13 +278,18 @@ impl Compiler {
     }
 
     /// Returns the modules of all providers that a node may select for `resources`.
-    fn candidates(&self, resources: &[catalog::Resource]) -> BTreeMap<TypeName, BTreeMap<ProviderName, catalog::CatalogModule>> {
-        let mut candidates: BTreeMap<TypeName, BTreeMap<ProviderName, catalog::CatalogModule>> = BTreeMap::new();
+    fn candidates(
+        &self,
+        resources: &[catalog::Resource],
+    ) -> BTreeMap<TypeName, BTreeMap<ProviderName, catalog::CatalogModule>> {
+        let mut candidates: BTreeMap<TypeName, BTreeMap<ProviderName, catalog::CatalogModule>> =
+            BTreeMap::new();
         for resource in resources {
             let Some(providers) = &resource.providers else { continue };
             let known = &self.providers[&resource.id.type_name];
             for name in providers.candidates.keys() {
-                let (component, schema_version) = (known[name].digest(), known[name].description().schema_version);
+                let (component, schema_version) =
+                    (known[name].digest(), known[name].description().schema_version);
                 let of_type = candidates.entry(resource.id.type_name.clone()).or_default();
                 of_type.insert(name.clone(), catalog::CatalogModule { component, schema_version });
             }
@@ -262,8 +311,13 @@ impl Compiler {
     }
 }
 
-/// Calls `work` for each item, on all processors. The items that are `sequential` follow afterwards, in order.
-fn for_each<T: Send>(items: impl IntoIterator<Item = T>, sequential: impl Fn(&T) -> bool, work: impl Fn(T) + Sync) {
+/// Calls `work` for each item, on all processors. The items that are `sequential` follow
+/// afterwards, in order.
+fn for_each<T: Send>(
+    items: impl IntoIterator<Item = T>,
+    sequential: impl Fn(&T) -> bool,
+    work: impl Fn(T) + Sync,
+) {
     let (sequential, parallel): (Vec<T>, Vec<T>) = items.into_iter().partition(sequential);
     let Ok(_) = map_on_large_stacks(parallel, |item| {
         work(item);
@@ -273,9 +327,15 @@ fn for_each<T: Send>(items: impl IntoIterator<Item = T>, sequential: impl Fn(&T)
 }
 
 /// Returns the description of a type, with an options block for each provider.
-pub fn with_options(module: &Module, providers: Option<&BTreeMap<ProviderName, Provider>>) -> Description {
+pub fn with_options(
+    module: &Module,
+    providers: Option<&BTreeMap<ProviderName, Provider>>,
+) -> Description {
     let mut description = module.description().clone();
-    let blocks = providers.into_iter().flat_map(BTreeMap::values).map(|provider| provider.description().block());
+    let blocks = providers
+        .into_iter()
+        .flat_map(BTreeMap::values)
+        .map(|provider| provider.description().block());
     description.blocks.extend(blocks);
     description
 }

@@ -8,14 +8,15 @@ use runtime_model::catalog::Claim;
 /// Maximum number of pairs to report. Many resources with equal claims would produce far more.
 const MAX_PAIRS: usize = 1000;
 
-/// Returns all pairs of indices whose claims are on the same object and conflict, sorted. Each pair is returned once, with
-/// the result of `conflict`.
+/// Returns all pairs of indices whose claims are on the same object and conflict, sorted. Each pair
+/// is returned once, with the result of `conflict`.
 pub(super) fn find<'a, T>(
     claims: impl IntoIterator<Item = (usize, &'a Claim)>,
     conflict: impl Fn((usize, &'a Claim), (usize, &'a Claim)) -> Option<T>,
 ) -> Vec<(usize, usize, T)> {
     let mut sorted: Vec<(usize, &Claim)> = claims.into_iter().collect();
-    sorted.sort_by(|left, right| sort_key(left.1).cmp(&sort_key(right.1)).then(left.0.cmp(&right.0)));
+    sorted
+        .sort_by(|left, right| sort_key(left.1).cmp(&sort_key(right.1)).then(left.0.cmp(&right.0)));
     let mut reported_pairs = BTreeSet::new();
     let mut found = Vec::new();
     // Claims that may overlap the next ones.
@@ -76,7 +77,10 @@ mod tests {
     fn equal_keys_and_trees_overlap() {
         assert_eq!(pairs(&[claim("/a", ""), claim("/b", ""), claim("/a", "")]), [(0, 2)]);
         assert_eq!(pairs(&[claim("/a/b", ""), claim("/a/**", ""), claim("/a", "")]), [(0, 1)]);
-        assert_eq!(pairs(&[claim("/a", "x"), claim("/a", "y"), claim("/a", "*")]), [(0, 2), (1, 2)]);
+        assert_eq!(
+            pairs(&[claim("/a", "x"), claim("/a", "y"), claim("/a", "*")]),
+            [(0, 2), (1, 2)]
+        );
     }
 
     proptest! {

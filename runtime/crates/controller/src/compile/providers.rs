@@ -27,8 +27,13 @@ impl Compiler {
     ) -> Option<CompiledResource> {
         let type_name = &declaration.id.type_name;
         let Some(known) = self.providers.get(type_name) else {
-            let message = Diagnostic::error(&declaration.type_span, format!("no provider for the resource type `{type_name}`"));
-            self.evaluation.add(message.hint(format!("pass a provider: `--module {type_name}_NAME=PATH.wasm`")));
+            let message = Diagnostic::error(
+                &declaration.type_span,
+                format!("no provider for the resource type `{type_name}`"),
+            );
+            self.evaluation.add(
+                message.hint(format!("pass a provider: `--module {type_name}_NAME=PATH.wasm`")),
+            );
             return None;
         };
         let forced = declaration.meta.provider.as_ref().map(|(name, _)| name.clone());
@@ -37,15 +42,20 @@ impl Compiler {
         let mut candidates = BTreeMap::new();
         let mut is_sound = true;
         // Compile all of them, so that all errors are reported at once.
-        for (name, provider) in known.iter().filter(|(name, _)| forced.as_ref().is_none_or(|forced| forced == *name)) {
+        for (name, provider) in
+            known.iter().filter(|(name, _)| forced.as_ref().is_none_or(|forced| forced == *name))
+        {
             let part = declaration.blocks_named(name.as_str()).next().map(|(part, _)| part);
-            let block = OptionsBlock { provider, part, is_named: part.is_some() || forced.is_some() };
+            let block =
+                OptionsBlock { provider, part, is_named: part.is_some() || forced.is_some() };
             let mut compilation = Compilation::new(self, declaration, Some(block));
-            let options = OptionsDefinition { provider, footprint: &footprint, desired: desired.as_ref() };
+            let options =
+                OptionsDefinition { provider, footprint: &footprint, desired: desired.as_ref() };
             let candidate = match compilation.candidate(&options) {
-                Err(NotCompiled::Unsupported(refusal)) => {
-                    Some((ProviderOptions::Refused { message: refusal.message, hint: refusal.hint }, DraftState::default()))
-                }
+                Err(NotCompiled::Unsupported(refusal)) => Some((
+                    ProviderOptions::Refused { message: refusal.message, hint: refusal.hint },
+                    DraftState::default(),
+                )),
                 candidate => candidate.ok(),
             };
             compiled.origins.join(&compilation.attributes.origins());
@@ -62,17 +72,24 @@ impl Compiler {
 
 impl Compilation<'_> {
     /// Compiles the options for `options.provider`.
-    fn candidate(&mut self, options: &OptionsDefinition<'_>) -> Result<(ProviderOptions, DraftState), NotCompiled> {
+    fn candidate(
+        &mut self,
+        options: &OptionsDefinition<'_>,
+    ) -> Result<(ProviderOptions, DraftState), NotCompiled> {
         let part = self.provider.as_ref().and_then(|block| block.part);
         if let Some(missing) = missing_option(options.provider).filter(|_| part.is_none()) {
             return Err(self.failed(DefinitionError::Invalid(missing)));
         }
-        let footprint = options.provider.footprint(&self.declaration.id, options.footprint, self.attributes());
+        let footprint =
+            options.provider.footprint(&self.declaration.id, options.footprint, self.attributes());
         let added = self.check_identity(footprint)?;
         let (candidate, unassigned) = match (self.compile(options, &added), part) {
             (Ok(compiled), _) => {
                 let semantics = compiled.validated.semantics;
-                (ProviderOptions::Compiled { options: compiled.desired, semantics, added }, Some(compiled.unassigned))
+                (
+                    ProviderOptions::Compiled { options: compiled.desired, semantics, added },
+                    Some(compiled.unassigned),
+                )
             }
             (Err(NotCompiled::Deferred), Some(part)) => {
                 let attributes = self.deferred_attributes(part)?;

@@ -73,7 +73,10 @@ fn operands(expression: &Expression, chain: Operator) -> Vec<&Expression> {
 
 impl Compiler {
     /// Compiles one declaration. `None` if it has errors, which are reported.
-    pub(super) fn resource(self: &Arc<Self>, declaration: &Declaration) -> Option<CompiledResource> {
+    pub(super) fn resource(
+        self: &Arc<Self>,
+        declaration: &Declaration,
+    ) -> Option<CompiledResource> {
         let module = self.modules.get(&declaration.id.type_name)?;
         let mut origins = Origins::default();
         // Check `control` first, because its errors do not depend on the rest.
@@ -98,19 +101,24 @@ impl Compiler {
         };
         compiled.resource.control = control?.map(Box::new);
         compiled.origins.join(&origins);
-        compiled.is_guarded_by_facts = is_repeated_by_facts || (taint != Taint::None && !self.is_guarded_by_host(declaration));
+        compiled.is_guarded_by_facts =
+            is_repeated_by_facts || (taint != Taint::None && !self.is_guarded_by_host(declaration));
         Some(compiled)
     }
 
-    /// Returns true if one condition that must hold reads the file of hosts, and nothing about which a host can lie, and
-    /// if no other narrows it by facts that identify a host.
+    /// Returns true if one condition that must hold reads the file of hosts, and nothing about
+    /// which a host can lie, and if no other narrows it by facts that identify a host.
     fn is_guarded_by_host(self: &Arc<Self>, declaration: &Declaration) -> bool {
         let Some(gate) = &declaration.meta.control else { return false };
         let required = gate.if_.iter().flat_map(|condition| operands(condition, Operator::And));
         let forbidden = gate.unless.iter().flat_map(|condition| operands(condition, Operator::Or));
         let mut has_host_test = false;
         for condition in required.chain(forbidden) {
-            let Ok(value) = self.evaluation.expression(declaration, condition, &ExportScope(Arc::clone(self))) else { continue };
+            let Ok(value) =
+                self.evaluation.expression(declaration, condition, &ExportScope(Arc::clone(self)))
+            else {
+                continue;
+            };
             match value.marks().taint() {
                 Taint::None => has_host_test |= self.reads_host(condition),
                 Taint::Host if value.is_known() => return false,
@@ -126,7 +134,9 @@ impl Compiler {
         while let Some(expression) = pending.pop() {
             expression.walk(&mut |part| match &part.kind {
                 ExpressionKind::Variable(name) => is_found |= name.starts_with(&host_member("")),
-                ExpressionKind::Local(name) if visited.insert(name.clone()) => pending.extend(self.manifest().locals.get(name)),
+                ExpressionKind::Local(name) if visited.insert(name.clone()) => {
+                    pending.extend(self.manifest().locals.get(name))
+                }
                 _ => {}
             });
         }
@@ -134,7 +144,12 @@ impl Compiler {
     }
 
     /// Returns a resource without assets, providers and `control`.
-    fn bare(&self, declaration: &Declaration, footprint: Footprint, state: CatalogState) -> CompiledResource {
+    fn bare(
+        &self,
+        declaration: &Declaration,
+        footprint: Footprint,
+        state: CatalogState,
+    ) -> CompiledResource {
         let Footprint { claims, effects, affected_paths } = footprint;
         let resource = Resource {
             id: declaration.id.clone(),
@@ -144,7 +159,11 @@ impl Compiler {
             affected_paths,
             timeout_ms: declaration.meta.timeout_ms,
             control: None,
-            health: if state == CatalogState::Skipped { Vec::new() } else { declaration.meta.health.clone() },
+            health: if state == CatalogState::Skipped {
+                Vec::new()
+            } else {
+                declaration.meta.health.clone()
+            },
             forbids_replacement: declaration.meta.replace == Some(false),
             adopts: declaration.meta.adopt == Some(true),
             state,
@@ -153,52 +172,93 @@ impl Compiler {
             is_removal: false,
         };
         let (origins, draft, options) = Default::default();
-        CompiledResource { resource, origins, only_refreshed: false, is_guarded_by_facts: false, draft, options }
+        CompiledResource {
+            resource,
+            origins,
+            only_refreshed: false,
+            is_guarded_by_facts: false,
+            draft,
+            options,
+        }
     }
 
     /// Warns of each secret that a host gets because of what it says about itself.
     pub(super) fn check_guards(&self, compiled: &[CompiledResource]) {
-        let holders: BTreeSet<ResourceId> = self.secrets().keys().filter_map(SecretSlot::resource).collect();
-        for CompiledResource { resource, .. } in compiled.iter().filter(|compiled| compiled.is_guarded_by_facts) {
+        let holders: BTreeSet<ResourceId> =
+            self.secrets().keys().filter_map(SecretSlot::resource).collect();
+        for CompiledResource { resource, .. } in
+            compiled.iter().filter(|compiled| compiled.is_guarded_by_facts)
+        {
             let is_sensitive = matches!(&resource.state, CatalogState::Compiled { semantics, .. } if semantics.sensitive);
             if is_sensitive || holders.contains(&resource.id) {
                 let guard = if resource.control.is_some() { "control" } else { "for_each" };
-                let summary = format!("only a `{guard}` on facts keeps the secret of `{}` from other hosts", resource.id);
+                let summary = format!(
+                    "only a `{guard}` on facts keeps the secret of `{}` from other hosts",
+                    resource.id
+                );
                 let hint = "a host can lie about its facts: test `host.name` or `host.labels` in their place".to_owned();
-                let message = Diagnostic::error(&self.declaration(&resource.id).span, summary).hint(hint);
-                self.evaluation.add(Diagnostic { severity: DiagnosticSeverity::Warning, ..message });
+                let message =
+                    Diagnostic::error(&self.declaration(&resource.id).span, summary).hint(hint);
+                self.evaluation
+                    .add(Diagnostic { severity: DiagnosticSeverity::Warning, ..message });
             }
         }
     }
 
-    fn compiled(self: &Arc<Self>, declaration: &Declaration, module: &Module) -> Option<CompiledResource> {
+    fn compiled(
+        self: &Arc<Self>,
+        declaration: &Declaration,
+        module: &Module,
+    ) -> Option<CompiledResource> {
         let mut compilation = Compilation::new(self, declaration, None);
         let instance = OneInstance::new(module);
         let claim_attributes = || Rc::new(ClaimAttributes(Rc::clone(&compilation.attributes)));
-        let footprint = instance.call("identity", |session| session.footprint(&declaration.id, claim_attributes()));
+        let footprint = instance
+            .call("identity", |session| session.footprint(&declaration.id, claim_attributes()));
         let footprint = compilation.check_identity(footprint).ok()?;
         compilation.fills_directory = footprint.claims.iter().any(|claim| claim.qualifier == REST);
         let (state, unassigned, only_refreshed) = match compilation.compile(&instance, &footprint) {
             Ok(compiled) => {
-                let state =
-                    CatalogState::Compiled { desired: canonical(&compiled.desired), semantics: compiled.validated.semantics };
+                let state = CatalogState::Compiled {
+                    desired: canonical(&compiled.desired),
+                    semantics: compiled.validated.semantics,
+                };
                 (state, Some(compiled.unassigned), compiled.validated.only_refreshed)
             }
             Err(NotCompiled::Deferred) => (compilation.deferred_state(module).ok()?, None, false),
             Err(NotCompiled::Unsupported(_) | NotCompiled::Reported) => return None,
         };
-        let (origins, draft) = (compilation.attributes.origins(), DraftState::new(unassigned.as_ref(), compilation.pending));
-        let compiled = CompiledResource { origins, only_refreshed, draft, ..self.bare(declaration, footprint, state) };
-        if module.description().has_providers { self.with_providers(declaration, compiled) } else { Some(compiled) }
+        let (origins, draft) = (
+            compilation.attributes.origins(),
+            DraftState::new(unassigned.as_ref(), compilation.pending),
+        );
+        let compiled = CompiledResource {
+            origins,
+            only_refreshed,
+            draft,
+            ..self.bare(declaration, footprint, state)
+        };
+        if module.description().has_providers {
+            self.with_providers(declaration, compiled)
+        } else {
+            Some(compiled)
+        }
     }
 
     /// Evaluates the `control` block. `None` if it has errors, `Some(None)` if there is no such
     /// block. Raises `taint` to that of its conditions.
-    fn control(self: &Arc<Self>, declaration: &Declaration, origins: &mut Origins, taint: &mut Taint) -> Option<Option<Control>> {
+    fn control(
+        self: &Arc<Self>,
+        declaration: &Declaration,
+        origins: &mut Origins,
+        taint: &mut Taint,
+    ) -> Option<Option<Control>> {
         let Some(gate) = &declaration.meta.control else { return Some(None) };
         let mut condition = |word: &str, expression: &Option<Expression>| match expression {
             None => Some(None),
-            Some(expression) => self.condition(declaration, word, expression, origins, taint).map(Some),
+            Some(expression) => {
+                self.condition(declaration, word, expression, origins, taint).map(Some)
+            }
         };
         let (if_, unless) = (condition("if", &gate.if_), condition("unless", &gate.unless));
         Some(Some(Control { if_: if_?, unless: unless? }))
@@ -212,14 +272,21 @@ impl Compiler {
         origins: &mut Origins,
         taint: &mut Taint,
     ) -> Option<Expression> {
-        let value: Value = self.evaluation.expression(declaration, expression, &ExportScope(Arc::clone(self))).ok()?;
+        let value: Value = self
+            .evaluation
+            .expression(declaration, expression, &ExportScope(Arc::clone(self)))
+            .ok()?;
         *taint = value.marks().taint().max(*taint);
         let message = if value.marks().is_sensitive() {
-            value.marks().explain(Diagnostic::error(&expression.span, "a condition in `control` cannot be sensitive"))
+            value.marks().explain(Diagnostic::error(
+                &expression.span,
+                "a condition in `control` cannot be sensitive",
+            ))
         } else if let Some(id) = value.resources().first() {
             not_a_value_error(id, &expression.span)
         } else if value.is_known() && !matches!(value.data(), ValueData::Bool(_)) {
-            let summary = format!("`control {{ {word} }}` must be true or false, not {}", value.type_name());
+            let summary =
+                format!("`control {{ {word} }}` must be true or false, not {}", value.type_name());
             Diagnostic::error(&expression.span, summary)
         } else {
             let deferred = value.to_expression(&expression.span);
@@ -228,7 +295,10 @@ impl Compiler {
                 origins.note_deferred(&deferred, &expression.span);
                 return Some(deferred);
             }
-            Diagnostic::error(&expression.span, "a condition in `control` cannot depend on a secret")
+            Diagnostic::error(
+                &expression.span,
+                "a condition in `control` cannot depend on a secret",
+            )
         };
         self.evaluation.add(message);
         None

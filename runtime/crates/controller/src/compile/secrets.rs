@@ -15,7 +15,8 @@ impl Compiler {
     pub(super) fn has_same_slots(&self, id: &ResourceId, desired: &Json) -> bool {
         let mut slots = BTreeSet::new();
         let secrets = self.secrets();
-        let is_own = |slot: &SecretSlot| secrets.contains_key(slot) && slot.resource().as_ref() == Some(id);
+        let is_own =
+            |slot: &SecretSlot| secrets.contains_key(slot) && slot.resource().as_ref() == Some(id);
         secret::add_slots(desired, &mut slots).is_ok() && slots.iter().all(is_own)
     }
 }
@@ -27,6 +28,7 @@ pub(super) fn node_secrets(resources: &[Resource]) -> Vec<SecretName> {
         resource.deferred().iter().for_each(|(_, expression)| reads.add(expression));
     }
     // Evaluation has already validated all names.
-    let names: BTreeSet<SecretName> = reads.names.into_iter().flatten().filter_map(|name| name.parse().ok()).collect();
+    let names: BTreeSet<SecretName> =
+        reads.names.into_iter().flatten().filter_map(|name| name.parse().ok()).collect();
     names.into_iter().collect()
 }

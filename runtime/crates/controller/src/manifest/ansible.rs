@@ -42,9 +42,14 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
         let mut variables = meta.hostvars.get(name).cloned().unwrap_or_default();
         let address = address(name, &variables);
         // Only Ansible can evaluate its templates.
-        let is_raw = |value: &Json| ["{{", "__ansible_vault"].iter().any(|mark| value.to_string().contains(mark));
+        let is_raw = |value: &Json| {
+            ["{{", "__ansible_vault"].iter().any(|mark| value.to_string().contains(mark))
+        };
         variables.retain(|name, value| !name.starts_with("ansible_") && !is_raw(value));
-        let variables = variables.into_iter().filter_map(|(name, json)| Some((name, Value::from_json(&json).ok()?))).collect();
+        let variables = variables
+            .into_iter()
+            .filter_map(|(name, json)| Some((name, Value::from_json(&json).ok()?)))
+            .collect();
         Host { name: name.to_owned(), address, labels, variables }
     };
     Ok(labels.into_iter().map(host).collect())
@@ -101,9 +106,18 @@ mod tests {
     #[test]
     fn inventory_becomes_hosts() {
         let hosts = hosts_of_inventory(LIST.as_bytes()).unwrap();
-        let short: Vec<String> =
-            hosts.iter().map(|host| format!("{} {} {}", host.name, host.address, host.labels.join(","))).collect();
-        assert_eq!(short, ["db1 ssh://[fd00::5]:2222 all,db,site", "mail mail all,ungrouped", "web1 admin@web1 all,site,web"]);
+        let short: Vec<String> = hosts
+            .iter()
+            .map(|host| format!("{} {} {}", host.name, host.address, host.labels.join(",")))
+            .collect();
+        assert_eq!(
+            short,
+            [
+                "db1 ssh://[fd00::5]:2222 all,db,site",
+                "mail mail all,ungrouped",
+                "web1 admin@web1 all,site,web"
+            ]
+        );
         assert_eq!(hosts[0].network_address(), "fd00::5");
         assert_eq!(
             Value::object(hosts[2].variables.clone()).unwrap().json().unwrap(),

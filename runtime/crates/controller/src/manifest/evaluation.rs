@@ -5,7 +5,8 @@
 //! other resource. The [`EvaluationStack`] is passed along to detect cycles and report them in
 //! full.
 //!
-//! No mutex is locked during these calls. Declarations that read no exports can be evaluated in parallel.
+//! No mutex is locked during these calls. Declarations that read no exports can be evaluated in
+//! parallel.
 
 mod evaluation_stack;
 mod instances;
@@ -18,7 +19,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
-use runtime_language::evaluate::{Budget, EvaluationError, EvaluationResult, EvaluationScope as _, evaluate};
+use runtime_language::evaluate::{
+    Budget, EvaluationError, EvaluationResult, EvaluationScope as _, evaluate,
+};
 use runtime_language::names::parameter;
 use runtime_language::source::SourceTexts;
 use runtime_language::value::{Marks, Taint, Value, ValueError};
@@ -43,7 +46,12 @@ pub trait Exports {
 
     /// Returns the value of an exported attribute. Pass `stack` on to every attribute that is read
     /// to compute it.
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<ExportedValue, ExportReadError>;
+    fn export(
+        &self,
+        resource: &ResourceId,
+        attribute: &str,
+        stack: &EvaluationStack,
+    ) -> Result<ExportedValue, ExportReadError>;
 }
 
 /// An exported value.
@@ -84,7 +92,8 @@ pub struct Evaluation {
     facts: Option<Value>,
     /// State of the node in a test of the manifest.
     node_state: Option<NodeState>,
-    /// Set if the facts come from a host that may lie. Holds the names of files that no fact may select.
+    /// Set if the facts come from a host that may lie. Holds the names of files that no fact may
+    /// select.
     private_files: Option<BTreeSet<String>>,
     /// True if inputs may be missing, while somebody edits the manifest.
     is_draft: bool,
@@ -102,7 +111,8 @@ struct EvaluationState {
     templates: BTreeMap<String, Arc<Expression>>,
     files: BTreeMap<String, Arc<str>>,
     facts_read: BTreeMap<Vec<String>, Json>,
-    /// Parts of `each` whose marks or notation an expression cannot hold, by the name of the variable that stands for them.
+    /// Parts of `each` whose marks or notation an expression cannot hold, by the name of the
+    /// variable that stands for them.
     carried: BTreeMap<String, Value>,
     /// Blocks `role` whose `for_each` is empty.
     empty_roles: Vec<Declaration>,
@@ -133,10 +143,26 @@ impl Evaluation {
             sources: SourceTexts::default(),
         })?;
         let diagnostics = manifest.errors.iter().cloned().chain(input_errors.list).collect();
-        let state = Mutex::new(EvaluationState { diagnostics, texts: input_errors.sources, ..EvaluationState::default() });
-        let (node_state, private_files, is_draft) = (inputs.node_state.clone(), inputs.private_files.clone(), inputs.is_draft);
+        let state = Mutex::new(EvaluationState {
+            diagnostics,
+            texts: input_errors.sources,
+            ..EvaluationState::default()
+        });
+        let (node_state, private_files, is_draft) =
+            (inputs.node_state.clone(), inputs.private_files.clone(), inputs.is_draft);
         let budget = Budget::new(Budget::MANIFEST);
-        Ok(Self { manifest, variables, facts, node_state, private_files, is_draft, files, budget, state }.expanded())
+        Ok(Self {
+            manifest,
+            variables,
+            facts,
+            node_state,
+            private_files,
+            is_draft,
+            files,
+            budget,
+            state,
+        }
+        .expanded())
     }
 
     /// Returns the manifest, with the instances of each `for_each`.
@@ -157,23 +183,28 @@ impl Evaluation {
         exports: &dyn Exports,
     ) -> Result<Option<Value>, EvaluationFailed> {
         let Some(declaration) = self.manifest.resource(resource) else { return Ok(None) };
-        let Some(attribute) = declaration.attributes_of(part).and_then(|attributes| attributes.get(name)) else {
+        let Some(attribute) =
+            declaration.attributes_of(part).and_then(|attributes| attributes.get(name))
+        else {
             return Ok(None);
         };
         let key = (resource.clone(), part, name.to_owned());
         if let Some(known) = self.state().attributes.get(&key) {
             return known.clone().map(Some);
         }
-        let frame = EvaluationFrame::Attribute(resource.clone(), declaration.path(part, name).to_string());
+        let frame =
+            EvaluationFrame::Attribute(resource.clone(), declaration.path(part, name).to_string());
         let stack = stack.within(frame, stack.depth());
         let value = self.settle(&attribute.value, &declaration.repetition, &stack, exports);
         // Each resource gets a copy, and the host chooses both their number and its size.
         let value = value.and_then(|value| {
             let bytes = if value.marks().taint() == Taint::None { 0 } else { value.weight() };
-            self.spend((bytes / 16) as usize, &attribute.value.span).map(|()| value).map_err(|failure| {
-                self.report(failure);
-                EvaluationFailed
-            })
+            self.spend((bytes / 16) as usize, &attribute.value.span).map(|()| value).map_err(
+                |failure| {
+                    self.report(failure);
+                    EvaluationFailed
+                },
+            )
         });
         self.state().attributes.insert(key, value.clone());
         value.map(Some)
@@ -189,16 +220,24 @@ impl Evaluation {
         expression: &Expression,
         exports: &dyn Exports,
     ) -> Result<Value, EvaluationFailed> {
-        let stack = EvaluationStack::default().within(EvaluationFrame::Attribute(declaration.id.clone(), "meta".to_owned()), 0);
+        let stack = EvaluationStack::default()
+            .within(EvaluationFrame::Attribute(declaration.id.clone(), "meta".to_owned()), 0);
         self.settle(expression, &declaration.repetition, &stack, exports)
     }
 
     /// Evaluates all locals, to find errors in unused ones too.
     pub fn check_locals(&self, exports: &dyn Exports) {
-        let scope =
-            ExpressionScope { evaluation: self, exports, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
-        let is_replaced = |name: &str| name.strip_prefix(&parameter("")).is_some_and(|name| self.variables.contains_key(name));
-        for (name, expression) in self.manifest.locals.iter().filter(|(name, _)| !is_replaced(name)) {
+        let scope = ExpressionScope {
+            evaluation: self,
+            exports,
+            stack: &EvaluationStack::default(),
+            repetition: &Repetition::Single,
+        };
+        let is_replaced = |name: &str| {
+            name.strip_prefix(&parameter("")).is_some_and(|name| self.variables.contains_key(name))
+        };
+        for (name, expression) in self.manifest.locals.iter().filter(|(name, _)| !is_replaced(name))
+        {
             match scope.local(name, &expression.span, 0) {
                 Ok(value) => value.failures().into_iter().for_each(|error| self.add(error.clone())),
                 Err(failure) => self.report(failure),
@@ -211,7 +250,12 @@ impl Evaluation {
     pub fn may_read_exports(&self, declaration: &Declaration) -> bool {
         let local_may_read = |name: &str| !matches!(self.state().locals.get(name), Some(Ok(value)) if !value.has_resources());
         let may_read = |kind: &ExpressionKind| match (kind, &declaration.repetition) {
-            (ExpressionKind::Export { .. } | ExpressionKind::Address(_) | ExpressionKind::Group(_), _) => true,
+            (
+                ExpressionKind::Export { .. }
+                | ExpressionKind::Address(_)
+                | ExpressionKind::Group(_),
+                _,
+            ) => true,
             (ExpressionKind::Local(name), _) => local_may_read(name),
             (ExpressionKind::Variable(name), _) if self.manifest.variables.contains_key(name) => {
                 !self.variables.contains_key(name) && local_may_read(&parameter(name))
@@ -222,10 +266,14 @@ impl Evaluation {
             _ => false,
         };
         let in_blocks = declaration.blocks.iter().flat_map(|block| block.attributes.values());
-        let attributes = declaration.attributes.values().chain(in_blocks).map(|attribute| &attribute.value);
-        let conditions = declaration.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless));
+        let attributes =
+            declaration.attributes.values().chain(in_blocks).map(|attribute| &attribute.value);
+        let conditions =
+            declaration.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless));
         let mut found = false;
-        attributes.chain(conditions).for_each(|expression| expression.walk(&mut |part| found |= may_read(&part.kind)));
+        attributes
+            .chain(conditions)
+            .for_each(|expression| expression.walk(&mut |part| found |= may_read(&part.kind)));
         found
     }
 
@@ -267,9 +315,13 @@ impl Evaluation {
     ) -> Result<Value, EvaluationFailed> {
         let scope = ExpressionScope { evaluation: self, exports, stack, repetition };
         let value = evaluate(expression, &scope, stack.depth()).and_then(|value| {
-            let deep = !value.is_known() && value.to_expression(&expression.span).depth() > MAX_EXPRESSION_DEPTH;
+            let deep = !value.is_known()
+                && value.to_expression(&expression.span).depth() > MAX_EXPRESSION_DEPTH;
             if deep {
-                Err(EvaluationError::fatal(&expression.span, ValueError::ExpressionTooDeep.to_string()))
+                Err(EvaluationError::fatal(
+                    &expression.span,
+                    ValueError::ExpressionTooDeep.to_string(),
+                ))
             } else {
                 Ok(value)
             }
@@ -277,7 +329,10 @@ impl Evaluation {
         match value {
             Ok(value) if value.failures().is_empty() => Ok(value),
             Ok(value) => {
-                value.failures().into_iter().for_each(|error| self.add(error.clone().within(stack.resource())));
+                value
+                    .failures()
+                    .into_iter()
+                    .for_each(|error| self.add(error.clone().within(stack.resource())));
                 Err(EvaluationFailed)
             }
             Err(failure) => {

@@ -1,5 +1,5 @@
-//! Files for `file()`, `fileset()` and templates. Paths and symbolic links cannot leave the manifest's
-//! directory, or a directory beside it that contains one of its roles.
+//! Files for `file()`, `fileset()` and templates. Paths and symbolic links cannot leave the
+//! manifest's directory, or a directory beside it that contains one of its roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
@@ -42,7 +42,9 @@ pub enum FileError {
     #[error("larger than {} MiB", MAX_FILE >> 20)]
     TooLarge,
     /// `fileset()` would look at more than `MAX_FILES`.
-    #[error("it has more than {MAX_FILES} files, or more than {MAX_DEPTH} directories within each other")]
+    #[error(
+        "it has more than {MAX_FILES} files, or more than {MAX_DEPTH} directories within each other"
+    )]
     TooMany,
     #[error("its files have more than {0} bytes; pack them, and use `archive`")]
     TooLargeToPack(u64),
@@ -71,7 +73,8 @@ pub trait Files: Send + Sync {
     /// Opens a file of any size.
     fn open(&self, path: &str) -> Result<Box<dyn io::Read + Send>, FileError>;
 
-    /// Returns the paths of all files beneath a directory, sorted and relative to it. Links are no files.
+    /// Returns the paths of all files beneath a directory, sorted and relative to it. Links are no
+    /// files.
     ///
     /// # Errors
     /// If the directory does not exist, is not accessible, or has too many files.
@@ -80,7 +83,8 @@ pub trait Files: Send + Sync {
         Err(FileError::NotFound)
     }
 
-    /// Makes the sibling of the manifest's directory readable that contains the role in `directory`, if there is one.
+    /// Makes the sibling of the manifest's directory readable that contains the role in
+    /// `directory`, if there is one.
     fn add_role(&self, directory: &str) -> Result<(), FileError> {
         let _ = directory;
         Ok(())
@@ -124,17 +128,23 @@ pub struct ManifestDirectory {
 /// Returns the name of the sibling that a path such as `../roles/web` leads to, and the path in it.
 pub(super) fn split_sibling(path: &str) -> Option<(&str, &str)> {
     let path = path.strip_prefix("../")?;
-    Some(path.split_once('/').unwrap_or((path, "."))).filter(|(name, _)| !name.starts_with('.') && !name.contains('\\'))
+    Some(path.split_once('/').unwrap_or((path, ".")))
+        .filter(|(name, _)| !name.starts_with('.') && !name.contains('\\'))
 }
 
 impl ManifestDirectory {
     pub fn open(path: &Path) -> io::Result<Self> {
-        Dir::open_ambient_dir(path, ambient_authority()).map(|own| Self { own, siblings: RwLock::default() })
+        Dir::open_ambient_dir(path, ambient_authority())
+            .map(|own| Self { own, siblings: RwLock::default() })
     }
 
-    /// Calls `access` with the directory that `path` must not leave, and the path in it. The copy of a git
-    /// repository is a directory of its own.
-    fn within<T>(&self, path: &str, access: impl FnOnce(&Dir, &str) -> io::Result<T>) -> Result<T, FileError> {
+    /// Calls `access` with the directory that `path` must not leave, and the path in it. The copy
+    /// of a git repository is a directory of its own.
+    fn within<T>(
+        &self,
+        path: &str,
+        access: impl FnOnce(&Dir, &str) -> io::Result<T>,
+    ) -> Result<T, FileError> {
         if Path::new(path).is_absolute() || path.starts_with(['/', '\\']) {
             return Err(FileError::Outside);
         }
@@ -142,15 +152,27 @@ impl ManifestDirectory {
             let siblings = self.siblings.read().unwrap_or_else(PoisonError::into_inner);
             return access(siblings.get(name).ok_or(FileError::Outside)?, rest).map_err(from_io);
         }
-        let Some((copy, rest)) = split_copy(path) else { return access(&self.own, path).map_err(from_io) };
+        let Some((copy, rest)) = split_copy(path) else {
+            return access(&self.own, path).map_err(from_io);
+        };
         // The digest of the copy does not cover these directories.
-        if rest.split(['/', '\\']).rev().skip(1).any(|part| LEFT_OUT.iter().any(|name| part.eq_ignore_ascii_case(name))) {
+        if rest
+            .split(['/', '\\'])
+            .rev()
+            .skip(1)
+            .any(|part| LEFT_OUT.iter().any(|name| part.eq_ignore_ascii_case(name)))
+        {
             return Err(FileError::Outside);
         }
         self.own.open_dir(copy).and_then(|copy| access(&copy, rest)).map_err(from_io)
     }
 
-    fn add_files(directory: &Dir, above: &str, depth: usize, files: &mut Vec<String>) -> Result<(), FileError> {
+    fn add_files(
+        directory: &Dir,
+        above: &str,
+        depth: usize,
+        files: &mut Vec<String>,
+    ) -> Result<(), FileError> {
         for entry in directory.entries().map_err(from_io)? {
             let entry = entry.map_err(from_io)?;
             // A name that is not UTF-8 cannot be written in a manifest.
@@ -163,13 +185,19 @@ impl ManifestDirectory {
             if kind.is_file() {
                 files.push(path);
             } else if kind.is_dir() && !LEFT_OUT.contains(&name.as_str()) {
-                Self::add_files(&entry.open_dir().map_err(from_io)?, &format!("{path}/"), depth + 1, files)?;
+                Self::add_files(
+                    &entry.open_dir().map_err(from_io)?,
+                    &format!("{path}/"),
+                    depth + 1,
+                    files,
+                )?;
             }
         }
         Ok(())
     }
 
-    /// Returns the directory at `path` as a tar archive that depends only on names, modes and content.
+    /// Returns the directory at `path` as a tar archive that depends only on names, modes and
+    /// content.
     ///
     /// # Errors
     /// If it has a special file, or more than `max_size` bytes.
@@ -178,7 +206,8 @@ impl ManifestDirectory {
             return Err(FileError::NotADirectory);
         }
         let top = self.within(&format!("{path}/."), |above, path| above.open_dir(path))?;
-        let (mut archive, mut pending, mut count) = (tar::Builder::new(Vec::new()), vec![String::from(".")], 0);
+        let (mut archive, mut pending, mut count) =
+            (tar::Builder::new(Vec::new()), vec![String::from(".")], 0);
         while let Some(name) = pending.pop() {
             let found = top.symlink_metadata(&name).map_err(from_io)?;
             count += 1;
@@ -192,20 +221,28 @@ impl ManifestDirectory {
             header.set_mode(mode_of(&found));
             header.set_size(if found.is_file() { found.len() } else { 0 });
             let appended = if found.is_dir() {
-                let names = top
-                    .read_dir(&name)
-                    .and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>());
-                let names = names.map_err(from_io)?.into_iter().map(|name| name.into_string().map_err(|_| FileError::NotText));
-                let names =
-                    names.collect::<Result<BTreeSet<_>, _>>()?.into_iter().filter(|inner| !LEFT_OUT.contains(&inner.as_str()));
+                let names = top.read_dir(&name).and_then(|entries| {
+                    entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()
+                });
+                let names = names
+                    .map_err(from_io)?
+                    .into_iter()
+                    .map(|name| name.into_string().map_err(|_| FileError::NotText));
+                let names = names
+                    .collect::<Result<BTreeSet<_>, _>>()?
+                    .into_iter()
+                    .filter(|inner| !LEFT_OUT.contains(&inner.as_str()));
                 pending.extend(names.rev().map(|inner| format!("{name}/{inner}")));
                 header.set_entry_type(tar::EntryType::Directory);
                 archive.append_data(&mut header, &name, io::empty())
             } else if found.is_symlink() {
                 header.set_entry_type(tar::EntryType::Symlink);
-                top.read_link(&name).and_then(|target| archive.append_link(&mut header, &name, target))
+                top.read_link(&name)
+                    .and_then(|target| archive.append_link(&mut header, &name, target))
             } else if found.is_file() {
-                top.open(&name).and_then(|file| archive.append_data(&mut header, &name, file.take(found.len())))
+                top.open(&name).and_then(|file| {
+                    archive.append_data(&mut header, &name, file.take(found.len()))
+                })
             } else {
                 return Err(FileError::NotAFile);
             };
@@ -222,8 +259,15 @@ impl ManifestDirectory {
 impl Files for ManifestDirectory {
     fn add_role(&self, directory: &str) -> Result<(), FileError> {
         let Some((name, _)) = split_sibling(directory) else { return Ok(()) };
-        let sibling = self.own.open_parent_dir(ambient_authority()).and_then(|parent| parent.open_dir(name)).map_err(from_io)?;
-        self.siblings.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), sibling);
+        let sibling = self
+            .own
+            .open_parent_dir(ambient_authority())
+            .and_then(|parent| parent.open_dir(name))
+            .map_err(from_io)?;
+        self.siblings
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(name.to_owned(), sibling);
         Ok(())
     }
 
@@ -241,7 +285,9 @@ impl Files for ManifestDirectory {
         if !self.metadata(path)?.is_file() {
             return Err(FileError::NotAFile);
         }
-        let file = self.within(path, |directory, path| directory.open_with(path, OpenOptions::new().read(true)))?;
+        let file = self.within(path, |directory, path| {
+            directory.open_with(path, OpenOptions::new().read(true))
+        })?;
         Ok(Box::new(file))
     }
 
@@ -250,7 +296,12 @@ impl Files for ManifestDirectory {
             return Err(FileError::NotADirectory);
         }
         let mut files = Vec::new();
-        Self::add_files(&self.within(&format!("{directory}/."), |above, path| above.open_dir(path))?, "", 0, &mut files)?;
+        Self::add_files(
+            &self.within(&format!("{directory}/."), |above, path| above.open_dir(path))?,
+            "",
+            0,
+            &mut files,
+        )?;
         files.sort_unstable();
         Ok(files)
     }
@@ -328,8 +379,14 @@ mod tests {
     fn paths_outside_directory_are_rejected() {
         let (temp, directory) = directory();
         let absolute = temp.path().join("secret");
-        for path in ["../secret", "outer", "files/../../secret", "/etc/passwd", absolute.to_str().unwrap()] {
-            assert!(matches!(directory.read(path), Err(FileError::Outside)), "{path}: {:?}", directory.read(path));
+        for path in
+            ["../secret", "outer", "files/../../secret", "/etc/passwd", absolute.to_str().unwrap()]
+        {
+            assert!(
+                matches!(directory.read(path), Err(FileError::Outside)),
+                "{path}: {:?}",
+                directory.read(path)
+            );
             assert!(directory.exists(path).is_err(), "{path}");
         }
         assert!(matches!(directory.read("files"), Err(FileError::NotAFile)));

@@ -1,7 +1,7 @@
 //! Roles in git repositories: `source = "git::https://example.org/roles.git//nginx?ref=v1.2"`.
 //!
-//! `runtime fetch` copies a repository to `.runtime/roles` in the manifest's directory, and writes its
-//! commit and digest to `runtime.lock`. Compiling a manifest never accesses the network.
+//! `runtime fetch` copies a repository to `.runtime/roles` in the manifest's directory, and writes
+//! its commit and digest to `runtime.lock`. Compiling a manifest never accesses the network.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -20,7 +20,8 @@ pub const COPIES: &str = ".runtime/roles";
 /// Start of the source of such a role.
 const PREFIX: &str = "git::";
 
-/// Splits a path into the directory of a repository's copy and the rest. `None` if it is in no copy.
+/// Splits a path into the directory of a repository's copy and the rest. `None` if it is in no
+/// copy.
 pub(super) fn split_copy(path: &str) -> Option<(&str, &str)> {
     let beneath = path.strip_prefix(COPIES)?.strip_prefix('/')?;
     let (name, rest) = beneath.split_once('/').unwrap_or((beneath, "."));
@@ -36,14 +37,20 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// Parses the source of a role. Returns the repository, and the directory of the role in it. `None` if
-    /// the source does not start with `git::`.
+    /// Parses the source of a role. Returns the repository, and the directory of the role in it.
+    /// `None` if the source does not start with `git::`.
     pub fn parse(source: &str) -> Result<Option<(Self, String)>, String> {
         let Some(source) = source.strip_prefix(PREFIX) else { return Ok(None) };
-        let (address, query) = source.split_once('?').map_or((source, None), |(address, query)| (address, Some(query)));
+        let (address, query) = source
+            .split_once('?')
+            .map_or((source, None), |(address, query)| (address, Some(query)));
         let reference = match query.map(|query| query.strip_prefix("ref=")) {
             None => None,
-            Some(Some(name)) if !name.is_empty() && !name.starts_with('-') && !name.contains(['&', '?', '~', '^', ':', '{']) => {
+            Some(Some(name))
+                if !name.is_empty()
+                    && !name.starts_with('-')
+                    && !name.contains(['&', '?', '~', '^', ':', '{']) =>
+            {
                 Some(name.to_owned())
             }
             Some(_) => return Err("after `?`, only `ref=NAME` is allowed".to_owned()),
@@ -55,20 +62,24 @@ impl Repository {
         };
         let is_inside = directory.split('/').all(|part| part != "..");
         // A relative path would depend on the working directory.
-        let is_address = url.len() > host && url.contains([':', '/']) && !url.starts_with(['-', '.']);
+        let is_address =
+            url.len() > host && url.contains([':', '/']) && !url.starts_with(['-', '.']);
         if !is_address || url.contains(char::is_whitespace) || !is_inside {
             return Err("write `git::URL//DIRECTORY?ref=NAME`".to_owned());
         }
         Ok(Some((Self { url: url.to_owned(), reference }, directory.to_owned())))
     }
 
-    /// Returns true if both addresses differ only in their last name, so that one owner has both repositories.
+    /// Returns true if both addresses differ only in their last name, so that one owner has both
+    /// repositories.
     pub fn is_beside(&self, other: &Self) -> bool {
         let is_name = |name: &str| {
-            name.starts_with(char::is_alphanumeric) && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c))
+            name.starts_with(char::is_alphanumeric)
+                && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c))
         };
         let [own, other] = [self, other].map(|it| it.url.trim_end_matches('/').rsplit_once('/'));
-        own.zip(other).is_some_and(|((owner, name), (other_owner, _))| owner == other_owner && is_name(name))
+        own.zip(other)
+            .is_some_and(|((owner, name), (other_owner, _))| owner == other_owner && is_name(name))
     }
 
     /// Returns the source without a directory: the key in the lock file.
@@ -79,8 +90,15 @@ impl Repository {
 
     /// Returns the directory of the copy, relative to that of the manifest.
     pub fn copy(&self) -> String {
-        let name = self.url.trim_end_matches('/').rsplit(['/', ':']).next().unwrap_or_default().trim_end_matches(".git");
-        let name: String = name.chars().filter(|c| c.is_ascii_alphanumeric() || "-_.".contains(*c)).collect();
+        let name = self
+            .url
+            .trim_end_matches('/')
+            .rsplit(['/', ':'])
+            .next()
+            .unwrap_or_default()
+            .trim_end_matches(".git");
+        let name: String =
+            name.chars().filter(|c| c.is_ascii_alphanumeric() || "-_.".contains(*c)).collect();
         let digest = hex::encode(Sha256::digest(self.source()));
         format!("{COPIES}/{}-{}", name.trim_start_matches('.'), &digest[..12])
     }
@@ -110,7 +128,8 @@ impl Lock {
     /// Reads the lock file of a manifest. It is empty if the file does not exist.
     pub fn read(files: &dyn Files) -> Result<Self, String> {
         match files.read(LOCK) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| format!("`{LOCK}` is invalid: {error}")),
+            Ok(bytes) => serde_json::from_slice(&bytes)
+                .map_err(|error| format!("`{LOCK}` is invalid: {error}")),
             Err(FileError::NotFound) => Ok(Self::default()),
             Err(error) => Err(format!("cannot read `{LOCK}`: {}", error.describe())),
         }
@@ -122,18 +141,23 @@ impl Lock {
     /// Returns a message if the copy is missing or was changed.
     pub fn check(&self, repository: &Repository, files: &dyn Files) -> Result<(), String> {
         let source = repository.source();
-        let locked = self.roles.get(&source).ok_or_else(|| format!("`{LOCK}` has no entry for it"))?;
+        let locked =
+            self.roles.get(&source).ok_or_else(|| format!("`{LOCK}` has no entry for it"))?;
         match digest(&repository.copy(), files) {
             Ok(digest) if digest == locked.digest => Ok(()),
             Ok(_) => Err(format!("the files in `{}` do not match `{LOCK}`", repository.copy())),
             Err(FileError::NotFound) => Err(format!("there is no copy in `{}`", repository.copy())),
-            Err(error) => Err(format!("cannot read the copy in `{}`: {}", repository.copy(), error.describe())),
+            Err(error) => Err(format!(
+                "cannot read the copy in `{}`: {}",
+                repository.copy(),
+                error.describe()
+            )),
         }
     }
 }
 
-/// Returns the digest of all files beneath a directory: that of the output of `sha256sum` for all of them,
-/// sorted by path.
+/// Returns the digest of all files beneath a directory: that of the output of `sha256sum` for all
+/// of them, sorted by path.
 pub fn digest(directory: &str, files: &dyn Files) -> Result<String, FileError> {
     let mut list = Sha256::new();
     for path in files.list(directory)? {
@@ -158,12 +182,17 @@ mod tests {
     #[test]
     fn sources_are_parsed() {
         let parse = |source: &str| {
-            let (Repository { url, reference }, directory) = Repository::parse(source).unwrap().unwrap();
+            let (Repository { url, reference }, directory) =
+                Repository::parse(source).unwrap().unwrap();
             (url, reference.unwrap_or_default(), directory)
         };
-        let all = |parts: [&str; 3]| (parts[0].to_owned(), parts[1].to_owned(), parts[2].to_owned());
+        let all =
+            |parts: [&str; 3]| (parts[0].to_owned(), parts[1].to_owned(), parts[2].to_owned());
         assert_eq!(parse("git::https://a.org/r.git"), all(["https://a.org/r.git", "", ""]));
-        assert_eq!(parse("git::https://a.org/r.git//web/nginx?ref=v1"), all(["https://a.org/r.git", "v1", "web/nginx"]));
+        assert_eq!(
+            parse("git::https://a.org/r.git//web/nginx?ref=v1"),
+            all(["https://a.org/r.git", "v1", "web/nginx"])
+        );
         assert_eq!(parse("git::git@a.org:b/r.git//web"), all(["git@a.org:b/r.git", "", "web"]));
         assert_eq!(Repository::parse("./roles/web"), Ok(None));
         for invalid in [

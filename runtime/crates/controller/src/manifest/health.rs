@@ -33,12 +33,18 @@ impl ManifestReader<'_> {
             self.error(&span, "a `health` block needs `command`");
         }
         let words = HealthFormat::ALL.map(|format| format!("`{}`", format.as_str())).join(", ");
-        let format = |json: &Json| HealthFormat::ALL.into_iter().find(|format| json.as_str() == Some(format.as_str()));
+        let format = |json: &Json| {
+            HealthFormat::ALL.into_iter().find(|format| json.as_str() == Some(format.as_str()))
+        };
         let format = self.constant_as(&found, "format", &format!("one of {words}"), format);
-        let tries = self.constant_as(&found, "tries", "a whole number from 1", |json| u32::try_from(json.as_u64()?).ok());
+        let tries = self.constant_as(&found, "tries", "a whole number from 1", |json| {
+            u32::try_from(json.as_u64()?).ok()
+        });
         let sleep = self.duration(&found, "sleep");
         let timeout = self.duration(&found, "timeout");
-        if let (Some(sleep), false) = (found.attributes.get("sleep"), found.attributes.contains_key("tries")) {
+        if let (Some(sleep), false) =
+            (found.attributes.get("sleep"), found.attributes.contains_key("tries"))
+        {
             let span = self.span(sleep.key.span());
             let error = self.error(&span, "`sleep` has no effect without `tries`");
             error.hint = Some("set `tries`, or remove `sleep`".to_owned());
@@ -55,7 +61,10 @@ impl ManifestReader<'_> {
             None => Some(health),
             Some(problem) => {
                 let error = self.error(&span, problem);
-                error.hint = Some("write `command = [\"/usr/bin/curl\", \"-fsS\", \"http://127.0.0.1/\"]`".to_owned());
+                error.hint = Some(
+                    "write `command = [\"/usr/bin/curl\", \"-fsS\", \"http://127.0.0.1/\"]`"
+                        .to_owned(),
+                );
                 None
             }
         }
@@ -66,7 +75,8 @@ impl ManifestReader<'_> {
         let parsed = units::milliseconds(&text);
         if parsed.is_none() {
             let error = self.error(&span, format!("`{name}` must be a duration"));
-            error.hint = Some("write a whole number and a unit, `ms`, `s`, `m` or `h`: `\"5s\"`".to_owned());
+            error.hint =
+                Some("write a whole number and a unit, `ms`, `s`, `m` or `h`: `\"5s\"`".to_owned());
         }
         parsed
     }

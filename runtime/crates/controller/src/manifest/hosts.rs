@@ -10,10 +10,15 @@ use runtime_language::source::SourceText;
 use runtime_language::value::Value;
 use serde_json::Value as Json;
 
-const TOP: AllowedNames = AllowedNames { block: "a file of hosts", attributes: &[], blocks: &["host"], later: &[] };
+const TOP: AllowedNames =
+    AllowedNames { block: "a file of hosts", attributes: &[], blocks: &["host"], later: &[] };
 
-const HOST: AllowedNames =
-    AllowedNames { block: "a `host` block", attributes: &["address", "labels", "variables"], blocks: &[], later: &[] };
+const HOST: AllowedNames = AllowedNames {
+    block: "a `host` block",
+    attributes: &["address", "labels", "variables"],
+    blocks: &[],
+    later: &[],
+};
 
 /// A machine that a run can reach.
 #[derive(Clone, PartialEq)]
@@ -29,22 +34,29 @@ pub struct Host {
 /// Omits the variables, which may be sensitive.
 impl std::fmt::Debug for Host {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Host").field("name", &self.name).field("address", &self.address).finish_non_exhaustive()
+        f.debug_struct("Host")
+            .field("name", &self.name)
+            .field("address", &self.address)
+            .finish_non_exhaustive()
     }
 }
 
 impl Host {
-    /// Returns true if a manifest with this `audience` is for the host. What the host calls itself does not count.
+    /// Returns true if a manifest with this `audience` is for the host. What the host calls itself
+    /// does not count.
     pub fn is_in(&self, audience: &[String]) -> bool {
         let names = [self.name.as_str(), self.network_address()];
         let is_qualified = |long: &str, short: &str| {
-            long.parse::<std::net::IpAddr>().is_err() && long.split_once('.').is_some_and(|(first, _)| first == short)
+            long.parse::<std::net::IpAddr>().is_err()
+                && long.split_once('.').is_some_and(|(first, _)| first == short)
         };
         // A short name stands for any domain, unless the address has one.
         let is_short = |name: &str| !is_qualified(names[1], name);
         let is_named = |listed_name: &String| {
             names.iter().any(|name| {
-                name == listed_name || is_qualified(name, listed_name) || (is_qualified(listed_name, name) && is_short(name))
+                name == listed_name
+                    || is_qualified(name, listed_name)
+                    || (is_qualified(listed_name, name) && is_short(name))
             })
         };
         audience.is_empty() || audience.iter().any(is_named)
@@ -52,14 +64,24 @@ impl Host {
 
     /// Returns a host that no file describes.
     pub fn new(address: &str) -> Self {
-        Self { name: address.to_owned(), address: address.to_owned(), labels: Vec::new(), variables: BTreeMap::new() }
+        Self {
+            name: address.to_owned(),
+            address: address.to_owned(),
+            labels: Vec::new(),
+            variables: BTreeMap::new(),
+        }
     }
 
     /// Returns the address without the user and the port.
     pub fn network_address(&self) -> &str {
-        let (is_url, rest) = self.address.strip_prefix("ssh://").map_or((false, &*self.address), |rest| (true, rest));
+        let (is_url, rest) = self
+            .address
+            .strip_prefix("ssh://")
+            .map_or((false, &*self.address), |rest| (true, rest));
         let host = rest.rsplit_once('@').map_or(rest, |(_, host)| host);
-        let port = host.rsplit_once(':').filter(|(_, port)| is_url && port.bytes().all(|byte| byte.is_ascii_digit()));
+        let port = host
+            .rsplit_once(':')
+            .filter(|(_, port)| is_url && port.bytes().all(|byte| byte.is_ascii_digit()));
         port.map_or(host, |(host, _)| host).trim_matches(['[', ']'])
     }
 }
@@ -82,10 +104,14 @@ pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
         }
         let Some([label]) = reader.labels::<1>(block) else { continue };
         let found = reader.content(&block.body, &HOST);
-        let texts = |json: &Json| json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect();
+        let texts = |json: &Json| {
+            json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
+        };
         let labels = reader.constant_as(&found, "labels", "a list of strings", texts);
-        let variables = reader.constant_as(&found, "variables", "an object", |json| json.is_object().then_some(()));
-        let variables = variables.and_then(|_| reader.constant_value(found.attributes["variables"]));
+        let variables = reader
+            .constant_as(&found, "variables", "an object", |json| json.is_object().then_some(()));
+        let variables =
+            variables.and_then(|_| reader.constant_value(found.attributes["variables"]));
         let variables = variables.iter().flat_map(|(object, _)| object.ordered_members());
         let host = Host::new(label.as_str());
         let host = Host {
@@ -99,7 +125,11 @@ pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
         }
         hosts.push(host);
     }
-    if reader.errors.is_empty() { Ok(hosts) } else { Err(Diagnostics { list: reader.errors, sources }) }
+    if reader.errors.is_empty() {
+        Ok(hosts)
+    } else {
+        Err(Diagnostics { list: reader.errors, sources })
+    }
 }
 
 /// Returns the hosts for names, labels and other destinations, each once and in this order.
@@ -109,7 +139,11 @@ pub fn select(hosts: &[Host], selectors: &[String]) -> Vec<Host> {
         let named: Vec<&Host> = hosts.iter().filter(|host| host.name == *selector).collect();
         let labelled = || hosts.iter().filter(|host| host.labels.contains(selector)).collect();
         let found: Vec<&Host> = if named.is_empty() { labelled() } else { named };
-        let found = if found.is_empty() { vec![Host::new(selector)] } else { found.into_iter().cloned().collect() };
+        let found = if found.is_empty() {
+            vec![Host::new(selector)]
+        } else {
+            found.into_iter().cloned().collect()
+        };
         for host in found {
             if selected.iter().all(|other| other.name != host.name) {
                 selected.push(host);
@@ -150,8 +184,9 @@ host "web2" { labels = ["web", "new"] }
 
     #[test]
     fn audience_distinguishes_domains() {
-        let is_in =
-            |address: &str, listed_name: &str| Host { address: address.into(), ..Host::new("db1") }.is_in(&[listed_name.into()]);
+        let is_in = |address: &str, listed_name: &str| {
+            Host { address: address.into(), ..Host::new("db1") }.is_in(&[listed_name.into()])
+        };
         assert!(is_in("10.0.0.1", "db1.prod.example") && is_in("db1.test.example", "db1"));
         assert!(!is_in("db1.test.example", "db1.prod.example"));
     }
@@ -169,20 +204,32 @@ host "web2" { labels = ["web", "new"] }
         let hosts = read_hosts("hosts.hcl", HOSTS.to_owned()).unwrap();
         let read = |text: &str| read_with_hosts("site.hcl", text.to_owned(), &hosts).unwrap();
         let entry = |text: &str| read(text).locals["host"].clone();
-        let host = |variable: &str| format!("locals {{ host = hosts[\"web1\"] }}\nvariable \"role\" {{ {variable} }}");
-        let literal =
-            |role: Json| ExpressionKind::Literal(json!({ "address": "10.0.0.5", "labels": ["web"], "variables": role }));
+        let host = |variable: &str| {
+            format!("locals {{ host = hosts[\"web1\"] }}\nvariable \"role\" {{ {variable} }}")
+        };
+        let literal = |role: Json| {
+            ExpressionKind::Literal(
+                json!({ "address": "10.0.0.5", "labels": ["web"], "variables": role }),
+            )
+        };
         assert_eq!(entry(&host("")).kind, literal(json!({ "role": "front" })));
         assert_eq!(entry(&host("sensitive = true")).kind, literal(json!({})));
-        assert!(read("locals { host = hosts[\"web3\"] }").errors[0].summary.contains("unknown host `web3`"));
+        assert!(
+            read("locals { host = hosts[\"web3\"] }").errors[0]
+                .summary
+                .contains("unknown host `web3`")
+        );
     }
 
     #[test]
     fn invalid_hosts_are_reported() {
-        let message = |text: &str| read_hosts("hosts.hcl", text.to_owned()).unwrap_err().to_string();
+        let message =
+            |text: &str| read_hosts("hosts.hcl", text.to_owned()).unwrap_err().to_string();
         assert!(message("host \"a\" {}\nhost \"a\" {}").contains("duplicate host `a`"));
         assert!(message("host \"a\" { adress = \"b\" }").contains("unknown attribute `adress`"));
         assert!(message("web \"a\" {}").contains("unknown block `web`"));
-        assert!(message("host \"a\" { labels = \"b\" }").contains("`labels` must be a list of strings"));
+        assert!(
+            message("host \"a\" { labels = \"b\" }").contains("`labels` must be a list of strings")
+        );
     }
 }

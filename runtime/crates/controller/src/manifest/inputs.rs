@@ -50,7 +50,8 @@ pub struct VariableInputs {
     pub(super) is_draft: bool,
     /// Host for which the manifest is compiled.
     host: Option<Arc<Host>>,
-    /// Set if the facts come from a host that may lie. Holds the names of files that no fact may select.
+    /// Set if the facts come from a host that may lie. Holds the names of files that no fact may
+    /// select.
     pub(super) private_files: Option<BTreeSet<String>>,
 }
 
@@ -75,7 +76,11 @@ impl VariableInputs {
             let error = Diagnostic::general("missing `=` in `--var`");
             return Err(Box::new(error.hint("write `--var NAME=VALUE`".to_owned())));
         };
-        self.entries.push((name.trim().to_owned(), "`--var`".to_owned(), VariableInput::Text(value.to_owned())));
+        self.entries.push((
+            name.trim().to_owned(),
+            "`--var`".to_owned(),
+            VariableInput::Text(value.to_owned()),
+        ));
         Ok(())
     }
 
@@ -85,7 +90,11 @@ impl VariableInputs {
         let source = Arc::new(SourceText::private(name, text));
         self.sources.add(source.clone());
         let errors = if name.ends_with(".json") { self.json(&source) } else { self.hcl(&source) };
-        if errors.is_empty() { Ok(()) } else { Err(Diagnostics { list: errors, sources: self.sources.clone() }) }
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(Diagnostics { list: errors, sources: self.sources.clone() })
+        }
     }
 
     /// Adds a variable file like [`VariableInputs::file`]. All of its values are sensitive.
@@ -98,31 +107,46 @@ impl VariableInputs {
 
     /// Adds values of variables. `origin` names their source for messages.
     pub fn values_of(&mut self, origin: &str, values: Map<String, Json>) {
-        let entry = |(name, json)| (name, origin.to_owned(), VariableInput::Value { value: Value::from_json(&json), span: None });
+        let entry = |(name, json)| {
+            (
+                name,
+                origin.to_owned(),
+                VariableInput::Value { value: Value::from_json(&json), span: None },
+            )
+        };
         self.entries.extend(values.into_iter().map(entry));
     }
 
-    /// Keeps the facts from selecting secrets and files. `private_files` are the names of files with secrets,
-    /// without their directories.
+    /// Keeps the facts from selecting secrets and files. `private_files` are the names of files
+    /// with secrets, without their directories.
     pub fn distrust_facts(&mut self, private_files: BTreeSet<String>) {
         self.private_files = Some(private_files);
     }
 
-    /// Sets `host`, and adds its values for variables that the manifest declares. Other manifests may use the
-    /// others.
+    /// Sets `host`, and adds its values for variables that the manifest declares. Other manifests
+    /// may use the others.
     pub fn host(&mut self, host: &Host, manifest: &Manifest) {
         self.host = Some(Arc::new(host.clone()));
-        let declared = host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
+        let declared =
+            host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
         let origin = format!("the host `{}`", host.name);
         let entry = |(name, value): (&String, &Value)| {
-            (name.clone(), origin.clone(), VariableInput::Value { value: Ok(value.clone()), span: None })
+            (
+                name.clone(),
+                origin.clone(),
+                VariableInput::Value { value: Ok(value.clone()), span: None },
+            )
         };
         self.entries.extend(declared.map(entry));
     }
 
     fn json(&mut self, source: &SourceText) -> Vec<Diagnostic> {
         if source.text().len() > parse::MAX_SOURCE {
-            return vec![Diagnostic::general(format!("`{}` is larger than {} MiB", source.name(), parse::MAX_SOURCE >> 20))];
+            return vec![Diagnostic::general(format!(
+                "`{}` is larger than {} MiB",
+                source.name(),
+                parse::MAX_SOURCE >> 20
+            ))];
         }
         match serde_json::from_str(source.text()) {
             Ok(DecodedValue(Ok(object))) if matches!(object.data(), ValueData::Object(_)) => {
@@ -132,8 +156,12 @@ impl VariableInputs {
                 }
                 Vec::new()
             }
-            Ok(DecodedValue(Err(error))) => vec![Diagnostic::general(format!("`{}`: {error}", source.name()))],
-            Ok(_) => vec![Diagnostic::general(format!("`{}` must contain a JSON object", source.name()))],
+            Ok(DecodedValue(Err(error))) => {
+                vec![Diagnostic::general(format!("`{}`: {error}", source.name()))]
+            }
+            Ok(_) => {
+                vec![Diagnostic::general(format!("`{}` must contain a JSON object", source.name()))]
+            }
             Err(error) => {
                 let at = format!("line {}, column {}", error.line(), error.column());
                 vec![Diagnostic::general(format!("invalid JSON in `{}` at {at}", source.name()))]
@@ -166,8 +194,8 @@ impl VariableInputs {
         reader.errors
     }
 
-    /// Returns the given values of a manifest's variables with their marks, and all errors. Variables
-    /// with errors are left out.
+    /// Returns the given values of a manifest's variables with their marks, and all errors.
+    /// Variables with errors are left out.
     pub(super) fn values(&self, manifest: &Manifest) -> (BTreeMap<String, Value>, Diagnostics) {
         let mut errors = Vec::new();
         let mut marked = BTreeMap::new();
@@ -176,8 +204,10 @@ impl VariableInputs {
                 None => errors.push(unknown_variable_error(manifest, name, origin, input)),
                 Some(variable) if variable.is_hole => {}
                 Some(variable) => {
-                    let variable =
-                        ManifestVariable { sensitive: variable.sensitive || self.sensitive.contains(name), ..variable.clone() };
+                    let variable = ManifestVariable {
+                        sensitive: variable.sensitive || self.sensitive.contains(name),
+                        ..variable.clone()
+                    };
                     match accepted_value(name, &variable, origin, input) {
                         Ok(value) => drop(marked.insert(name.clone(), value)),
                         Err(error) => errors.push(*error),
@@ -186,25 +216,36 @@ impl VariableInputs {
             }
         }
         for (name, variable) in manifest.variables.iter().filter(|_| !self.is_draft) {
-            if !variable.has_default && !variable.is_hole && self.entries.iter().all(|(other, ..)| other != name) {
+            if !variable.has_default
+                && !variable.is_hole
+                && self.entries.iter().all(|(other, ..)| other != name)
+            {
                 errors.push(missing_value_error(name, variable));
             }
         }
         if let Some(host) = &self.host {
             match host_values(host, manifest) {
-                Ok(values) => marked.extend(values.map(|(member, value)| (host_member(member), value))),
-                Err(error) => errors.push(Diagnostic::general(format!("the host `{}`: {error}", host.name))),
+                Ok(values) => {
+                    marked.extend(values.map(|(member, value)| (host_member(member), value)))
+                }
+                Err(error) => {
+                    errors.push(Diagnostic::general(format!("the host `{}`: {error}", host.name)))
+                }
             }
         }
         (marked, Diagnostics { list: errors, sources: manifest.sources.joined(&self.sources) })
     }
 }
 
-/// Returns the members of `host`. A variable is sensitive unless the manifest declares it as not sensitive.
+/// Returns the members of `host`. A variable is sensitive unless the manifest declares it as not
+/// sensitive.
 fn host_values(host: &Host, manifest: &Manifest) -> Result<[(&'static str, Value); 4], ValueError> {
     let variable = |(name, value): (&String, &Value)| {
         let is_plain = manifest.variables.get(name).is_some_and(|variable| !variable.sensitive);
-        (name.clone(), value.clone().marked(&if is_plain { Marks::default() } else { Marks::sensitive() }))
+        (
+            name.clone(),
+            value.clone().marked(&if is_plain { Marks::default() } else { Marks::sensitive() }),
+        )
     };
     Ok([
         ("address", Value::text(host.network_address())?),
@@ -220,7 +261,12 @@ fn missing_value_error(name: &str, variable: &ManifestVariable) -> Diagnostic {
         .hint(format!("pass `--var {name}=…` or a `--var-file`"))
 }
 
-fn unknown_variable_error(manifest: &Manifest, name: &str, origin: &str, input: &VariableInput) -> Diagnostic {
+fn unknown_variable_error(
+    manifest: &Manifest,
+    name: &str,
+    origin: &str,
+    input: &VariableInput,
+) -> Diagnostic {
     let summary = format!("unknown variable `{name}` in {origin}");
     let message = match input {
         VariableInput::Value { span: Some(span), .. } => Diagnostic::error(span, summary),
@@ -236,13 +282,20 @@ fn accepted_value(
     input: &VariableInput,
 ) -> Result<Value, Box<Diagnostic>> {
     let (value, span) = match input {
-        VariableInput::Text(text) => {
-            (read_text(text, &variable.type_).ok_or_else(|| "cannot parse the text as this type".to_owned()), None)
+        VariableInput::Text(text) => (
+            read_text(text, &variable.type_)
+                .ok_or_else(|| "cannot parse the text as this type".to_owned()),
+            None,
+        ),
+        VariableInput::Value { value, span } => {
+            (value.clone().map_err(String::from), span.as_ref())
         }
-        VariableInput::Value { value, span } => (value.clone().map_err(String::from), span.as_ref()),
     };
     let wrong = |label: String| {
-        let summary = format!("the value for `{name}` from {origin} does not match the type `{}`", variable.type_);
+        let summary = format!(
+            "the value for `{name}` from {origin} does not match the type `{}`",
+            variable.type_
+        );
         Box::new(Diagnostic::error(span.unwrap_or(&variable.span), summary).label(label))
     };
     value.and_then(|value| variable.accept(value)).map_err(wrong)
@@ -259,10 +312,12 @@ fn read_text(text: &str, type_: &VariableType) -> Option<Value> {
     let source = SourceText::new("--var", format!("v = {text}\n"));
     let body = parse::body(&source).ok()?;
     let mut attributes = body.attributes();
-    let attribute = attributes.next().filter(|attribute| !matches!(attribute.value, Hcl::Variable(_)))?;
+    let attribute =
+        attributes.next().filter(|attribute| !matches!(attribute.value, Hcl::Variable(_)))?;
     let mut reader = BlockReader { source: &source, errors: Vec::new() };
     let (value, _) = reader.constant_value(attribute)?;
-    (attributes.next().is_none() && body.blocks().next().is_none() && reader.errors.is_empty()).then_some(value)
+    (attributes.next().is_none() && body.blocks().next().is_none() && reader.errors.is_empty())
+        .then_some(value)
 }
 
 #[cfg(test)]
@@ -316,9 +371,16 @@ mod tests {
     fn invalid_inputs_are_rejected_without_values() {
         assert!(values(&[]).unwrap_err().contains("no value for the variable `name`"));
         let text = values(&["nam=hush", "name=x", "ports=hush", "ports=[1]\nx = 2"]).unwrap_err();
-        assert!(text.contains("did you mean `name`?") && text.contains("`list(integer)`") && !text.contains("hush"), "{text}");
         assert!(
-            values(&["name=x", "ports=[\"hush\"]"]).unwrap_err().contains("expected a whole number at `[0]`, found a string")
+            text.contains("did you mean `name`?")
+                && text.contains("`list(integer)`")
+                && !text.contains("hush"),
+            "{text}"
+        );
+        assert!(
+            values(&["name=x", "ports=[\"hush\"]"])
+                .unwrap_err()
+                .contains("expected a whole number at `[0]`, found a string")
         );
         let mut inputs = VariableInputs::default();
         inputs.variable("token=hush").unwrap();
@@ -334,8 +396,15 @@ mod tests {
         inputs.file("a.hcl", "name = \"x\"\nports = [1]\n".to_owned()).unwrap();
         inputs.file("b.json", "{\"ports\": [9]}".to_owned()).unwrap();
         assert_eq!(resolved_values(&inputs).unwrap()["ports"].json(), Some(json!([9])));
-        let error = inputs.file("c.hcl", "name = local.x\nblock {}\n".to_owned()).unwrap_err().to_string();
+        let error =
+            inputs.file("c.hcl", "name = local.x\nblock {}\n".to_owned()).unwrap_err().to_string();
         assert!(error.contains("c.hcl:1:8") && error.contains("cannot contain blocks"), "{error}");
-        assert!(inputs.file("d.json", "[1]".to_owned()).unwrap_err().to_string().contains("must contain a JSON object"));
+        assert!(
+            inputs
+                .file("d.json", "[1]".to_owned())
+                .unwrap_err()
+                .to_string()
+                .contains("must contain a JSON object")
+        );
     }
 }

@@ -43,8 +43,7 @@ use runtime_model::ids::{OwnerName, ProviderName, ResourceId, TypeName};
 pub use types::{TypeMismatch, VariableType};
 
 /// Hint for a fact that must be known when the manifest is compiled.
-pub const TARGET_HINT: &str =
-    "save the facts on the node with `runtime facts > FACTS.json`, and compile with `--target FACTS.json`";
+pub const TARGET_HINT: &str = "save the facts on the node with `runtime facts > FACTS.json`, and compile with `--target FACTS.json`";
 
 /// A parsed manifest. Parts with errors are holes.
 #[derive(Debug, Clone)]
@@ -92,7 +91,10 @@ impl Manifest {
     /// Returns the types of all resources, including those of roles.
     pub fn types(&self) -> BTreeSet<&TypeName> {
         let bodies = self.bodies.values().map(AsRef::as_ref).chain([self]);
-        bodies.flat_map(|manifest| manifest.resources.iter().chain(&manifest.groups)).map(|one| &one.id.type_name).collect()
+        bodies
+            .flat_map(|manifest| manifest.resources.iter().chain(&manifest.groups))
+            .map(|one| &one.id.type_name)
+            .collect()
     }
 }
 
@@ -117,7 +119,8 @@ pub struct ManifestVariable {
 impl ManifestVariable {
     /// Returns the value that the variable has if it is given `value`: with defaults and marks.
     fn accept(&self, value: Value) -> Result<Value, String> {
-        let value = if self.sensitive { value.marked(&Marks::sensitive_at(&self.span)) } else { value };
+        let value =
+            if self.sensitive { value.marked(&Marks::sensitive_at(&self.span)) } else { value };
         if self.is_nullable && *value.data() == ValueData::Null {
             return Ok(value);
         }
@@ -196,12 +199,17 @@ impl Declaration {
     pub fn span_of(&self, part: DeclarationPart) -> &SourceSpan {
         match part {
             DeclarationPart::Own => &self.span,
-            DeclarationPart::Block(index) => self.blocks.get(index).map_or(&self.span, |block| &block.span),
+            DeclarationPart::Block(index) => {
+                self.blocks.get(index).map_or(&self.span, |block| &block.span)
+            }
         }
     }
 
     /// Returns the child blocks with this name.
-    pub fn blocks_named<'d>(&'d self, name: &'d str) -> impl Iterator<Item = (DeclarationPart, &'d ManifestBlock)> {
+    pub fn blocks_named<'d>(
+        &'d self,
+        name: &'d str,
+    ) -> impl Iterator<Item = (DeclarationPart, &'d ManifestBlock)> {
         self.blocks
             .iter()
             .enumerate()
@@ -214,7 +222,8 @@ impl Declaration {
         let block = match part {
             DeclarationPart::Own => None,
             DeclarationPart::Block(index) => self.blocks.get(index).map(|block| {
-                let earlier = self.blocks[..index].iter().filter(|other| other.name == block.name).count();
+                let earlier =
+                    self.blocks[..index].iter().filter(|other| other.name == block.name).count();
                 (block.name.clone(), earlier)
             }),
         };

@@ -1,5 +1,5 @@
-//! Parses a manifest of one or several files. A first pass collects the names that blocks declare, a
-//! second one parses their content.
+//! Parses a manifest of one or several files. A first pass collects the names that blocks declare,
+//! a second one parses their content.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,8 +33,12 @@ const TOP: AllowedNames = AllowedNames {
     later: &[],
 };
 
-const MANIFEST: AllowedNames =
-    AllowedNames { block: "a `manifest` block", attributes: &["name", "serial", "audience", "removed"], blocks: &[], later: &[] };
+const MANIFEST: AllowedNames = AllowedNames {
+    block: "a `manifest` block",
+    attributes: &["name", "serial", "audience", "removed"],
+    blocks: &[],
+    later: &[],
+};
 
 const VARIABLE: AllowedNames = AllowedNames {
     block: "a `variable` block",
@@ -43,16 +47,24 @@ const VARIABLE: AllowedNames = AllowedNames {
     later: &["nullable"],
 };
 
-const VALIDATION: AllowedNames =
-    AllowedNames { block: "a `validation` block", attributes: &["condition", "error_message"], blocks: &[], later: &[] };
+const VALIDATION: AllowedNames = AllowedNames {
+    block: "a `validation` block",
+    attributes: &["condition", "error_message"],
+    blocks: &[],
+    later: &[],
+};
 
 const PRECONDITION: AllowedNames = AllowedNames { block: "a `precondition` block", ..VALIDATION };
 
-const OUTPUT: AllowedNames =
-    AllowedNames { block: "an `output` block", attributes: &["value", "description"], blocks: &[], later: &["sensitive"] };
+const OUTPUT: AllowedNames = AllowedNames {
+    block: "an `output` block",
+    attributes: &["value", "description"],
+    blocks: &[],
+    later: &["sensitive"],
+};
 
-/// Returns the names of all attributes and blocks in a kind of block that is the same for all resource types.
-/// The empty name stands for the manifest itself.
+/// Returns the names of all attributes and blocks in a kind of block that is the same for all
+/// resource types. The empty name stands for the manifest itself.
 pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
     let allowed = match block {
         "" => &TOP,
@@ -108,14 +120,25 @@ pub fn read_with_hosts(file: &str, text: String, hosts: &[Host]) -> Result<Manif
 ///
 /// # Errors
 /// For a syntax error, after which nothing can be checked.
-pub fn read_texts(name: &str, texts: Vec<(String, String)>, hosts: &[Host]) -> Result<Manifest, Diagnostics> {
+pub fn read_texts(
+    name: &str,
+    texts: Vec<(String, String)>,
+    hosts: &[Host],
+) -> Result<Manifest, Diagnostics> {
     read_with_names(name, texts, DeclaredNames::default(), hosts)
 }
 
-/// Parses a role. `hosts` is what the top manifest can read about them, and `None` for a role from git.
-pub(super) fn read_role(texts: Vec<(String, String)>, hosts: Option<&Map<String, Json>>) -> Result<Manifest, Diagnostics> {
-    let names =
-        DeclaredNames { hosts: hosts.cloned().unwrap_or_default(), is_from_git: hosts.is_none(), ..DeclaredNames::default() };
+/// Parses a role. `hosts` is what the top manifest can read about them, and `None` for a role from
+/// git.
+pub(super) fn read_role(
+    texts: Vec<(String, String)>,
+    hosts: Option<&Map<String, Json>>,
+) -> Result<Manifest, Diagnostics> {
+    let names = DeclaredNames {
+        hosts: hosts.cloned().unwrap_or_default(),
+        is_from_git: hosts.is_none(),
+        ..DeclaredNames::default()
+    };
     read_with_names("role", texts, names, &[])
 }
 
@@ -125,7 +148,8 @@ fn read_with_names(
     mut names: DeclaredNames,
     hosts: &[Host],
 ) -> Result<Manifest, Diagnostics> {
-    let texts: Vec<Arc<SourceText>> = texts.into_iter().map(|(file, text)| Arc::new(SourceText::new(&file, text))).collect();
+    let texts: Vec<Arc<SourceText>> =
+        texts.into_iter().map(|(file, text)| Arc::new(SourceText::new(&file, text))).collect();
     let (mut bodies, mut sources) = (Vec::new(), SourceTexts::default());
     for source in &texts {
         let (body, parsed) = parse::file(source)?;
@@ -133,7 +157,10 @@ fn read_with_names(
         bodies.push(body);
     }
     let empty = SourceText::new(name, String::new());
-    let mut reader = ManifestReader(BlockReader { source: texts.first().map_or(&empty, AsRef::as_ref), errors: Vec::new() });
+    let mut reader = ManifestReader(BlockReader {
+        source: texts.first().map_or(&empty, AsRef::as_ref),
+        errors: Vec::new(),
+    });
     let mut blocks = TopLevelBlocks::default();
     for (source, body) in texts.iter().zip(&bodies) {
         reader.source = source;
@@ -144,8 +171,8 @@ fn read_with_names(
     Ok(manifest)
 }
 
-/// Returns what a manifest can read about a host. That excludes values of sensitive variables, and of
-/// those that only other manifests declare.
+/// Returns what a manifest can read about a host. That excludes values of sensitive variables, and
+/// of those that only other manifests declare.
 fn entry(host: &Host, declared: &BTreeMap<String, ManifestVariable>) -> Json {
     let is_readable = |name: &str| declared.get(name).is_some_and(|variable| !variable.sensitive);
     let variables: Map<String, Json> = host
@@ -159,7 +186,12 @@ fn entry(host: &Host, declared: &BTreeMap<String, ManifestVariable>) -> Json {
 
 impl<'s> ManifestReader<'s> {
     /// Sorts a block by type, and collects the names that it declares.
-    fn sort(&mut self, structure: &'s Structure, blocks: &mut TopLevelBlocks<'s>, names: &mut DeclaredNames) {
+    fn sort(
+        &mut self,
+        structure: &'s Structure,
+        blocks: &mut TopLevelBlocks<'s>,
+        names: &mut DeclaredNames,
+    ) {
         match structure {
             Structure::Attribute(attribute) => {
                 let span = self.span(attribute.key.span());
@@ -170,13 +202,21 @@ impl<'s> ManifestReader<'s> {
                     None => {
                         self.labels::<0>(block);
                     }
-                    Some(first) => self.report_duplicate(block, first, "duplicate `manifest` block"),
+                    Some(first) => {
+                        self.report_duplicate(block, first, "duplicate `manifest` block")
+                    }
                 },
                 "variable" => self.sort_variable(block, blocks, names),
                 "locals" => self.sort_locals(block, blocks, names),
                 "resource" => {
                     if let Some([type_label, name]) = self.labels::<2>(block) {
-                        self.sort_resource(block, (type_label.as_str(), self.span(type_label.span())), name, blocks, names);
+                        self.sort_resource(
+                            block,
+                            (type_label.as_str(), self.span(type_label.span())),
+                            name,
+                            blocks,
+                            names,
+                        );
                     }
                 }
                 QUERY => {
@@ -190,22 +230,36 @@ impl<'s> ManifestReader<'s> {
                 name => {
                     let span = self.header(block);
                     self.unknown(&span, name, "block", &TOP);
-                    let is_resource =
-                        block.labels.len() == 1 && suggest::closest(name, TOP.blocks.iter().chain(TOP.later).copied()).is_none();
+                    let is_resource = block.labels.len() == 1
+                        && suggest::closest(name, TOP.blocks.iter().chain(TOP.later).copied())
+                            .is_none();
                     if let Some(error) = self.errors.last_mut().filter(|_| is_resource) {
-                        error.hint = Some(format!("a resource is written as `resource \"{name}\" \"NAME\" {{ … }}`"));
+                        error.hint = Some(format!(
+                            "a resource is written as `resource \"{name}\" \"NAME\" {{ … }}`"
+                        ));
                     }
                 }
             },
         }
     }
 
-    fn report_duplicate(&mut self, second: &Block, (source, first): WithSource<'_, Block>, summary: &str) {
-        let (second, first) = (self.header(second), BlockReader { source, errors: Vec::new() }.header(first));
+    fn report_duplicate(
+        &mut self,
+        second: &Block,
+        (source, first): WithSource<'_, Block>,
+        summary: &str,
+    ) {
+        let (second, first) =
+            (self.header(second), BlockReader { source, errors: Vec::new() }.header(first));
         self.errors.push(Diagnostic::error(&second, summary).related(&first, "first defined here"));
     }
 
-    fn sort_variable(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>, names: &mut DeclaredNames) {
+    fn sort_variable(
+        &mut self,
+        block: &'s Block,
+        blocks: &mut TopLevelBlocks<'s>,
+        names: &mut DeclaredNames,
+    ) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let name = label.as_str();
         if !self.is_name(label, "variable") {
@@ -222,8 +276,10 @@ impl<'s> ManifestReader<'s> {
         let is_valid = is_identifier(label.as_str());
         if !is_valid {
             let span = self.span(label.span());
-            let error = self.error(&span, format!("`{}` is not a valid {kind} name", label.as_str()));
-            error.hint = Some("use letters, digits, `_` and `-`, starting with a letter or `_`".to_owned());
+            let error =
+                self.error(&span, format!("`{}` is not a valid {kind} name", label.as_str()));
+            error.hint =
+                Some("use letters, digits, `_` and `-`, starting with a letter or `_`".to_owned());
         }
         is_valid
     }
@@ -238,7 +294,12 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn sort_role(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>, names: &mut DeclaredNames) {
+    fn sort_role(
+        &mut self,
+        block: &'s Block,
+        blocks: &mut TopLevelBlocks<'s>,
+        names: &mut DeclaredNames,
+    ) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let id = ResourceId::of_role(label.as_str()).ok().filter(|_| self.is_name(label, "role"));
         let Some(id) = id else { return };
@@ -252,14 +313,21 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn sort_locals(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>, names: &mut DeclaredNames) {
+    fn sort_locals(
+        &mut self,
+        block: &'s Block,
+        blocks: &mut TopLevelBlocks<'s>,
+        names: &mut DeclaredNames,
+    ) {
         self.labels::<0>(block);
         for structure in block.body.iter() {
             match structure {
                 Structure::Attribute(attribute) => {
                     let name = attribute.key.as_str();
                     names.locals.insert(name.to_owned());
-                    if let Some(first) = blocks.locals.insert(name.to_owned(), (self.source, attribute)) {
+                    if let Some(first) =
+                        blocks.locals.insert(name.to_owned(), (self.source, attribute))
+                    {
                         let first = first.0.span(first.1.key.span().unwrap_or(0..0));
                         let second = self.span(attribute.key.span());
                         let error = Diagnostic::error(&second, format!("duplicate local `{name}`"));
@@ -269,8 +337,10 @@ impl<'s> ManifestReader<'s> {
                 Structure::Block(inner) => {
                     let span = self.header(inner);
                     let name = inner.ident.as_str();
-                    let error = self.error(&span, format!("unknown block `{name}` in a `locals` block"));
-                    error.hint = Some(format!("to set a local to an object, write `{name} = {{ … }}`"));
+                    let error =
+                        self.error(&span, format!("unknown block `{name}` in a `locals` block"));
+                    error.hint =
+                        Some(format!("to set a local to an object, write `{name} = {{ … }}`"));
                 }
             }
         }
@@ -281,7 +351,11 @@ impl<'s> ManifestReader<'s> {
         match label.as_str().parse() {
             Ok(type_name) => {
                 if let Some(first) = blocks.configurations.insert(type_name, (self.source, block)) {
-                    self.report_duplicate(block, first, &format!("duplicate configuration of `{}`", label.as_str()));
+                    self.report_duplicate(
+                        block,
+                        first,
+                        &format!("duplicate configuration of `{}`", label.as_str()),
+                    );
                 }
             }
             Err(error) => {
@@ -303,7 +377,10 @@ impl<'s> ManifestReader<'s> {
         let type_name: Result<TypeName, _> = type_label.parse();
         let name: Result<ResourceName, _> = name_label.as_str().parse();
         if RESERVED.contains(&type_label) {
-            self.error(&type_span, format!("`{}` is reserved and cannot be a resource type", type_label));
+            self.error(
+                &type_span,
+                format!("`{}` is reserved and cannot be a resource type", type_label),
+            );
             names.invalid_resources.insert((type_label.to_owned(), name_label.as_str().to_owned()));
             return;
         }
@@ -315,11 +392,15 @@ impl<'s> ManifestReader<'s> {
                 self.error(&name_span, error.to_string());
             }
             Ok(name) if name.is_instance() => {
-                let error = self.error(&name_span, "the name of a `resource` block cannot have a key");
+                let error =
+                    self.error(&name_span, "the name of a `resource` block cannot have a key");
                 error.hint = Some("write `for_each = [KEY]` in the block".to_owned());
             }
             Ok(name) if name.is_in_role() => {
-                self.error(&name_span, format!("the name `{name}` of a `resource` block cannot contain `/`"));
+                self.error(
+                    &name_span,
+                    format!("the name `{name}` of a `resource` block cannot contain `/`"),
+                );
             }
             Ok(_) => {}
         }
@@ -335,7 +416,8 @@ impl<'s> ManifestReader<'s> {
                 names.groups.insert(id.clone());
             }
             blocks.resources.push((id, (self.source, block)));
-        } else if let Some((_, first)) = blocks.resources.iter().find(|(earlier, _)| *earlier == id) {
+        } else if let Some((_, first)) = blocks.resources.iter().find(|(earlier, _)| *earlier == id)
+        {
             self.report_duplicate(block, *first, &format!("duplicate resource `{id}`"));
         }
     }
@@ -369,7 +451,9 @@ impl<'s> ManifestReader<'s> {
                 locals.insert(parameter(name), self.local(default, &names));
             }
             for (index, validation) in block.body.get_blocks("validation").enumerate() {
-                if let Some(check) = self.assertion(validation, |reader, condition| reader.local(condition, &names)) {
+                if let Some(check) =
+                    self.assertion(validation, |reader, condition| reader.local(condition, &names))
+                {
                     // All locals are evaluated, so this one reports an invalid value.
                     locals.insert(format!("validation.{name}.{index}"), check);
                 }
@@ -396,12 +480,18 @@ impl<'s> ManifestReader<'s> {
             let block = self.enter(*block);
             self.configure(type_name, block, &mut resources, &names);
         }
-        let deletes = resources.iter().find(|resource| resource.meta.removed == Some(Removed::Delete));
+        let deletes =
+            resources.iter().find(|resource| resource.meta.removed == Some(Removed::Delete));
         if let Some(resource) = deletes.filter(|_| !has_name(header)) {
             self.needs_name(&resource.span);
         }
-        let parameters = variables.iter().map(|(name, variable)| (parameter(name), variable.clone())).collect();
-        let indices = resources.iter().enumerate().map(|(index, declaration)| (declaration.id.clone(), index)).collect();
+        let parameters =
+            variables.iter().map(|(name, variable)| (parameter(name), variable.clone())).collect();
+        let indices = resources
+            .iter()
+            .enumerate()
+            .map(|(index, declaration)| (declaration.id.clone(), index))
+            .collect();
         Manifest {
             errors: Vec::new(),
             name,
@@ -428,25 +518,42 @@ impl<'s> ManifestReader<'s> {
     }
 
     /// Adds a `configuration` block to the resources of its type that have none of their own.
-    fn configure(&mut self, type_name: &TypeName, block: &Block, resources: &mut [Declaration], names: &DeclaredNames) {
+    fn configure(
+        &mut self,
+        type_name: &TypeName,
+        block: &Block,
+        resources: &mut [Declaration],
+        names: &DeclaredNames,
+    ) {
         let of_type = resources.iter_mut().filter(|resource| resource.id.type_name == *type_name);
-        let mut of_type = of_type.filter(|resource| resource.blocks.iter().all(|block| block.name != CONFIGURATION)).peekable();
+        let mut of_type = of_type
+            .filter(|resource| resource.blocks.iter().all(|block| block.name != CONFIGURATION))
+            .peekable();
         if of_type.peek().is_none() {
             let span = self.header(block);
-            let error = self.error(&span, format!("the configuration of `{type_name}` has no effect"));
+            let error =
+                self.error(&span, format!("the configuration of `{type_name}` has no effect"));
             error.label = "no resource uses it".to_owned();
             error.hint =
                 Some("remove it: a node deletes undeclared objects with the configuration that it has recorded".to_owned());
         }
         for resource in of_type {
-            let configuration = ManifestBlock { labels: Vec::new(), ..self.child_block(block, &resource.id, names) };
+            let configuration = ManifestBlock {
+                labels: Vec::new(),
+                ..self.child_block(block, &resource.id, names)
+            };
             Arc::make_mut(&mut resource.blocks).push(configuration);
         }
     }
 
     fn header_block(&mut self, file: &str, block: Option<&Block>) -> (OwnerName, u64, Vec<String>) {
         let found = block.map(|block| self.content(&block.body, &MANIFEST)).unwrap_or_default();
-        let serial = self.constant_as(&found, "serial", "a whole number from 0 to 2^53", serde_json::Value::as_u64);
+        let serial = self.constant_as(
+            &found,
+            "serial",
+            "a whole number from 0 to 2^53",
+            serde_json::Value::as_u64,
+        );
         let audience = self.constant_as(&found, "audience", "a list of strings", |json| {
             json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
         });
@@ -460,16 +567,24 @@ impl<'s> ManifestReader<'s> {
             Ok(name) => name,
             Err((error, span)) => {
                 let message = self.error(&span, error.to_string());
-                message.hint = Some("set the name of the manifest: `manifest { name = \"site\" }`".to_owned());
+                message.hint =
+                    Some("set the name of the manifest: `manifest { name = \"site\" }`".to_owned());
                 placeholder_name()
             }
         };
-        (name, serial.map_or(0, |(serial, _)| serial), audience.map(|(audience, _)| audience).unwrap_or_default())
+        (
+            name,
+            serial.map_or(0, |(serial, _)| serial),
+            audience.map(|(audience, _)| audience).unwrap_or_default(),
+        )
     }
 
     fn removed_by_default(&mut self, block: Option<&Block>) -> Removed {
-        let Some(attribute) = block.and_then(|block| block.body.get_attribute("removed")) else { return Removed::Keep };
-        let found = BlockContent { attributes: [("removed", attribute)].into(), ..BlockContent::default() };
+        let Some(attribute) = block.and_then(|block| block.body.get_attribute("removed")) else {
+            return Removed::Keep;
+        };
+        let found =
+            BlockContent { attributes: [("removed", attribute)].into(), ..BlockContent::default() };
         let removed = self.removed(&found).unwrap_or_default();
         if removed == Removed::Delete && !has_name(block) {
             let span = self.span(attribute.key.span());
@@ -481,28 +596,38 @@ impl<'s> ManifestReader<'s> {
     /// Reports that deletions need a fixed owner. Otherwise, renaming the file would change it.
     fn needs_name(&mut self, span: &SourceSpan) {
         let error = self.error(span, "`removed = \"delete\"` needs a name for the manifest");
-        error.hint = Some("write `manifest { name = \"site\" }`, and keep the name when you rename the file".to_owned());
+        error.hint = Some(
+            "write `manifest { name = \"site\" }`, and keep the name when you rename the file"
+                .to_owned(),
+        );
     }
 
     fn variable(&mut self, block: &Block) -> ManifestVariable {
         let span = self.header(block);
         let errors_before = self.errors.len();
         let found = self.content(&block.body, &VARIABLE);
-        let type_ =
-            found.attributes.get("type").map_or(Ok(VariableType::Any), |type_| VariableType::parse(self.source, &type_.value));
+        let type_ = found
+            .attributes
+            .get("type")
+            .map_or(Ok(VariableType::Any), |type_| VariableType::parse(self.source, &type_.value));
         let type_ = type_.unwrap_or_else(|error| {
             self.errors.push(*error);
             VariableType::Any
         });
-        let sensitive = self.constant_as(&found, "sensitive", "`true` or `false`", serde_json::Value::as_bool);
+        let sensitive =
+            self.constant_as(&found, "sensitive", "`true` or `false`", serde_json::Value::as_bool);
         if sensitive.as_ref().is_some_and(|(sensitive, _)| *sensitive) {
-            let range = found.attributes.get("default").and_then(|attribute| attribute.value.span());
+            let range =
+                found.attributes.get("default").and_then(|attribute| attribute.value.span());
             range.into_iter().for_each(|range| self.source.hide(range));
         }
         let description = self.text(&found, "description");
         ManifestVariable {
             has_default: found.attributes.contains_key("default"),
-            is_nullable: found.attributes.get("default").is_some_and(|default| default.value.is_null()),
+            is_nullable: found
+                .attributes
+                .get("default")
+                .is_some_and(|default| default.value.is_null()),
             type_,
             sensitive: sensitive.is_some_and(|(sensitive, _)| sensitive),
             description: description.map(|(description, _)| description),
@@ -511,27 +636,41 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    /// Returns an expression that fails with the message of the block if its condition is false. `lower` converts the
-    /// condition.
+    /// Returns an expression that fails with the message of the block if its condition is false.
+    /// `lower` converts the condition.
     pub(super) fn assertion(
         &mut self,
         block: &Block,
         lower: impl FnOnce(&mut Self, &Attribute) -> Expression,
     ) -> Option<Expression> {
-        let found = self.content(&block.body, if block.has_ident("validation") { &VALIDATION } else { &PRECONDITION });
+        let found = self.content(
+            &block.body,
+            if block.has_ident("validation") { &VALIDATION } else { &PRECONDITION },
+        );
         let message = self.text(&found, "error_message");
-        let (Some(condition), Some((message, _))) = (found.attributes.get("condition"), message) else {
+        let (Some(condition), Some((message, _))) = (found.attributes.get("condition"), message)
+        else {
             if found.attributes.len() < 2 {
                 let span = self.header(block);
-                self.error(&span, format!("a `{}` block needs `condition` and `error_message`", block.ident.as_str()));
+                self.error(
+                    &span,
+                    format!(
+                        "a `{}` block needs `condition` and `error_message`",
+                        block.ident.as_str()
+                    ),
+                );
             }
             return None;
         };
         let condition = lower(self, condition);
         let span = condition.span.clone();
-        let [then, otherwise] = [ExpressionKind::Literal(Json::Bool(true)), ExpressionKind::Fail(message)]
-            .map(|kind| Box::new(Expression::new(kind, &span)));
-        Some(Expression::new(ExpressionKind::If { condition: Box::new(condition), then, otherwise }, &span))
+        let [then, otherwise] =
+            [ExpressionKind::Literal(Json::Bool(true)), ExpressionKind::Fail(message)]
+                .map(|kind| Box::new(Expression::new(kind, &span)));
+        Some(Expression::new(
+            ExpressionKind::If { condition: Box::new(condition), then, otherwise },
+            &span,
+        ))
     }
 
     fn local(&mut self, attribute: &Attribute, names: &DeclaredNames) -> Expression {

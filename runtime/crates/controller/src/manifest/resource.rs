@@ -23,20 +23,41 @@ use super::{Declaration, Gate, ManifestAttribute, ManifestBlock, MetaBlock, Rela
 
 pub(super) const META: AllowedNames = AllowedNames {
     block: "a `meta` block",
-    attributes: &["require", "before", "subscribe", "notify", "timeout", "provider", "removed", "replace", "adopt"],
+    attributes: &[
+        "require",
+        "before",
+        "subscribe",
+        "notify",
+        "timeout",
+        "provider",
+        "removed",
+        "replace",
+        "adopt",
+    ],
     blocks: &["control", "precondition", "health"],
     later: &[],
 };
 
-pub(super) const CONTROL: AllowedNames =
-    AllowedNames { block: "a `control` block", attributes: &["if", "unless"], blocks: &[], later: &[] };
+pub(super) const CONTROL: AllowedNames = AllowedNames {
+    block: "a `control` block",
+    attributes: &["if", "unless"],
+    blocks: &[],
+    later: &[],
+};
 
 /// Joins two conditions that may be missing.
-pub(super) fn joined(left: Option<Expression>, right: Option<Expression>, operator: Operator) -> Option<Expression> {
+pub(super) fn joined(
+    left: Option<Expression>,
+    right: Option<Expression>,
+    operator: Operator,
+) -> Option<Expression> {
     match (left, right) {
         (Some(left), Some(right)) => {
             let span = right.span.clone();
-            Some(Expression::new(ExpressionKind::Binary { operator, left: Box::new(left), right: Box::new(right) }, &span))
+            Some(Expression::new(
+                ExpressionKind::Binary { operator, left: Box::new(left), right: Box::new(right) },
+                &span,
+            ))
         }
         (left, right) => left.or(right),
     }
@@ -44,7 +65,12 @@ pub(super) fn joined(left: Option<Expression>, right: Option<Expression>, operat
 
 impl ManifestReader<'_> {
     /// Parses a resource block with a valid header.
-    pub(super) fn resource(&mut self, block: &Block, id: ResourceId, names: &DeclaredNames) -> Declaration {
+    pub(super) fn resource(
+        &mut self,
+        block: &Block,
+        id: ResourceId,
+        names: &DeclaredNames,
+    ) -> Declaration {
         let span = self.header(block);
         let type_span = self.span(block.labels.first().and_then(Span::span));
         let mut attributes = BTreeMap::new();
@@ -57,15 +83,21 @@ impl ManifestReader<'_> {
                     repetition = Repetition::Group(self.for_each(attribute, names));
                 }
                 Structure::Attribute(attribute) => {
-                    attributes.insert(attribute.key.as_str().to_owned(), self.attribute(attribute, &id, names, false));
+                    attributes.insert(
+                        attribute.key.as_str().to_owned(),
+                        self.attribute(attribute, &id, names, false),
+                    );
                 }
-                Structure::Block(inner) if inner.ident.as_str() == "meta" => match meta.replace(inner) {
+                Structure::Block(inner) if inner.ident.as_str() == "meta" => match meta
+                    .replace(inner)
+                {
                     None => {
                         self.labels::<0>(inner);
                     }
                     Some(first) => {
                         let (second, first) = (self.header(inner), self.header(first));
-                        let error = Diagnostic::error(&second, format!("duplicate `meta` block in `{id}`"));
+                        let error =
+                            Diagnostic::error(&second, format!("duplicate `meta` block in `{id}`"));
                         self.errors.push(error.related(&first, "first defined here"));
                     }
                 },
@@ -73,7 +105,9 @@ impl ManifestReader<'_> {
                     let name = inner.labels.first().map_or("NAME", BlockLabel::as_str);
                     let span = self.header(inner);
                     let error = self.error(&span, "a resource cannot contain the block `dynamic`");
-                    error.hint = Some(format!("write `{name} {{ for_each = … }}`, with the attributes in the same block"));
+                    error.hint = Some(format!(
+                        "write `{name} {{ for_each = … }}`, with the attributes in the same block"
+                    ));
                 }
                 Structure::Block(inner) => blocks.push(self.child_block(inner, &id, names)),
             }
@@ -91,16 +125,26 @@ impl ManifestReader<'_> {
     }
 
     /// Parses a child block. Its resource type decides later whether the block is allowed.
-    pub(super) fn child_block(&mut self, block: &Block, id: &ResourceId, names: &DeclaredNames) -> ManifestBlock {
+    pub(super) fn child_block(
+        &mut self,
+        block: &Block,
+        id: &ResourceId,
+        names: &DeclaredNames,
+    ) -> ManifestBlock {
         let name = block.ident.as_str();
-        let for_each = block.body.get_attribute(FOR_EACH).map(|attribute| self.expression(&attribute.value, id, names));
+        let for_each = block
+            .body
+            .get_attribute(FOR_EACH)
+            .map(|attribute| self.expression(&attribute.value, id, names));
         let mut attributes = BTreeMap::new();
         for structure in block.body.iter() {
             match structure {
                 Structure::Attribute(attribute) if attribute.key.as_str() == FOR_EACH => {}
                 Structure::Attribute(attribute) => {
-                    attributes
-                        .insert(attribute.key.as_str().to_owned(), self.attribute(attribute, id, names, for_each.is_some()));
+                    attributes.insert(
+                        attribute.key.as_str().to_owned(),
+                        self.attribute(attribute, id, names, for_each.is_some()),
+                    );
                 }
                 Structure::Block(inner) => self.nested_block(inner, name),
             }
@@ -110,7 +154,13 @@ impl ManifestReader<'_> {
             let error = self.error(span, "a block with `for_each` cannot have a label");
             error.hint = Some("remove the label: each block gets its key as label".to_owned());
         }
-        ManifestBlock { name: name.to_owned(), labels, span: self.header(block), for_each, attributes }
+        ManifestBlock {
+            name: name.to_owned(),
+            labels,
+            span: self.header(block),
+            for_each,
+            attributes,
+        }
     }
 
     fn label(&mut self, label: &BlockLabel) -> (String, SourceSpan) {
@@ -132,8 +182,8 @@ impl ManifestReader<'_> {
         });
     }
 
-    /// Parses an attribute of the resource type. Its value may contain resource addresses. `repeated` is
-    /// true in a block with `for_each`.
+    /// Parses an attribute of the resource type. Its value may contain resource addresses.
+    /// `repeated` is true in a block with `for_each`.
     fn attribute(
         &mut self,
         attribute: &Attribute,
@@ -151,7 +201,12 @@ impl ManifestReader<'_> {
         Box::new(ManifestAttribute { name_span: self.span(attribute.key.span()), value })
     }
 
-    fn expression(&mut self, expression: &Hcl, id: &ResourceId, names: &DeclaredNames) -> Expression {
+    fn expression(
+        &mut self,
+        expression: &Hcl,
+        id: &ResourceId,
+        names: &DeclaredNames,
+    ) -> Expression {
         let mut lowering = Lowering::new(self.source, names);
         lowering.within(id);
         let lowered = lowering.root(expression);
@@ -163,23 +218,33 @@ impl ManifestReader<'_> {
         let found = self.content(&block.body, &META);
         let mut meta = MetaBlock {
             timeout_ms: self.timeout(&found),
-            control: found.blocks.get("control").map(|control| Arc::new(self.control(control, id, names))),
+            control: found
+                .blocks
+                .get("control")
+                .map(|control| Arc::new(self.control(control, id, names))),
             provider: self.provider(&found),
-            health: block.body.get_blocks("health").filter_map(|health| self.health(health)).collect(),
+            health: block
+                .body
+                .get_blocks("health")
+                .filter_map(|health| self.health(health))
+                .collect(),
             replace: self.flag(&found, "replace"),
             adopt: self.flag(&found, "adopt"),
             removed: self.removed(&found),
             ..MetaBlock::default()
         };
         for precondition in block.body.get_blocks("precondition") {
-            let Some(assertion) =
-                self.assertion(precondition, |reader, condition| reader.expression(&condition.value, id, names))
-            else {
+            let Some(assertion) = self.assertion(precondition, |reader, condition| {
+                reader.expression(&condition.value, id, names)
+            }) else {
                 continue;
             };
-            // It becomes the last part of `if`, so it is tested only if neither condition skips the resource.
-            let Gate { if_, unless } = meta.control.as_deref().cloned().unwrap_or(Gate { if_: None, unless: None });
-            let if_ = joined(if_, joined(unless.clone(), Some(assertion), Operator::Or), Operator::And);
+            // It becomes the last part of `if`, so it is tested only if neither condition skips the
+            // resource.
+            let Gate { if_, unless } =
+                meta.control.as_deref().cloned().unwrap_or(Gate { if_: None, unless: None });
+            let if_ =
+                joined(if_, joined(unless.clone(), Some(assertion), Operator::Or), Operator::And);
             meta.control = Some(Arc::new(Gate { if_, unless }));
         }
         for relation in Relation::ALL {
@@ -194,13 +259,16 @@ impl ManifestReader<'_> {
             let span = self.header(block);
             self.error(&span, "a `control` block needs `if` or `unless`");
         }
-        let mut condition = |name| found.attributes.get(name).map(|attribute| self.expression(&attribute.value, id, names));
+        let mut condition = |name| {
+            found.attributes.get(name).map(|attribute| self.expression(&attribute.value, id, names))
+        };
         Gate { if_: condition("if"), unless: condition("unless") }
     }
 
     pub(super) fn removed(&mut self, found: &BlockContent<'_>) -> Option<Removed> {
         let parse = |json: &Json| Removed::parse(json.as_str()?);
-        self.constant_as(found, "removed", "`\"keep\"` or `\"delete\"`", parse).map(|(removed, _)| removed)
+        self.constant_as(found, "removed", "`\"keep\"` or `\"delete\"`", parse)
+            .map(|(removed, _)| removed)
     }
 
     fn flag(&mut self, found: &BlockContent<'_>, name: &str) -> Option<bool> {
@@ -223,7 +291,9 @@ impl ManifestReader<'_> {
         let parsed = units::milliseconds(&text).filter(|ms| (1..=MAX_TIMEOUT_MS).contains(ms));
         if parsed.is_none() {
             let error = self.error(&span, "`timeout` must be a duration from 1 ms to 24 h");
-            error.hint = Some("write a whole number and a unit, `ms`, `s`, `m` or `h`: `\"90s\"`".to_owned());
+            error.hint = Some(
+                "write a whole number and a unit, `ms`, `s`, `m` or `h`: `\"90s\"`".to_owned(),
+            );
         }
         parsed
     }
@@ -257,8 +327,11 @@ impl ManifestReader<'_> {
             let addresses = meta.related(relation);
             if address == *id {
                 self.error(&span, format!("`{id}` refers to itself in `{name}`"));
-            } else if let Some((_, first)) = addresses.iter().find(|(earlier, _)| *earlier == address) {
-                let error = Diagnostic::error(&span, format!("duplicate address `{address}` in `{name}`"));
+            } else if let Some((_, first)) =
+                addresses.iter().find(|(earlier, _)| *earlier == address)
+            {
+                let error =
+                    Diagnostic::error(&span, format!("duplicate address `{address}` in `{name}`"));
                 self.errors.push(error.related(first, "first defined here"));
             } else {
                 addresses.push((address, span));
@@ -266,7 +339,12 @@ impl ManifestReader<'_> {
         }
     }
 
-    fn address(&mut self, expression: &Hcl, relation: Relation, names: &DeclaredNames) -> Option<(ResourceId, SourceSpan)> {
+    fn address(
+        &mut self,
+        expression: &Hcl,
+        relation: Relation,
+        names: &DeclaredNames,
+    ) -> Option<(ResourceId, SourceSpan)> {
         let span = self.span(expression.span());
         if names.refers_to_invalid(expression) {
             return None;
@@ -288,13 +366,16 @@ impl ManifestReader<'_> {
 fn is_computed(item: &Hcl, names: &DeclaredNames) -> bool {
     match item {
         Hcl::Traversal(_) if names.refers_to_invalid(item) => false,
-        Hcl::Traversal(_) => parse_address(item).is_none_or(|id| !id.is_role() && names.groups.contains(&id)),
+        Hcl::Traversal(_) => {
+            parse_address(item).is_none_or(|id| !id.is_role() && names.groups.contains(&id))
+        }
         Hcl::Conditional(_) | Hcl::ForExpr(_) | Hcl::FuncCall(_) | Hcl::Parenthesis(_) => true,
         _ => false,
     }
 }
 
-/// Parses `TYPE.NAME`, `TYPE["NAME"]`, `role.NAME` or `role.NAME["KEY"]`. Other reserved names such as `each` are not addresses.
+/// Parses `TYPE.NAME`, `TYPE["NAME"]`, `role.NAME` or `role.NAME["KEY"]`. Other reserved names such
+/// as `each` are not addresses.
 fn parse_address(expression: &Hcl) -> Option<ResourceId> {
     let Hcl::Traversal(traversal) = expression else { return None };
     let Hcl::Variable(type_name) = &traversal.expr else { return None };

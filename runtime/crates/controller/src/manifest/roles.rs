@@ -23,8 +23,8 @@ const MIN_SIZE: usize = 8 << 10;
 /// Attribute of a `role` block with its directory.
 pub const SOURCE: &str = "source";
 
-/// Returns the names and texts of the manifest in a directory: all `.hcl` files, except for tests and
-/// `hosts.hcl`.
+/// Returns the names and texts of the manifest in a directory: all `.hcl` files, except for tests
+/// and `hosts.hcl`.
 ///
 /// # Errors
 /// If the directory cannot be read, or contains no manifest.
@@ -36,7 +36,10 @@ pub fn texts_of(directory: &str, files: &dyn Files) -> Result<Vec<(String, Strin
             && !name.ends_with(".test.hcl")
             && name != "hosts.hcl"
     };
-    let names = files.list(if directory.is_empty() { "." } else { directory })?.into_iter().filter(is_manifest);
+    let names = files
+        .list(if directory.is_empty() { "." } else { directory })?
+        .into_iter()
+        .filter(is_manifest);
     let texts = names.map(|name| {
         let path = join(directory, &name);
         let text = String::from_utf8(files.read(&path)?).map_err(|_| FileError::NotText)?;
@@ -70,7 +73,8 @@ pub fn add_roles(manifest: &mut Manifest, files: &dyn Files) {
 
 struct RoleLoader<'f> {
     files: &'f dyn Files,
-    /// What the top manifest can read about the hosts. A role must not decide which values are sensitive.
+    /// What the top manifest can read about the hosts. A role must not decide which values are
+    /// sensitive.
     hosts: &'f Map<String, Json>,
     bodies: BTreeMap<String, Arc<Manifest>>,
     /// Git repositories, each with the reason why its copy cannot be used.
@@ -98,41 +102,68 @@ impl RoleLoader<'_> {
         let directory = directory_of(role)?;
         if let Some(start) = self.above.iter().position(|above| *above == directory) {
             self.is_cyclic = true;
-            let cycle = [&self.above[start..], std::slice::from_ref(&directory)].concat().join("` -> `");
-            return Err(Box::new(Diagnostic::error(&role.span, "the role uses itself").note(format!("`{cycle}`"))));
+            let cycle =
+                [&self.above[start..], std::slice::from_ref(&directory)].concat().join("` -> `");
+            return Err(Box::new(
+                Diagnostic::error(&role.span, "the role uses itself").note(format!("`{cycle}`")),
+            ));
         }
         if self.above.len() >= MAX_NESTING {
             self.is_cyclic = true;
-            return Err(Box::new(Diagnostic::error(&role.span, format!("roles are nested more than {MAX_NESTING} levels deep"))));
+            return Err(Box::new(Diagnostic::error(
+                &role.span,
+                format!("roles are nested more than {MAX_NESTING} levels deep"),
+            )));
         }
         if let Some((repository, _)) = repository_of(role)? {
             if !may_name(role, &repository, self.checked.keys()) {
-                let error = Diagnostic::error(source_span(role), "a role from git can only use repositories beside its own");
+                let error = Diagnostic::error(
+                    source_span(role),
+                    "a role from git can only use repositories beside its own",
+                );
                 let error = error.label("git would read this one with your rights and keys");
-                return Err(Box::new(error.hint("use that role in your own manifest, and pass its outputs".to_owned())));
+                return Err(Box::new(
+                    error.hint(
+                        "use that role in your own manifest, and pass its outputs".to_owned(),
+                    ),
+                ));
             }
-            let check = |repository: &Repository| Lock::read(self.files)?.check(repository, self.files);
+            let check =
+                |repository: &Repository| Lock::read(self.files)?.check(repository, self.files);
             if let Err(reason) = self.checked.entry(repository).or_insert_with_key(check) {
-                let error =
-                    Diagnostic::error(source_span(role), format!("the role `{}` is not fetched", role.id)).label(reason.clone());
-                return Err(Box::new(error.hint("run `runtime fetch` with the same manifest".to_owned())));
+                let error = Diagnostic::error(
+                    source_span(role),
+                    format!("the role `{}` is not fetched", role.id),
+                )
+                .label(reason.clone());
+                return Err(Box::new(
+                    error.hint("run `runtime fetch` with the same manifest".to_owned()),
+                ));
             }
         }
         if self.bodies.contains_key(&directory) {
             return Ok(());
         }
         let unreadable = |error: FileError| {
-            Diagnostic::error(source_span(role), format!("cannot read the role `{directory}`")).label(error.describe())
+            Diagnostic::error(source_span(role), format!("cannot read the role `{directory}`"))
+                .label(error.describe())
         };
         if self.size > MAX_SIZE {
             return Ok(());
         }
-        let texts = self.files.add_role(&directory).and_then(|()| texts_of(&directory, self.files)).map_err(unreadable)?;
+        let texts = self
+            .files
+            .add_role(&directory)
+            .and_then(|()| texts_of(&directory, self.files))
+            .map_err(unreadable)?;
         self.size += texts.iter().map(|(_, text)| text.len()).sum::<usize>().max(MIN_SIZE);
         if self.size > MAX_SIZE {
             self.is_cyclic = true;
-            let summary =
-                format!("the roles exceed the limit of {} MiB, or of {} directories", MAX_SIZE >> 20, MAX_SIZE / MIN_SIZE);
+            let summary = format!(
+                "the roles exceed the limit of {} MiB, or of {} directories",
+                MAX_SIZE >> 20,
+                MAX_SIZE / MIN_SIZE
+            );
             return Err(Box::new(Diagnostic::error(&role.span, summary)));
         }
         match read_role(texts, split_copy(&directory).is_none().then_some(self.hosts)) {
@@ -161,7 +192,8 @@ fn source_span(role: &Declaration) -> &SourceSpan {
 pub fn repositories(manifest: &Manifest) -> BTreeSet<Repository> {
     let manifests = manifest.bodies.values().map(AsRef::as_ref).chain([manifest]);
     let roles = manifests.flat_map(|manifest| &manifest.roles);
-    let named: Vec<_> = roles.filter_map(|role| Some((role, repository_of(role).ok()??.0))).collect();
+    let named: Vec<_> =
+        roles.filter_map(|role| Some((role, repository_of(role).ok()??.0))).collect();
     let all = || named.iter().map(|(_, repository)| repository);
     named
         .iter()
@@ -170,18 +202,32 @@ pub fn repositories(manifest: &Manifest) -> BTreeSet<Repository> {
         .collect()
 }
 
-/// Returns true if the file with the `role` block may use `repository`. If that file comes from git, it is in one of `known`.
-fn may_name<'r>(role: &Declaration, repository: &Repository, mut known: impl Iterator<Item = &'r Repository>) -> bool {
-    split_copy(&role.span.file).is_none_or(|(copy, _)| known.any(|own| own.copy() == copy && repository.is_beside(own)))
+/// Returns true if the file with the `role` block may use `repository`. If that file comes from
+/// git, it is in one of `known`.
+fn may_name<'r>(
+    role: &Declaration,
+    repository: &Repository,
+    mut known: impl Iterator<Item = &'r Repository>,
+) -> bool {
+    split_copy(&role.span.file)
+        .is_none_or(|(copy, _)| known.any(|own| own.copy() == copy && repository.is_beside(own)))
 }
 
 /// Returns the git repository of a role, and its directory in there.
 fn repository_of(role: &Declaration) -> Result<Option<(Repository, String)>, Box<Diagnostic>> {
-    let Some(ExpressionKind::Literal(Json::String(source))) = role.attributes.get(SOURCE).map(|source| &source.value.kind) else {
+    let Some(ExpressionKind::Literal(Json::String(source))) =
+        role.attributes.get(SOURCE).map(|source| &source.value.kind)
+    else {
         return Ok(None);
     };
     let invalid = |hint| {
-        Box::new(Diagnostic::error(source_span(role), format!("the role `{}` has an invalid `source`", role.id)).hint(hint))
+        Box::new(
+            Diagnostic::error(
+                source_span(role),
+                format!("the role `{}` has an invalid `source`", role.id),
+            )
+            .hint(hint),
+        )
     };
     Repository::parse(source).map_err(invalid)
 }
@@ -196,16 +242,29 @@ pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>
     }
     let source = role.attributes.get(SOURCE).map(|source| &source.value.kind);
     let path = match source {
-        Some(ExpressionKind::Literal(Json::String(path))) if path.starts_with("./") || path.starts_with("../") => path,
+        Some(ExpressionKind::Literal(Json::String(path)))
+            if path.starts_with("./") || path.starts_with("../") =>
+        {
+            path
+        }
         Some(ExpressionKind::Hole) => {
-            return Err(Box::new(Diagnostic::error(source_span(role), "the role has no valid `source`")));
+            return Err(Box::new(Diagnostic::error(
+                source_span(role),
+                "the role has no valid `source`",
+            )));
         }
         Some(kind) if !matches!(kind, ExpressionKind::Literal(_)) => {
-            let error = Diagnostic::error(source_span(role), "`source` of a role must be a constant");
-            return Err(Box::new(error.hint("write the path or address without references and templates".to_owned())));
+            let error =
+                Diagnostic::error(source_span(role), "`source` of a role must be a constant");
+            return Err(Box::new(
+                error.hint("write the path or address without references and templates".to_owned()),
+            ));
         }
         _ => {
-            let error = Diagnostic::error(source_span(role), format!("the role `{}` needs the path of a directory", role.id));
+            let error = Diagnostic::error(
+                source_span(role),
+                format!("the role `{}` needs the path of a directory", role.id),
+            );
             let hint = "write `source = \"./roles/NAME\"`, or `\"git::URL//DIRECTORY?ref=NAME\"`";
             return Err(Box::new(error.hint(hint.to_owned())));
         }
@@ -213,18 +272,20 @@ pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>
     let file = &role.span.file;
     let directory = join(file.rsplit_once('/').map_or("", |(directory, _)| directory), path);
     confined(file, directory).map_err(|_| {
-        let error = Diagnostic::error(source_span(role), format!("cannot read the role `{}`", role.id));
+        let error =
+            Diagnostic::error(source_span(role), format!("cannot read the role `{}`", role.id));
         Box::new(error.label("the path leads out of the git repository"))
     })
 }
 
-/// Returns `path` unless `file` is in the copy of a git repository, and `path` is not. The author of a role
-/// must not read the files of those who use it.
+/// Returns `path` unless `file` is in the copy of a git repository, and `path` is not. The author
+/// of a role must not read the files of those who use it.
 fn confined(file: &str, path: String) -> Result<String, FileError> {
     let Some((own, _)) = split_copy(file) else { return Ok(path) };
     // Without `..`, the rest of the path is resolved beneath the directory of the copy.
     let plain = join("", &path);
-    let is_inside = !path.starts_with('/') && split_copy(&plain).is_some_and(|(copy, _)| copy == own);
+    let is_inside =
+        !path.starts_with('/') && split_copy(&plain).is_some_and(|(copy, _)| copy == own);
     if is_inside { Ok(plain) } else { Err(FileError::Outside) }
 }
 
@@ -242,20 +303,28 @@ fn join(directory: &str, path: &str) -> String {
 }
 
 impl Manifest {
-    /// Returns the directories beside the manifest's own that contain its roles, such as `../roles`.
+    /// Returns the directories beside the manifest's own that contain its roles, such as
+    /// `../roles`.
     pub fn sibling_directories(&self) -> BTreeSet<String> {
-        self.bodies.keys().filter_map(|directory| Some(format!("../{}", split_sibling(directory)?.0))).collect()
+        self.bodies
+            .keys()
+            .filter_map(|directory| Some(format!("../{}", split_sibling(directory)?.0)))
+            .collect()
     }
 
-    /// Returns the path of a file relative to the manifest's directory. Paths that are written in a role
-    /// are relative to its directory.
+    /// Returns the path of a file relative to the manifest's directory. Paths that are written in a
+    /// role are relative to its directory.
     ///
     /// # Errors
     /// If the path is written in a role from git, and leads out of its repository.
     pub fn located(&self, path: &str, span: &SourceSpan) -> Result<String, FileError> {
-        let contains = |directory: &&String| span.file.strip_prefix(directory.as_str()).is_some_and(|rest| rest.starts_with('/'));
+        let contains = |directory: &&String| {
+            span.file.strip_prefix(directory.as_str()).is_some_and(|rest| rest.starts_with('/'))
+        };
         match self.bodies.keys().filter(contains).max_by_key(|directory| directory.len()) {
-            Some(directory) if !path.starts_with('/') => confined(&span.file, join(directory, path)),
+            Some(directory) if !path.starts_with('/') => {
+                confined(&span.file, join(directory, path))
+            }
             _ => confined(&span.file, path.to_owned()),
         }
     }
@@ -269,9 +338,14 @@ mod tests {
     fn role_from_git_reads_only_its_repository() {
         let file = ".runtime/roles/a-1/web/main.hcl";
         assert!(confined(file, ".runtime/roles/a-1/shared/x".to_owned()).is_ok());
-        for outside in
-            ["secrets/x", "/srv/secrets/x", ".runtime/roles/a-12/x", ".runtime/roles", "../x", ".runtime/roles/a-1/../../../x"]
-        {
+        for outside in [
+            "secrets/x",
+            "/srv/secrets/x",
+            ".runtime/roles/a-12/x",
+            ".runtime/roles",
+            "../x",
+            ".runtime/roles/a-1/../../../x",
+        ] {
             assert!(confined(file, outside.to_owned()).is_err(), "{outside}");
         }
         assert!(confined("roles/web/main.hcl", "secrets/x".to_owned()).is_ok());

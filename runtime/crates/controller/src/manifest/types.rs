@@ -59,11 +59,16 @@ impl fmt::Display for VariableType {
             Self::List(of) => write!(f, "list({of})"),
             Self::Map(of) => write!(f, "map({of})"),
             Self::Object(members) => {
-                let members: Vec<String> = members.iter().map(|(name, of)| format!("{name} = {of}")).collect();
+                let members: Vec<String> =
+                    members.iter().map(|(name, of)| format!("{name} = {of}")).collect();
                 write!(f, "object({{ {} }})", members.join(", "))
             }
-            Self::Optional(of, default) if *default.data() == ValueData::Null => write!(f, "optional({of})"),
-            Self::Optional(of, default) => write!(f, "optional({of}, {})", default.json().unwrap_or_default()),
+            Self::Optional(of, default) if *default.data() == ValueData::Null => {
+                write!(f, "optional({of})")
+            }
+            Self::Optional(of, default) => {
+                write!(f, "optional({of}, {})", default.json().unwrap_or_default())
+            }
         }
     }
 }
@@ -80,12 +85,16 @@ impl VariableType {
                 "integer" => Ok(Self::Integer),
                 "bool" => Ok(Self::Bool),
                 name if COMPOSITE.contains(&name) => {
-                    let error = Diagnostic::error(&span, format!("the type `{name}` is incomplete"));
+                    let error =
+                        Diagnostic::error(&span, format!("the type `{name}` is incomplete"));
                     Err(Box::new(error.hint(example())))
                 }
                 name => {
                     let known = SIMPLE.into_iter().chain(COMPOSITE);
-                    Err(Box::new(Diagnostic::error(&span, format!("unknown type `{name}`")).hint(suggest::one_of(name, known))))
+                    Err(Box::new(
+                        Diagnostic::error(&span, format!("unknown type `{name}`"))
+                            .hint(suggest::one_of(name, known)),
+                    ))
                 }
             },
             Expression::FuncCall(call) => Self::composite(source, call, &span),
@@ -112,7 +121,11 @@ impl VariableType {
             _ => {
                 let error = Diagnostic::error(span, "invalid type");
                 Err(Box::new(
-                    error.hint(suggest::did_you_mean(name, COMPOSITE).filter(|_| first.is_some()).or_else(|| Some(example()))),
+                    error.hint(
+                        suggest::did_you_mean(name, COMPOSITE)
+                            .filter(|_| first.is_some())
+                            .or_else(|| Some(example())),
+                    ),
                 ))
             }
         }
@@ -123,7 +136,10 @@ impl VariableType {
         for (key, value) in members.iter() {
             let ObjectKey::Ident(name) = key else {
                 let span = source.span(key.span().unwrap_or(0..0));
-                return Err(Box::new(Diagnostic::error(&span, "the members of an object type must be plain names")));
+                return Err(Box::new(Diagnostic::error(
+                    &span,
+                    "the members of an object type must be plain names",
+                )));
             };
             types.insert(name.as_str().to_owned(), Self::member(source, value.expr())?);
         }
@@ -138,10 +154,14 @@ impl VariableType {
         }
         let span = source.span(expression.span().unwrap_or(0..0));
         let wrong = |summary: String| {
-            Box::new(Diagnostic::error(&span, summary).hint("write `optional(TYPE)` or `optional(TYPE, DEFAULT)`".to_owned()))
+            Box::new(
+                Diagnostic::error(&span, summary)
+                    .hint("write `optional(TYPE)` or `optional(TYPE, DEFAULT)`".to_owned()),
+            )
         };
         let mut arguments = call.args.iter();
-        let (Some(of), default, None) = (arguments.next(), arguments.next(), arguments.next()) else {
+        let (Some(of), default, None) = (arguments.next(), arguments.next(), arguments.next())
+        else {
             return Err(wrong("`optional` needs a type, and can have a default".to_owned()));
         };
         let of = Self::parse(source, of)?;
@@ -149,9 +169,8 @@ impl VariableType {
         let default = default.map(|default| Lowering::new(source, &names).root(default));
         let default = match default {
             None => Value::null(),
-            Some(default) => {
-                Value::of_constant(&default).ok_or_else(|| wrong("the default of a member must be a constant".to_owned()))?
-            }
+            Some(default) => Value::of_constant(&default)
+                .ok_or_else(|| wrong("the default of a member must be a constant".to_owned()))?,
         };
         if *default.data() != ValueData::Null
             && let Err(error) = of.check(&default)
@@ -161,7 +180,8 @@ impl VariableType {
         Ok(Self::Optional(Box::new(of), default))
     }
 
-    /// Returns a value of this type with the defaults of missing members. All parts keep their marks.
+    /// Returns a value of this type with the defaults of missing members. All parts keep their
+    /// marks.
     ///
     /// # Errors
     /// If the result is too large.
@@ -179,10 +199,13 @@ impl VariableType {
             }
             (Self::Object(types), ValueData::Object(present)) => {
                 let null = Value::null();
-                let missing = types.keys().filter(|name| !present.contains_key(*name)).map(|name| (name, &null));
-                let members = members
-                    .chain(missing)
-                    .map(|(name, member)| Ok((name.clone(), types.get(name).unwrap_or(&Self::Any).complete(member)?)));
+                let missing = types
+                    .keys()
+                    .filter(|name| !present.contains_key(*name))
+                    .map(|name| (name, &null));
+                let members = members.chain(missing).map(|(name, member)| {
+                    Ok((name.clone(), types.get(name).unwrap_or(&Self::Any).complete(member)?))
+                });
                 Value::ordered_object(members.collect::<Result<Vec<_>, ValueError>>()?)?
             }
             _ => value.clone(),
@@ -205,21 +228,30 @@ impl VariableType {
             (Self::Any, _)
             | (_, ValueData::Deferred(_) | ValueData::Failed(_) | ValueData::Resource(_))
             | (Self::Optional(..), ValueData::Null) => Ok(()),
-            (Self::String, ValueData::Text(_)) | (Self::Number, ValueData::Number(_)) | (Self::Bool, ValueData::Bool(_)) => {
-                Ok(())
-            }
+            (Self::String, ValueData::Text(_))
+            | (Self::Number, ValueData::Number(_))
+            | (Self::Bool, ValueData::Bool(_)) => Ok(()),
             (Self::Integer, ValueData::Number(found)) if found.fract() == 0.0 => Ok(()),
-            (Self::List(of), ValueData::List(items)) => items
-                .iter()
-                .enumerate()
-                .try_for_each(|(index, item)| of.check_at(item, &format!("{path}[{index}]"), is_sensitive)),
-            (Self::Map(of), ValueData::Object(members)) => members.iter().try_for_each(|(key, member)| {
-                let key = if is_sensitive { "…".to_owned() } else { format!("{key:?}") };
-                of.check_at(member, &format!("{path}[{key}]"), is_sensitive)
-            }),
-            (Self::Object(types), ValueData::Object(members)) => self.check_members(types, members, path, is_sensitive),
+            (Self::List(of), ValueData::List(items)) => {
+                items.iter().enumerate().try_for_each(|(index, item)| {
+                    of.check_at(item, &format!("{path}[{index}]"), is_sensitive)
+                })
+            }
+            (Self::Map(of), ValueData::Object(members)) => {
+                members.iter().try_for_each(|(key, member)| {
+                    let key = if is_sensitive { "…".to_owned() } else { format!("{key:?}") };
+                    of.check_at(member, &format!("{path}[{key}]"), is_sensitive)
+                })
+            }
+            (Self::Object(types), ValueData::Object(members)) => {
+                self.check_members(types, members, path, is_sensitive)
+            }
             (Self::Optional(of, _), _) => of.check_at(value, path, is_sensitive),
-            _ => Err(TypeMismatch { path: path.to_owned(), expected: self.with_article(), found: value.type_name().to_owned() }),
+            _ => Err(TypeMismatch {
+                path: path.to_owned(),
+                expected: self.with_article(),
+                found: value.type_name().to_owned(),
+            }),
         }
     }
 
@@ -231,17 +263,32 @@ impl VariableType {
         is_sensitive: bool,
     ) -> Result<(), TypeMismatch> {
         if let Some(unknown) = members.keys().find(|name| !types.contains_key(*name)) {
-            let hint = suggest::did_you_mean(unknown, types.keys().map(String::as_str)).map(|hint| format!(" ({hint})"));
+            let hint = suggest::did_you_mean(unknown, types.keys().map(String::as_str))
+                .map(|hint| format!(" ({hint})"));
             let found = match is_sensitive {
                 true => "an object with other members".to_owned(),
-                false => format!("the unknown member `{}`{}", unknown.escape_debug(), hint.unwrap_or_default()),
+                false => format!(
+                    "the unknown member `{}`{}",
+                    unknown.escape_debug(),
+                    hint.unwrap_or_default()
+                ),
             };
-            return Err(TypeMismatch { path: path.to_owned(), expected: self.with_article(), found });
+            return Err(TypeMismatch {
+                path: path.to_owned(),
+                expected: self.with_article(),
+                found,
+            });
         }
-        types.iter().try_for_each(|(name, of)| match (members.get(name), format!("{path}.{name}")) {
-            (Some(value), path) => of.check_at(value, &path, is_sensitive),
-            (None, _) if matches!(of, VariableType::Optional(..)) => Ok(()),
-            (None, path) => Err(TypeMismatch { path, expected: of.with_article(), found: "nothing".to_owned() }),
+        types.iter().try_for_each(|(name, of)| {
+            match (members.get(name), format!("{path}.{name}")) {
+                (Some(value), path) => of.check_at(value, &path, is_sensitive),
+                (None, _) if matches!(of, VariableType::Optional(..)) => Ok(()),
+                (None, path) => Err(TypeMismatch {
+                    path,
+                    expected: of.with_article(),
+                    found: "nothing".to_owned(),
+                }),
+            }
         })
     }
 
@@ -280,20 +327,25 @@ mod tests {
 
     #[test]
     fn types_parse_and_print() {
-        for text in ["any", "list(string)", "map(list(integer))", "object({ a = bool, b = object({ c = number }) })"] {
+        for text in [
+            "any",
+            "list(string)",
+            "map(list(integer))",
+            "object({ a = bool, b = object({ c = number }) })",
+        ] {
             assert_eq!(parse(text).unwrap().to_string(), text);
         }
         assert_eq!(parse("strng").unwrap_err().hint, Some("did you mean `string`?".into()));
         assert_eq!(parse("\"string\"").unwrap_err().hint, Some("write `string`".into()));
-        for bad in ["list", "list()", "list(string, string)", "object(string)", "1", "set(string)"] {
+        for bad in ["list", "list()", "list(string, string)", "object(string)", "1", "set(string)"]
+        {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn missing_members_get_defaults() {
-        let text =
-            "list(object({ a = string, b = optional(integer, 80), c = optional(object({ d = optional(bool, true) }), {}) }))";
+        let text = "list(object({ a = string, b = optional(integer, 80), c = optional(object({ d = optional(bool, true) }), {}) }))";
         let of = parse(text).unwrap();
         assert_eq!(parse(&of.to_string()).unwrap(), of);
         let input = value(json!([{"a": "x"}, {"a": "y", "b": 1, "c": null}]));
@@ -303,7 +355,11 @@ mod tests {
             json!([{"a": "x", "b": 80, "c": {"d": true}}, {"a": "y", "b": 1, "c": {"d": true}}])
         );
         assert!(of.check(&value(json!([{"a": "x", "b": "1"}]))).is_err());
-        for bad in ["optional(string)", "object({ a = optional() })", "object({ a = optional(string, 1) })"] {
+        for bad in [
+            "optional(string)",
+            "object({ a = optional() })",
+            "object({ a = optional(string, 1) })",
+        ] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }
@@ -311,17 +367,38 @@ mod tests {
     #[test]
     fn type_errors_do_not_quote_values() {
         let of = |text: &str, json: Json| {
-            parse(text).unwrap().check(&value(json).marked(&Marks::sensitive())).map_err(|error| error.to_string())
+            parse(text)
+                .unwrap()
+                .check(&value(json).marked(&Marks::sensitive()))
+                .map_err(|error| error.to_string())
         };
         assert_eq!(of("list(string)", json!(["a"])), Ok(()));
         assert_eq!(of("integer", json!(1)), Ok(()));
-        assert_eq!(of("integer", json!(1.5)), Err("expected a whole number, found a number".into()));
-        assert_eq!(of("list(string)", json!(["a", 1])), Err("expected a string at `[1]`, found a number".into()));
-        assert_eq!(of("map(bool)", json!({"secret": 1})), Err("expected a boolean at `[…]`, found a number".into()));
-        assert_eq!(of("object({ a = string })", json!({})), Err("expected a string at `.a`, found nothing".into()));
+        assert_eq!(
+            of("integer", json!(1.5)),
+            Err("expected a whole number, found a number".into())
+        );
+        assert_eq!(
+            of("list(string)", json!(["a", 1])),
+            Err("expected a string at `[1]`, found a number".into())
+        );
+        assert_eq!(
+            of("map(bool)", json!({"secret": 1})),
+            Err("expected a boolean at `[…]`, found a number".into())
+        );
+        assert_eq!(
+            of("object({ a = string })", json!({})),
+            Err("expected a string at `.a`, found nothing".into())
+        );
         let more = of("object({ a = string })", json!({"a": "x", "secret": 1})).unwrap_err();
-        assert_eq!(more, "expected an `object({ a = string })`, found an object with other members");
-        let misspelt = parse("object({ name = string })").unwrap().check(&value(json!({"nmae": "x"}))).unwrap_err();
+        assert_eq!(
+            more,
+            "expected an `object({ a = string })`, found an object with other members"
+        );
+        let misspelt = parse("object({ name = string })")
+            .unwrap()
+            .check(&value(json!({"nmae": "x"})))
+            .unwrap_err();
         assert_eq!(misspelt.found, "the unknown member `nmae` (did you mean `name`?)");
         assert_eq!(of("string", Json::Null), Err("expected a string, found null".into()));
     }

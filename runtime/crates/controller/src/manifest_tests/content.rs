@@ -50,8 +50,14 @@ impl ContentMatcher {
             Self::Contains(part) => text.contains(part.as_str()),
             Self::Lacks(part) => !text.contains(part.as_str()),
             Self::Matches(pattern) => {
-                let regex = RegexBuilder::new(pattern).multi_line(true).size_limit(MAX_PATTERN).build();
-                regex.map_err(|source| ExpectationError::Pattern { pattern: pattern.clone(), source })?.is_match(text)
+                let regex =
+                    RegexBuilder::new(pattern).multi_line(true).size_limit(MAX_PATTERN).build();
+                regex
+                    .map_err(|source| ExpectationError::Pattern {
+                        pattern: pattern.clone(),
+                        source,
+                    })?
+                    .is_match(text)
             }
         })
     }
@@ -80,7 +86,11 @@ pub(super) struct ResourceContent<'a> {
 }
 
 impl<'a> ResourceContent<'a> {
-    pub(super) fn new(contents: &'a dyn AssetContents, asset: Option<&'a AssetRef>, is_sensitive: bool) -> Self {
+    pub(super) fn new(
+        contents: &'a dyn AssetContents,
+        asset: Option<&'a AssetRef>,
+        is_sensitive: bool,
+    ) -> Self {
         let is_secret = asset.is_some_and(|asset| asset.digest().is_none());
         Self { contents, asset, is_sensitive: is_sensitive || is_secret, bytes: OnceCell::new() }
     }
@@ -99,7 +109,9 @@ impl<'a> ResourceContent<'a> {
         let (holds, found) = match (self.asset, matcher) {
             (None, ContentMatcher::Unmanaged) => return Ok(None),
             (None, _) => (false, MismatchValue::Description("not managed".to_owned())),
-            (Some(_), ContentMatcher::Unmanaged) => (false, MismatchValue::Description("managed".to_owned())),
+            (Some(_), ContentMatcher::Unmanaged) => {
+                (false, MismatchValue::Description("managed".to_owned()))
+            }
             (Some(asset), _) => {
                 let text = self.text(asset, id)?;
                 (matcher.holds(text)?, MismatchValue::Description(quoted(text)))
@@ -108,7 +120,8 @@ impl<'a> ResourceContent<'a> {
         if holds {
             return Ok(None);
         }
-        let redact = |value: MismatchValue| if self.is_sensitive { MismatchValue::Hidden } else { value };
+        let redact =
+            |value: MismatchValue| if self.is_sensitive { MismatchValue::Hidden } else { value };
         Ok(Some(FailedExpectation {
             attribute: None,
             expected: redact(MismatchValue::Description(matcher.description())),
@@ -121,7 +134,8 @@ impl<'a> ResourceContent<'a> {
             Some(bytes) => bytes,
             None => {
                 let read = self.contents.read(asset, MAX_CONTENT);
-                let read = read.map_err(|source| ExpectationError::Content { id: id.clone(), source })?;
+                let read =
+                    read.map_err(|source| ExpectationError::Content { id: id.clone(), source })?;
                 self.bytes.get_or_init(|| read)
             }
         };

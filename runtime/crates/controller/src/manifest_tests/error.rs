@@ -26,7 +26,9 @@ pub enum ExpectationError {
         declared: Vec<String>,
     },
     /// The attribute exists, but is not part of the test view.
-    #[error("the attribute `{attribute}` of `{id}` cannot be tested: test the managed content instead")]
+    #[error(
+        "the attribute `{attribute}` of `{id}` cannot be tested: test the managed content instead"
+    )]
     NotInTestView { id: ResourceId, attribute: String },
     /// The module failed to return the test view.
     #[error("cannot read the state of `{id}`")]

@@ -19,7 +19,8 @@ use crate::manifest::reader::ManifestReader;
 /// Facts of common systems, by name.
 const SYSTEMS: &str = include_str!("systems.json");
 
-const FILE: AllowedNames = AllowedNames { block: "a test file", attributes: &[], blocks: &["run"], later: &[] };
+const FILE: AllowedNames =
+    AllowedNames { block: "a test file", attributes: &[], blocks: &["run"], later: &[] };
 
 const RUN: AllowedNames = AllowedNames {
     block: "a `run` block",
@@ -89,7 +90,8 @@ pub fn read(file: &str, text: String) -> Result<Vec<TestRun>, Diagnostics> {
             Structure::Block(block) if block.ident.as_str() == "run" => {
                 let Some(run) = reader.run(block) else { continue };
                 if let Some(first) = runs.iter().find(|first| first.name == run.name) {
-                    let error = Diagnostic::error(&run.span, format!("duplicate run `{}`", run.name));
+                    let error =
+                        Diagnostic::error(&run.span, format!("duplicate run `{}`", run.name));
                     reader.errors.push(error.related(&first.span, "first defined here"));
                 }
                 runs.push(run);
@@ -97,7 +99,11 @@ pub fn read(file: &str, text: String) -> Result<Vec<TestRun>, Diagnostics> {
             other => reader.unknown_part(other, &FILE),
         }
     }
-    if reader.errors.is_empty() { Ok(runs) } else { Err(Diagnostics { list: reader.0.errors, sources }) }
+    if reader.errors.is_empty() {
+        Ok(runs)
+    } else {
+        Err(Diagnostics { list: reader.0.errors, sources })
+    }
 }
 
 impl ManifestReader<'_> {
@@ -142,7 +148,9 @@ impl ManifestReader<'_> {
                         _ => self.unknown_part(structure, &RUN),
                     }
                 }
-                Structure::Block(inner) if inner.ident.as_str() == "expect" => expected.extend(self.expected(inner)),
+                Structure::Block(inner) if inner.ident.as_str() == "expect" => {
+                    expected.extend(self.expected(inner))
+                }
                 Structure::Block(_) => self.unknown_part(structure, &RUN),
             }
         }
@@ -153,7 +161,15 @@ impl ManifestReader<'_> {
             }
             (system, object) => system.or(object.map(Json::Object)),
         };
-        Some(TestRun { name: name.as_str().to_owned(), span: self.header(block), facts, node, variables, expected, errors })
+        Some(TestRun {
+            name: name.as_str().to_owned(),
+            span: self.header(block),
+            facts,
+            node,
+            variables,
+            expected,
+            errors,
+        })
     }
 
     fn wrong(&mut self, attribute: &Attribute, expected_form: &str) {
@@ -187,7 +203,12 @@ impl ManifestReader<'_> {
             let Structure::Attribute(attribute) = structure else {
                 self.unknown_part(
                     structure,
-                    &AllowedNames { block: "an `expect` block", attributes: &[], blocks: &[], later: &[] },
+                    &AllowedNames {
+                        block: "an `expect` block",
+                        attributes: &[],
+                        blocks: &[],
+                        later: &[],
+                    },
                 );
                 continue;
             };
@@ -210,8 +231,9 @@ impl ManifestReader<'_> {
                 return Some(vec![ExpectedProperty::Exists(exists?)]);
             }
             "after" => {
-                let addresses =
-                    texts(&value).and_then(|texts| texts.iter().map(|text| text.parse().ok()).collect::<Option<Vec<_>>>());
+                let addresses = texts(&value).and_then(|texts| {
+                    texts.iter().map(|text| text.parse().ok()).collect::<Option<Vec<_>>>()
+                });
                 if addresses.is_none() {
                     self.wrong(attribute, "a list of addresses, such as `[\"package.nginx\"]`");
                 }
@@ -243,7 +265,8 @@ fn texts(value: &Json) -> Option<Vec<String>> {
 fn merge(into: &mut Json, from: Json) {
     match (into, from) {
         (Json::Object(into), Json::Object(from)) => {
-            from.into_iter().for_each(|(key, value)| merge(into.entry(key).or_insert(Json::Null), value));
+            from.into_iter()
+                .for_each(|(key, value)| merge(into.entry(key).or_insert(Json::Null), value));
         }
         (into, from) => *into = from,
     }
@@ -277,7 +300,8 @@ run "a" {
             (&facts["os"]["id"], &facts["os"]["family"], &facts["hostname"]),
             (&json!("alpine"), &json!("other"), &json!("web1"))
         );
-        let checks: Vec<&ExpectedProperty> = run.expected[0].checks.iter().map(|(check, _)| check).collect();
+        let checks: Vec<&ExpectedProperty> =
+            run.expected[0].checks.iter().map(|(check, _)| check).collect();
         let expected = [
             ExpectedProperty::Attribute("mode".into(), json!("0644")),
             ExpectedProperty::Content(ContentMatcher::Contains("x".into())),
@@ -286,7 +310,11 @@ run "a" {
         ];
         assert_eq!(checks, expected.iter().collect::<Vec<_>>());
         assert_eq!(
-            (run.expected[1].checks[0].0 == ExpectedProperty::Exists(false), run.errors.len(), run.variables.len()),
+            (
+                run.expected[1].checks[0].0 == ExpectedProperty::Exists(false),
+                run.errors.len(),
+                run.variables.len()
+            ),
             (true, 1, 1)
         );
     }

@@ -1,8 +1,8 @@
 //! Checks a compiled manifest against the expectations of a test.
 //!
 //! [`evaluate`] gets the test view from the resource's module once, and reads the content at most
-//! once. It does not access a node, and a [`FailedExpectation`] never contains sensitive values. [`read`] parses test
-//! files.
+//! once. It does not access a node, and a [`FailedExpectation`] never contains sensitive values.
+//! [`read`] parses test files.
 
 mod content;
 mod error;
@@ -94,10 +94,16 @@ pub fn evaluate(
 ) -> Result<Vec<FailedExpectation>, ExpectationError> {
     let resource = compiled.catalog.resources.iter().find(|resource| resource.id == *id);
     let resource = resource.ok_or_else(|| unknown_resource(compiled.catalog, id))?;
-    let module = compiled.modules.get(&id.type_name).ok_or_else(|| ExpectationError::NoModule { id: id.clone() })?;
+    let module = compiled
+        .modules
+        .get(&id.type_name)
+        .ok_or_else(|| ExpectationError::NoModule { id: id.clone() })?;
     let (desired, semantics) = compiled_state(resource)?;
-    let view = module.test_view(&desired.json()).map_err(|source| ExpectationError::View { id: id.clone(), source })?;
-    let content = ResourceContent::new(compiled.contents, view.content.as_ref(), semantics.sensitive);
+    let view = module
+        .test_view(&desired.json())
+        .map_err(|source| ExpectationError::View { id: id.clone(), source })?;
+    let content =
+        ResourceContent::new(compiled.contents, view.content.as_ref(), semantics.sensitive);
     let mut mismatches = Vec::new();
     for (name, expected) in &expectation.attributes {
         let attribute = declared(module.description(), id, name)?;
@@ -110,7 +116,8 @@ pub fn evaluate(
 }
 
 fn unknown_resource(catalog: &Catalog, id: &ResourceId) -> ExpectationError {
-    let known: Vec<String> = catalog.resources.iter().map(|resource| resource.id.to_string()).collect();
+    let known: Vec<String> =
+        catalog.resources.iter().map(|resource| resource.id.to_string()).collect();
     let hint = suggest::one_of_addresses(&id.to_string(), '.', known.iter().map(String::as_str));
     ExpectationError::UnknownResource { id: id.clone(), hint }
 }
@@ -118,13 +125,20 @@ fn unknown_resource(catalog: &Catalog, id: &ResourceId) -> ExpectationError {
 fn compiled_state(resource: &Resource) -> Result<(&CanonicalJson, &Semantics), ExpectationError> {
     match &resource.state {
         CatalogState::Compiled { desired, semantics } => Ok((desired, semantics)),
-        CatalogState::Deferred { .. } | CatalogState::Skipped => Err(ExpectationError::Deferred { id: resource.id.clone() }),
+        CatalogState::Deferred { .. } | CatalogState::Skipped => {
+            Err(ExpectationError::Deferred { id: resource.id.clone() })
+        }
     }
 }
 
-fn declared<'a>(description: &'a Description, id: &ResourceId, name: &str) -> Result<&'a Attribute, ExpectationError> {
+fn declared<'a>(
+    description: &'a Description,
+    id: &ResourceId,
+    name: &str,
+) -> Result<&'a Attribute, ExpectationError> {
     description.attribute(name).ok_or_else(|| {
-        let declared = description.attributes.iter().map(|attribute| attribute.name.clone()).collect();
+        let declared =
+            description.attributes.iter().map(|attribute| attribute.name.clone()).collect();
         ExpectationError::UnknownAttribute { id: id.clone(), attribute: name.to_owned(), declared }
     })
 }
@@ -145,14 +159,21 @@ fn attribute_mismatch(
     };
     if let (Some(text), true) = (expected.as_str(), content.is_named_by(found)) {
         let mismatch = content.mismatch(&ContentMatcher::Equals(text.to_owned()), id)?;
-        return Ok(mismatch.map(|mismatch| FailedExpectation { attribute: Some(name.clone()), ..mismatch }));
+        return Ok(mismatch
+            .map(|mismatch| FailedExpectation { attribute: Some(name.clone()), ..mismatch }));
     }
     if found == expected {
         return Ok(None);
     }
     let is_hidden = attribute.sensitive || semantics.sensitive || holds_secret(found);
-    let redact = |value: &Json| if is_hidden { MismatchValue::Hidden } else { MismatchValue::Value(value.clone()) };
-    Ok(Some(FailedExpectation { attribute: Some(name.clone()), expected: redact(expected), found: redact(found) }))
+    let redact = |value: &Json| {
+        if is_hidden { MismatchValue::Hidden } else { MismatchValue::Value(value.clone()) }
+    };
+    Ok(Some(FailedExpectation {
+        attribute: Some(name.clone()),
+        expected: redact(expected),
+        found: redact(found),
+    }))
 }
 
 fn holds_secret(value: &Json) -> bool {
@@ -204,8 +225,10 @@ mod tests {
             checksum_of: None,
             doc: String::new(),
         };
-        let view =
-            TestedState { attributes: BTreeMap::from([("body".into(), json!(name.to_string()))]), content: Some(name.clone()) };
+        let view = TestedState {
+            attributes: BTreeMap::from([("body".into(), json!(name.to_string()))]),
+            content: Some(name.clone()),
+        };
         let semantics = Semantics {
             capabilities: vec![],
             assets: vec![name.clone()],
@@ -216,10 +239,15 @@ mod tests {
             programs: Vec::new(),
         };
         let id: ResourceId = "thing.it".parse().unwrap();
-        let mismatch =
-            |expected: &str| attribute_mismatch(&attribute, &semantics, &view, &content, &id, &json!(expected)).unwrap();
+        let mismatch = |expected: &str| {
+            attribute_mismatch(&attribute, &semantics, &view, &content, &id, &json!(expected))
+                .unwrap()
+        };
         assert_eq!(mismatch("text"), None);
-        assert_eq!(mismatch("other").unwrap().to_string(), "`body` is \"text\", expected \"other\"");
+        assert_eq!(
+            mismatch("other").unwrap().to_string(),
+            "`body` is \"text\", expected \"other\""
+        );
         assert_eq!(contents.0.get(), 1);
     }
 }

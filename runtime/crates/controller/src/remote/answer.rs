@@ -1,6 +1,7 @@
 //! Reads the answer of a host within a limit on the memory that parsing and showing it takes.
 //!
-//! A limit on bytes is not enough: the seven bytes `{"":0},` take a hundred times as much once they are parsed.
+//! A limit on bytes is not enough: the seven bytes `{"":0},` take a hundred times as much once they
+//! are parsed.
 
 use std::io::{self, Read};
 
@@ -72,7 +73,13 @@ mod tests {
     fn structure_costs_more_than_text() {
         let fits = |unit: &str| read(unit.repeat(1_000).as_bytes(), 20_000).unwrap().is_some();
         assert!(fits(r#""{,[\"{""#));
-        assert!(!fits(r#"{"":0},"#) && !fits("0,") && !fits("\n") && !fits(r#""\n""#) && !fits("\x7f\x7f"));
+        assert!(
+            !fits(r#"{"":0},"#)
+                && !fits("0,")
+                && !fits("\n")
+                && !fits(r#""\n""#)
+                && !fits("\x7f\x7f")
+        );
         assert!(read(io::repeat(b'x'), u64::MAX).unwrap().is_none(), "one record is limited too");
     }
 }

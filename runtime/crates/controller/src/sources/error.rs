@@ -77,7 +77,9 @@ pub enum AcquireError {
     #[error("timed out after {} s", limit.as_secs_f64())]
     TimedOut { limit: Duration },
     /// The connection broke, and all attempts to resume failed.
-    #[error("the download stopped after {received} bytes, and {resumes} attempts to resume failed: {reason}")]
+    #[error(
+        "the download stopped after {received} bytes, and {resumes} attempts to resume failed: {reason}"
+    )]
     BrokenOff {
         /// Number of bytes received.
         received: u64,
@@ -127,16 +129,30 @@ impl AcquireError {
     pub fn hint(&self) -> Option<String> {
         let allow = |prefix: &String| format!("to allow the URL, pass `--allow-url {prefix}`");
         match self {
-            Self::Outside { directory } => {
-                Some(format!("move the file to the manifest's directory, or pass `--allow-source {}`", directory.display()))
-            }
+            Self::Outside { directory } => Some(format!(
+                "move the file to the manifest's directory, or pass `--allow-source {}`",
+                directory.display()
+            )),
             Self::NotAllowed { prefix } => Some(allow(prefix)),
-            Self::Redirect { reason: RedirectError::NotAllowed { prefix }, .. } => Some(allow(prefix)),
-            Self::TooLarge { .. } => Some("to allow larger files, raise `--max-source-size`".to_owned()),
-            Self::TimedOut { .. } => Some("to allow more time, raise `--source-timeout`".to_owned()),
-            Self::Tls { .. } => Some("to trust your own certificates, pass `--ca-file FILE` or set `SSL_CERT_FILE`".to_owned()),
-            Self::Status { status: 401 | 403 } => Some("if the server needs a login, pass `--url-logins FILE`".to_owned()),
-            Self::Proxy { .. } => Some("check the proxy in `https_proxy`, or add the host to `no_proxy`".to_owned()),
+            Self::Redirect { reason: RedirectError::NotAllowed { prefix }, .. } => {
+                Some(allow(prefix))
+            }
+            Self::TooLarge { .. } => {
+                Some("to allow larger files, raise `--max-source-size`".to_owned())
+            }
+            Self::TimedOut { .. } => {
+                Some("to allow more time, raise `--source-timeout`".to_owned())
+            }
+            Self::Tls { .. } => Some(
+                "to trust your own certificates, pass `--ca-file FILE` or set `SSL_CERT_FILE`"
+                    .to_owned(),
+            ),
+            Self::Status { status: 401 | 403 } => {
+                Some("if the server needs a login, pass `--url-logins FILE`".to_owned())
+            }
+            Self::Proxy { .. } => {
+                Some("check the proxy in `https_proxy`, or add the host to `no_proxy`".to_owned())
+            }
             _ => None,
         }
     }

@@ -25,8 +25,8 @@ pub(crate) struct LocalSources {
 impl LocalSources {
     pub(crate) fn new(directory: &Path, settings: &SourceSettings) -> Result<Self, AcquireError> {
         let open = |path: &PathBuf| {
-            let opened =
-                ManifestDirectory::open(path).map_err(|source| AcquireError::Directory { path: path.clone(), source })?;
+            let opened = ManifestDirectory::open(path)
+                .map_err(|source| AcquireError::Directory { path: path.clone(), source })?;
             Ok((normalize(path), Arc::new(opened)))
         };
         let (base, own) = open(&directory.to_owned())?;
@@ -36,9 +36,14 @@ impl LocalSources {
 
     pub(crate) fn acquire(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         let (directory, inner) = self.find(path)?;
-        let (digest, size) = hash(directory.open(&inner).map_err(AcquireError::File)?, self.max_size)?;
+        let (digest, size) =
+            hash(directory.open(&inner).map_err(AcquireError::File)?, self.max_size)?;
         let open = move || directory.open(&inner).map_err(std::io::Error::other);
-        Ok(AcquiredSource { digest, size, stored: StoredSource { path: self.base.join(path), open: Arc::new(open) } })
+        Ok(AcquiredSource {
+            digest,
+            size,
+            stored: StoredSource { path: self.base.join(path), open: Arc::new(open) },
+        })
     }
 
     pub(crate) fn pack(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
@@ -49,7 +54,11 @@ impl LocalSources {
         };
         let (digest, size) = hash(&*bytes, u64::MAX)?;
         let open = move || Ok(Box::new(Cursor::new(Arc::clone(&bytes))) as Box<dyn Read + Send>);
-        Ok(AcquiredSource { digest, size, stored: StoredSource { path: self.base.join(path), open: Arc::new(open) } })
+        Ok(AcquiredSource {
+            digest,
+            size,
+            stored: StoredSource { path: self.base.join(path), open: Arc::new(open) },
+        })
     }
 
     /// Returns the directory that `path` belongs to, and the path within it.
@@ -108,7 +117,8 @@ mod tests {
             std::fs::write(directory.path().join(name), name).unwrap();
         }
         std::os::unix::fs::symlink("../other/d", directory.path().join("shared/leaves")).unwrap();
-        std::os::unix::fs::symlink("../shared/inner/b", directory.path().join("site/leaves")).unwrap();
+        std::os::unix::fs::symlink("../shared/inner/b", directory.path().join("site/leaves"))
+            .unwrap();
         let directories = allowed.iter().map(|name| directory.path().join(name)).collect();
         let settings = SourceSettings { directories, max_size, ..SourceSettings::default() };
         let local = LocalSources::new(&directory.path().join("site"), &settings).unwrap();
@@ -129,17 +139,38 @@ mod tests {
     fn other_directories_must_be_allowed() {
         let site = site(&["shared"], 100);
         let absolute = |name: &str| site.directory.path().join(name).to_str().unwrap().to_owned();
-        for path in ["../shared/inner/b".to_owned(), absolute("shared/inner/b"), absolute("other/../shared/./inner/b")] {
-            assert_eq!(site.local.acquire(&path).unwrap().digest, AssetDigest::of(b"shared/inner/b"), "{path}");
+        for path in [
+            "../shared/inner/b".to_owned(),
+            absolute("shared/inner/b"),
+            absolute("other/../shared/./inner/b"),
+        ] {
+            assert_eq!(
+                site.local.acquire(&path).unwrap().digest,
+                AssetDigest::of(b"shared/inner/b"),
+                "{path}"
+            );
         }
-        for path in
-            ["../shared-not/c".to_owned(), absolute("shared-not/c"), absolute("shared/../other/d"), absolute("site/files/a")]
-        {
+        for path in [
+            "../shared-not/c".to_owned(),
+            absolute("shared-not/c"),
+            absolute("shared/../other/d"),
+            absolute("site/files/a"),
+        ] {
             let error = site.local.acquire(&path).unwrap_err();
-            let directory = normalize(Path::new(&path)).parent().unwrap().file_name().unwrap().to_str().unwrap().to_owned();
+            let directory = normalize(Path::new(&path))
+                .parent()
+                .unwrap()
+                .file_name()
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .to_owned();
             assert!(matches!(error, AcquireError::Outside { .. }), "{path}: {error}");
             let hint = error.hint().unwrap();
-            assert!(hint.contains("--allow-source /") && hint.ends_with(&format!("/{directory}`")), "{hint}");
+            assert!(
+                hint.contains("--allow-source /") && hint.ends_with(&format!("/{directory}`")),
+                "{hint}"
+            );
         }
     }
 
@@ -156,7 +187,10 @@ mod tests {
     fn large_file_and_missing_directory_fail() {
         let site = site(&[], 11);
         assert!(matches!(site.local.acquire("files/a"), Err(AcquireError::TooLarge { limit: 11 })));
-        let settings = SourceSettings { directories: vec!["/nonexistent/x".into()], ..SourceSettings::default() };
+        let settings = SourceSettings {
+            directories: vec!["/nonexistent/x".into()],
+            ..SourceSettings::default()
+        };
         let error = LocalSources::new(site.directory.path(), &settings).map(|_| ()).unwrap_err();
         assert_eq!(error.to_string(), "cannot open the allowed directory `/nonexistent/x`");
     }

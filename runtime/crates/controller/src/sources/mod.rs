@@ -172,7 +172,12 @@ impl Acquirer {
     ) -> Result<Self, AcquireError> {
         let local = LocalSources::new(directory, &settings)?;
         let pins = settings.pins.clone();
-        Ok(Self { local, fetcher: fetch::Fetcher::new(settings, directories, progress), pins, unchecked: Mutex::default() })
+        Ok(Self {
+            local,
+            fetcher: fetch::Fetcher::new(settings, directories, progress),
+            pins,
+            unchecked: Mutex::default(),
+        })
     }
 
     /// Returns the addresses for which a compilation has asked the lock file.

@@ -42,8 +42,11 @@ impl CompileLimits {
 pub(super) fn set_own_limits(arguments: &[OsString]) -> io::Result<()> {
     use rustix::process::{Resource, Rlimit, setrlimit};
 
-    let number = |index: usize| arguments.get(index).and_then(|text| text.to_str()?.parse::<u64>().ok());
-    let (Some(cpu), Some(memory)) = (number(0), number(1)) else { return Err(io::ErrorKind::InvalidInput.into()) };
+    let number =
+        |index: usize| arguments.get(index).and_then(|text| text.to_str()?.parse::<u64>().ok());
+    let (Some(cpu), Some(memory)) = (number(0), number(1)) else {
+        return Err(io::ErrorKind::InvalidInput.into());
+    };
     for (resource, limit, maximum) in [
         (Resource::As, memory, memory),
         (Resource::Cpu, cpu, cpu + GRACE_SECONDS),

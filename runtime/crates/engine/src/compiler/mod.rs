@@ -65,9 +65,17 @@ impl Compiler {
                 let started = Instant::now();
                 let wall = self.limits.wall.saturating_sub(*spent);
                 if wall.is_zero() {
-                    return Err(EngineError::Costly { digest, limit: "the time for all components of a run".into() });
+                    return Err(EngineError::Costly {
+                        digest,
+                        limit: "the time for all components of a run".into(),
+                    });
                 }
-                let code = subprocess::run(program, role::COMPILE, CompileLimits { wall, ..self.limits }, bytes);
+                let code = subprocess::run(
+                    program,
+                    role::COMPILE,
+                    CompileLimits { wall, ..self.limits },
+                    bytes,
+                );
                 *spent += started.elapsed();
                 drop(spent);
                 let code = code.map_err(|failure| failure.of(digest))?;
@@ -78,7 +86,10 @@ impl Compiler {
     }
 }
 
-#[expect(unsafe_code, reason = "bytes become machine code: they come over a pipe from a process of this very program")]
+#[expect(
+    unsafe_code,
+    reason = "bytes become machine code: they come over a pipe from a process of this very program"
+)]
 fn deserialize(engine: &Engine, code: &[u8]) -> wasmtime::Result<Component> {
     // SAFETY: `code` was made by `Engine::precompile_component` of this program with the same
     // configuration. It came through a pipe that only that process could write to. The process

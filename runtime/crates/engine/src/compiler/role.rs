@@ -22,7 +22,8 @@ pub struct SubprocessJob {
     pub max_input: u64,
 }
 
-pub(super) const COMPILE: SubprocessJob = SubprocessJob { argument: "\u{1}compile", max_input: MAX_COMPONENT_BYTES as u64 };
+pub(super) const COMPILE: SubprocessJob =
+    SubprocessJob { argument: "\u{1}compile", max_input: MAX_COMPONENT_BYTES as u64 };
 
 /// Kind of an answer that holds the result.
 pub(super) const CODE: u8 = 1;
@@ -41,14 +42,19 @@ pub(super) const MAX_REASON: usize = 4 << 10;
 pub fn compiler(arguments: &[OsString]) -> Option<ExitCode> {
     SERVES_JOBS.store(true, Ordering::Relaxed);
     COMPILE.serve(arguments, |component| {
-        let code = wasmtime::Engine::new(&configuration()).and_then(|engine| engine.precompile_component(component));
+        let code = wasmtime::Engine::new(&configuration())
+            .and_then(|engine| engine.precompile_component(component));
         code.map_err(|error| format!("{error:#}"))
     })
 }
 
 impl SubprocessJob {
     /// Does the `work` and returns the exit code, if `arguments` select this job.
-    pub fn serve(self, arguments: &[OsString], work: impl FnOnce(&[u8]) -> Result<Vec<u8>, String>) -> Option<ExitCode> {
+    pub fn serve(
+        self,
+        arguments: &[OsString],
+        work: impl FnOnce(&[u8]) -> Result<Vec<u8>, String>,
+    ) -> Option<ExitCode> {
         arguments.get(1).filter(|first| *first == self.argument)?;
         let serve = || {
             limits::set_own_limits(&arguments[2..])?;
@@ -57,7 +63,9 @@ impl SubprocessJob {
             io::stdin().lock().take(self.max_input + 1).read_to_end(&mut input)?;
             match work(&input) {
                 Ok(result) => answer(CODE, &result),
-                Err(reason) => answer(REASON, &reason.as_bytes()[..reason.floor_char_boundary(MAX_REASON)]),
+                Err(reason) => {
+                    answer(REASON, &reason.as_bytes()[..reason.floor_char_boundary(MAX_REASON)])
+                }
             }
         };
         // Errors are not reported. The parent process notices that no answer arrives.

@@ -30,7 +30,9 @@ pub(super) enum CompilerFailure {
 impl CompilerFailure {
     pub(super) fn of(self, digest: ComponentDigest) -> EngineError {
         match self {
-            Self::Invalid(reason) => EngineError::Invalid { digest, source: wasmtime::Error::msg(reason) },
+            Self::Invalid(reason) => {
+                EngineError::Invalid { digest, source: wasmtime::Error::msg(reason) }
+            }
             Self::Limit(limit) => EngineError::Costly { digest, limit },
             Self::Compiler(doing, source) => EngineError::Compiler { digest, doing, source },
         }
@@ -38,7 +40,12 @@ impl CompilerFailure {
 }
 
 /// Returns the result of a job, such as the machine code of a component.
-pub(super) fn run(program: &Path, job: SubprocessJob, limits: CompileLimits, bytes: &[u8]) -> Result<Vec<u8>, CompilerFailure> {
+pub(super) fn run(
+    program: &Path,
+    job: SubprocessJob,
+    limits: CompileLimits,
+    bytes: &[u8],
+) -> Result<Vec<u8>, CompilerFailure> {
     let failed = |doing| move |error| CompilerFailure::Compiler(doing, error);
     let child = command(program, job, limits).spawn().map_err(failed("starting the compiler"))?;
     let mut compiler = OwnedChild(child);
@@ -57,13 +64,21 @@ pub(super) fn run(program: &Path, job: SubprocessJob, limits: CompileLimits, byt
     let status = compiler.0.wait().map_err(failed("waiting for the compiler"))?;
     match answer {
         Ok((CODE, code)) if status.success() => Ok(code),
-        Ok((REASON, reason)) if status.success() => Err(CompilerFailure::Invalid(String::from_utf8_lossy(&reason).into_owned())),
-        Ok(_) => Err(CompilerFailure::Compiler("reading the compiled code", io::Error::other(ended(status)))),
+        Ok((REASON, reason)) if status.success() => {
+            Err(CompilerFailure::Invalid(String::from_utf8_lossy(&reason).into_owned()))
+        }
+        Ok(_) => Err(CompilerFailure::Compiler(
+            "reading the compiled code",
+            io::Error::other(ended(status)),
+        )),
         Err(error) => Err(of_status(status, limits, error)),
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "this executable, started again to compile; nothing else is run")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "this executable, started again to compile; nothing else is run"
+)]
 fn command(program: &Path, job: SubprocessJob, limits: CompileLimits) -> Command {
     let mut command = Command::new(program);
     command.arg(job.argument).args(limits.arguments()).env_clear().current_dir("/");
@@ -92,11 +107,17 @@ fn read(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
     let length = u64::from_le_bytes(length);
     let most = if kind == [CODE] { CODE_BYTES } else { MAX_REASON as u64 };
     if length > most {
-        return Err(io::Error::other(format!("the output of {length} bytes exceeds the limit of {most}")));
+        return Err(io::Error::other(format!(
+            "the output of {length} bytes exceeds the limit of {most}"
+        )));
     }
     let mut bytes = Vec::new();
     from.take(length).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 == length { Ok((kind[0], bytes)) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+    if bytes.len() as u64 == length {
+        Ok((kind[0], bytes))
+    } else {
+        Err(io::ErrorKind::UnexpectedEof.into())
+    }
 }
 
 /// Returns the failure of a compiler that sent no answer.
@@ -116,8 +137,11 @@ fn exceeded(status: ExitStatus, limits: CompileLimits) -> Option<String> {
     match Signal::from_named_raw(std::os::unix::process::ExitStatusExt::signal(&status)?)? {
         Signal::XCPU => Some(format!("{} s of processor time", limits.cpu_seconds)),
         Signal::KILL => Some("the free memory of this machine".into()),
-        // A process that cannot allocate memory aborts. One without room for its stack gets SIGSEGV.
-        Signal::ABORT | Signal::SEGV => Some(format!("{} MiB of memory", limits.memory_bytes >> 20)),
+        // A process that cannot allocate memory aborts. One without room for its stack gets
+        // SIGSEGV.
+        Signal::ABORT | Signal::SEGV => {
+            Some(format!("{} MiB of memory", limits.memory_bytes >> 20))
+        }
         _ => None,
     }
 }

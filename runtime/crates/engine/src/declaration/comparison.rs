@@ -26,19 +26,30 @@ impl StateComparison<'_> {
     }
 
     /// Returns the changes that replace the object by one with another name, or in another place.
-    pub fn relocating(&self, recorded: &Json, desired: &Json) -> Result<Vec<Change>, DefinitionError> {
-        let is_name = |name: &&String| self.0.description().naming_attributes().any(|attribute| attribute.name == **name);
-        let configured = self.selectors().configuration.iter().map(|name| format!("{CONFIGURATION}.{name}"));
+    pub fn relocating(
+        &self,
+        recorded: &Json,
+        desired: &Json,
+    ) -> Result<Vec<Change>, DefinitionError> {
+        let is_name = |name: &&String| {
+            self.0.description().naming_attributes().any(|attribute| attribute.name == **name)
+        };
+        let configured =
+            self.selectors().configuration.iter().map(|name| format!("{CONFIGURATION}.{name}"));
         let names = self.replacing_inputs().filter(is_name).cloned().chain(configured);
-        let changes = names.map(|name| self.replacing_change(&name, selected(recorded, &name), selected(desired, &name)));
-        let changes: Vec<Change> = changes.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+        let changes = names.map(|name| {
+            self.replacing_change(&name, selected(recorded, &name), selected(desired, &name))
+        });
+        let changes: Vec<Change> =
+            changes.filter_map(Result::transpose).collect::<Result<_, _>>()?;
         // Another name without a rule is another object, wherever it is.
-        let is_same_object = self.has_same_name(recorded, desired) || changes.iter().any(|change| is_name(&&change.attribute));
+        let is_same_object = self.has_same_name(recorded, desired)
+            || changes.iter().any(|change| is_name(&&change.attribute));
         Ok(if is_same_object { changes } else { Vec::new() })
     }
 
-    /// Returns the changes of inputs that replace the object. `found` returns the value on the node, if it differs from the
-    /// desired one. It counts only where the record has none.
+    /// Returns the changes of inputs that replace the object. `found` returns the value on the
+    /// node, if it differs from the desired one. It counts only where the record has none.
     pub fn replacing<'f>(
         &self,
         recorded: Option<&Json>,
@@ -48,7 +59,9 @@ impl StateComparison<'_> {
         let change = |name: &String| {
             let after = selected(desired, name);
             match (recorded.map(|recorded| selected(recorded, name)), found(name)) {
-                (Some(Json::Null) | None, Some(before)) if !after.is_null() => self.replacing_change(name, before, after),
+                (Some(Json::Null) | None, Some(before)) if !after.is_null() => {
+                    self.replacing_change(name, before, after)
+                }
                 (Some(before), _) => self.replacing_change(name, before, after),
                 (None, _) => Ok(None),
             }
@@ -57,12 +70,20 @@ impl StateComparison<'_> {
     }
 
     /// Returns the changes of outputs on the node that replace the object.
-    pub fn drifted(&self, recorded: &Json, observed: &Json) -> Result<Vec<Change>, DefinitionError> {
+    pub fn drifted(
+        &self,
+        recorded: &Json,
+        observed: &Json,
+    ) -> Result<Vec<Change>, DefinitionError> {
         let mut changes = Vec::new();
         for name in &self.selectors().drift {
             if let (Some(before), Some(after)) = (recorded.get(name), observed.get(name))
                 && before != after
-                && on_large_stack(|| self.0.session("must-replace-on-drift")?.must_replace_on_drift(name, before, after))?
+                && on_large_stack(|| {
+                    self.0
+                        .session("must-replace-on-drift")?
+                        .must_replace_on_drift(name, before, after)
+                })?
             {
                 changes.push(change(name, before, after));
             }
@@ -74,20 +95,41 @@ impl StateComparison<'_> {
         self.selectors().replace.iter().chain(&self.selectors().replace_when)
     }
 
-    fn is_equal(&self, name: &String, before: &Json, after: &Json) -> Result<bool, DefinitionError> {
+    fn is_equal(
+        &self,
+        name: &String,
+        before: &Json,
+        after: &Json,
+    ) -> Result<bool, DefinitionError> {
         let has_rule = self.selectors().equality.contains(name);
-        Ok(before == after || (has_rule && on_large_stack(|| self.0.session("equal")?.equal(name, before, after))?))
+        Ok(before == after
+            || (has_rule
+                && on_large_stack(|| self.0.session("equal")?.equal(name, before, after))?))
     }
 
-    fn replacing_change(&self, name: &String, before: &Json, after: &Json) -> Result<Option<Change>, DefinitionError> {
+    fn replacing_change(
+        &self,
+        name: &String,
+        before: &Json,
+        after: &Json,
+    ) -> Result<Option<Change>, DefinitionError> {
         let has_condition = self.selectors().replace_when.contains(name);
         let replaces = !self.is_equal(name, before, after)?
-            && (!has_condition || on_large_stack(|| self.0.session("must-replace")?.must_replace(name, before, after))?);
+            && (!has_condition
+                || on_large_stack(|| {
+                    self.0.session("must-replace")?.must_replace(name, before, after)
+                })?);
         Ok(replaces.then(|| change(name, before, after)))
     }
 }
 
 fn change(attribute: &str, before: &Json, after: &Json) -> Change {
     let reason = "cannot be changed in place".to_owned();
-    Change { attribute: attribute.to_owned(), before: Some(before.clone()), after: Some(after.clone()), reason, diff: None }
+    Change {
+        attribute: attribute.to_owned(),
+        before: Some(before.clone()),
+        after: Some(after.clone()),
+        reason,
+        diff: None,
+    }
 }

@@ -13,16 +13,28 @@ use runtime_model::ids::{ResourceId, SecretSlot};
 use runtime_model::secret;
 use serde_json::Value as Json;
 
-use crate::{AssetRequest, CompiledDeclaration, DefinitionError, Module, OneInstance, Parameters, Provider, ValidatedState};
+use crate::{
+    AssetRequest, CompiledDeclaration, DefinitionError, Module, OneInstance, Parameters, Provider,
+    ValidatedState,
+};
 
 /// Functions of a component that depend on data alone, for one declaration.
 pub trait Definition {
     /// Result of `validate` besides claims and effects.
     type Semantics: HasAssets + Clone + PartialEq;
 
-    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError>;
+    fn compile(
+        &self,
+        id: &ResourceId,
+        attributes: Rc<dyn Parameters>,
+    ) -> Result<CompiledDeclaration, DefinitionError>;
 
-    fn assign_asset(&self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError>;
+    fn assign_asset(
+        &self,
+        desired: &Json,
+        slot: &str,
+        asset: &AssetRef,
+    ) -> Result<Json, DefinitionError>;
 
     fn validate(&self, desired: &Json) -> Result<ValidatedState<Self::Semantics>, DefinitionError>;
 }
@@ -30,11 +42,20 @@ pub trait Definition {
 impl Definition for Module {
     type Semantics = Semantics;
 
-    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
+    fn compile(
+        &self,
+        id: &ResourceId,
+        attributes: Rc<dyn Parameters>,
+    ) -> Result<CompiledDeclaration, DefinitionError> {
         Module::compile(self, id, attributes)
     }
 
-    fn assign_asset(&self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
+    fn assign_asset(
+        &self,
+        desired: &Json,
+        slot: &str,
+        asset: &AssetRef,
+    ) -> Result<Json, DefinitionError> {
         Module::assign_asset(self, desired, slot, asset)
     }
 
@@ -46,11 +67,20 @@ impl Definition for Module {
 impl Definition for OneInstance<'_> {
     type Semantics = Semantics;
 
-    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
+    fn compile(
+        &self,
+        id: &ResourceId,
+        attributes: Rc<dyn Parameters>,
+    ) -> Result<CompiledDeclaration, DefinitionError> {
         self.call("compile", |session| session.compile(id, attributes))
     }
 
-    fn assign_asset(&self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
+    fn assign_asset(
+        &self,
+        desired: &Json,
+        slot: &str,
+        asset: &AssetRef,
+    ) -> Result<Json, DefinitionError> {
         self.call("assign-asset", |session| session.assign_asset(desired, slot, asset))
     }
 
@@ -71,15 +101,27 @@ pub struct OptionsDefinition<'p> {
 impl Definition for OptionsDefinition<'_> {
     type Semantics = OptionsSemantics;
 
-    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
+    fn compile(
+        &self,
+        id: &ResourceId,
+        attributes: Rc<dyn Parameters>,
+    ) -> Result<CompiledDeclaration, DefinitionError> {
         self.provider.compile_options(id, attributes)
     }
 
-    fn assign_asset(&self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
+    fn assign_asset(
+        &self,
+        desired: &Json,
+        slot: &str,
+        asset: &AssetRef,
+    ) -> Result<Json, DefinitionError> {
         self.provider.assign_asset(desired, slot, asset)
     }
 
-    fn validate(&self, desired: &Json) -> Result<ValidatedState<OptionsSemantics>, DefinitionError> {
+    fn validate(
+        &self,
+        desired: &Json,
+    ) -> Result<ValidatedState<OptionsSemantics>, DefinitionError> {
         self.provider.validate(desired, self.footprint, self.desired)
     }
 }
@@ -111,7 +153,10 @@ pub trait CompileContext {
 
     /// Returns the result of `compile`, or an error if an attribute could not be read. A component
     /// may ignore such an error.
-    fn check_reads(&self, answer: Result<CompiledDeclaration, DefinitionError>) -> Result<CompiledDeclaration, Self::Error>;
+    fn check_reads(
+        &self,
+        answer: Result<CompiledDeclaration, DefinitionError>,
+    ) -> Result<CompiledDeclaration, Self::Error>;
 
     /// Returns the asset for each request, in the order of the requests.
     fn assets(&mut self, requests: &[AssetRequest]) -> Result<AssetNames, Self::Error>;
@@ -153,17 +198,23 @@ pub fn compile<D: Definition, C: CompileContext>(
     context: &mut C,
 ) -> Result<CompiledState<D::Semantics>, C::Error> {
     let answer = definition.compile(id, context.attributes());
-    let CompiledDeclaration { desired: unassigned, assets: requests } = context.check_reads(answer)?;
+    let CompiledDeclaration { desired: unassigned, assets: requests } =
+        context.check_reads(answer)?;
     let names = context.assets(&requests)?;
-    let (desired, mut validated) = assign(definition, &unassigned, &names).map_err(|error| context.failed(error))?;
+    let (desired, mut validated) =
+        assign(definition, &unassigned, &names).map_err(|error| context.failed(error))?;
     let assets = validated.semantics.assets();
     check_assets(assets, &names).map_err(|what| context.broken(what))?;
-    let mut slots: BTreeSet<SecretSlot> = assets.iter().filter_map(AssetRef::slot).cloned().collect();
+    let mut slots: BTreeSet<SecretSlot> =
+        assets.iter().filter_map(AssetRef::slot).cloned().collect();
     if let Err(error) = secret::add_slots(&desired, &mut slots) {
         return Err(context.broken(format!("returns an invalid desired state: {error}")));
     }
     match slots.iter().find(|slot| !context.has_slot(slot)) {
-        Some(slot) => Err(context.broken(format!("refers to the secret slot `{slot}`, which it did not read"))),
+        Some(slot) => {
+            Err(context
+                .broken(format!("refers to the secret slot `{slot}`, which it did not read")))
+        }
         None => Ok(CompiledState { unassigned, desired, validated, slots }),
     }
 }
@@ -188,7 +239,9 @@ fn check_assets(assets: &[AssetRef], names: &AssetNames) -> Result<(), String> {
         return Err(format!("refers to the asset `{asset}`, which it did not request"));
     }
     match names.iter().find(|(_, name)| !assets.contains(name)) {
-        Some((slot, _)) => Err(format!("requests the asset `{}`, but omits it in `validate`", escape(slot))),
+        Some((slot, _)) => {
+            Err(format!("requests the asset `{}`, but omits it in `validate`", escape(slot)))
+        }
         None => Ok(()),
     }
 }

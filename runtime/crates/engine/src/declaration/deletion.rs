@@ -11,27 +11,47 @@ use crate::{ChildBlock, DefinitionError, Module, ParameterError, Parameters, Val
 
 /// Returns the state with `ensure = "absent"` for the object of `recorded`. Requires a large stack.
 ///
-/// It has as few attributes as the type accepts, since many have no meaning for an absent object, and none that destroys
-/// other data.
+/// It has as few attributes as the type accepts, since many have no meaning for an absent object,
+/// and none that destroys other data.
 ///
 /// # Errors
 /// If the type accepts no such state.
-pub fn absent_state(module: &Module, id: &ResourceId, recorded: &Json) -> Result<(Json, ValidatedState), DefinitionError> {
+pub fn absent_state(
+    module: &Module,
+    id: &ResourceId,
+    recorded: &Json,
+) -> Result<(Json, ValidatedState), DefinitionError> {
     let description = module.description();
     let validated = |state: Json| module.validate(&state).map(|validated| (state, validated));
     let compiled = |is_included| {
-        validated(module.compile(id, Rc::new(RecordedAttributes::absent(recorded, description, is_included)))?.desired)
+        validated(
+            module
+                .compile(
+                    id,
+                    Rc::new(RecordedAttributes::absent(recorded, description, is_included)),
+                )?
+                .desired,
+        )
     };
-    let claims = module.validate(recorded).map(|recorded| recorded.footprint.claims).unwrap_or_default();
+    let claims =
+        module.validate(recorded).map(|recorded| recorded.footprint.claims).unwrap_or_default();
     let is_same_object = |(_, absent): &(Json, ValidatedState)| {
-        claims.is_empty() || absent.footprint.claims.iter().all(|claim| claims.iter().any(|other| other.covers(claim)))
+        claims.is_empty()
+            || absent
+                .footprint
+                .claims
+                .iter()
+                .all(|claim| claims.iter().any(|other| other.covers(claim)))
     };
     match compiled(Attribute::names_object) {
         Ok(by_name) if is_same_object(&by_name) => Ok(by_name),
-        // Some objects need more than their name, such as the format of a file, or a path that has a default.
-        by_name => compiled(|attribute| attribute.identity && !attribute.destructive)
-            .or(by_name)
-            .or_else(|error| validated(recorded_as_absent(recorded, description)).map_err(|_| error)),
+        // Some objects need more than their name, such as the format of a file, or a path that has
+        // a default.
+        by_name => {
+            compiled(|attribute| attribute.identity && !attribute.destructive).or(by_name).or_else(
+                |error| validated(recorded_as_absent(recorded, description)).map_err(|_| error),
+            )
+        }
     }
 }
 
@@ -47,11 +67,15 @@ fn recorded_as_absent(recorded: &Json, description: &Description) -> Json {
     fields.into()
 }
 
-/// Returns `recorded` with the credentials of the `current` configuration. The recorded one still says where the object is.
+/// Returns `recorded` with the credentials of the `current` configuration. The recorded one still
+/// says where the object is.
 pub fn with_credentials(mut recorded: Json, current: &Json, description: &Description) -> Json {
-    if let (Some(Json::Object(configuration)), Json::Object(current)) = (recorded.get_mut(CONFIGURATION), current) {
+    if let (Some(Json::Object(configuration)), Json::Object(current)) =
+        (recorded.get_mut(CONFIGURATION), current)
+    {
         configuration.retain(|name, _| description.locates(name));
-        configuration.extend(current.clone().into_iter().filter(|(name, _)| !description.locates(name)));
+        configuration
+            .extend(current.clone().into_iter().filter(|(name, _)| !description.locates(name)));
     }
     recorded
 }
@@ -65,9 +89,15 @@ struct RecordedAttributes {
 
 impl RecordedAttributes {
     /// Returns the recorded values of the attributes with `is_included`, and `ensure = "absent"`.
-    fn absent(inputs: &Json, description: &Description, is_included: fn(&Attribute) -> bool) -> Self {
+    fn absent(
+        inputs: &Json,
+        description: &Description,
+        is_included: fn(&Attribute) -> bool,
+    ) -> Self {
         let included = description.attributes.iter().filter(|attribute| is_included(attribute));
-        let named = included.filter_map(|attribute| Some((attribute.name.clone(), inputs.get(&attribute.name)?.clone())));
+        let named = included.filter_map(|attribute| {
+            Some((attribute.name.clone(), inputs.get(&attribute.name)?.clone()))
+        });
         let mut attributes: BTreeMap<String, Json> = named.collect();
         attributes.insert("ensure".to_owned(), Json::from(ABSENT));
         // The declaration's own hold must not stop the deletion.
@@ -76,7 +106,11 @@ impl RecordedAttributes {
         }
         let configuration = inputs[CONFIGURATION].as_object().map(|recorded| {
             let known = names(description.attributes_of(Some(CONFIGURATION)));
-            Rc::new(Self { attributes: recorded.clone().into_iter().collect(), known, configuration: None })
+            Rc::new(Self {
+                attributes: recorded.clone().into_iter().collect(),
+                known,
+                configuration: None,
+            })
         });
         Self { attributes, known: names(&description.attributes), configuration }
     }
@@ -97,7 +131,10 @@ impl Parameters for RecordedAttributes {
     fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         let configuration = self.configuration.iter().filter(|_| block == CONFIGURATION);
         Ok(configuration
-            .map(|attributes| ChildBlock { label: None, parameters: Rc::clone(attributes) as Rc<dyn Parameters> })
+            .map(|attributes| ChildBlock {
+                label: None,
+                parameters: Rc::clone(attributes) as Rc<dyn Parameters>,
+            })
             .collect())
     }
 }

@@ -26,7 +26,9 @@ pub enum RelationError {
         source: DefinitionError,
     },
     /// One end of the edge is not in the catalog.
-    #[error("the module of `{deriving}` orders `{prerequisite}` before `{dependent}`, but `{unknown}` does not exist")]
+    #[error(
+        "the module of `{deriving}` orders `{prerequisite}` before `{dependent}`, but `{unknown}` does not exist"
+    )]
     UnknownEnd {
         /// Resource whose module derived the edge.
         deriving: ResourceId,
@@ -59,7 +61,9 @@ impl RelationError {
     /// Returns the resource whose module caused the error.
     pub fn deriving(&self) -> &ResourceId {
         match self {
-            Self::Definition { deriving, .. } | Self::UnknownEnd { deriving, .. } | Self::Action { deriving, .. } => deriving,
+            Self::Definition { deriving, .. }
+            | Self::UnknownEnd { deriving, .. }
+            | Self::Action { deriving, .. } => deriving,
         }
     }
 }
@@ -81,15 +85,25 @@ struct EdgeTarget {
 impl Relations {
     /// Creates the view from all resources of a catalog, in any order.
     pub fn new<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> Self {
-        let resources: BTreeMap<&ResourceId, &Resource> = resources.into_iter().map(|one| (&one.id, one)).collect();
+        let resources: BTreeMap<&ResourceId, &Resource> =
+            resources.into_iter().map(|one| (&one.id, one)).collect();
         let managed = resources.values().filter(|resource| resource.state != CatalogState::Skipped);
         let peers = Arc::new(Peers::new(managed.map(|resource| peer(resource)).collect()));
-        Self { members: resources.into_iter().map(|(id, resource)| (id.clone(), member(resource))).collect(), peers }
+        Self {
+            members: resources
+                .into_iter()
+                .map(|(id, resource)| (id.clone(), member(resource)))
+                .collect(),
+            peers,
+        }
     }
 
     /// Derives the edges of all resources. Returns them with the errors of individual modules.
     /// Runs modules on separate threads.
-    pub fn derive<'m>(&self, module: impl Fn(&ResourceId) -> &'m Module + Sync) -> (EdgeSet, Vec<RelationError>) {
+    pub fn derive<'m>(
+        &self,
+        module: impl Fn(&ResourceId) -> &'m Module + Sync,
+    ) -> (EdgeSet, Vec<RelationError>) {
         let of_peer = |peer: &Peer| {
             Ok::<_, Infallible>(self.derived_of(
                 &peer.id,
@@ -101,7 +115,9 @@ impl Relations {
         let (mut edges, mut errors) = (EdgeSet::default(), Vec::new());
         for derived in derived {
             match derived {
-                Ok(derived) => derived.into_iter().for_each(|(edge, way_out)| edges.add_derived(edge, way_out)),
+                Ok(derived) => {
+                    derived.into_iter().for_each(|(edge, way_out)| edges.add_derived(edge, way_out))
+                }
                 Err(error) => errors.push(error),
             }
         }
@@ -112,7 +128,12 @@ impl Relations {
     ///
     /// # Errors
     /// Returns the first invalid edge.
-    pub fn of(&self, id: &ResourceId, module: &Module, desired: Option<&Json>) -> Result<Vec<Edge>, RelationError> {
+    pub fn of(
+        &self,
+        id: &ResourceId,
+        module: &Module,
+        desired: Option<&Json>,
+    ) -> Result<Vec<Edge>, RelationError> {
         Ok(self.derived_of(id, module, desired)?.into_iter().map(|(edge, _)| edge).collect())
     }
 
@@ -124,7 +145,8 @@ impl Relations {
         desired: Option<&Json>,
     ) -> Result<Vec<(Edge, Option<String>)>, RelationError> {
         let derived = module.relationships(id, desired, Arc::clone(&self.peers));
-        let derived = derived.map_err(|source| RelationError::Definition { deriving: id.clone(), source })?;
+        let derived =
+            derived.map_err(|source| RelationError::Definition { deriving: id.clone(), source })?;
         let checked_edge = |mut derived: DerivedEdge| {
             let way_out = derived.way_out.take();
             Ok((self.checked_edge(id, derived)?, way_out))
@@ -132,10 +154,17 @@ impl Relations {
         derived.into_iter().map(checked_edge).collect()
     }
 
-    fn checked_edge(&self, deriving: &ResourceId, derived: DerivedEdge) -> Result<Edge, RelationError> {
+    fn checked_edge(
+        &self,
+        deriving: &ResourceId,
+        derived: DerivedEdge,
+    ) -> Result<Edge, RelationError> {
         let DerivedEdge { prerequisite, dependent, reason, .. } = derived;
         let deriving = deriving.clone();
-        let unknown = [&prerequisite, &dependent].into_iter().find(|end| !self.members.contains_key(end)).cloned();
+        let unknown = [&prerequisite, &dependent]
+            .into_iter()
+            .find(|end| !self.members.contains_key(end))
+            .cloned();
         if let Some(unknown) = unknown {
             return Err(RelationError::UnknownEnd { deriving, unknown, prerequisite, dependent });
         }
@@ -167,7 +196,10 @@ fn peer(resource: &Resource) -> Peer {
         desired: resource.state.desired().cloned(),
         claims: joined(&resource.claims, resource.added().map(|added| &added.claims)),
         effects: joined(&resource.effects, resource.added().map(|added| &added.effects)),
-        affected_paths: joined(&resource.affected_paths, resource.added().map(|added| &added.affected_paths)),
+        affected_paths: joined(
+            &resource.affected_paths,
+            resource.added().map(|added| &added.affected_paths),
+        ),
     }
 }
 
@@ -194,8 +226,10 @@ pub struct EdgeSet {
 impl EdgeSet {
     /// Adds an edge. Of equal edges, the first source position is kept.
     pub fn add(&mut self, edge: Edge) {
-        let position =
-            self.positions.entry((edge.prerequisite, edge.dependent, edge.reason)).or_insert_with(|| edge.source.clone());
+        let position = self
+            .positions
+            .entry((edge.prerequisite, edge.dependent, edge.reason))
+            .or_insert_with(|| edge.source.clone());
         if edge.source < *position {
             *position = edge.source;
         }
@@ -214,7 +248,12 @@ impl EdgeSet {
     }
 
     pub fn into_sorted(self) -> Vec<Edge> {
-        let edge = |((prerequisite, dependent, reason), source)| Edge { prerequisite, dependent, reason, source };
+        let edge = |((prerequisite, dependent, reason), source)| Edge {
+            prerequisite,
+            dependent,
+            reason,
+            source,
+        };
         self.positions.into_iter().map(edge).collect()
     }
 }
@@ -232,9 +271,14 @@ mod tests {
             source: SourcePosition { file: "m".into(), line, column: 1 },
         };
         let mut edges = EdgeSet::default();
-        for (reason, line) in [(EdgeReason::Require, 4), (EdgeReason::Reference, 9), (EdgeReason::Reference, 3)] {
+        for (reason, line) in
+            [(EdgeReason::Require, 4), (EdgeReason::Reference, 9), (EdgeReason::Reference, 3)]
+        {
             edges.add(edge(reason, line));
         }
-        assert_eq!(edges.into_sorted(), [edge(EdgeReason::Require, 4), edge(EdgeReason::Reference, 3)]);
+        assert_eq!(
+            edges.into_sorted(),
+            [edge(EdgeReason::Require, 4), edge(EdgeReason::Reference, 3)]
+        );
     }
 }

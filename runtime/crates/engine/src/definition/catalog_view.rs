@@ -3,14 +3,20 @@
 use wasmtime::component::Resource;
 
 use super::state::{CatalogViewHandle, DefinitionState};
-use crate::bindings::runtime::module::catalog_view::{Host, HostCatalogView, Peer as WitPeer, ResourceId as WitResourceId};
+use crate::bindings::runtime::module::catalog_view::{
+    Host, HostCatalogView, Peer as WitPeer, ResourceId as WitResourceId,
+};
 use crate::contract::Peer;
 use crate::convert;
 
 impl Host for DefinitionState {}
 
 impl HostCatalogView for DefinitionState {
-    fn of_type(&mut self, _: Resource<CatalogViewHandle>, type_name: String) -> wasmtime::Result<Vec<WitPeer>> {
+    fn of_type(
+        &mut self,
+        _: Resource<CatalogViewHandle>,
+        type_name: String,
+    ) -> wasmtime::Result<Vec<WitPeer>> {
         Ok(self.peers_where(|peer| peer.id.type_name.as_str() == type_name))
     }
 
@@ -18,19 +24,32 @@ impl HostCatalogView for DefinitionState {
         Ok(self.peers_where(|_| true))
     }
 
-    fn find(&mut self, _: Resource<CatalogViewHandle>, id: WitResourceId) -> wasmtime::Result<Option<WitPeer>> {
+    fn find(
+        &mut self,
+        _: Resource<CatalogViewHandle>,
+        id: WitResourceId,
+    ) -> wasmtime::Result<Option<WitPeer>> {
         let key = (id.type_name.as_str(), id.name.as_str());
         let peers = self.peers.as_deref().map_or(&[][..], |peers| &**peers);
-        let found = peers.binary_search_by(|peer| (peer.id.type_name.as_str(), peer.id.name.as_str()).cmp(&key));
+        let found = peers
+            .binary_search_by(|peer| (peer.id.type_name.as_str(), peer.id.name.as_str()).cmp(&key));
         Ok(found.ok().map(|index| self.to_wit_peer(&peers[index])))
     }
 
-    fn above(&mut self, _: Resource<CatalogViewHandle>, path: Vec<u8>) -> wasmtime::Result<Vec<WitPeer>> {
+    fn above(
+        &mut self,
+        _: Resource<CatalogViewHandle>,
+        path: Vec<u8>,
+    ) -> wasmtime::Result<Vec<WitPeer>> {
         let found = self.peers.iter().flat_map(|peers| peers.above(&path));
         Ok(found.map(|peer| self.to_wit_peer(peer)).collect())
     }
 
-    fn within(&mut self, _: Resource<CatalogViewHandle>, path: Vec<u8>) -> wasmtime::Result<Vec<WitPeer>> {
+    fn within(
+        &mut self,
+        _: Resource<CatalogViewHandle>,
+        path: Vec<u8>,
+    ) -> wasmtime::Result<Vec<WitPeer>> {
         let found = self.peers.iter().flat_map(|peers| peers.within(&path));
         Ok(found.map(|peer| self.to_wit_peer(peer)).collect())
     }

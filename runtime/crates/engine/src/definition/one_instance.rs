@@ -17,20 +17,20 @@ pub(super) fn drop_idle() {
     IDLE.take();
 }
 
-/// A resource type, with one instance for several calls about one resource. The instance of a built-in
-/// module then serves the next resource.
+/// A resource type, with one instance for several calls about one resource. The instance of a
+/// built-in module then serves the next resource.
 pub struct OneInstance<'m> {
     module: &'m Module,
     session: Cell<Option<TypeSession>>,
 }
 
 impl<'m> OneInstance<'m> {
-    /// Maximum memory of an instance that serves another resource, in bytes. Its memory never shrinks, and
-    /// counts against the limit of the next call.
+    /// Maximum memory of an instance that serves another resource, in bytes. Its memory never
+    /// shrinks, and counts against the limit of the next call.
     pub const MAX_IDLE_BYTES: usize = 2 << 20;
 
-    /// Number of calls after which an instance serves no other resource. Each call can leave a handle in the
-    /// store, and wasmtime limits their number.
+    /// Number of calls after which an instance serves no other resource. Each call can leave a
+    /// handle in the store, and wasmtime limits their number.
     pub const MAX_CALLS: usize = 1_000;
 
     pub fn new(module: &'m Module) -> Self {
@@ -61,7 +61,8 @@ impl Drop for OneInstance<'_> {
     fn drop(&mut self) {
         let Some(mut session) = self.session.take() else { return };
         let state = session.store.data_mut();
-        let has_room = session.calls < Self::MAX_CALLS && state.limiter.memory_used() <= Self::MAX_IDLE_BYTES;
+        let has_room =
+            session.calls < Self::MAX_CALLS && state.limiter.memory_used() <= Self::MAX_IDLE_BYTES;
         if self.module.is_builtin() && has_room && is_on_large_stack() {
             state.close_handles();
             IDLE.set(Some(session));

@@ -20,8 +20,10 @@ impl Peers {
     pub fn new(mut list: Vec<Peer>) -> Self {
         list.sort_by(|left, right| left.id.cmp(&right.id));
         let mut by_path: BTreeMap<Vec<u8>, Vec<usize>> = BTreeMap::new();
-        for (index, path) in
-            list.iter().enumerate().flat_map(|(index, peer)| peer.affected_paths.iter().map(move |path| (index, path)))
+        for (index, path) in list
+            .iter()
+            .enumerate()
+            .flat_map(|(index, peer)| peer.affected_paths.iter().map(move |path| (index, path)))
         {
             by_path.entry(path.0.clone()).or_default().push(index);
         }
@@ -75,7 +77,9 @@ mod tests {
     #[test]
     fn directories_above_returns_all_ancestors() {
         let above = |path: &'static str| {
-            directories_above(path.as_bytes()).map(|directory| str::from_utf8(directory).unwrap()).collect::<Vec<_>>()
+            directories_above(path.as_bytes())
+                .map(|directory| str::from_utf8(directory).unwrap())
+                .collect::<Vec<_>>()
         };
         assert_eq!(above("/a/bc/d"), ["/", "/a", "/a/bc"]);
         assert_eq!(above("/a"), ["/"]);
@@ -93,16 +97,26 @@ mod tests {
             effects: vec![],
             affected_paths: paths.iter().map(|path| (*path).into()).collect(),
         };
-        let peers =
-            Peers::new(vec![peer("c", &["/"]), peer("b", &["/a", "/a/b"]), peer("a", &["/a/b"]), peer("d", &["/ab", "/a/b/c"])]);
-        let names = |found: Vec<&Peer>| found.into_iter().map(|peer| peer.id.name.as_str().to_owned()).collect::<Vec<_>>();
+        let peers = Peers::new(vec![
+            peer("c", &["/"]),
+            peer("b", &["/a", "/a/b"]),
+            peer("a", &["/a/b"]),
+            peer("d", &["/ab", "/a/b/c"]),
+        ]);
+        let names = |found: Vec<&Peer>| {
+            found.into_iter().map(|peer| peer.id.name.as_str().to_owned()).collect::<Vec<_>>()
+        };
         assert_eq!(names(peers.above(b"/a/b/c")), ["a", "b", "c"]);
         assert_eq!(names(peers.within(b"/a")), ["a", "b", "d"]);
         assert_eq!(names(peers.within(b"/a/b/c")), ["d"]);
         assert_eq!(names(peers.within(b"/")), ["a", "b", "c", "d"]);
         for none in ["/a/b/c/d", "", "a", "a/b"] {
             assert_eq!(names(peers.within(none.as_bytes())), [""; 0], "{none}");
-            assert_eq!(names(peers.above(none.as_bytes())).is_empty(), !none.starts_with('/'), "{none}");
+            assert_eq!(
+                names(peers.above(none.as_bytes())).is_empty(),
+                !none.starts_with('/'),
+                "{none}"
+            );
         }
     }
 }

@@ -32,7 +32,11 @@ pub(super) fn is_on_large_stack() -> bool {
 /// # Panics
 /// If `work` panics or the thread cannot be created.
 pub fn on_large_stack<R: Send>(work: impl FnOnce() -> R + Send) -> R {
-    if is_on_large_stack() { work() } else { thread::scope(|scope| join_thread(spawn(scope, work))) }
+    if is_on_large_stack() {
+        work()
+    } else {
+        thread::scope(|scope| join_thread(spawn(scope, work)))
+    }
 }
 
 /// Calls `work` for each of `items`, on several threads with large stacks. Returns all results in
@@ -99,7 +103,9 @@ mod tests {
         let items: Vec<usize> = (0..1000).collect();
         let twice = map_on_large_stacks(&items, |item| Ok::<_, usize>(item * 2)).unwrap();
         assert_eq!(twice, items.iter().map(|item| item * 2).collect::<Vec<_>>());
-        let odd_from = |first: usize| map_on_large_stacks(&items, |item| if *item < first { Ok(()) } else { Err(*item) });
+        let odd_from = |first: usize| {
+            map_on_large_stacks(&items, |item| if *item < first { Ok(()) } else { Err(*item) })
+        };
         assert_eq!(odd_from(3), Err(3));
         assert_eq!(odd_from(999), Err(999));
         assert_eq!(map_on_large_stacks(&[0_usize; 0], |_| Ok::<_, ()>(())), Ok(vec![]));

@@ -10,7 +10,9 @@ use wasmtime::component::{Resource, ResourceTable, ResourceTableError};
 
 use super::{DEFINITION_MEMORY_BYTES, Peers};
 use crate::bindings::runtime::module::parameters;
-use crate::bindings::runtime::module::parameters::{Child as WitChild, ParameterError as WitParameterError};
+use crate::bindings::runtime::module::parameters::{
+    Child as WitChild, ParameterError as WitParameterError,
+};
 use crate::contract::{ChildBlock, ParameterError, Parameters};
 use crate::convert;
 use crate::error::Fault;
@@ -83,13 +85,19 @@ impl DefinitionState {
     }
 
     /// Creates a guest handle for the catalog view.
-    pub(crate) fn new_view_handle(&mut self) -> Result<Resource<CatalogViewHandle>, ResourceTableError> {
+    pub(crate) fn new_view_handle(
+        &mut self,
+    ) -> Result<Resource<CatalogViewHandle>, ResourceTableError> {
         self.table.push(CatalogViewHandle)
     }
 
     /// Returns the attributes behind a guest's handle. Fails if the call may not read the
     /// attribute `name`.
-    fn readable_parameters(&self, handle: &Resource<ParametersHandle>, name: &str) -> wasmtime::Result<&Rc<dyn Parameters>> {
+    fn readable_parameters(
+        &self,
+        handle: &Resource<ParametersHandle>,
+        name: &str,
+    ) -> wasmtime::Result<&Rc<dyn Parameters>> {
         let parameters = self.open_parameters(handle)?;
         if let Some(readable) = &self.readable
             && !readable(parameters.block.as_deref(), name)
@@ -113,9 +121,14 @@ impl DefinitionState {
         Ok(handle)
     }
 
-    fn open_parameters(&self, handle: &Resource<ParametersHandle>) -> wasmtime::Result<&OpenParameters> {
+    fn open_parameters(
+        &self,
+        handle: &Resource<ParametersHandle>,
+    ) -> wasmtime::Result<&OpenParameters> {
         let number = self.table.get(handle)?.0;
-        self.open_parameters.get(&number).ok_or_else(|| wasmtime::Error::msg("unknown `parameters` handle"))
+        self.open_parameters
+            .get(&number)
+            .ok_or_else(|| wasmtime::Error::msg("unknown `parameters` handle"))
     }
 }
 
@@ -127,7 +140,11 @@ pub(crate) fn is_identity(attributes: &[Attribute], name: &str) -> bool {
 impl parameters::Host for DefinitionState {}
 
 impl parameters::HostParameters for DefinitionState {
-    fn has(&mut self, handle: Resource<ParametersHandle>, name: String) -> wasmtime::Result<Result<bool, WitParameterError>> {
+    fn has(
+        &mut self,
+        handle: Resource<ParametersHandle>,
+        name: String,
+    ) -> wasmtime::Result<Result<bool, WitParameterError>> {
         let parameters = self.readable_parameters(&handle, &name)?;
         Ok(parameters.has(&name).map_err(|error| parameter_error(error, name)))
     }
@@ -139,7 +156,11 @@ impl parameters::HostParameters for DefinitionState {
     ) -> wasmtime::Result<Result<Option<String>, WitParameterError>> {
         let parameters = self.readable_parameters(&handle, &name)?;
         match parameters.read(&name) {
-            Ok(value) => Ok(Ok(value.as_ref().map(convert::canonical).transpose().map_err(wasmtime::Error::msg)?)),
+            Ok(value) => Ok(Ok(value
+                .as_ref()
+                .map(convert::canonical)
+                .transpose()
+                .map_err(wasmtime::Error::msg)?)),
             Err(error) => Ok(Err(parameter_error(error, name))),
         }
     }
@@ -157,7 +178,8 @@ impl parameters::HostParameters for DefinitionState {
             Ok(children) => {
                 let to_wit_child = |child: ChildBlock| {
                     Ok(WitChild {
-                        parameters: self.new_parameters_handle(child.parameters, Some(block.clone()))?,
+                        parameters: self
+                            .new_parameters_handle(child.parameters, Some(block.clone()))?,
                         label: child.label,
                     })
                 };

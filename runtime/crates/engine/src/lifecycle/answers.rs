@@ -182,9 +182,13 @@ pub struct LifecycleError {
 }
 
 impl LifecycleError {
-    /// Returns the error for a file that matches the manifest, but not the policy's row for its secret.
+    /// Returns the error for a file that matches the manifest, but not the policy's row for its
+    /// secret.
     pub(super) fn exposed(message: String) -> Self {
-        let hint = Some("declare a `mode`, `owner` and `group` that the `secret` row of the policy allows".to_owned());
+        let hint = Some(
+            "declare a `mode`, `owner` and `group` that the `secret` row of the policy allows"
+                .to_owned(),
+        );
         let diagnostic = ModuleDiagnostic { message, hint, attribute: None };
         Self { effect: EffectClass::BeforeChange, diagnostic, denied: true, unsupported: false }
     }

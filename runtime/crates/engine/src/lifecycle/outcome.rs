@@ -18,7 +18,8 @@ const MAX_OUTPUT_BYTES: usize = 64 << 10;
 const MAX_OUTPUTS_BYTES: usize = 1 << 20;
 
 impl Attempt {
-    /// Converts the result of a call. With `requires_outputs`, a type that has outputs must return them.
+    /// Converts the result of a call. With `requires_outputs`, a type that has outputs must return
+    /// them.
     pub(super) fn outcome(
         &mut self,
         function: &'static str,
@@ -27,7 +28,9 @@ impl Attempt {
     ) -> Result<ApplyOutcome, AttemptError> {
         let outputs = self.outputs(function, from.outputs)?;
         if outputs.is_none() && requires_outputs && !self.module.description().outputs.is_empty() {
-            return Err(self.broken(function, "the outputs that `describe` lists are missing".into()).into());
+            return Err(self
+                .broken(function, "the outputs that `describe` lists are missing".into())
+                .into());
         }
         Ok(ApplyOutcome {
             outputs,
@@ -42,8 +45,13 @@ impl Attempt {
     }
 
     /// Checks the outputs in an answer, if it has any.
-    pub(super) fn outputs(&mut self, function: &'static str, text: Option<String>) -> Result<Option<Json>, GuestCallError> {
-        let checked = text.as_deref().map(|text| checked(self.module.description(), text)).transpose();
+    pub(super) fn outputs(
+        &mut self,
+        function: &'static str,
+        text: Option<String>,
+    ) -> Result<Option<Json>, GuestCallError> {
+        let checked =
+            text.as_deref().map(|text| checked(self.module.description(), text)).transpose();
         checked.map_err(|message| self.broken(function, message))
     }
 }
@@ -55,7 +63,10 @@ impl Attempt {
 /// A message that quotes no value.
 fn checked(description: &Description, text: &str) -> Result<Json, String> {
     if text.len() > MAX_OUTPUTS_BYTES {
-        return Err(format!("the outputs have {} bytes, which exceeds the limit of {MAX_OUTPUTS_BYTES}", text.len()));
+        return Err(format!(
+            "the outputs have {} bytes, which exceeds the limit of {MAX_OUTPUTS_BYTES}",
+            text.len()
+        ));
     }
     let outputs = convert::parse_json(text)?;
     let Some(members) = outputs.as_object() else {
@@ -73,10 +84,16 @@ fn checked(description: &Description, text: &str) -> Result<Json, String> {
             return Err(format!("the output `{name}` contains the reserved key `$secret`"));
         }
         if description.selectors.stable_id.as_ref() == Some(name) && value.as_str() == Some("") {
-            return Err(format!("the output `{name}` is the id of the object, and cannot be empty"));
+            return Err(format!(
+                "the output `{name}` is the id of the object, and cannot be empty"
+            ));
         }
         if !output.output_type.accepts(value) {
-            return Err(format!("the output `{name}` must be {}, not {}", output.output_type, output.output_type.found(value)));
+            return Err(format!(
+                "the output `{name}` must be {}, not {}",
+                output.output_type,
+                output.output_type.found(value)
+            ));
         }
     }
     Ok(outputs)
@@ -89,14 +106,22 @@ mod tests {
     use super::*;
 
     fn described() -> Description {
-        let output = |name: &str, output_type| Output { name: name.into(), output_type, sensitive: false, doc: String::new() };
+        let output = |name: &str, output_type| Output {
+            name: name.into(),
+            output_type,
+            sensitive: false,
+            doc: String::new(),
+        };
         Description {
             type_name: "thing".parse().unwrap(),
             schema_version: 1,
             summary: String::new(),
             attributes: vec![],
             blocks: vec![],
-            outputs: vec![output("id", AttributeType::String), output("size", AttributeType::Integer)],
+            outputs: vec![
+                output("id", AttributeType::String),
+                output("size", AttributeType::Integer),
+            ],
             ensure: None,
             capabilities: vec![],
             selectors: Selectors::default(),

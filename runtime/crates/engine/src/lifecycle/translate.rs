@@ -13,15 +13,18 @@ use runtime_model::report::{Action, EffectClass};
 
 use super::MAX_LIST;
 use super::answers::{
-    CompositionConflict, ContentChange, GuestChange, LifecycleContext, LifecycleError, OperationReason, PriorState,
-    ValidationCommand,
+    CompositionConflict, ContentChange, GuestChange, LifecycleContext, LifecycleError,
+    OperationReason, PriorState, ValidationCommand,
 };
 use crate::bindings::exports::runtime::module::lifecycle as wit;
 use crate::bindings::runtime::module::types as wit_types;
 use crate::convert;
 use crate::error::ModuleDiagnostic;
 
-pub(super) fn context(remaining_ms: u64, reason: &LifecycleContext) -> Result<wit::Context, String> {
+pub(super) fn context(
+    remaining_ms: u64,
+    reason: &LifecycleContext,
+) -> Result<wit::Context, String> {
     Ok(wit::Context {
         remaining_ms,
         reason: operation_reason(reason.reason.unwrap_or(OperationReason::Converge)),
@@ -58,8 +61,9 @@ pub(super) fn action(from: wit::Action) -> Action {
 
 pub(super) fn change(from: wit::Change) -> Result<GuestChange, String> {
     let json = |text: Option<String>| text.as_deref().map(convert::parse_json).transpose();
-    let content =
-        from.content.map(|change| Ok::<_, String>(ContentChange { path: Key(change.path), content: content(change.content)? }));
+    let content = from.content.map(|change| {
+        Ok::<_, String>(ContentChange { path: Key(change.path), content: content(change.content)? })
+    });
     Ok(GuestChange {
         attribute: convert::message(&from.attribute),
         before: json(from.before)?,
@@ -75,7 +79,10 @@ fn content(from: files::Content) -> Result<FileContent, String> {
 
 pub(super) fn conflict(from: wit::Conflict) -> Result<CompositionConflict, String> {
     let resources = from.resources.iter().take(MAX_LIST).map(convert::parse_resource_id);
-    Ok(CompositionConflict { resources: resources.collect::<Result<_, _>>()?, message: convert::message(&from.message) })
+    Ok(CompositionConflict {
+        resources: resources.collect::<Result<_, _>>()?,
+        message: convert::message(&from.message),
+    })
 }
 
 pub(super) fn effect_class(from: wit::EffectClass) -> EffectClass {
@@ -90,10 +97,16 @@ pub(super) fn effect_class(from: wit::EffectClass) -> EffectClass {
 /// Keeps line breaks, because the text can be the output of a program.
 fn diagnostic(from: wit_types::Diagnostic) -> ModuleDiagnostic {
     let hint = from.hint.as_deref().map(convert::lines);
-    ModuleDiagnostic { message: convert::lines(&from.message), hint, attribute: from.attribute.as_deref().map(convert::message) }
+    ModuleDiagnostic {
+        message: convert::lines(&from.message),
+        hint,
+        attribute: from.attribute.as_deref().map(convert::message),
+    }
 }
 
-pub(super) fn planned_object(from: wit::PlannedObject) -> Result<PlannedObject<FileContent>, String> {
+pub(super) fn planned_object(
+    from: wit::PlannedObject,
+) -> Result<PlannedObject<FileContent>, String> {
     Ok(PlannedObject {
         path: path(from.path),
         kind: match from.kind {
@@ -126,12 +139,19 @@ pub(super) fn lifecycle_error(from: wit::LifecycleError) -> LifecycleError {
     match from {
         wit::LifecycleError::Denied(denied) => failure(denied, true),
         wit::LifecycleError::Failed(failed) => failure(failed, false),
-        wit::LifecycleError::Unsupported(text) => {
-            LifecycleError { effect: EffectClass::BeforeChange, diagnostic: diagnostic(text), denied: false, unsupported: true }
-        }
+        wit::LifecycleError::Unsupported(text) => LifecycleError {
+            effect: EffectClass::BeforeChange,
+            diagnostic: diagnostic(text),
+            denied: false,
+            unsupported: true,
+        },
         wit::LifecycleError::Other(text) => LifecycleError {
             effect: EffectClass::UnknownOutcome,
-            diagnostic: ModuleDiagnostic { attribute: None, message: convert::message(&text), hint: None },
+            diagnostic: ModuleDiagnostic {
+                attribute: None,
+                message: convert::message(&text),
+                hint: None,
+            },
             denied: false,
             unsupported: false,
         },

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use host_functions::HostContext;
 use host_functions::providers::{
-    AttemptState, MAX_STATE_BYTES, ProviderAnswer, ProviderCall, ProviderReply, ProviderSelection, SelectedProvider,
+    AttemptState, MAX_STATE_BYTES, ProviderAnswer, ProviderCall, ProviderReply, ProviderSelection,
+    SelectedProvider,
 };
 use wasmtime::Store;
 
@@ -33,7 +34,12 @@ pub struct ProviderSetup {
 /// call.
 pub fn selected_provider(setup: ProviderSetup) -> Box<dyn SelectedProvider> {
     let ProviderSetup { provider, options, host, limits } = setup;
-    Box::new(ProviderInstance { provider, options, limits, state: InstanceState::New(Box::new(host)) })
+    Box::new(ProviderInstance {
+        provider,
+        options,
+        limits,
+        state: InstanceState::New(Box::new(host)),
+    })
 }
 
 struct ProviderInstance {
@@ -62,7 +68,10 @@ struct RunningInstance {
 impl SelectedProvider for ProviderInstance {
     fn selected(&self) -> ProviderSelection {
         let description = self.provider.description();
-        ProviderSelection { name: description.name.to_string(), schema_version: description.schema_version }
+        ProviderSelection {
+            name: description.name.to_string(),
+            schema_version: description.schema_version,
+        }
     }
 
     fn call<'a>(
@@ -112,7 +121,10 @@ impl ProviderInstance {
         let answer = running.call(call, &self.options, &context).await;
         let fault = match answer {
             Ok(Ok(ProviderReply::State(text))) if text.len() > MAX_STATE_BYTES => Fault::Answer {
-                message: format!("the state has {} bytes, which exceeds the limit of {MAX_STATE_BYTES}", text.len()),
+                message: format!(
+                    "the state has {} bytes, which exceeds the limit of {MAX_STATE_BYTES}",
+                    text.len()
+                ),
             },
             Ok(reply) => return Ok(reply),
             Err(error) => {
@@ -125,18 +137,30 @@ impl ProviderInstance {
     }
 
     /// Creates the instance on the first call.
-    async fn start(&mut self, function: &'static str, attempt_state: &AttemptState) -> wasmtime::Result<()> {
+    async fn start(
+        &mut self,
+        function: &'static str,
+        attempt_state: &AttemptState,
+    ) -> wasmtime::Result<()> {
         if !matches!(self.state, InstanceState::New(_)) {
             return Ok(());
         }
-        let InstanceState::New(host) = std::mem::replace(&mut self.state, InstanceState::Failed) else { return Ok(()) };
+        let InstanceState::New(host) = std::mem::replace(&mut self.state, InstanceState::Failed)
+        else {
+            return Ok(());
+        };
         let (started, limit) = (Instant::now(), self.limits.deadline);
         let mut store = new_store(self.provider.wasmtime(), *host, self.limits.memory_bytes);
         clock::set_deadline(&mut store, attempt_state.deadline.min(started + limit));
         match self.provider.instantiate(&mut store).await {
             Ok(guest) => {
-                self.state =
-                    InstanceState::Running(Box::new(RunningInstance { store, guest, started, limit, has_failed: false }));
+                self.state = InstanceState::Running(Box::new(RunningInstance {
+                    store,
+                    guest,
+                    started,
+                    limit,
+                    has_failed: false,
+                }));
                 Ok(())
             }
             Err(error) => {
@@ -150,27 +174,42 @@ impl ProviderInstance {
     /// Creates the error that ends the attempt. It passes through the type's guest unchanged and
     /// names the provider.
     fn attempt_error(&self, function: &'static str, fault: Fault) -> wasmtime::Error {
-        wasmtime::Error::new(GuestCallError { module: self.provider.module_name().to_string(), function, fault })
+        wasmtime::Error::new(GuestCallError {
+            module: self.provider.module_name().to_string(),
+            function,
+            fault,
+        })
     }
 }
 
 impl RunningInstance {
-    async fn call(&mut self, call: ProviderCall, options: &String, context: &lifecycle::Context) -> ProviderAnswer {
+    async fn call(
+        &mut self,
+        call: ProviderCall,
+        options: &String,
+        context: &lifecycle::Context,
+    ) -> ProviderAnswer {
         let Self { store, guest, .. } = self;
         Ok(match call {
-            ProviderCall::Inspect { desired } => {
-                guest.call_inspect(store, &desired, options, context).await?.map(ProviderReply::State)
+            ProviderCall::Inspect { desired } => guest
+                .call_inspect(store, &desired, options, context)
+                .await?
+                .map(ProviderReply::State),
+            ProviderCall::Read { desired } => {
+                guest.call_read(store, &desired, options, context).await?.map(ProviderReply::State)
             }
-            ProviderCall::Read { desired } => guest.call_read(store, &desired, options, context).await?.map(ProviderReply::State),
-            ProviderCall::Apply { desired, current } => {
-                guest.call_apply(store, &desired, options, &current, context).await?.map(ProviderReply::Outcome)
-            }
-            ProviderCall::Refresh { desired } => {
-                guest.call_refresh(store, &desired, options, context).await?.map(ProviderReply::Outcome)
-            }
-            ProviderCall::Perform { action, desired } => {
-                guest.call_perform(store, &action, &desired, options, context).await?.map(ProviderReply::Outcome)
-            }
+            ProviderCall::Apply { desired, current } => guest
+                .call_apply(store, &desired, options, &current, context)
+                .await?
+                .map(ProviderReply::Outcome),
+            ProviderCall::Refresh { desired } => guest
+                .call_refresh(store, &desired, options, context)
+                .await?
+                .map(ProviderReply::Outcome),
+            ProviderCall::Perform { action, desired } => guest
+                .call_perform(store, &action, &desired, options, context)
+                .await?
+                .map(ProviderReply::Outcome),
             ProviderCall::Recover { desired, operation } => guest
                 .call_recover_interrupted(store, &desired, options, &operation, context)
                 .await?

@@ -1,7 +1,12 @@
 //! Bindings of the world `provider`. Types shared with the world `resource-type` come from
 //! [`crate::bindings`]. No code outside this directory uses them.
 
-#![allow(missing_docs, clippy::all, clippy::pedantic, reason = "generated code; the WIT is its documentation")]
+#![allow(
+    missing_docs,
+    clippy::all,
+    clippy::pedantic,
+    reason = "generated code; the WIT is its documentation"
+)]
 
 wasmtime::component::bindgen!({
     path: "../../../wit",

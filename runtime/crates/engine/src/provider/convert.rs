@@ -20,7 +20,11 @@ pub(super) fn description(from: wit::Description) -> Result<ProviderDescription,
     convert::check_count("systems", from.systems.len().max(from.conditions.len()))?;
     convert::check_count("capabilities", from.capabilities.len())?;
     let bad = |error: NameError| error.to_string();
-    let conditions = from.conditions.iter().map(|text| text.parse()).collect::<Result<BTreeSet<Condition>, ConditionError>>();
+    let conditions = from
+        .conditions
+        .iter()
+        .map(|text| text.parse())
+        .collect::<Result<BTreeSet<Condition>, ConditionError>>();
     let description = ProviderDescription {
         type_name: from.type_name.parse().map_err(bad)?,
         name: from.provider_name.parse().map_err(bad)?,
@@ -38,13 +42,19 @@ pub(super) fn description(from: wit::Description) -> Result<ProviderDescription,
 fn system(from: wit::System) -> Result<System, String> {
     convert::check_count("versions", from.versions.len())?;
     let is_word = |text: &str| {
-        let plain = text.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-'));
+        let plain =
+            text.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-'));
         plain && (1..=MAX_WORD).contains(&text.len())
     };
     if from.id != ANY_SYSTEM && !is_word(&from.id) {
-        return Err(format!("`{}` is neither an `ID` of os-release nor `{ANY_SYSTEM}`", convert::message(&from.id)));
+        return Err(format!(
+            "`{}` is neither an `ID` of os-release nor `{ANY_SYSTEM}`",
+            convert::message(&from.id)
+        ));
     }
-    let is_version = |text: &&String| !text.is_empty() && text.len() <= MAX_WORD && !text.chars().any(char::is_control);
+    let is_version = |text: &&String| {
+        !text.is_empty() && text.len() <= MAX_WORD && !text.chars().any(char::is_control)
+    };
     match from.versions.iter().find(|version| !is_version(version)) {
         Some(version) => Err(format!("`{}` is not a `VERSION_ID`", convert::message(version))),
         None => Ok(System { id: from.id, versions: from.versions }),
@@ -52,10 +62,16 @@ fn system(from: wit::System) -> Result<System, String> {
 }
 
 pub(super) fn compiled(from: wit::CompiledOptions) -> Result<CompiledDeclaration, String> {
-    Ok(CompiledDeclaration { desired: convert::parse_json(&from.options)?, assets: convert::asset_requests(from.assets)? })
+    Ok(CompiledDeclaration {
+        desired: convert::parse_json(&from.options)?,
+        assets: convert::asset_requests(from.assets)?,
+    })
 }
 
-pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<ValidatedState<OptionsSemantics>, String> {
+pub(super) fn validated(
+    type_name: &TypeName,
+    from: wit::Semantics,
+) -> Result<ValidatedState<OptionsSemantics>, String> {
     convert::check_count("capabilities", from.capabilities.len())?;
     Ok(ValidatedState {
         footprint: convert::footprint(type_name, from.claims, from.effects, from.affected_paths)?,

@@ -18,7 +18,9 @@ use serde_json::Value as Json;
 
 #[cfg(target_os = "linux")]
 pub use self::attempt::{ProviderSetup, selected_provider};
-use self::bindings::exports::runtime::module::{options_definition as definition, provider_lifecycle as lifecycle};
+use self::bindings::exports::runtime::module::{
+    options_definition as definition, provider_lifecycle as lifecycle,
+};
 use super::component::{Component, ComponentWorld, interface};
 use super::contract::{CompiledDeclaration, Parameters, ValidatedState};
 use super::convert::{footprint, parse_json, resource_id, wit_footprint};
@@ -46,7 +48,9 @@ impl ComponentWorld for ProviderWorld {
         description.module_name().expect("loading rejects a longer name")
     }
 
-    fn describe(session: &mut Session<Self>) -> Result<Result<ProviderDescription, String>, GuestCallError> {
+    fn describe(
+        session: &mut Session<Self>,
+    ) -> Result<Result<ProviderDescription, String>, GuestCallError> {
         let answer = session.guest.call_describe(&mut session.store);
         Ok(convert::description(session.returned(answer)?))
     }
@@ -68,29 +72,51 @@ impl Provider {
     ) -> Result<Footprint, DefinitionError> {
         let mut session = self.session("identity")?;
         let provider = self.clone();
-        let readable =
-            move |block: Option<&str>, name: &str| block.is_some() || is_identity(&provider.description().options, name);
+        let readable = move |block: Option<&str>, name: &str| {
+            block.is_some() || is_identity(&provider.description().options, name)
+        };
         session.store.data_mut().restrict(Some(Rc::new(readable)));
         let handle = session.new_parameters_handle(options)?;
-        let answer = session.guest.call_identity(&mut session.store, &resource_id(id), &wit_footprint(base), handle);
+        let answer = session.guest.call_identity(
+            &mut session.store,
+            &resource_id(id),
+            &wit_footprint(base),
+            handle,
+        );
         let declared = session.answer(answer)?;
-        session.checked(footprint(self.type_name(), declared.claims, declared.effects, declared.affected_paths))
+        session.checked(footprint(
+            self.type_name(),
+            declared.claims,
+            declared.effects,
+            declared.affected_paths,
+        ))
     }
 
     /// Compiles the options of a declaration.
-    pub fn compile_options(&self, id: &ResourceId, options: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
+    pub fn compile_options(
+        &self,
+        id: &ResourceId,
+        options: Rc<dyn Parameters>,
+    ) -> Result<CompiledDeclaration, DefinitionError> {
         let mut session = self.session("compile-options")?;
         let handle = session.new_parameters_handle(options)?;
-        let answer = session.guest.call_compile_options(&mut session.store, &resource_id(id), handle);
+        let answer =
+            session.guest.call_compile_options(&mut session.store, &resource_id(id), handle);
         let compiled = session.answer(answer)?;
         session.checked(convert::compiled(compiled))
     }
 
     /// Puts the name of an asset into the options.
-    pub fn assign_asset(&self, options: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
+    pub fn assign_asset(
+        &self,
+        options: &Json,
+        slot: &str,
+        asset: &AssetRef,
+    ) -> Result<Json, DefinitionError> {
         let mut session = self.session("assign-asset")?;
         let options = session.argument(options)?;
-        let answer = session.guest.call_assign_asset(&mut session.store, &options, slot, &asset.to_string());
+        let answer =
+            session.guest.call_assign_asset(&mut session.store, &options, slot, &asset.to_string());
         let assigned = session.answer(answer)?;
         session.checked(parse_json(&assigned))
     }
@@ -106,7 +132,12 @@ impl Provider {
         let mut session = self.session("validate")?;
         let options = session.argument(options)?;
         let desired = desired.map(|desired| session.argument(desired)).transpose()?;
-        let answer = session.guest.call_validate(&mut session.store, &options, &wit_footprint(base), desired.as_ref());
+        let answer = session.guest.call_validate(
+            &mut session.store,
+            &options,
+            &wit_footprint(base),
+            desired.as_ref(),
+        );
         let semantics = session.answer(answer)?;
         session.checked(convert::validated(self.type_name(), semantics))
     }

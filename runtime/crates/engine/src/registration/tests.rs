@@ -1,6 +1,8 @@
 //! Tests of `check`: one valid description, and an invalid one for each rule.
 
-use runtime_model::description::{Attribute, AttributeType, Block, BlockKind, Description, Ensure, Output, Selectors};
+use runtime_model::description::{
+    Attribute, AttributeType, Block, BlockKind, Description, Ensure, Output, Selectors,
+};
 use serde_json::{Value as Json, json};
 
 use super::check;
@@ -53,7 +55,13 @@ fn error_after(change: impl FnOnce(&mut Description)) -> String {
 }
 
 fn block(name: &str, attributes: Vec<Attribute>) -> Block {
-    Block { name: name.into(), kind: BlockKind::Repeated, required: false, attributes, doc: String::new() }
+    Block {
+        name: name.into(),
+        kind: BlockKind::Repeated,
+        required: false,
+        attributes,
+        doc: String::new(),
+    }
 }
 
 fn aliased(name: &str, alias: &str) -> Attribute {
@@ -62,33 +70,52 @@ fn aliased(name: &str, alias: &str) -> Attribute {
 
 #[test]
 fn names_and_aliases_are_unique() {
-    assert!(error_after(|d| d.attributes.push(attribute("path"))).contains("duplicate name `path`"));
-    assert!(error_after(|d| d.attributes.push(aliased("mode", "path"))).contains("duplicate name `path`"));
-    assert!(error_after(|d| d.attributes.push(aliased("mode", "mode"))).contains("duplicate name `mode`"));
+    assert!(
+        error_after(|d| d.attributes.push(attribute("path"))).contains("duplicate name `path`")
+    );
+    assert!(
+        error_after(|d| d.attributes.push(aliased("mode", "path")))
+            .contains("duplicate name `path`")
+    );
+    assert!(
+        error_after(|d| d.attributes.push(aliased("mode", "mode")))
+            .contains("duplicate name `mode`")
+    );
     let both = error_after(|d| d.attributes.extend([aliased("mode", "m"), aliased("owner", "m")]));
     assert_eq!(both, "duplicate name `m`");
-    let within = error_after(|d| d.blocks.push(block("part", vec![attribute("a"), aliased("b", "a")])));
+    let within =
+        error_after(|d| d.blocks.push(block("part", vec![attribute("a"), aliased("b", "a")])));
     assert_eq!(within, "in the block `part`: duplicate name `a`");
 }
 
 #[test]
 fn each_block_has_own_namespace() {
     let mut shared = description(vec![attribute("path")]);
-    shared.blocks = vec![block("one", vec![attribute("path")]), block("two", vec![attribute("path"), attribute("one")])];
+    shared.blocks = vec![
+        block("one", vec![attribute("path")]),
+        block("two", vec![attribute("path"), attribute("one")]),
+    ];
     assert_eq!(check(&shared), Ok(()));
 }
 
 #[test]
 fn blocks_and_outputs_share_namespace() {
     assert!(error_after(|d| d.blocks.push(block("path", vec![]))).contains("duplicate"));
-    assert!(error_after(|d| d.blocks.extend([block("part", vec![]), block("part", vec![])])).contains("duplicate"));
+    assert!(
+        error_after(|d| d.blocks.extend([block("part", vec![]), block("part", vec![])]))
+            .contains("duplicate")
+    );
     let aliases = error_after(|d| {
         d.attributes.push(aliased("mode", "part"));
         d.blocks.push(block("part", vec![]));
     });
     assert!(aliases.contains("duplicate name `part`"), "{aliases}");
-    let output =
-        |name: &str| Output { name: name.into(), output_type: AttributeType::String, sensitive: false, doc: String::new() };
+    let output = |name: &str| Output {
+        name: name.into(),
+        output_type: AttributeType::String,
+        sensitive: false,
+        doc: String::new(),
+    };
     assert!(error_after(|d| d.outputs.push(output("path"))).contains("duplicate"));
     let both = error_after(|d| {
         d.blocks.push(block("part", vec![]));
@@ -102,7 +129,10 @@ fn reserved_names_are_refused() {
     assert!(error_after(|d| d.attributes.push(attribute("meta"))).contains("reserved"));
     assert!(error_after(|d| d.attributes.push(aliased("mode", "meta"))).contains("reserved"));
     assert!(error_after(|d| d.blocks.push(block("meta", vec![]))).contains("reserved"));
-    assert!(error_after(|d| d.attributes.push(attribute("for_each"))).contains("`for_each` is reserved"));
+    assert!(
+        error_after(|d| d.attributes.push(attribute("for_each")))
+            .contains("`for_each` is reserved")
+    );
     let mut free = description(vec![attribute("tags"), attribute("require"), attribute("notify")]);
     free.blocks.push(block("labels", vec![attribute("tags")]));
     assert_eq!(check(&free), Ok(()));
@@ -111,8 +141,14 @@ fn reserved_names_are_refused() {
 #[test]
 fn names_are_plain_words() {
     for bad in ["", "Bad", "a-b", "1a", "a\u{1b}", &"a".repeat(64)] {
-        assert!(error_after(|d| d.attributes.push(attribute(bad))).contains("invalid name"), "{bad}");
-        assert!(error_after(|d| d.blocks.push(block(bad, vec![]))).contains("invalid name"), "{bad}");
+        assert!(
+            error_after(|d| d.attributes.push(attribute(bad))).contains("invalid name"),
+            "{bad}"
+        );
+        assert!(
+            error_after(|d| d.blocks.push(block(bad, vec![]))).contains("invalid name"),
+            "{bad}"
+        );
     }
     assert!(!error_after(|d| d.attributes.push(attribute("a\u{1b}"))).contains('\u{1b}'));
 }
@@ -126,8 +162,11 @@ fn blocks_cannot_export_attributes() {
 
 #[test]
 fn defaults_must_match_their_type() {
-    let with =
-        |attribute_type: AttributeType, default: Json| Attribute { attribute_type, default: Some(default), ..attribute("a") };
+    let with = |attribute_type: AttributeType, default: Json| Attribute {
+        attribute_type,
+        default: Some(default),
+        ..attribute("a")
+    };
     let list = AttributeType::List(Box::new(AttributeType::Integer));
     let bad = [
         with(AttributeType::String, json!(1)),
@@ -140,12 +179,18 @@ fn defaults_must_match_their_type() {
     ];
     for attribute in bad {
         let within = error_after(|d| d.blocks.push(block("part", vec![attribute.clone()])));
-        assert_eq!(within, "in the block `part`: the default of the attribute `a` has the wrong type");
+        assert_eq!(
+            within,
+            "in the block `part`: the default of the attribute `a` has the wrong type"
+        );
         let reason = error_after(|d| d.attributes.push(attribute));
         assert_eq!(reason, "the default of the attribute `a` has the wrong type");
     }
     let required = Attribute { required: true, default: Some(json!("hush")), ..attribute("a") };
-    assert_eq!(error_after(|d| d.attributes.push(required)), "the required attribute `a` cannot have a default");
+    assert_eq!(
+        error_after(|d| d.attributes.push(required)),
+        "the required attribute `a` cannot have a default"
+    );
     let mut good = description(vec![with(AttributeType::Any, Json::Null), attribute("b")]);
     good.blocks.push(block("part", vec![with(AttributeType::Boolean, json!(false))]));
     assert_eq!(check(&good), Ok(()));
@@ -154,23 +199,34 @@ fn defaults_must_match_their_type() {
 #[test]
 fn identity_and_source_are_plain() {
     assert!(
-        error_after(|d| (d.attributes[0].identity, d.attributes[0].sensitive) = (true, true)).contains("cannot be sensitive")
+        error_after(|d| (d.attributes[0].identity, d.attributes[0].sensitive) = (true, true))
+            .contains("cannot be sensitive")
     );
     assert!(
         error_after(|d| (d.attributes[0].source, d.attributes[0].sensitive) = (true, true))
             .contains("must be a string and not sensitive")
     );
-    let number = Attribute { source: true, attribute_type: AttributeType::Integer, ..attribute("a") };
-    assert!(error_after(|d| d.blocks.push(block("part", vec![number]))).contains("must be a string and not sensitive"));
+    let number =
+        Attribute { source: true, attribute_type: AttributeType::Integer, ..attribute("a") };
+    assert!(
+        error_after(|d| d.blocks.push(block("part", vec![number])))
+            .contains("must be a string and not sensitive")
+    );
 }
 
 #[test]
 fn checksum_belongs_to_one_source() {
-    let of = |source: &str, name: &str| Attribute { checksum_of: Some(source.into()), ..attribute(name) };
+    let of = |source: &str, name: &str| Attribute {
+        checksum_of: Some(source.into()),
+        ..attribute(name)
+    };
     let source = || Attribute { source: true, ..attribute("source") };
-    assert!(error_after(|d| d.attributes.push(of("path", "sum"))).contains("not a source attribute"));
     assert!(
-        error_after(|d| d.attributes.extend([source(), of("source", "a"), of("source", "b")])).contains("duplicate checksum")
+        error_after(|d| d.attributes.push(of("path", "sum"))).contains("not a source attribute")
+    );
+    assert!(
+        error_after(|d| d.attributes.extend([source(), of("source", "a"), of("source", "b")]))
+            .contains("duplicate checksum")
     );
     let error = error_after(|d| {
         d.attributes.push(source());
@@ -186,19 +242,34 @@ fn checksum_belongs_to_one_source() {
 fn version_and_selectors_are_checked() {
     assert!(error_after(|d| d.schema_version = 0).contains("schema-version"));
     assert!(error_after(|d| d.selectors.equality.push("nope".into())).contains("selector `nope`"));
-    let output = |name: &str, output_type| Output { name: name.into(), output_type, sensitive: false, doc: String::new() };
+    let output = |name: &str, output_type| Output {
+        name: name.into(),
+        output_type,
+        sensitive: false,
+        doc: String::new(),
+    };
     let with_outputs = |change: &dyn Fn(&mut Selectors)| {
         error_after(|d| {
-            d.outputs = vec![output("id", AttributeType::String), output("size", AttributeType::Integer)];
+            d.outputs =
+                vec![output("id", AttributeType::String), output("size", AttributeType::Integer)];
             change(&mut d.selectors);
         })
     };
     assert!(with_outputs(&|s| s.drift.push("nope".into())).contains("selector `nope`"));
     assert!(with_outputs(&|s| s.drift.push("size".into())).contains("require a stable id"));
-    assert!(with_outputs(&|s| s.stable_id = Some("size".into())).contains("must be an output with text"));
-    assert!(with_outputs(&|s| s.configuration.push("server".into())).contains("block `configuration`"));
-    assert!(with_outputs(&|s| s.replace.push("path".into())).contains("`ensure` has the value `absent`"));
-    let twice = with_outputs(&|s| (s.replace, s.replace_when) = (vec!["path".into()], vec!["path".into()]));
+    assert!(
+        with_outputs(&|s| s.stable_id = Some("size".into()))
+            .contains("must be an output with text")
+    );
+    assert!(
+        with_outputs(&|s| s.configuration.push("server".into())).contains("block `configuration`")
+    );
+    assert!(
+        with_outputs(&|s| s.replace.push("path".into()))
+            .contains("`ensure` has the value `absent`")
+    );
+    let twice =
+        with_outputs(&|s| (s.replace, s.replace_when) = (vec!["path".into()], vec!["path".into()]));
     assert!(twice.contains("duplicate selector `path`"), "{twice}");
 }
 
@@ -206,13 +277,19 @@ fn version_and_selectors_are_checked() {
 fn ensure_values_are_checked() {
     let ensure = |values: &[&str], aliases: &[(&str, &str)], default: &str| {
         let values = values.iter().map(|word| (word.to_string(), String::new())).collect();
-        let aliases = aliases.iter().map(|(alias, word)| (alias.to_string(), word.to_string())).collect();
+        let aliases =
+            aliases.iter().map(|(alias, word)| (alias.to_string(), word.to_string())).collect();
         Some(Ensure { values, aliases, default: Some(default.into()) })
     };
     assert!(error_after(|d| d.ensure = ensure(&["a"], &[], "b")).contains("default"));
     assert!(error_after(|d| d.ensure = ensure(&["a", "a"], &[], "a")).contains("duplicate"));
-    assert!(error_after(|d| d.ensure = ensure(&["a"], &[("b", "c")], "a")).contains("unknown value"));
-    assert!(error_after(|d| d.ensure = ensure(&["a", "b"], &[("b", "a")], "a")).contains("also a value"));
+    assert!(
+        error_after(|d| d.ensure = ensure(&["a"], &[("b", "c")], "a")).contains("unknown value")
+    );
+    assert!(
+        error_after(|d| d.ensure = ensure(&["a", "b"], &[("b", "a")], "a"))
+            .contains("also a value")
+    );
     let no_attribute = error_after(|d| {
         d.attributes.truncate(1);
         d.ensure = ensure(&["a"], &[], "a");

@@ -8,7 +8,9 @@ use runtime_model::ids::{NameError, SecretName};
 use runtime_model::node_query::NodeQuery;
 use serde_json::Value as Json;
 
-use super::selection::{check_arguments, check_digest, check_jinja, check_part, selected, selects_secret};
+use super::selection::{
+    check_arguments, check_digest, check_jinja, check_part, selected, selects_secret,
+};
 use super::{EvaluationError, EvaluationResult, Evaluator, whole};
 use crate::functions::{Function, FunctionBody, SLOW_STEPS, SpecialFunction};
 use crate::notation::WithNotation;
@@ -21,7 +23,8 @@ const FILE_BYTES_PER_STEP: u64 = 512;
 /// Bytes of a template that one step parses.
 const PARSED_BYTES_PER_STEP: u64 = 4;
 
-/// Maximum length of a pattern of `fileset`, in bytes, and the steps that compiling each byte costs.
+/// Maximum length of a pattern of `fileset`, in bytes, and the steps that compiling each byte
+/// costs.
 const MAX_GLOB: usize = 1024;
 const STEPS_PER_GLOB_BYTE: usize = 20;
 
@@ -30,18 +33,33 @@ const JINJA_START_STEPS: u64 = 200;
 
 /// Returns the marks of a file's content.
 fn file_marks(path: &Value) -> Marks {
-    let mut marks = Marks::of_file(if path.marks().taint() == Taint::None { FileUse::Read } else { FileUse::Selected });
+    let mut marks = Marks::of_file(if path.marks().taint() == Taint::None {
+        FileUse::Read
+    } else {
+        FileUse::Selected
+    });
     marks.join(&path.marks());
     marks
 }
 
 impl Evaluator<'_> {
-    pub(super) fn call(&mut self, name: &str, arguments: &[Expression], expand: bool, span: &SourceSpan) -> EvaluationResult {
-        let function =
-            functions::find(name).ok_or_else(|| EvaluationError::catchable(span, format!("unknown function `{name}`")))?;
+    pub(super) fn call(
+        &mut self,
+        name: &str,
+        arguments: &[Expression],
+        expand: bool,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
+        let function = functions::find(name).ok_or_else(|| {
+            EvaluationError::catchable(span, format!("unknown function `{name}`"))
+        })?;
         let (bytes_per_step, steps) = match function.run {
-            FunctionBody::Special(SpecialFunction::Try) if !expand => return self.try_each(arguments, span),
-            FunctionBody::Special(SpecialFunction::Can) if !expand => return self.can(arguments, span),
+            FunctionBody::Special(SpecialFunction::Try) if !expand => {
+                return self.try_each(arguments, span);
+            }
+            FunctionBody::Special(SpecialFunction::Can) if !expand => {
+                return self.can(arguments, span);
+            }
             FunctionBody::Special(special) => {
                 let values = self.arguments(function, arguments, expand, span)?;
                 return match values {
@@ -63,20 +81,33 @@ impl Evaluator<'_> {
         values.iter().for_each(|value| marks.join(&value.marks()));
         if let Some(inspected) = functions::inspected(name, &values) {
             // The other parts pass through with their own marks.
-            let result_marks =
-                if functions::compares_members(name) { marks.without_sensitivity() } else { marks.only_resources() };
+            let result_marks = if functions::compares_members(name) {
+                marks.without_sensitivity()
+            } else {
+                marks.only_resources()
+            };
             marks = picked.without_sensitivity();
             marks.join(&result_marks);
             inspected.iter().for_each(|part| marks.join(part.own_marks()));
-        } else if let Some(error) = values.iter().find_map(|value| value.failures().first().copied())
+        } else if let Some(error) =
+            values.iter().find_map(|value| value.failures().first().copied())
             && !(functions::may_skip_members(name) && values.iter().any(Value::has_deferred))
         {
             return Err(EvaluationError::Wrong(Box::new(error.clone())));
         } else if values.iter().any(|value| !value.is_known()) {
             self.check_parts(&values, span)?;
-            let written = |index: usize| arguments.get(index).map_or(span, |argument| &argument.span);
-            let arguments = values.iter().enumerate().map(|(index, value)| value.to_expression(written(index))).collect();
-            return self.deferred(ExpressionKind::Call { name: name.to_owned(), arguments, expand: false }, span, marks);
+            let written =
+                |index: usize| arguments.get(index).map_or(span, |argument| &argument.span);
+            let arguments = values
+                .iter()
+                .enumerate()
+                .map(|(index, value)| value.to_expression(written(index)))
+                .collect();
+            return self.deferred(
+                ExpressionKind::Call { name: name.to_owned(), arguments, expand: false },
+                span,
+                marks,
+            );
         }
         let weight: u64 = values.iter().map(Value::weight).sum();
         self.spend(weight / bytes_per_step + steps, span)?;
@@ -84,7 +115,8 @@ impl Evaluator<'_> {
             FunctionBody::Pattern(_) => self.timed(span, || function.apply(&values))?,
             _ => function.apply(&values),
         };
-        let value = value.map_err(|message| EvaluationError::catchable(span, format!("`{name}`: {message}")))?;
+        let value = value
+            .map_err(|message| EvaluationError::catchable(span, format!("`{name}`: {message}")))?;
         self.spend(value.weight() / 64, span)?;
         Ok(value.marked(&marks))
     }
@@ -102,17 +134,23 @@ impl Evaluator<'_> {
         expand: bool,
         span: &SourceSpan,
     ) -> Result<Result<Vec<Value>, Value>, EvaluationError> {
-        let mut values = arguments.iter().map(|argument| self.value(argument)).collect::<Result<Vec<_>, _>>()?;
+        let mut values =
+            arguments.iter().map(|argument| self.value(argument)).collect::<Result<Vec<_>, _>>()?;
         if expand && let Some(last) = values.pop() {
             match last.data() {
-                ValueData::List(items) => values.extend(items.iter().map(|item| item.clone().marked(last.own_marks()))),
+                ValueData::List(items) => {
+                    values.extend(items.iter().map(|item| item.clone().marked(last.own_marks())))
+                }
                 ValueData::Deferred(_) => {
                     values.push(last);
                     return self.deferred_expansion(function, &values, arguments, span).map(Err);
                 }
                 _ => {
                     let at = arguments.last().map_or(span, |argument| &argument.span);
-                    return Err(EvaluationError::catchable(at, format!("`...` expects a list, found {}", last.type_name())));
+                    return Err(EvaluationError::catchable(
+                        at,
+                        format!("`...` expects a list, found {}", last.type_name()),
+                    ));
                 }
             }
         }
@@ -137,8 +175,16 @@ impl Evaluator<'_> {
         self.check_parts(values, span)?;
         check_digest(function.name, values, self.scope.taint(&[]), span)?;
         marks.join(&check_arguments(function.name, values, span)?);
-        let arguments = values.iter().zip(written).map(|(value, written)| value.to_expression(&written.span)).collect();
-        self.deferred(ExpressionKind::Call { name: function.name.to_owned(), arguments, expand: true }, span, marks)
+        let arguments = values
+            .iter()
+            .zip(written)
+            .map(|(value, written)| value.to_expression(&written.span))
+            .collect();
+        self.deferred(
+            ExpressionKind::Call { name: function.name.to_owned(), arguments, expand: true },
+            span,
+            marks,
+        )
     }
 
     /// Evaluates an argument of `try` or `can`.
@@ -150,16 +196,22 @@ impl Evaluator<'_> {
     }
 
     fn try_each(&mut self, arguments: &[Expression], span: &SourceSpan) -> EvaluationResult {
-        let mut last = EvaluationError::catchable(span, "`try` expects at least 1 argument, found 0");
+        let mut last =
+            EvaluationError::catchable(span, "`try` expects at least 1 argument, found 0");
         let mut taint = Taint::None;
         for (index, argument) in arguments.iter().enumerate() {
             match self.attempt(argument) {
-                Ok(value) if value.is_known() => return Ok(selected(value, taint, span)?.marked(&Marks::tainted(taint))),
+                Ok(value) if value.is_known() => {
+                    return Ok(selected(value, taint, span)?.marked(&Marks::tainted(taint)));
+                }
                 Ok(value) => {
-                    let (rest, is_tracked) = (&arguments[index + 1..], self.scope.taint(&[]) != Taint::None);
+                    let (rest, is_tracked) =
+                        (&arguments[index + 1..], self.scope.taint(&[]) != Taint::None);
                     // The host decides whether this argument fails.
                     for fallback in rest.iter().filter(|_| is_tracked) {
-                        self.value(fallback).map_or(Ok(()), |fallback| check_part(&fallback, self.scope.taint(&[]), span))?;
+                        self.value(fallback).map_or(Ok(()), |fallback| {
+                            check_part(&fallback, self.scope.taint(&[]), span)
+                        })?;
                     }
                     return selected(self.deferred_try(value, argument, rest, span)?, taint, span);
                 }
@@ -173,13 +225,23 @@ impl Evaluator<'_> {
         Err(last)
     }
 
-    fn deferred_try(&mut self, value: Value, written: &Expression, rest: &[Expression], span: &SourceSpan) -> EvaluationResult {
+    fn deferred_try(
+        &mut self,
+        value: Value,
+        written: &Expression,
+        rest: &[Expression],
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let mut marks = value.marks();
         let mut arguments = vec![value.to_expression(&written.span)];
         for argument in rest {
             arguments.push(self.speculate(argument, &mut marks)?);
         }
-        self.deferred(ExpressionKind::Call { name: "try".to_owned(), arguments, expand: false }, span, marks)
+        self.deferred(
+            ExpressionKind::Call { name: "try".to_owned(), arguments, expand: false },
+            span,
+            marks,
+        )
     }
 
     fn can(&mut self, arguments: &[Expression], span: &SourceSpan) -> EvaluationResult {
@@ -190,9 +252,15 @@ impl Evaluator<'_> {
             Ok(value) if value.is_known() => Ok(Value::bool(true).marked(&value.marks())),
             Ok(value) => {
                 let arguments = vec![value.to_expression(&argument.span)];
-                self.deferred(ExpressionKind::Call { name: "can".to_owned(), arguments, expand: false }, span, value.marks())
+                self.deferred(
+                    ExpressionKind::Call { name: "can".to_owned(), arguments, expand: false },
+                    span,
+                    value.marks(),
+                )
             }
-            Err(EvaluationError::Wrong(_)) => Ok(Value::bool(false).marked(&Marks::tainted(self.taint_of_failed(argument)))),
+            Err(EvaluationError::Wrong(_)) => {
+                Ok(Value::bool(false).marked(&Marks::tainted(self.taint_of_failed(argument))))
+            }
             Err(failure) => Err(failure),
         }
     }
@@ -204,7 +272,9 @@ impl Evaluator<'_> {
         written: &[Expression],
         span: &SourceSpan,
     ) -> EvaluationResult {
-        let value = |index: usize| values.get(index).ok_or_else(|| EvaluationError::catchable(span, "missing argument"));
+        let value = |index: usize| {
+            values.get(index).ok_or_else(|| EvaluationError::catchable(span, "missing argument"))
+        };
         let at = |index: usize| written.get(index).map_or(span, |argument| &argument.span);
         let first = value(0)?;
         match special {
@@ -238,7 +308,10 @@ impl Evaluator<'_> {
                 let text = match first.data() {
                     ValueData::Text(text) => text,
                     ValueData::Deferred(_) => {
-                        return Err(EvaluationError::fatal(at(0), "the template must be known on the controller"));
+                        return Err(EvaluationError::fatal(
+                            at(0),
+                            "the template must be known on the controller",
+                        ));
                     }
                     _ => {
                         return Err(EvaluationError::catchable(
@@ -248,17 +321,26 @@ impl Evaluator<'_> {
                     }
                 };
                 if first.marks().taint() == Taint::Host {
-                    let failure = EvaluationError::fatal(at(0), "a fact of the host is part of a template, which can read files");
+                    let failure = EvaluationError::fatal(
+                        at(0),
+                        "a fact of the host is part of a template, which can read files",
+                    );
                     return Err(failure.hint("pass the fact as a variable of the template"));
                 }
                 selected(value(1)?.clone(), first.marks().taint(), at(0))?;
                 self.spend(text.len() as u64 / PARSED_BYTES_PER_STEP, span)?;
                 let is_sensitive = first.marks().is_sensitive();
                 let template = self.scope.template_string(text, is_sensitive, at(0));
-                let rendered = template.and_then(|template| self.render(&template, &first.marks(), (value(1)?, at(1)), span));
+                let rendered = template.and_then(|template| {
+                    self.render(&template, &first.marks(), (value(1)?, at(1)), span)
+                });
                 // Names in the template are part of its text.
                 rendered.map_err(|failure| {
-                    if is_sensitive { EvaluationError::catchable(at(0), "cannot render the sensitive template") } else { failure }
+                    if is_sensitive {
+                        EvaluationError::catchable(at(0), "cannot render the sensitive template")
+                    } else {
+                        failure
+                    }
                 })
             }
             SpecialFunction::JinjaFile => self.jinja_file((first, at(0)), (value(1)?, at(1)), span),
@@ -266,7 +348,12 @@ impl Evaluator<'_> {
     }
 
     /// Marks a value as sensitive. The node marks a deferred value again.
-    fn sensitive(&mut self, value: &Value, written: &SourceSpan, span: &SourceSpan) -> EvaluationResult {
+    fn sensitive(
+        &mut self,
+        value: &Value,
+        written: &SourceSpan,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let value = &whole(value.clone())?;
         if value.marks().is_selected() {
             return Err(EvaluationError::Fatal(Box::new(selects_secret(written))));
@@ -277,22 +364,37 @@ impl Evaluator<'_> {
         let mut marks = value.marks();
         marks.join(&Marks::sensitive_at(span));
         let arguments = vec![value.to_expression(written)];
-        self.deferred(ExpressionKind::Call { name: "sensitive".to_owned(), arguments, expand: false }, span, marks)
+        self.deferred(
+            ExpressionKind::Call { name: "sensitive".to_owned(), arguments, expand: false },
+            span,
+            marks,
+        )
     }
 
     /// Removes the sensitive mark. For a deferred value, the node removes it.
-    fn nonsensitive(&mut self, value: &Value, written: &SourceSpan, span: &SourceSpan) -> EvaluationResult {
+    fn nonsensitive(
+        &mut self,
+        value: &Value,
+        written: &SourceSpan,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let revealed = value.revealed();
         if value.is_known() || !value.marks().is_sensitive() {
             return Ok(revealed);
         }
         let value = &whole(value.clone())?;
         let arguments = vec![value.to_expression(written)];
-        let kind = ExpressionKind::Call { name: "nonsensitive".to_owned(), arguments, expand: false };
+        let kind =
+            ExpressionKind::Call { name: "nonsensitive".to_owned(), arguments, expand: false };
         self.deferred(kind, span, revealed.marks())
     }
 
-    fn secret(&mut self, name: &Value, written: &SourceSpan, span: &SourceSpan) -> EvaluationResult {
+    fn secret(
+        &mut self,
+        name: &Value,
+        written: &SourceSpan,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let constant = match name.data() {
             ValueData::Text(text) if !name.marks().is_sensitive() => text,
             ValueData::Text(_) | ValueData::Deferred(_) => {
@@ -300,7 +402,9 @@ impl Evaluator<'_> {
                     written,
                     "the name of a secret must be known on the controller, and cannot be sensitive",
                 );
-                return Err(failure.hint("write the name as a constant, such as `secret(\"db_password\")`"));
+                return Err(
+                    failure.hint("write the name as a constant, such as `secret(\"db_password\")`")
+                );
             }
             _ => {
                 return Err(EvaluationError::fatal(
@@ -309,27 +413,48 @@ impl Evaluator<'_> {
                 ));
             }
         };
-        let name: SecretName = constant.parse().map_err(|error: NameError| EvaluationError::fatal(written, error.to_string()))?;
-        Ok(self.scope.secret(&name, span)?.marked(&Marks::sensitive()).marked(&Marks::tainted(self.scope.taint(&[]))))
+        let name: SecretName = constant
+            .parse()
+            .map_err(|error: NameError| EvaluationError::fatal(written, error.to_string()))?;
+        Ok(self
+            .scope
+            .secret(&name, span)?
+            .marked(&Marks::sensitive())
+            .marked(&Marks::tainted(self.scope.taint(&[]))))
     }
 
-    fn query(&self, query: NodeQuery, subject: &Value, written: &SourceSpan, span: &SourceSpan) -> EvaluationResult {
+    fn query(
+        &self,
+        query: NodeQuery,
+        subject: &Value,
+        written: &SourceSpan,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let name = query.as_str();
         let subject = match subject.data() {
             ValueData::Text(text) if !subject.marks().is_sensitive() => text,
             ValueData::Text(_) | ValueData::Deferred(_) => {
-                let summary = format!("the argument of `{name}` must be known on the controller, and cannot be sensitive");
-                return Err(
-                    EvaluationError::fatal(written, summary).hint("use a constant, or pass the node's facts with `--target`")
+                let summary = format!(
+                    "the argument of `{name}` must be known on the controller, and cannot be sensitive"
                 );
+                return Err(EvaluationError::fatal(written, summary)
+                    .hint("use a constant, or pass the node's facts with `--target`"));
             }
-            _ => return Err(EvaluationError::fatal(written, format!("`{name}` expects a string, not {}", subject.type_name()))),
+            _ => {
+                return Err(EvaluationError::fatal(
+                    written,
+                    format!("`{name}` expects a string, not {}", subject.type_name()),
+                ));
+            }
         };
-        query.check(subject).map_err(|message| EvaluationError::fatal(written, format!("`{name}`: {message}")))?;
+        query
+            .check(subject)
+            .map_err(|message| EvaluationError::fatal(written, format!("`{name}`: {message}")))?;
         if let Some(answer) = self.scope.query(query, subject, span)? {
             return self.charge(Value::from_json(&answer), span);
         }
-        let subject = Expression::new(ExpressionKind::Literal(Json::String(subject.to_string())), written);
+        let subject =
+            Expression::new(ExpressionKind::Literal(Json::String(subject.to_string())), written);
         self.deferred(
             ExpressionKind::Call { name: name.to_owned(), arguments: vec![subject], expand: false },
             span,
@@ -343,12 +468,20 @@ impl Evaluator<'_> {
             return Err(failure.map(|message| value.marks().explain(message)));
         }
         match value.data() {
-            ValueData::Text(path) => self.scope.check_path(path, value.marks().taint(), span).map(|()| path.to_string()),
+            ValueData::Text(path) => {
+                self.scope.check_path(path, value.marks().taint(), span).map(|()| path.to_string())
+            }
             ValueData::Deferred(_) => {
-                let failure = EvaluationError::fatal(span, "the path of a file must be known on the controller");
+                let failure = EvaluationError::fatal(
+                    span,
+                    "the path of a file must be known on the controller",
+                );
                 Err(failure.hint("call the function in each branch of a conditional, or pass the node's facts with `--target`"))
             }
-            _ => Err(EvaluationError::catchable(span, format!("the path of a file must be a string, not {}", value.type_name()))),
+            _ => Err(EvaluationError::catchable(
+                span,
+                format!("the path of a file must be a string, not {}", value.type_name()),
+            )),
         }
     }
 
@@ -356,7 +489,10 @@ impl Evaluator<'_> {
     fn file_path(&self, value: &Value, span: &SourceSpan) -> Result<String, EvaluationError> {
         let path = self.path(value, span)?;
         if self.in_try && !self.scope.file_exists(&path, span)? {
-            return Err(EvaluationError::catchable(span, format!("the file `{path}` does not exist")));
+            return Err(EvaluationError::catchable(
+                span,
+                format!("the file `{path}` does not exist"),
+            ));
         }
         Ok(path)
     }
@@ -369,16 +505,25 @@ impl Evaluator<'_> {
     ) -> EvaluationResult {
         let (path, text) = (self.path(directory, directory_at)?, self.path(pattern, pattern_at)?);
         if text.len() > MAX_GLOB {
-            return Err(EvaluationError::catchable(pattern_at, format!("the pattern exceeds {MAX_GLOB} bytes")));
+            return Err(EvaluationError::catchable(
+                pattern_at,
+                format!("the pattern exceeds {MAX_GLOB} bytes"),
+            ));
         }
         self.spend((STEPS_PER_GLOB_BYTE * text.len()) as u64, span)?;
         let glob = GlobBuilder::new(&text).literal_separator(true).build();
         let glob = glob
-            .map_err(|error| EvaluationError::catchable(pattern_at, format!("invalid pattern: {}", error.kind())))?
+            .map_err(|error| {
+                EvaluationError::catchable(pattern_at, format!("invalid pattern: {}", error.kind()))
+            })?
             .compile_matcher();
         let files = self.timed(span, || self.scope.files(&path, directory_at))??;
         self.spend(files.len() as u64, span)?;
-        let files = files.into_iter().filter(|file| glob.is_match(file)).map(Value::text).collect::<Result<_, _>>();
+        let files = files
+            .into_iter()
+            .filter(|file| glob.is_match(file))
+            .map(Value::text)
+            .collect::<Result<_, _>>();
         let files = self.charge(files.and_then(Value::list), span)?;
         Ok(files.marked(directory.own_marks()).marked(pattern.own_marks()))
     }
@@ -391,19 +536,27 @@ impl Evaluator<'_> {
     ) -> EvaluationResult {
         let located = self.file_path(path, path_at)?;
         let template = self.scope.file(&located, path_at)?.to_string();
-        let variables = serde_json::to_string(&WithNotation(&whole(argument.clone())?)).ok().filter(|json| json.starts_with('{'));
+        let variables = serde_json::to_string(&WithNotation(&whole(argument.clone())?))
+            .ok()
+            .filter(|json| json.starts_with('{'));
         let Some(variables) = variables else {
             let failure = EvaluationError::fatal(
                 argument_span,
                 "the variables of a Jinja template must be an object that the controller knows",
             );
-            return Err(failure.hint("pass the node's facts with `--target`, or use `templatefile`"));
+            return Err(
+                failure.hint("pass the node's facts with `--target`, or use `templatefile`")
+            );
         };
         let mut marks = file_marks(path);
         marks.join(&argument.marks());
         let mut bytes = template.len() as u64 + argument.weight();
-        let mut request =
-            jinja::RenderRequest { template, includes: BTreeMap::new(), variables, shows_values: !marks.is_sensitive() };
+        let mut request = jinja::RenderRequest {
+            template,
+            includes: BTreeMap::new(),
+            variables,
+            shows_values: !marks.is_sensitive(),
+        };
         loop {
             self.spend(JINJA_START_STEPS + bytes / FILE_BYTES_PER_STEP, span)?;
             let taint = check_jinja(&request, argument, argument_span)?;
@@ -411,11 +564,18 @@ impl Evaluator<'_> {
             self.spend(fuel, span)?;
             let name = match text {
                 Ok(text) => return Ok(self.charge(Value::text(text), span)?.marked(&marks)),
-                Err(jinja::RenderError::Invalid(message)) => return Err(EvaluationError::catchable(path_at, message)),
+                Err(jinja::RenderError::Invalid(message)) => {
+                    return Err(EvaluationError::catchable(path_at, message));
+                }
                 Err(jinja::RenderError::Needs(name)) => name,
             };
             // Messages quote the name, so it must not come from a sensitive variable.
-            let is_written = request.includes.values().flatten().chain([&request.template]).any(|source| source.contains(&name));
+            let is_written = request
+                .includes
+                .values()
+                .flatten()
+                .chain([&request.template])
+                .any(|source| source.contains(&name));
             if !is_written && !request.shows_values {
                 return Err(EvaluationError::fatal(
                     path_at,
@@ -423,7 +583,11 @@ impl Evaluator<'_> {
                 ));
             }
             let source = self.included_template(&located, &name, taint, path_at)?;
-            marks.join(&Marks::of_file(if taint == Taint::None { FileUse::Read } else { FileUse::Selected }));
+            marks.join(&Marks::of_file(if taint == Taint::None {
+                FileUse::Read
+            } else {
+                FileUse::Selected
+            }));
             bytes += source.as_ref().map_or(0, String::len) as u64;
             request.includes.insert(name, source);
         }
@@ -473,7 +637,10 @@ impl Evaluator<'_> {
         let mut marks = marks.clone();
         marks.join(argument.own_marks());
         let taint = Marks::tainted(argument.own_marks().taint());
-        let bound = members.iter().map(|(name, value)| (name.clone(), value.clone().marked(&taint))).collect();
+        let bound = members
+            .iter()
+            .map(|(name, value)| (name.clone(), value.clone().marked(&taint)))
+            .collect();
         let (depth, binders) = (self.depth, self.binders);
         let mut inner = Evaluator {
             scope: self.scope,
@@ -484,7 +651,8 @@ impl Evaluator<'_> {
             binders,
         };
         let rendered = inner.value(template);
-        let rendered = rendered.map_err(|failure| failure.map(|message| message.related(span, "rendered here")))?;
+        let rendered = rendered
+            .map_err(|failure| failure.map(|message| message.related(span, "rendered here")))?;
         Ok(rendered.marked(&marks))
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Time for all work whose steps cannot be counted, such as compiling patterns and listing directories.
+/// Time for all work whose steps cannot be counted, such as compiling patterns and listing
+/// directories.
 const MAX_TIME: Duration = Duration::from_secs(60);
 
 /// A number of steps that several evaluations share. One step is a node of an expression, 64 bytes
@@ -29,17 +30,28 @@ impl Budget {
     /// Returns the result of work whose steps cannot be counted.
     pub fn time<T>(&self, work: impl FnOnce() -> T) -> Result<T, String> {
         if Duration::from_micros(self.spent_micros.load(Ordering::Relaxed)) > MAX_TIME {
-            return Err(format!("patterns and lists of files exceed the limit of {} s", MAX_TIME.as_secs()));
+            return Err(format!(
+                "patterns and lists of files exceed the limit of {} s",
+                MAX_TIME.as_secs()
+            ));
         }
         let (started, result) = (Instant::now(), work());
-        self.spent_micros.fetch_add(u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.spent_micros.fetch_add(
+            u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX),
+            Ordering::Relaxed,
+        );
         Ok(result)
     }
 
     /// Takes steps from the budget.
     pub fn spend(&self, steps: u64) -> Result<(), String> {
-        let taken = self.remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(steps));
-        taken.map(|_| ()).map_err(|_| format!("evaluation exceeds the limit of {} steps", self.limit))
+        let taken =
+            self.remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| {
+                remaining.checked_sub(steps)
+            });
+        taken
+            .map(|_| ())
+            .map_err(|_| format!("evaluation exceeds the limit of {} steps", self.limit))
     }
 }
 

@@ -24,13 +24,24 @@ impl Evaluator<'_> {
         let of = self.value(&each.of)?;
         let elements: Vec<(Value, Value)> = match of.data() {
             ValueData::Deferred(_) => return self.defer_loop(each, &of, span),
-            ValueData::List(items) => items.iter().enumerate().map(|(index, item)| (Value::count(index), item.clone())).collect(),
+            ValueData::List(items) => items
+                .iter()
+                .enumerate()
+                .map(|(index, item)| (Value::count(index), item.clone()))
+                .collect(),
             ValueData::Object(members) => {
-                let pair = |(key, value): (&String, &Value)| Ok((Value::text(key.as_str())?, value.clone()));
-                members.iter().map(pair).collect::<Result<_, _>>().map_err(|error| EvaluationError::of_value(span, error))?
+                let pair = |(key, value): (&String, &Value)| {
+                    Ok((Value::text(key.as_str())?, value.clone()))
+                };
+                members
+                    .iter()
+                    .map(pair)
+                    .collect::<Result<_, _>>()
+                    .map_err(|error| EvaluationError::of_value(span, error))?
             }
             _ => {
-                let summary = format!("a `for` expects a list or an object, found {}", of.type_name());
+                let summary =
+                    format!("a `for` expects a list or an object, found {}", of.type_name());
                 return Err(EvaluationError::catchable(&each.of.span, summary));
             }
         };
@@ -45,7 +56,9 @@ impl Evaluator<'_> {
         let taint = if is_combined { Taint::None } else { marks.taint() };
         for (key, value) in elements {
             let depth = self.bound.len();
-            self.bound.extend(each.key.iter().map(|name| (name.clone(), key.clone().marked(of.own_marks()))));
+            self.bound.extend(
+                each.key.iter().map(|name| (name.clone(), key.clone().marked(of.own_marks()))),
+            );
             self.bound.push((each.value.clone(), value.marked(of.own_marks())));
             let done = self.element(each, taint, &mut accumulator, &mut marks);
             self.bound.truncate(depth);
@@ -95,13 +108,19 @@ impl Evaluator<'_> {
                 ));
             }
         };
-        let value = selected(self.member(&each.body)?, taint.max(key.marks().taint()), &each.of.span)?;
+        let value =
+            selected(self.member(&each.body)?, taint.max(key.marks().taint()), &each.of.span)?;
         match accumulator {
             LoopAccumulator::Groups(groups) => groups.entry(name).or_default().push(value),
             LoopAccumulator::Object(members) => {
                 if members.insert(name, value).is_some() {
-                    let failure = EvaluationError::catchable(&written.span, "duplicate key in the result of a `for`");
-                    return Err(failure.hint("to collect the values of each key in a list, write `...` after the value"));
+                    let failure = EvaluationError::catchable(
+                        &written.span,
+                        "duplicate key in the result of a `for`",
+                    );
+                    return Err(failure.hint(
+                        "to collect the values of each key in a list, write `...` after the value",
+                    ));
                 }
             }
             LoopAccumulator::List(_) => {}
@@ -109,13 +128,22 @@ impl Evaluator<'_> {
         Ok(Ok(()))
     }
 
-    fn finish(&mut self, each: &ForExpression, accumulator: LoopAccumulator, span: &SourceSpan) -> EvaluationResult {
+    fn finish(
+        &mut self,
+        each: &ForExpression,
+        accumulator: LoopAccumulator,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         match accumulator {
-            LoopAccumulator::List(items) if matches!(each.form, ForForm::Text) => self.join(items, each, span),
+            LoopAccumulator::List(items) if matches!(each.form, ForForm::Text) => {
+                self.join(items, each, span)
+            }
             LoopAccumulator::List(items) => self.charge(Value::list(items), span),
             LoopAccumulator::Object(members) => self.charge(Value::ordered_object(members), span),
             LoopAccumulator::Groups(groups) => {
-                let lists = groups.into_iter().map(|(key, items)| Ok((key, self.charge(Value::list(items), span)?)));
+                let lists = groups
+                    .into_iter()
+                    .map(|(key, items)| Ok((key, self.charge(Value::list(items), span)?)));
                 let lists = lists.collect::<Result<_, EvaluationError>>()?;
                 self.charge(Value::object(lists), span)
             }
@@ -134,7 +162,9 @@ impl Evaluator<'_> {
         let mut text = BoundedText::default();
         for item in &items {
             match item.data() {
-                ValueData::Text(part) => text.push(part).map_err(|error| EvaluationError::of_value(span, error))?,
+                ValueData::Text(part) => {
+                    text.push(part).map_err(|error| EvaluationError::of_value(span, error))?
+                }
                 _ => {
                     return Err(EvaluationError::catchable(
                         &each.body.span,
@@ -147,16 +177,28 @@ impl Evaluator<'_> {
     }
 
     /// Defers the whole loop to the node.
-    fn defer_loop(&mut self, each: &ForExpression, of: &Value, span: &SourceSpan) -> EvaluationResult {
+    fn defer_loop(
+        &mut self,
+        each: &ForExpression,
+        of: &Value,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let mut marks = of.marks();
         let fresh = |name: &String| format!("{name}#{}", self.binders);
         let (key, value) = (each.key.as_ref().map(fresh), fresh(&each.value));
         let names = each.key.iter().zip(&key).chain([(&each.value, &value)]);
-        let names: Vec<(String, String)> = names.map(|(name, fresh)| (name.clone(), fresh.clone())).collect();
+        let names: Vec<(String, String)> =
+            names.map(|(name, fresh)| (name.clone(), fresh.clone())).collect();
         let (condition, form, body) = self.under_binder(&names, of, span, |evaluator| {
-            let condition = each.condition.as_ref().map(|condition| evaluator.speculate(condition, &mut marks)).transpose()?;
+            let condition = each
+                .condition
+                .as_ref()
+                .map(|condition| evaluator.speculate(condition, &mut marks))
+                .transpose()?;
             let form = match &each.form {
-                ForForm::Object { key, group } => ForForm::Object { key: evaluator.speculate(key, &mut marks)?, group: *group },
+                ForForm::Object { key, group } => {
+                    ForForm::Object { key: evaluator.speculate(key, &mut marks)?, group: *group }
+                }
                 other => other.clone(),
             };
             Ok((condition, form, evaluator.speculate(&each.body, &mut marks)?))
@@ -164,7 +206,18 @@ impl Evaluator<'_> {
         let of = of.to_expression(&each.of.span);
         let taint = marks.taint();
         selected(
-            self.deferred(ExpressionKind::For(Box::new(ForExpression { key, value, of, condition, form, body })), span, marks)?,
+            self.deferred(
+                ExpressionKind::For(Box::new(ForExpression {
+                    key,
+                    value,
+                    of,
+                    condition,
+                    form,
+                    body,
+                })),
+                span,
+                marks,
+            )?,
             taint,
             span,
         )
@@ -180,7 +233,8 @@ impl Evaluator<'_> {
     ) -> Result<T, EvaluationError> {
         let depth = self.bound.len();
         for (name, fresh) in names {
-            let element = self.deferred(ExpressionKind::Iterator(fresh.clone()), span, of.marks())?;
+            let element =
+                self.deferred(ExpressionKind::Iterator(fresh.clone()), span, of.marks())?;
             self.bound.push((name.clone(), element));
         }
         self.binders += 1;
@@ -190,7 +244,13 @@ impl Evaluator<'_> {
         result
     }
 
-    pub(super) fn splat(&mut self, of: &Expression, name: &str, each: &Expression, span: &SourceSpan) -> EvaluationResult {
+    pub(super) fn splat(
+        &mut self,
+        of: &Expression,
+        name: &str,
+        each: &Expression,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let collection = self.value(of)?;
         let elements = match collection.data() {
             ValueData::Deferred(_) => return self.defer_splat(&collection, of, name, each, span),
@@ -219,8 +279,13 @@ impl Evaluator<'_> {
         let mut marks = of.marks();
         let fresh = format!("{name}#{}", self.binders);
         let names = [(name.to_owned(), fresh.clone())];
-        let each = self.under_binder(&names, of, span, |evaluator| evaluator.speculate(each, &mut marks))?;
-        let kind = ExpressionKind::Splat { of: Box::new(of.to_expression(&written.span)), name: fresh, each: Box::new(each) };
+        let each =
+            self.under_binder(&names, of, span, |evaluator| evaluator.speculate(each, &mut marks))?;
+        let kind = ExpressionKind::Splat {
+            of: Box::new(of.to_expression(&written.span)),
+            name: fresh,
+            each: Box::new(each),
+        };
         self.deferred(kind, span, marks)
     }
 }

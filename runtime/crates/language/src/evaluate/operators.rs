@@ -17,11 +17,19 @@ struct KnownText {
 
 impl Evaluator<'_> {
     /// Returns the boolean, or `None` if the value is deferred.
-    pub(super) fn truth(&self, value: &Value, what: &str, span: &SourceSpan) -> Result<Option<bool>, EvaluationError> {
+    pub(super) fn truth(
+        &self,
+        value: &Value,
+        what: &str,
+        span: &SourceSpan,
+    ) -> Result<Option<bool>, EvaluationError> {
         match value.data() {
             ValueData::Bool(flag) => Ok(Some(*flag)),
             ValueData::Deferred(_) => Ok(None),
-            _ => Err(EvaluationError::catchable(span, format!("{what} must be a boolean, not {}", value.type_name()))),
+            _ => Err(EvaluationError::catchable(
+                span,
+                format!("{what} must be a boolean, not {}", value.type_name()),
+            )),
         }
     }
 
@@ -59,17 +67,25 @@ impl Evaluator<'_> {
         let value = self.value(of)?;
         match self.truth(&value, "the operand of `!`", &of.span)? {
             Some(flag) => Ok(Value::bool(!flag).marked(value.own_marks())),
-            None => self.deferred(ExpressionKind::Not(Box::new(value.to_expression(&of.span))), span, value.marks()),
+            None => self.deferred(
+                ExpressionKind::Not(Box::new(value.to_expression(&of.span))),
+                span,
+                value.marks(),
+            ),
         }
     }
 
     pub(super) fn negate(&mut self, of: &Expression, span: &SourceSpan) -> EvaluationResult {
         let value = self.value(of)?;
         match value.data() {
-            ValueData::Number(number) => Ok(self.charge(Value::number(-number), span)?.marked(value.own_marks())),
-            ValueData::Deferred(_) => {
-                self.deferred(ExpressionKind::Negate(Box::new(value.to_expression(&of.span))), span, value.marks())
+            ValueData::Number(number) => {
+                Ok(self.charge(Value::number(-number), span)?.marked(value.own_marks()))
             }
+            ValueData::Deferred(_) => self.deferred(
+                ExpressionKind::Negate(Box::new(value.to_expression(&of.span))),
+                span,
+                value.marks(),
+            ),
             _ => Err(EvaluationError::catchable(
                 &of.span,
                 format!("the operand of `-` must be a number, not {}", value.type_name()),
@@ -97,18 +113,23 @@ impl Evaluator<'_> {
         if tests_null {
             marks = marks.without_sensitivity();
         }
-        let deferred =
-            |value: &Value| matches!(value.data(), ValueData::Deferred(_)) || equality && !tests_null && !value.is_known();
+        let deferred = |value: &Value| {
+            matches!(value.data(), ValueData::Deferred(_))
+                || equality && !tests_null && !value.is_known()
+        };
         if !equality {
             self.operand(operator, &a, &left.span)?;
             self.operand(operator, &b, &right.span)?;
         }
         if deferred(&a) || deferred(&b) {
-            let (left, right) = (Box::new(a.to_expression(&left.span)), Box::new(b.to_expression(&right.span)));
+            let (left, right) =
+                (Box::new(a.to_expression(&left.span)), Box::new(b.to_expression(&right.span)));
             return self.deferred(ExpressionKind::Binary { operator, left, right }, span, marks);
         }
         let value = match (a.data(), b.data()) {
-            (ValueData::Number(a), ValueData::Number(b)) if !equality => self.arithmetic(operator, *a, *b, span)?,
+            (ValueData::Number(a), ValueData::Number(b)) if !equality => {
+                self.arithmetic(operator, *a, *b, span)?
+            }
             _ => {
                 self.spend(a.weight().min(b.weight()) / 64, span)?;
                 Value::bool(a.same(&b) == (operator == Operator::Equal))
@@ -117,18 +138,37 @@ impl Evaluator<'_> {
         Ok(value.marked(&marks))
     }
 
-    fn operand(&self, operator: Operator, value: &Value, span: &SourceSpan) -> Result<(), EvaluationError> {
+    fn operand(
+        &self,
+        operator: Operator,
+        value: &Value,
+        span: &SourceSpan,
+    ) -> Result<(), EvaluationError> {
         match value.data() {
             ValueData::Number(_) | ValueData::Deferred(_) => Ok(()),
             _ => {
-                let summary = format!("an operand of `{}` must be a number, not {}", operator.symbol(), value.type_name());
+                let summary = format!(
+                    "an operand of `{}` must be a number, not {}",
+                    operator.symbol(),
+                    value.type_name()
+                );
                 let failure = EvaluationError::catchable(span, summary);
-                Err(if operator == Operator::Add { failure.hint("join strings in a template: `\"${a}${b}\"`") } else { failure })
+                Err(if operator == Operator::Add {
+                    failure.hint("join strings in a template: `\"${a}${b}\"`")
+                } else {
+                    failure
+                })
             }
         }
     }
 
-    fn arithmetic(&self, operator: Operator, a: f64, b: f64, span: &SourceSpan) -> EvaluationResult {
+    fn arithmetic(
+        &self,
+        operator: Operator,
+        a: f64,
+        b: f64,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let number = match operator {
             Operator::Less => return Ok(Value::bool(a < b)),
             Operator::LessOrEqual => return Ok(Value::bool(a <= b)),
@@ -144,18 +184,29 @@ impl Evaluator<'_> {
             Operator::Remainder => a % b,
             // These operators accept other types and are handled before.
             Operator::Equal | Operator::NotEqual | Operator::And | Operator::Or => {
-                return Err(EvaluationError::catchable(span, format!("`{}` does not accept numbers", operator.symbol())));
+                return Err(EvaluationError::catchable(
+                    span,
+                    format!("`{}` does not accept numbers", operator.symbol()),
+                ));
             }
         };
         self.charge(Value::number(number), span)
     }
 
-    fn logical(&mut self, operator: Operator, left: &Expression, right: &Expression, span: &SourceSpan) -> EvaluationResult {
+    fn logical(
+        &mut self,
+        operator: Operator,
+        left: &Expression,
+        right: &Expression,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let what = format!("an operand of `{}`", operator.symbol());
         let a = self.value(left)?;
         let mut marks = a.marks();
         match self.truth(&a, &what, &left.span)? {
-            Some(flag) if flag == (operator == Operator::Or) => Ok(Value::bool(flag).marked(&marks)),
+            Some(flag) if flag == (operator == Operator::Or) => {
+                Ok(Value::bool(flag).marked(&marks))
+            }
             Some(_) => {
                 let b = self.value(right)?;
                 self.truth(&b, &what, &right.span)?;
@@ -171,11 +222,20 @@ impl Evaluator<'_> {
 
     /// Returns the right operand as the result. A deferred one keeps its operator, so that the
     /// node checks its type.
-    fn as_boolean(&mut self, value: Value, operator: Operator, left: &Expression, span: &SourceSpan) -> EvaluationResult {
+    fn as_boolean(
+        &mut self,
+        value: Value,
+        operator: Operator,
+        left: &Expression,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         if !matches!(value.data(), ValueData::Deferred(_)) {
             return Ok(value);
         }
-        let neutral = Expression::new(ExpressionKind::Literal((operator == Operator::And).into()), &left.span);
+        let neutral = Expression::new(
+            ExpressionKind::Literal((operator == Operator::And).into()),
+            &left.span,
+        );
         let (left, right) = (Box::new(neutral), Box::new(value.to_expression(span)));
         self.deferred(ExpressionKind::Binary { operator, left, right }, span, value.marks())
     }
@@ -190,7 +250,8 @@ impl Evaluator<'_> {
             marks.join(&value.marks());
             if !value.is_known() {
                 weight = weight.saturating_add(value.weight());
-                check_deferred_weight(weight).map_err(|error| EvaluationError::of_value(span, error))?;
+                check_deferred_weight(weight)
+                    .map_err(|error| EvaluationError::of_value(span, error))?;
             }
             match (scalar_text(&value), value.data()) {
                 (Some(scalar), _) => {
@@ -199,7 +260,9 @@ impl Evaluator<'_> {
                         self.flush(&mut text, &mut written, span)?;
                         text.sensitive = sensitive;
                     }
-                    text.text.push(&scalar).map_err(|error| EvaluationError::of_value(span, error))?;
+                    text.text
+                        .push(&scalar)
+                        .map_err(|error| EvaluationError::of_value(span, error))?;
                 }
                 (None, ValueData::Deferred(_)) => {
                     self.flush(&mut text, &mut written, span)?;
@@ -216,7 +279,9 @@ impl Evaluator<'_> {
             }
         }
         self.flush(&mut text, &mut written, span)?;
-        let known = |part: &Expression| matches!(part.kind, ExpressionKind::Literal(_) | ExpressionKind::Hidden(_));
+        let known = |part: &Expression| {
+            matches!(part.kind, ExpressionKind::Literal(_) | ExpressionKind::Hidden(_))
+        };
         if !written.iter().all(known) {
             return self.deferred(ExpressionKind::Template(written), span, marks);
         }
@@ -224,7 +289,9 @@ impl Evaluator<'_> {
         for part in &written {
             let piece = match &part.kind {
                 ExpressionKind::Literal(Json::String(piece)) => whole.push(piece),
-                ExpressionKind::Hidden(piece) => piece.json().as_str().map_or(Ok(()), |piece| whole.push(piece)),
+                ExpressionKind::Hidden(piece) => {
+                    piece.json().as_str().map_or(Ok(()), |piece| whole.push(piece))
+                }
                 _ => Ok(()),
             };
             piece.map_err(|error| EvaluationError::of_value(span, error))?;
@@ -233,7 +300,12 @@ impl Evaluator<'_> {
     }
 
     /// Moves the collected text to the parts of a template.
-    fn flush(&self, known: &mut KnownText, written: &mut Vec<Expression>, span: &SourceSpan) -> Result<(), EvaluationError> {
+    fn flush(
+        &self,
+        known: &mut KnownText,
+        written: &mut Vec<Expression>,
+        span: &SourceSpan,
+    ) -> Result<(), EvaluationError> {
         let text = self.charge(std::mem::take(&mut known.text).value(), span)?;
         if !matches!(text.data(), ValueData::Text(text) if text.is_empty()) {
             let marks = if known.sensitive { Marks::sensitive() } else { Marks::default() };
@@ -242,7 +314,11 @@ impl Evaluator<'_> {
         Ok(())
     }
 
-    pub(super) fn object(&mut self, members: &[(Expression, Expression)], span: &SourceSpan) -> EvaluationResult {
+    pub(super) fn object(
+        &mut self,
+        members: &[(Expression, Expression)],
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let mut evaluated = Vec::with_capacity(members.len());
         for (key, value) in members {
             let name = self.value(key)?;
@@ -256,7 +332,10 @@ impl Evaluator<'_> {
             match key.data() {
                 ValueData::Text(name) => {
                     if object.insert(name.to_string(), value.clone()).is_some() {
-                        return Err(EvaluationError::catchable(&written.span, "duplicate key in an object"));
+                        return Err(EvaluationError::catchable(
+                            &written.span,
+                            "duplicate key in an object",
+                        ));
                     }
                 }
                 ValueData::Deferred(_) => return self.defer_object(&evaluated, members, span),
@@ -283,7 +362,8 @@ impl Evaluator<'_> {
         for ((key, value), (written_key, written)) in evaluated.iter().zip(members) {
             marks.join(&key.marks());
             marks.join(&value.marks());
-            left_over.push((key.to_expression(&written_key.span), value.to_expression(&written.span)));
+            left_over
+                .push((key.to_expression(&written_key.span), value.to_expression(&written.span)));
         }
         self.deferred(ExpressionKind::Object(left_over), span, marks)
     }

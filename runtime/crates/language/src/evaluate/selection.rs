@@ -1,8 +1,9 @@
 //! Keeps a host from choosing the secrets and files that it gets.
 //!
-//! What a host reports has a [`Taint`]. It may become part of any value, but it must not decide *which* sensitive
-//! value or file is taken: as a key, a condition, or an argument of a function that picks. A value that combines both
-//! cannot be taken apart again, since the host could move the parts.
+//! What a host reports has a [`Taint`]. It may become part of any value, but it must not decide
+//! *which* sensitive value or file is taken: as a key, a condition, or an argument of a function
+//! that picks. A value that combines both cannot be taken apart again, since the host could move
+//! the parts.
 
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 
@@ -12,8 +13,19 @@ use crate::value::{FileUse, Marks, Taint, Value, ValueData};
 use crate::{functions, jinja};
 
 /// Functions whose result contains all of the arguments, or none, whatever their values are.
-const COMBINING: [&str; 11] =
-    ["concat", "deepmerge", "format", "formatlist", "indent", "join", "jsonencode", "merge", "replace", "setunion", "yamlencode"];
+const COMBINING: [&str; 11] = [
+    "concat",
+    "deepmerge",
+    "format",
+    "formatlist",
+    "indent",
+    "join",
+    "jsonencode",
+    "merge",
+    "replace",
+    "setunion",
+    "yamlencode",
+];
 
 /// Other functions that take no part of a value by its position or content.
 const PRESERVING: [&str; 32] = [
@@ -52,17 +64,25 @@ const PRESERVING: [&str; 32] = [
 ];
 
 /// Functions that derive a new secret from one that the host must not get.
-const DIGESTS: [&str; 8] = ["base64sha256", "base64sha512", "bcrypt", "md5", "sha1", "sha256", "sha512", "uuidv5"];
+const DIGESTS: [&str; 8] =
+    ["base64sha256", "base64sha512", "bcrypt", "md5", "sha1", "sha256", "sha512", "uuidv5"];
 
-/// Checks that no host has a part in a digest of a secret. It would choose whose password it gets, or get the secret to
-/// compute the digest itself. `highest` is the taint of a value that only the host knows.
-pub(super) fn check_digest(name: &str, arguments: &[Value], highest: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
+/// Checks that no host has a part in a digest of a secret. It would choose whose password it gets,
+/// or get the secret to compute the digest itself. `highest` is the taint of a value that only the
+/// host knows.
+pub(super) fn check_digest(
+    name: &str,
+    arguments: &[Value],
+    highest: Taint,
+    span: &SourceSpan,
+) -> Result<(), EvaluationError> {
     let is_tainted = |value: &Value| if value.is_known() { value.marks().taint() } else { highest } != Taint::None;
     if DIGESTS.contains(&name)
         && arguments.iter().any(is_tainted)
         && arguments.iter().any(|value| has_controller_secret(value, span))
     {
-        let note = format!("`{name}` derives a secret from a sensitive value and an answer of the host");
+        let note =
+            format!("`{name}` derives a secret from a sensitive value and an answer of the host");
         return Err(EvaluationError::Fatal(Box::new(selects_secret(span).note(note))));
     }
     Ok(())
@@ -87,19 +107,23 @@ pub fn selects_file(span: &SourceSpan) -> Diagnostic {
 pub fn has_controller_secret(value: &Value, span: &SourceSpan) -> bool {
     let mut is_found = false;
     if value.marks().is_sensitive() || !value.is_known() {
-        value.to_expression(span).walk(&mut |part| is_found |= matches!(part.kind, ExpressionKind::Hidden(_)));
+        value
+            .to_expression(span)
+            .walk(&mut |part| is_found |= matches!(part.kind, ExpressionKind::Hidden(_)));
     }
     is_found
 }
 
-/// Returns true if an expression of a catalog has a secret of the controller that its value may lack.
+/// Returns true if an expression of a catalog has a secret of the controller that its value may
+/// lack.
 pub fn may_drop_secret(expression: &Expression) -> bool {
     let mut is_found = false;
     expression.walk(&mut |part| {
         let picks = match &part.kind {
             ExpressionKind::Call { name, .. } => {
-                let keeps_all =
-                    COMBINING.contains(&name.as_str()) || PRESERVING.contains(&name.as_str()) || name.ends_with("sensitive");
+                let keeps_all = COMBINING.contains(&name.as_str())
+                    || PRESERVING.contains(&name.as_str())
+                    || name.ends_with("sensitive");
                 !keeps_all || name == "lookup" || name.starts_with("coalesce")
             }
             kind => matches!(
@@ -134,31 +158,44 @@ pub(super) fn selected(value: Value, taint: Taint, span: &SourceSpan) -> Evaluat
     }
 }
 
-/// Checks that a part of `whole` may be taken. A host with this `taint` has a say in where its parts are.
-pub(super) fn check_part(whole: &Value, taint: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
+/// Checks that a part of `whole` may be taken. A host with this `taint` has a say in where its
+/// parts are.
+pub(super) fn check_part(
+    whole: &Value,
+    taint: Taint,
+    span: &SourceSpan,
+) -> Result<(), EvaluationError> {
     if taint == Taint::None || !has_controller_secret(whole, span) {
         return Ok(());
     }
-    let note =
-        "this takes a part of a value that has both a secret and an answer of the host: take the part before combining them";
+    let note = "this takes a part of a value that has both a secret and an answer of the host: take the part before combining them";
     Err(EvaluationError::Fatal(Box::new(selects_secret(span).note(note))))
 }
 
-/// Checks that the function does not take apart a text with both a file and a fact. The fact could change how the rest is read.
+/// Checks that the function does not take apart a text with both a file and a fact. The fact could
+/// change how the rest is read.
 fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(), EvaluationError> {
-    let is_mixed =
-        matches!(text.data(), ValueData::Text(_)) && text.marks().taint() == Taint::Host && text.marks().file() != FileUse::None;
+    let is_mixed = matches!(text.data(), ValueData::Text(_))
+        && text.marks().taint() == Taint::Host
+        && text.marks().file() != FileUse::None;
     if !is_mixed || DIGESTS.contains(&name) || name.ends_with("sensitive") {
         return Ok(());
     }
-    let note =
-        format!("`{name}` takes apart a text that has both a file and a fact: call it on the file alone, then add the fact");
+    let note = format!(
+        "`{name}` takes apart a text that has both a file and a fact: call it on the file alone, then add the fact"
+    );
     Err(EvaluationError::Fatal(Box::new(selects_file(span).note(note))))
 }
 
-/// Checks that no tainted argument of the function picks from another one, or from itself. Returns marks for the result.
-pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan) -> Result<Marks, EvaluationError> {
-    let is_pattern = |value: &Value| !matches!(value.data(), ValueData::Text(text) if !text.starts_with('/'));
+/// Checks that no tainted argument of the function picks from another one, or from itself. Returns
+/// marks for the result.
+pub(super) fn check_arguments(
+    name: &str,
+    arguments: &[Value],
+    span: &SourceSpan,
+) -> Result<Marks, EvaluationError> {
+    let is_pattern =
+        |value: &Value| !matches!(value.data(), ValueData::Text(text) if !text.starts_with('/'));
     let replaces_pattern = name == "replace" && arguments.get(1).is_some_and(is_pattern);
     let can_pick = |selector: usize, other: usize| match name {
         "format" | "formatlist" => selector == 0,
@@ -167,19 +204,30 @@ pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan
         "coalesce" | "coalescelist" => selector < other,
         _ => !COMBINING.contains(&name),
     };
-    let keeps_members = functions::inspected(name, arguments).is_some() && !functions::compares_members(name);
+    let keeps_members =
+        functions::inspected(name, arguments).is_some() && !functions::compares_members(name);
     let mut marks = Marks::default();
     for (index, selector) in arguments.iter().enumerate() {
-        let taint = if keeps_members && name != "zipmap" { selector.own_marks().taint() } else { selector.marks().taint() };
+        let taint = if keeps_members && name != "zipmap" {
+            selector.own_marks().taint()
+        } else {
+            selector.marks().taint()
+        };
         if taint == Taint::None {
             continue;
         }
-        if replaces_pattern || !(COMBINING.contains(&name) || PRESERVING.contains(&name)) || (name == "lookup" && !keeps_members)
+        if replaces_pattern
+            || !(COMBINING.contains(&name) || PRESERVING.contains(&name))
+            || (name == "lookup" && !keeps_members)
         {
             check_part(selector, taint, span)?;
             check_part_of_file(name, selector, span)?;
         }
-        for (_, other) in arguments.iter().enumerate().filter(|(other, _)| *other != index && can_pick(index, *other)) {
+        for (_, other) in arguments
+            .iter()
+            .enumerate()
+            .filter(|(other, _)| *other != index && can_pick(index, *other))
+        {
             marks.join(&selected(other.clone(), taint, span)?.marks());
         }
         if index == 1 && matches!(name, "lookup" | "element") {
@@ -189,8 +237,8 @@ pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan
     Ok(marks)
 }
 
-/// Checks that Jinja templates only print their tainted variables, if they get a secret too. Their expressions are not
-/// tracked. Returns the taint of the variables that they do more with.
+/// Checks that Jinja templates only print their tainted variables, if they get a secret too. Their
+/// expressions are not tracked. Returns the taint of the variables that they do more with.
 pub(super) fn check_jinja(
     request: &jinja::RenderRequest,
     variables: &Value,
@@ -203,7 +251,9 @@ pub(super) fn check_jinja(
         let (mut value, mut taint) = (variables, variables.own_marks().taint());
         for (depth, name) in path.into_iter().enumerate() {
             match value.data() {
-                ValueData::Object(members) if let Some(member) = members.get(name) => value = member,
+                ValueData::Object(members) if let Some(member) = members.get(name) => {
+                    value = member
+                }
                 _ if depth == 0 => return taint,
                 _ => break,
             }
@@ -211,13 +261,17 @@ pub(super) fn check_jinja(
         }
         taint.max(value.marks().taint())
     };
-    let taint = jinja::inspected_variables(request).into_iter().map(taint_at).max().unwrap_or_default();
+    let taint =
+        jinja::inspected_variables(request).into_iter().map(taint_at).max().unwrap_or_default();
     let note = "the template gets both, and does more with the fact than print it";
-    selected(variables.clone(), taint, span).map(|_| taint).map_err(|failure| failure.map(|message| message.note(note)))
+    selected(variables.clone(), taint, span)
+        .map(|_| taint)
+        .map_err(|failure| failure.map(|message| message.note(note)))
 }
 
 impl Evaluator<'_> {
-    /// Returns the taint of all that a failed expression reads. A host can make it fail by leaving out a fact.
+    /// Returns the taint of all that a failed expression reads. A host can make it fail by leaving
+    /// out a fact.
     pub(super) fn taint_of_failed(&mut self, expression: &Expression) -> Taint {
         let highest = self.scope.taint(&[]);
         if highest == Taint::None {
@@ -228,13 +282,19 @@ impl Evaluator<'_> {
             taint = taint.max(match &part.kind {
                 ExpressionKind::Fact(path) => self.scope.taint(path),
                 // The expression itself binds this name, to a part of something else that it reads.
-                ExpressionKind::Iterator(name) if self.bound.iter().all(|(bound, _)| bound != name) => Taint::None,
+                ExpressionKind::Iterator(name)
+                    if self.bound.iter().all(|(bound, _)| bound != name) =>
+                {
+                    Taint::None
+                }
                 ExpressionKind::Local(_)
                 | ExpressionKind::Variable(_)
                 | ExpressionKind::Iterator(_)
                 | ExpressionKind::Each(_)
                 | ExpressionKind::Export { .. }
-                | ExpressionKind::Group(_) => self.value(part).and_then(whole).map_or(highest, |value| value.marks().taint()),
+                | ExpressionKind::Group(_) => {
+                    self.value(part).and_then(whole).map_or(highest, |value| value.marks().taint())
+                }
                 _ => Taint::None,
             });
         });

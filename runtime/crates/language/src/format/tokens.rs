@@ -40,8 +40,8 @@ impl Token<'_> {
         self.kind == TokenKind::Symbol && matches!(self.text, "}" | "]" | ")")
     }
 
-    /// Returns true if a value can end with the token. A bracket after it then is a call or an index, and a
-    /// `-` a subtraction.
+    /// Returns true if a value can end with the token. A bracket after it then is a call or an
+    /// index, and a `-` a subtraction.
     pub fn ends_value(&self) -> bool {
         match self.kind {
             TokenKind::Word => !KEYWORDS.contains(&self.text),
@@ -66,7 +66,8 @@ pub fn tokens(text: &str) -> Vec<Token<'_>> {
     tokens
 }
 
-/// Returns the first token of a text, and the text after it. `depth` is the number of strings around it.
+/// Returns the first token of a text, and the text after it. `depth` is the number of strings
+/// around it.
 fn next(text: &str, depth: usize) -> Option<(Token<'_>, &str)> {
     let text = text.trim_start_matches([' ', '\t', '\r']);
     let first = text.chars().next()?;
@@ -74,12 +75,16 @@ fn next(text: &str, depth: usize) -> Option<(Token<'_>, &str)> {
         '\n' => (TokenKind::NewLine, 1),
         '#' => (TokenKind::LineComment, line(text)),
         '/' if text.starts_with("//") => (TokenKind::LineComment, line(text)),
-        '/' if text.starts_with("/*") => (TokenKind::BlockComment, text.find("*/").map_or(text.len(), |end| end + 2)),
+        '/' if text.starts_with("/*") => {
+            (TokenKind::BlockComment, text.find("*/").map_or(text.len(), |end| end + 2))
+        }
         '"' if depth > MAX_STRING_DEPTH => (TokenKind::Text, text.len()),
         '"' => (TokenKind::Text, string(text, depth + 1)),
         '<' if text.starts_with("<<") => (TokenKind::Heredoc, heredoc(text)),
         c if c.is_ascii_digit() => (TokenKind::Word, number(text)),
-        c if c != '-' && is_word(c) => (TokenKind::Word, text.find(|c| !is_word(c)).unwrap_or(text.len())),
+        c if c != '-' && is_word(c) => {
+            (TokenKind::Word, text.find(|c| !is_word(c)).unwrap_or(text.len()))
+        }
         c => {
             let symbol = SYMBOLS.iter().find(|symbol| text.starts_with(**symbol));
             (TokenKind::Symbol, symbol.map_or(c.len_utf8(), |symbol| symbol.len()))
@@ -131,7 +136,9 @@ fn string(text: &str, depth: usize) -> usize {
             '"' if directives == 0 => return text.len() - rest.len() + 1,
             '\\' => rest.get(2..).unwrap_or_default(),
             _ if ["$${", "%%{"].iter().any(|escape| rest.starts_with(escape)) => &rest[3..],
-            _ if ["${", "%{"].iter().any(|open| rest.starts_with(open)) => template(&rest[2..], depth),
+            _ if ["${", "%{"].iter().any(|open| rest.starts_with(open)) => {
+                template(&rest[2..], depth)
+            }
             c => &rest[c.len_utf8()..],
         };
     }

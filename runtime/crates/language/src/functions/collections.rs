@@ -80,7 +80,9 @@ fn is_empty(value: &Value) -> bool {
 fn flags(a: &FunctionArguments<'_>) -> Result<Vec<bool>, String> {
     let flag = |item: &Value| match item.data() {
         ValueData::Bool(flag) => Ok(*flag),
-        ValueData::Text(text) if matches!(text.as_ref(), "true" | "false") => Ok(text.as_ref() == "true"),
+        ValueData::Text(text) if matches!(text.as_ref(), "true" | "false") => {
+            Ok(text.as_ref() == "true")
+        }
         _ => Err(format!("`list` must contain only booleans, not {}", item.type_name())),
     };
     a.list(0)?.iter().map(flag).collect()
@@ -157,14 +159,19 @@ fn element(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn slice(a: &FunctionArguments<'_>) -> FunctionResult {
     let items = a.list(0)?;
-    let index = |at| usize::try_from(a.whole(at)?).map_err(|_| format!("`{}` must not be negative", a.name(at)));
+    let index = |at| {
+        usize::try_from(a.whole(at)?).map_err(|_| format!("`{}` must not be negative", a.name(at)))
+    };
     let (start, end) = (index(1)?, index(2)?);
-    let part = items.get(start..end).ok_or("`start` and `end` must be within the list, and `start` cannot be after `end`")?;
+    let part = items
+        .get(start..end)
+        .ok_or("`start` and `end` must be within the list, and `start` cannot be after `end`")?;
     Ok(Value::list(part.to_vec())?)
 }
 
 fn range(a: &FunctionArguments<'_>) -> FunctionResult {
-    let (start, limit) = if a.count() == 1 { (0.0, a.number(0)?) } else { (a.number(0)?, a.number(1)?) };
+    let (start, limit) =
+        if a.count() == 1 { (0.0, a.number(0)?) } else { (a.number(0)?, a.number(1)?) };
     let step = match a.count() {
         3 => a.number(2)?,
         _ if limit < start => -1.0,
@@ -194,7 +201,8 @@ fn lookup(a: &FunctionArguments<'_>) -> FunctionResult {
 }
 
 fn merge(a: &FunctionArguments<'_>) -> FunctionResult {
-    let objects: Vec<&Value> = a.from(0).iter().filter(|value| *value.data() != ValueData::Null).collect();
+    let objects: Vec<&Value> =
+        a.from(0).iter().filter(|value| *value.data() != ValueData::Null).collect();
     match objects.iter().find(|value| !matches!(value.data(), ValueData::Object(_))) {
         Some(other) => Err(a.wrong(0, "an object", other)),
         None => merge_objects(&objects, a.function_name() == "deepmerge"),
@@ -205,7 +213,13 @@ fn merge_objects(objects: &[&Value], is_deep: bool) -> FunctionResult {
     let mut merged: IndexMap<String, Value> = IndexMap::new();
     for (key, new) in objects.iter().flat_map(|object| object.ordered_members()) {
         let value = match merged.get(key) {
-            Some(old) if is_deep && matches!((old.data(), new.data()), (ValueData::Object(_), ValueData::Object(_))) => {
+            Some(old)
+                if is_deep
+                    && matches!(
+                        (old.data(), new.data()),
+                        (ValueData::Object(_), ValueData::Object(_))
+                    ) =>
+            {
                 merge_objects(&[old, new], true)?.marked(old.own_marks()).marked(new.own_marks())
             }
             _ => new.clone(),
@@ -262,7 +276,11 @@ mod tests {
             ("lookup", json!([{"a": 1}, "a"]), json!(1)),
             ("lookup", json!([{"a": 1}, "b", 2]), json!(2)),
             ("merge", json!([{"a": 1, "b": 1}, null, {"b": 2}]), json!({"a": 1, "b": 2})),
-            ("deepmerge", json!([{"a": {"x": 1, "y": [1]}}, {"a": {"y": [2]}}]), json!({"a": {"x": 1, "y": [2]}})),
+            (
+                "deepmerge",
+                json!([{"a": {"x": 1, "y": [1]}}, {"a": {"y": [2]}}]),
+                json!({"a": {"x": 1, "y": [2]}}),
+            ),
             ("zipmap", json!([["a", "b"], [1, 2]]), json!({"a": 1, "b": 2})),
             ("coalesce", json!([null, "", "x"]), json!("x")),
             ("coalescelist", json!([[], ["a"], ["b"]]), json!(["a"])),
@@ -274,7 +292,11 @@ mod tests {
             ("anytrue", json!([[]]), json!(false)),
             ("anytrue", json!([[false, true]]), json!(true)),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name} {arguments}");
+            assert_eq!(
+                call(name, arguments.as_array().unwrap()),
+                Ok(expected),
+                "{name} {arguments}"
+            );
         }
     }
 

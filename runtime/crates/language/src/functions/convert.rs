@@ -4,17 +4,37 @@ use super::function::{Function, FunctionArguments, FunctionResult, scalar_text};
 use crate::value::{Value, ValueData};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    Function::new("tostring", &["value"], "Converts a number or boolean to a string. Null stays null.", to_string),
-    Function::new("tonumber", &["value"], "Converts a string with a decimal number to a number. Null stays null.", to_number),
-    Function::new("tobool", &["value"], "Converts the string `true` or `false` to a boolean. Null stays null.", to_bool),
+    Function::new(
+        "tostring",
+        &["value"],
+        "Converts a number or boolean to a string. Null stays null.",
+        to_string,
+    ),
+    Function::new(
+        "tonumber",
+        &["value"],
+        "Converts a string with a decimal number to a number. Null stays null.",
+        to_number,
+    ),
+    Function::new(
+        "tobool",
+        &["value"],
+        "Converts the string `true` or `false` to a boolean. Null stays null.",
+        to_bool,
+    ),
     Function::new("tolist", &["list"], "Returns the list: all lists have the same type.", |a| {
         a.list(0)?;
         Ok(a.value(0)?.clone())
     }),
-    Function::new("tomap", &["object"], "Returns the object: maps and objects have the same type.", |a| {
-        a.object(0)?;
-        Ok(a.value(0)?.clone())
-    }),
+    Function::new(
+        "tomap",
+        &["object"],
+        "Returns the object: maps and objects have the same type.",
+        |a| {
+            a.object(0)?;
+            Ok(a.value(0)?.clone())
+        },
+    ),
 ];
 
 fn to_string(a: &FunctionArguments<'_>) -> FunctionResult {
@@ -31,8 +51,10 @@ fn to_number(a: &FunctionArguments<'_>) -> FunctionResult {
     match value.data() {
         ValueData::Null | ValueData::Number(_) => Ok(value.clone()),
         ValueData::Text(text) => {
-            let decimal = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
-            let number = text.parse().ok().filter(|_| decimal).ok_or("the string is not a number")?;
+            let decimal =
+                text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
+            let number =
+                text.parse().ok().filter(|_| decimal).ok_or("the string is not a number")?;
             Ok(Value::number(number)?)
         }
         _ => Err(a.wrong(0, "a string or a number", value)),

@@ -42,16 +42,27 @@ impl DigestFormat {
 }
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    Function::new("sha256", &["string"], "Returns the SHA-256 digest of the string's UTF-8 bytes, in hex.", |a| {
-        DigestFormat::Sha256.text(a.text(0)?)
+    Function::new(
+        "sha256",
+        &["string"],
+        "Returns the SHA-256 digest of the string's UTF-8 bytes, in hex.",
+        |a| DigestFormat::Sha256.text(a.text(0)?),
+    ),
+    Function::new("sha512", &["string"], "Returns the SHA-512 digest, in hex.", |a| {
+        DigestFormat::Sha512.text(a.text(0)?)
     }),
-    Function::new("sha512", &["string"], "Returns the SHA-512 digest, in hex.", |a| DigestFormat::Sha512.text(a.text(0)?)),
-    Function::new("sha1", &["string"], "Returns the SHA-1 digest, in hex. It is not safe against forgery.", |a| {
-        DigestFormat::Sha1.text(a.text(0)?)
-    }),
-    Function::new("md5", &["string"], "Returns the MD5 digest, in hex. It is not safe against forgery.", |a| {
-        DigestFormat::Md5.text(a.text(0)?)
-    }),
+    Function::new(
+        "sha1",
+        &["string"],
+        "Returns the SHA-1 digest, in hex. It is not safe against forgery.",
+        |a| DigestFormat::Sha1.text(a.text(0)?),
+    ),
+    Function::new(
+        "md5",
+        &["string"],
+        "Returns the MD5 digest, in hex. It is not safe against forgery.",
+        |a| DigestFormat::Md5.text(a.text(0)?),
+    ),
     Function::new("base64sha256", &["string"], "Returns the SHA-256 digest, as Base64.", |a| {
         DigestFormat::Base64Sha256.text(a.text(0)?)
     }),
@@ -68,7 +79,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
                 "url" => Uuid::NAMESPACE_URL,
                 "oid" => Uuid::NAMESPACE_OID,
                 "x500" => Uuid::NAMESPACE_X500,
-                uuid => Uuid::parse_str(uuid).map_err(|_| "`namespace` must be `dns`, `url`, `oid`, `x500` or a UUID")?,
+                uuid => Uuid::parse_str(uuid)
+                    .map_err(|_| "`namespace` must be `dns`, `url`, `oid`, `x500` or a UUID")?,
             };
             Ok(Value::text(Uuid::new_v5(&namespace, a.text(1)?.as_bytes()).to_string())?)
         },
@@ -81,11 +93,14 @@ pub(super) const FUNCTIONS: &[Function] = &[
         |a| {
             let password = a.text(0)?;
             if password.len() > MAX_PASSWORD || password.contains('\0') {
-                return Err(format!("`password` must have at most {MAX_PASSWORD} bytes, and no NUL character"));
+                return Err(format!(
+                    "`password` must have at most {MAX_PASSWORD} bytes, and no NUL character"
+                ));
             }
             let mut salt = [0; 16];
             salt.copy_from_slice(&Sha256::digest(a.text(1)?)[..16]);
-            let hash = bcrypt::hash_with_salt(password, BCRYPT_COST, salt).map_err(|error| error.to_string())?;
+            let hash = bcrypt::hash_with_salt(password, BCRYPT_COST, salt)
+                .map_err(|error| error.to_string())?;
             Ok(Value::text(hash.format_for_version(bcrypt::Version::TwoB))?)
         },
     ),
@@ -105,12 +120,20 @@ mod tests {
     #[test]
     fn digests_are_known_values() {
         for (name, arguments, expected) in [
-            ("sha256", json!([""]), "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
+            (
+                "sha256",
+                json!([""]),
+                "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
+            ),
             ("sha1", json!(["test"]), "a94a8fe5ccb19ba61c4c0873d391e987982fbbd3"),
             ("md5", json!(["tada"]), "ce47d07243bb6eaf5e1322c81baf9bbf"),
             ("base64sha256", json!(["test"]), "n4bQgYhMfWWaL+qgxVrQFaO/TxsrC4Is0V1sFbDwCgg="),
             ("uuidv5", json!(["dns", "tada"]), "faa898db-9b9d-5b75-86a9-149e7bb8e3b8"),
-            ("uuidv5", json!(["6ba7b810-9dad-11d1-80b4-00c04fd430c8", "tada"]), "faa898db-9b9d-5b75-86a9-149e7bb8e3b8"),
+            (
+                "uuidv5",
+                json!(["6ba7b810-9dad-11d1-80b4-00c04fd430c8", "tada"]),
+                "faa898db-9b9d-5b75-86a9-149e7bb8e3b8",
+            ),
         ] {
             assert_eq!(call(name, arguments.as_array().unwrap()), Ok(json!(expected)), "{name}");
         }
@@ -119,7 +142,9 @@ mod tests {
 
     #[test]
     fn bcrypt_depends_on_salt() {
-        let hash = |salt: &str| call("bcrypt", &[json!("secret"), json!(salt)]).unwrap().as_str().unwrap().to_owned();
+        let hash = |salt: &str| {
+            call("bcrypt", &[json!("secret"), json!(salt)]).unwrap().as_str().unwrap().to_owned()
+        };
         let first = hash("a");
         assert!(first.starts_with("$2b$10$") && bcrypt::verify("secret", &first).unwrap());
         assert_eq!(first, hash("a"));

@@ -136,25 +136,33 @@ fn json_encode(a: &FunctionArguments<'_>) -> FunctionResult {
         return Ok(Value::text(serde_jcs::to_string(&json).map_err(|_| failed)?)?);
     }
     let spaces = Some(a.whole(1)?).filter(|spaces| (0..=MAX_INDENT).contains(spaces));
-    let spaces = " ".repeat(spaces.ok_or_else(|| format!("`indent` must be from 0 to {MAX_INDENT}"))? as usize);
+    let spaces = " "
+        .repeat(spaces.ok_or_else(|| format!("`indent` must be from 0 to {MAX_INDENT}"))? as usize);
     let mut bytes = Vec::new();
-    json.serialize(&mut Serializer::with_formatter(&mut bytes, PrettyFormatter::with_indent(spaces.as_bytes())))
-        .map_err(|_| failed)?;
+    json.serialize(&mut Serializer::with_formatter(
+        &mut bytes,
+        PrettyFormatter::with_indent(spaces.as_bytes()),
+    ))
+    .map_err(|_| failed)?;
     text(bytes)
 }
 
 fn json_decode(a: &FunctionArguments<'_>) -> FunctionResult {
     // The message of the parser can quote the text.
-    let DecodedValue(value) = serde_json::from_str(a.text(0)?)
-        .map_err(|error| format!("invalid JSON at line {}, column {}", error.line(), error.column()))?;
+    let DecodedValue(value) = serde_json::from_str(a.text(0)?).map_err(|error| {
+        format!("invalid JSON at line {}, column {}", error.line(), error.column())
+    })?;
     Ok(value?)
 }
 
 fn yaml_decode(a: &FunctionArguments<'_>) -> FunctionResult {
-    let DecodedValue(value) = serde_saphyr::from_str(a.text(0)?).map_err(|error| match error.location() {
-        Some(location) => format!("invalid YAML at line {}, column {}", location.line(), location.column()),
-        None => "invalid YAML".to_owned(),
-    })?;
+    let DecodedValue(value) =
+        serde_saphyr::from_str(a.text(0)?).map_err(|error| match error.location() {
+            Some(location) => {
+                format!("invalid YAML at line {}, column {}", location.line(), location.column())
+            }
+            None => "invalid YAML".to_owned(),
+        })?;
     Ok(value?)
 }
 
@@ -171,7 +179,10 @@ fn csv_decode(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut lines = Vec::new();
     for record in reader.records() {
         let record = record.map_err(|error| invalid(&error))?;
-        let members = names.iter().zip(&record).map(|(name, value)| Ok((name.to_owned(), Value::text(value)?)));
+        let members = names
+            .iter()
+            .zip(&record)
+            .map(|(name, value)| Ok((name.to_owned(), Value::text(value)?)));
         let members = members.collect::<Result<BTreeMap<_, _>, ValueError>>()?;
         if members.len() < names.len() {
             return Err("the first line contains a name twice".to_owned());
@@ -198,14 +209,30 @@ mod tests {
     #[test]
     fn values_are_encoded_and_decoded() {
         for (name, arguments, expected) in [
-            ("jsonencode", json!([{"b": [1.0, null], "a": "<"}]), json!(r#"{"a":"<","b":[1,null]}"#)),
-            ("jsonencode", json!([{"b": [1], "a": {}}, 2]), json!("{\n  \"a\": {},\n  \"b\": [\n    1\n  ]\n}")),
+            (
+                "jsonencode",
+                json!([{"b": [1.0, null], "a": "<"}]),
+                json!(r#"{"a":"<","b":[1,null]}"#),
+            ),
+            (
+                "jsonencode",
+                json!([{"b": [1], "a": {}}, 2]),
+                json!("{\n  \"a\": {},\n  \"b\": [\n    1\n  ]\n}"),
+            ),
             ("jsondecode", json!([r#"{"a":[1]}"#]), json!({"a": [1]})),
             ("yamldecode", json!(["a: 0ba\nb: [1, ~]"]), json!({"a": "0ba", "b": [1, null]})),
-            ("csvdecode", json!(["a,b\n1,\"x,y\"\n2,\n"]), json!([{"a": "1", "b": "x,y"}, {"a": "2", "b": ""}])),
+            (
+                "csvdecode",
+                json!(["a,b\n1,\"x,y\"\n2,\n"]),
+                json!([{"a": "1", "b": "x,y"}, {"a": "2", "b": ""}]),
+            ),
             ("base64encode", json!(["hé"]), json!("aMOp")),
             ("base64decode", json!(["aMOp"]), json!("hé")),
-            ("base64gunzip", json!(["H4sIAAAAAAAA/ypJLS4BAAAA//8BAAD//wx+f9gEAAAA"]), json!("test")),
+            (
+                "base64gunzip",
+                json!(["H4sIAAAAAAAA/ypJLS4BAAAA//8BAAD//wx+f9gEAAAA"]),
+                json!("test"),
+            ),
             ("textencodebase64", json!(["test", "UTF-16LE"]), json!("dABlAHMAdAA=")),
             ("textdecodebase64", json!(["dABlAHMAdAA=", "utf-16le"]), json!("test")),
             ("urlencode", json!(["a b:@é~"]), json!("a+b%3A%40%C3%A9~")),

@@ -34,14 +34,21 @@ struct FormatDirective {
 }
 
 fn format_list(a: &FunctionArguments<'_>) -> FunctionResult {
-    let lists =
-        a.from(1).iter().filter_map(|value| if let ValueData::List(items) = value.data() { Some(items.len()) } else { None });
+    let lists = a.from(1).iter().filter_map(|value| {
+        if let ValueData::List(items) = value.data() { Some(items.len()) } else { None }
+    });
     let lengths: BTreeSet<usize> = lists.collect();
     if lengths.len() > 1 {
         return Err("the lists in `values` must have the same length".to_owned());
     }
     let row = |index: usize| {
-        let item = |value: &Value| if let ValueData::List(items) = value.data() { items[index].clone() } else { value.clone() };
+        let item = |value: &Value| {
+            if let ValueData::List(items) = value.data() {
+                items[index].clone()
+            } else {
+                value.clone()
+            }
+        };
         format(a.text(0)?, &a.from(1).iter().map(item).collect::<Vec<_>>())
     };
     let rows = (0..lengths.first().copied().unwrap_or(1)).map(row);
@@ -59,7 +66,9 @@ fn format(spec: &str, values: &[Value]) -> FunctionResult {
             text.push("%")?;
             continue;
         }
-        let value = values.next().ok_or_else(|| format!("`spec` has more verbs than values (at `%{}`)", directive.verb))?;
+        let value = values.next().ok_or_else(|| {
+            format!("`spec` has more verbs than values (at `%{}`)", directive.verb)
+        })?;
         text.push(&pad(&directive, write(&directive, value)?))?;
     }
     text.push(rest)?;
@@ -106,8 +115,13 @@ fn number(rest: &mut &str) -> Result<Option<usize>, String> {
 }
 
 fn write(directive: &FormatDirective, value: &Value) -> Result<String, String> {
-    let wrong =
-        |expected: &str| Err(format!("`%{}` expects {expected}, found {}", directive.verb.escape_debug(), value.type_name()));
+    let wrong = |expected: &str| {
+        Err(format!(
+            "`%{}` expects {expected}, found {}",
+            directive.verb.escape_debug(),
+            value.type_name()
+        ))
+    };
     let text = match directive.verb {
         's' | 'v' => match scalar_text(value) {
             Some(text) => text,
@@ -178,7 +192,11 @@ fn signed(directive: &FormatDirective, negative: bool, digits: &str) -> String {
         () if directive.space => " ",
         () => "",
     };
-    let zeros = if directive.zero && !directive.left { directive.width.saturating_sub(sign.len() + digits.len()) } else { 0 };
+    let zeros = if directive.zero && !directive.left {
+        directive.width.saturating_sub(sign.len() + digits.len())
+    } else {
+        0
+    };
     format!("{sign}{}{digits}", "0".repeat(zeros))
 }
 
@@ -205,7 +223,10 @@ mod tests {
             (json!(["%q|%v|%t", "a\"b", [1, "x"], true]), "\"a\\\"b\"|[1,\"x\"]|true"),
             (json!(["%5d|%-5d|%05d|%+d|% d", 42, 42, -42, 42, 42]), "   42|42   |-0042|+42| 42"),
             (json!(["%x %X %o %b", 255, 255, 8, 5]), "ff FF 10 101"),
-            (json!(["%f %.2f %8.3f %e %g", 1.5, 2.345, 7.1416, 1500, 0.25]), "1.500000 2.35    7.142 1.500000e+03 0.25"),
+            (
+                json!(["%f %.2f %8.3f %e %g", 1.5, 2.345, 7.1416, 1500, 0.25]),
+                "1.500000 2.35    7.142 1.500000e+03 0.25",
+            ),
             (json!(["%.2s|%4s", "héllo", "é"]), "hé|   é"),
         ] {
             assert_eq!(format(arguments.clone()), Ok(json!(expected)), "{arguments}");

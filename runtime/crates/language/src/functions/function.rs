@@ -71,11 +71,16 @@ pub enum SpecialFunction {
 }
 
 impl SpecialFunction {
-    /// Returns true if only the controller can call the function, because it reads a file or parses a
-    /// template.
+    /// Returns true if only the controller can call the function, because it reads a file or parses
+    /// a template.
     pub fn needs_controller(self) -> bool {
-        use SpecialFunction::{File, FileExists, FileForm, FileSet, JinjaFile, TemplateFile, TemplateString};
-        matches!(self, File | FileForm(_) | FileExists | FileSet | TemplateFile | TemplateString | JinjaFile)
+        use SpecialFunction::{
+            File, FileExists, FileForm, FileSet, JinjaFile, TemplateFile, TemplateString,
+        };
+        matches!(
+            self,
+            File | FileForm(_) | FileExists | FileSet | TemplateFile | TemplateString | JinjaFile
+        )
     }
 }
 
@@ -87,7 +92,14 @@ impl Function {
         doc: &'static str,
         run: fn(&FunctionArguments<'_>) -> FunctionResult,
     ) -> Self {
-        Self { name, parameters, required: parameters.len(), rest: None, doc, run: FunctionBody::Pure(run) }
+        Self {
+            name,
+            parameters,
+            required: parameters.len(),
+            rest: None,
+            doc,
+            run: FunctionBody::Pure(run),
+        }
     }
 
     /// Creates a function whose cost depends on each byte of its arguments.
@@ -117,7 +129,14 @@ impl Function {
         doc: &'static str,
         special: SpecialFunction,
     ) -> Self {
-        Self { name, parameters, required: parameters.len(), rest: None, doc, run: FunctionBody::Special(special) }
+        Self {
+            name,
+            parameters,
+            required: parameters.len(),
+            rest: None,
+            doc,
+            run: FunctionBody::Special(special),
+        }
     }
 
     /// Makes the last `count` parameters optional.
@@ -134,7 +153,8 @@ impl Function {
 
     /// Calls a function that needs only the values of its arguments, which must be known.
     pub fn apply(&'static self, values: &[Value]) -> FunctionResult {
-        self.check_count(values.len(), false).map_err(|expected| format!("`{}` expects {expected}", self.name))?;
+        self.check_count(values.len(), false)
+            .map_err(|expected| format!("`{}` expects {expected}", self.name))?;
         match self.run {
             FunctionBody::Pure(run) | FunctionBody::Pattern(run) | FunctionBody::Slow(run) => {
                 run(&FunctionArguments { function: self, values })
@@ -164,7 +184,9 @@ impl Function {
         if enough && (count <= most || expand && count <= most.saturating_add(1)) {
             return Ok(());
         }
-        let words = |count: usize| if count == 1 { "1 argument".to_owned() } else { format!("{count} arguments") };
+        let words = |count: usize| {
+            if count == 1 { "1 argument".to_owned() } else { format!("{count} arguments") }
+        };
         Err(match (self.required, most) {
             (least, usize::MAX) => format!("at least {}", words(least)),
             (least, most) if least == most => words(most),
@@ -236,7 +258,10 @@ impl<'a> FunctionArguments<'a> {
         }
     }
 
-    pub(super) fn object(&self, index: usize) -> Result<&'a std::collections::BTreeMap<String, Value>, String> {
+    pub(super) fn object(
+        &self,
+        index: usize,
+    ) -> Result<&'a std::collections::BTreeMap<String, Value>, String> {
         match self.value(index)?.data() {
             ValueData::Object(members) => Ok(members),
             _ => Err(self.wrong(index, "an object", self.value(index)?)),

@@ -65,7 +65,8 @@ mod tests {
 
     /// Calls a pure function with JSON arguments.
     pub(super) fn call(name: &str, arguments: &[Json]) -> Result<Json, String> {
-        let values: Vec<Value> = arguments.iter().map(|json| Value::from_json(json).unwrap()).collect();
+        let values: Vec<Value> =
+            arguments.iter().map(|json| Value::from_json(json).unwrap()).collect();
         find(name).unwrap().apply(&values).map(|value| value.json().unwrap())
     }
 
@@ -74,13 +75,18 @@ mod tests {
         let names: BTreeSet<&str> = names().collect();
         assert_eq!(names.len(), all().count());
         for function in all() {
-            assert!(function.doc.ends_with('.') && function.required <= function.parameters.len(), "{}", function.name);
+            assert!(
+                function.doc.ends_with('.') && function.required <= function.parameters.len(),
+                "{}",
+                function.name
+            );
         }
     }
 
     #[test]
     fn argument_counts_are_checked() {
-        let count = |name: &str, arguments, expand| find(name).unwrap().check_count(arguments, expand);
+        let count =
+            |name: &str, arguments, expand| find(name).unwrap().check_count(arguments, expand);
         assert_eq!(count("upper", 2, false), Err("1 argument".into()));
         assert_eq!(count("lookup", 1, false), Err("2 to 3 arguments".into()));
         assert_eq!(count("format", 0, false), Err("at least 1 argument".into()));
@@ -91,7 +97,13 @@ mod tests {
 
     #[test]
     fn type_errors_do_not_quote_values() {
-        assert_eq!(call("upper", &[json!(["secret"])]), Err("`string` must be a string, not a list".into()));
-        assert_eq!(call("substr", &[json!("x"), json!(0.5), json!(1)]), Err("`offset` must be a whole number".into()));
+        assert_eq!(
+            call("upper", &[json!(["secret"])]),
+            Err("`string` must be a string, not a list".into())
+        );
+        assert_eq!(
+            call("substr", &[json!("x"), json!(0.5), json!(1)]),
+            Err("`offset` must be a whole number".into())
+        );
     }
 }

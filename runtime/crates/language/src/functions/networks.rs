@@ -22,25 +22,35 @@ pub(super) const FUNCTIONS: &[Function] = &[
             Ok(Value::text(network.address(network.start + host).to_string())?)
         },
     ),
-    Function::new("cidrnetmask", &["prefix"], "Returns the netmask of an IPv4 network: `255.255.255.0`.", |a| {
-        let network = Network::of(a, 0)?;
-        if network.bits != 32 {
-            return Err("only IPv4 networks have a netmask".to_owned());
-        }
-        Ok(Value::text(network.address(u128::from(u32::MAX) - network.host_mask()).to_string())?)
-    }),
+    Function::new(
+        "cidrnetmask",
+        &["prefix"],
+        "Returns the netmask of an IPv4 network: `255.255.255.0`.",
+        |a| {
+            let network = Network::of(a, 0)?;
+            if network.bits != 32 {
+                return Err("only IPv4 networks have a netmask".to_owned());
+            }
+            Ok(Value::text(
+                network.address(u128::from(u32::MAX) - network.host_mask()).to_string(),
+            )?)
+        },
+    ),
     Function::new(
         "cidrsubnet",
         &["prefix", "newbits", "number"],
         "Returns the subnet with this number. Its prefix is longer by `newbits`.",
         |a| {
-            let (network, number) =
-                (Network::of(a, 0)?, u128::try_from(a.whole(2)?).map_err(|_| "`number` must not be negative")?);
+            let (network, number) = (
+                Network::of(a, 0)?,
+                u128::try_from(a.whole(2)?).map_err(|_| "`number` must not be negative")?,
+            );
             let subnet = network.longer(a, 1)?;
             if number.checked_shr(subnet.length - network.length).unwrap_or(0) > 0 {
                 return Err("the network does not have so many subnets".to_owned());
             }
-            let start = network.start + number.checked_shl(subnet.bits - subnet.length).unwrap_or(0);
+            let start =
+                network.start + number.checked_shl(subnet.bits - subnet.length).unwrap_or(0);
             Ok(Value::text(Network { start, ..subnet }.to_string())?)
         },
     ),
@@ -54,8 +64,12 @@ pub(super) const FUNCTIONS: &[Function] = &[
             for index in 1..a.count() {
                 let subnet = network.longer(a, index)?;
                 // A larger subnet starts at the next multiple of its size.
-                let start = next.and_then(|next| next.checked_add(subnet.host_mask())).map(|start| start & !subnet.host_mask());
-                let start = start.filter(|start| *start <= network.last()).ok_or("the network is too small for these subnets")?;
+                let start = next
+                    .and_then(|next| next.checked_add(subnet.host_mask()))
+                    .map(|start| start & !subnet.host_mask());
+                let start = start
+                    .filter(|start| *start <= network.last())
+                    .ok_or("the network is too small for these subnets")?;
                 let subnet = Network { start, ..subnet };
                 next = subnet.last().checked_add(1);
                 subnets.push(Value::text(subnet.to_string())?);
@@ -70,8 +84,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Returns true if the network contains an address or another network.",
         |a| {
             let (network, text) = (Network::of(a, 0)?, a.text(1)?);
-            let inner =
-                Network::parse(text).or_else(|| Network::parse(&format!("{text}/{}", if text.contains(':') { 128 } else { 32 })));
+            let inner = Network::parse(text).or_else(|| {
+                Network::parse(&format!("{text}/{}", if text.contains(':') { 128 } else { 32 }))
+            });
             let inner = inner.ok_or("`address` is neither an IP address nor a network")?;
             if network.bits != inner.bits {
                 return Err("one address is IPv4 and the other is IPv6".to_owned());
@@ -105,10 +120,9 @@ impl Network {
             IpAddr::V4(address) => (32, u128::from(u32::from(address))),
             IpAddr::V6(address) => (128, u128::from(address)),
         };
-        let length = length
-            .parse()
-            .ok()
-            .filter(|prefix_length| *prefix_length <= bits && length.bytes().all(|byte| byte.is_ascii_digit()))?;
+        let length = length.parse().ok().filter(|prefix_length| {
+            *prefix_length <= bits && length.bytes().all(|byte| byte.is_ascii_digit())
+        })?;
         let network = Self { bits, start: address, length };
         Some(Self { start: address & !network.host_mask(), ..network })
     }
@@ -124,7 +138,8 @@ impl Network {
 
     /// Returns the first subnet whose prefix is longer by the number in an argument.
     fn longer(&self, a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
-        let length = u32::try_from(a.whole(index)?).ok().and_then(|more| self.length.checked_add(more));
+        let length =
+            u32::try_from(a.whole(index)?).ok().and_then(|more| self.length.checked_add(more));
         let length = length.filter(|length| *length <= self.bits);
         let wrong = || format!("`{}` must be from 0 to {}", a.name(index), self.bits - self.length);
         Ok(Self { length: length.ok_or_else(wrong)?, ..*self })
@@ -170,7 +185,11 @@ mod tests {
             ("cidrcontains", json!(["192.168.1.0/24", "192.168.1.1"]), json!(true)),
             ("cidrcontains", json!(["192.168.1.0/24", "192.168.0.0/16"]), json!(false)),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name} {arguments}");
+            assert_eq!(
+                call(name, arguments.as_array().unwrap()),
+                Ok(expected),
+                "{name} {arguments}"
+            );
         }
     }
 

@@ -4,10 +4,16 @@ use super::function::{Function, FunctionArguments, FunctionResult};
 use crate::value::{Value, ValueData};
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    Function::new("min", &["number"], "Returns the smallest number.", |a| fold(a, f64::min)).rest("numbers"),
-    Function::new("max", &["number"], "Returns the largest number.", |a| fold(a, f64::max)).rest("numbers"),
-    Function::new("abs", &["number"], "Returns the absolute value of the number.", |a| Ok(Value::number(a.number(0)?.abs())?)),
-    Function::new("ceil", &["number"], "Rounds the number up to a whole number.", |a| Ok(Value::number(a.number(0)?.ceil())?)),
+    Function::new("min", &["number"], "Returns the smallest number.", |a| fold(a, f64::min))
+        .rest("numbers"),
+    Function::new("max", &["number"], "Returns the largest number.", |a| fold(a, f64::max))
+        .rest("numbers"),
+    Function::new("abs", &["number"], "Returns the absolute value of the number.", |a| {
+        Ok(Value::number(a.number(0)?.abs())?)
+    }),
+    Function::new("ceil", &["number"], "Rounds the number up to a whole number.", |a| {
+        Ok(Value::number(a.number(0)?.ceil())?)
+    }),
     Function::new("floor", &["number"], "Rounds the number down to a whole number.", |a| {
         Ok(Value::number(a.number(0)?.floor())?)
     }),
@@ -17,18 +23,30 @@ pub(super) const FUNCTIONS: &[Function] = &[
             _ => Err(format!("`list` must contain only numbers, not {}", item.type_name())),
         };
         let numbers = a.list(0)?.iter().map(number).collect::<Result<Vec<_>, _>>()?;
-        if numbers.is_empty() { Err("the list is empty".to_owned()) } else { Ok(Value::number(numbers.iter().sum())?) }
+        if numbers.is_empty() {
+            Err("the list is empty".to_owned())
+        } else {
+            Ok(Value::number(numbers.iter().sum())?)
+        }
     }),
     Function::new("pow", &["number", "power"], "Raises the number to a power.", |a| {
         Ok(Value::number(a.number(0)?.powf(a.number(1)?))?)
     }),
-    Function::new("log", &["number", "base"], "Returns the logarithm of the number in a base.", |a| {
-        Ok(Value::number(a.number(0)?.ln() / a.number(1)?.ln())?)
-    }),
-    Function::new("signum", &["number"], "Returns -1 for a negative number, 0 for 0 and 1 for a positive number.", |a| {
-        let number = a.number(0)?;
-        Ok(Value::number(if number == 0.0 { 0.0 } else { number.signum() })?)
-    }),
+    Function::new(
+        "log",
+        &["number", "base"],
+        "Returns the logarithm of the number in a base.",
+        |a| Ok(Value::number(a.number(0)?.ln() / a.number(1)?.ln())?),
+    ),
+    Function::new(
+        "signum",
+        &["number"],
+        "Returns -1 for a negative number, 0 for 0 and 1 for a positive number.",
+        |a| {
+            let number = a.number(0)?;
+            Ok(Value::number(if number == 0.0 { 0.0 } else { number.signum() })?)
+        },
+    ),
     Function::new(
         "parseint",
         &["string", "base"],
@@ -42,12 +60,15 @@ fn parse_whole(a: &FunctionArguments<'_>) -> FunctionResult {
     if !(2..=62).contains(&base) {
         return Err("`base` must be from 2 to 62".to_owned());
     }
-    let (is_negative, digits) = a.text(0)?.strip_prefix('-').map_or((false, a.text(0)?), |digits| (true, digits));
+    let (is_negative, digits) =
+        a.text(0)?.strip_prefix('-').map_or((false, a.text(0)?), |digits| (true, digits));
     let value = |c: char| match c {
         'A'..='Z' if base > 36 => Some(i64::from(u32::from(c) - u32::from('A')) + 36),
         _ => c.to_digit(36).map(i64::from),
     };
-    let add = |number: i64, c: char| number.checked_mul(base)?.checked_add(value(c).filter(|digit| *digit < base)?);
+    let add = |number: i64, c: char| {
+        number.checked_mul(base)?.checked_add(value(c).filter(|digit| *digit < base)?)
+    };
     let number = digits.chars().try_fold(0_i64, add).filter(|_| !digits.is_empty());
     let number = number.ok_or("the string is not a whole number in this base")?;
     Ok(Value::from_json(&if is_negative { -number } else { number }.into())?)
@@ -55,7 +76,8 @@ fn parse_whole(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn fold(a: &FunctionArguments<'_>, choose: fn(f64, f64) -> f64) -> FunctionResult {
     let first = a.number(0)?;
-    let chosen = (1..a.count()).try_fold(first, |chosen, index| Ok::<_, String>(choose(chosen, a.number(index)?)));
+    let chosen = (1..a.count())
+        .try_fold(first, |chosen, index| Ok::<_, String>(choose(chosen, a.number(index)?)));
     Ok(Value::number(chosen?)?)
 }
 
@@ -96,6 +118,9 @@ mod tests {
         ] {
             assert!(call(name, arguments.as_array().unwrap()).is_err(), "{name}");
         }
-        assert_eq!(call("max", &[json!(1), json!("2")]), Err("`numbers` must be a number, not a string".into()));
+        assert_eq!(
+            call("max", &[json!(1), json!("2")]),
+            Err("`numbers` must be a number, not a string".into())
+        );
     }
 }

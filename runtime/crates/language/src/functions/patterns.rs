@@ -51,7 +51,10 @@ fn compile(pattern: &str) -> Result<Regex, String> {
 
 fn check_searched_text(text: &str) -> Result<&str, String> {
     if text.len() > MAX_SEARCHED {
-        return Err(format!("the string is longer than {} MiB, the limit for patterns", MAX_SEARCHED >> 20));
+        return Err(format!(
+            "the string is longer than {} MiB, the limit for patterns",
+            MAX_SEARCHED >> 20
+        ));
     }
     Ok(text)
 }
@@ -86,18 +89,23 @@ fn replace(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn first_match(a: &FunctionArguments<'_>) -> FunctionResult {
     let pattern = compile(a.text(0)?)?;
-    let groups = pattern.captures(check_searched_text(a.text(1)?)?).ok_or("the pattern does not match the string")?;
+    let groups = pattern
+        .captures(check_searched_text(a.text(1)?)?)
+        .ok_or("the pattern does not match the string")?;
     match_value(&pattern, &groups)
 }
 
 fn all_matches(a: &FunctionArguments<'_>) -> FunctionResult {
     let pattern = compile(a.text(0)?)?;
-    let matches = pattern.captures_iter(check_searched_text(a.text(1)?)?).map(|groups| match_value(&pattern, &groups));
+    let matches = pattern
+        .captures_iter(check_searched_text(a.text(1)?)?)
+        .map(|groups| match_value(&pattern, &groups));
     Ok(Value::list(matches.collect::<Result<_, _>>()?)?)
 }
 
 fn match_value(pattern: &Regex, groups: &Captures<'_>) -> FunctionResult {
-    let group = |index| groups.get(index).map_or(Ok(Value::null()), |group| Value::text(group.as_str()));
+    let group =
+        |index| groups.get(index).map_or(Ok(Value::null()), |group| Value::text(group.as_str()));
     let names: Vec<&str> = pattern.capture_names().flatten().collect();
     if groups.len() == 1 {
         return Ok(group(0)?);
@@ -108,8 +116,13 @@ fn match_value(pattern: &Regex, groups: &Captures<'_>) -> FunctionResult {
     if names.len() + 1 != groups.len() {
         return Err("the pattern mixes named and unnamed groups".to_owned());
     }
-    let named = pattern.capture_names().enumerate().filter_map(|(index, name)| Some((name?.to_owned(), group(index))));
-    Ok(Value::object(named.map(|(name, value)| Ok((name, value?))).collect::<Result<_, String>>()?)?)
+    let named = pattern
+        .capture_names()
+        .enumerate()
+        .filter_map(|(index, name)| Some((name?.to_owned(), group(index))));
+    Ok(Value::object(
+        named.map(|(name, value)| Ok((name, value?))).collect::<Result<_, String>>()?,
+    )?)
 }
 
 #[cfg(test)]
@@ -127,11 +140,19 @@ mod tests {
             ("replace", json!(["ab", "", "."]), json!(".a.b.")),
             ("regex", json!(["[a-z]+", "53453453.345345aaabbbccc23454"]), json!("aaabbbccc")),
             ("regex", json!(["(\\d+)-(\\d+)", "2019-02"]), json!(["2019", "02"])),
-            ("regex", json!(["(?P<y>\\d+)-(?P<m>\\d+)?", "2019-"]), json!({"y": "2019", "m": null})),
+            (
+                "regex",
+                json!(["(?P<y>\\d+)-(?P<m>\\d+)?", "2019-"]),
+                json!({"y": "2019", "m": null}),
+            ),
             ("regexall", json!(["[a-z]+", "1a2bc"]), json!(["a", "bc"])),
             ("regexall", json!(["z", "a"]), json!([])),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name} {arguments}");
+            assert_eq!(
+                call(name, arguments.as_array().unwrap()),
+                Ok(expected),
+                "{name} {arguments}"
+            );
         }
     }
 
@@ -143,8 +164,13 @@ mod tests {
         assert_eq!(error_of("(secret"), "the pattern is not a valid regular expression");
         assert!(call("regex", &[json!("(a)(?P<n>b)"), json!("ab")]).unwrap_err().contains("mixes"));
         let huge = "a".repeat((1 << 20) + 1);
-        assert!(call("regex", &[json!("a"), json!(huge)]).unwrap_err().contains("the limit for patterns"));
-        let widened = call("replace", &[json!("a".repeat(1 << 16)), json!("a"), json!("x".repeat(1 << 12))]);
+        assert!(
+            call("regex", &[json!("a"), json!(huge)])
+                .unwrap_err()
+                .contains("the limit for patterns")
+        );
+        let widened =
+            call("replace", &[json!("a".repeat(1 << 16)), json!("a"), json!("x".repeat(1 << 12))]);
         assert!(widened.unwrap_err().contains("larger than"));
     }
 }

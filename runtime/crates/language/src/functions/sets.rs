@@ -70,7 +70,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
 
 /// Returns a text that identifies a value.
 fn key(value: &Value) -> Result<String, String> {
-    value.json().map(|json| json.to_string()).ok_or_else(|| "the list contains a resource".to_owned())
+    value
+        .json()
+        .map(|json| json.to_string())
+        .ok_or_else(|| "the list contains a resource".to_owned())
 }
 
 fn keys(items: &[Value]) -> Result<BTreeSet<String>, String> {
@@ -104,8 +107,12 @@ fn product(a: &FunctionArguments<'_>) -> FunctionResult {
         if rows.len().saturating_mul(items.len()) > MAX_PRODUCT {
             return Err(format!("there are more than {MAX_PRODUCT} combinations"));
         }
-        rows =
-            rows.iter().flat_map(|row| items.iter().map(|item| [row.as_slice(), std::slice::from_ref(item)].concat())).collect();
+        rows = rows
+            .iter()
+            .flat_map(|row| {
+                items.iter().map(|item| [row.as_slice(), std::slice::from_ref(item)].concat())
+            })
+            .collect();
     }
     Ok(Value::list(rows.into_iter().map(Value::list).collect::<Result<_, _>>()?)?)
 }
@@ -118,7 +125,10 @@ fn transpose(a: &FunctionArguments<'_>) -> FunctionResult {
         };
         for item in items.iter() {
             let ValueData::Text(item) = item.data() else {
-                return Err(format!("the lists in `object` must contain strings, not {}", item.type_name()));
+                return Err(format!(
+                    "the lists in `object` must contain strings, not {}",
+                    item.type_name()
+                ));
             };
             transposed.entry(item.to_string()).or_default().push(Value::text(key.as_str())?);
         }
@@ -139,13 +149,25 @@ mod tests {
             ("setunion", json!([["a", "b"], ["b", "c"], ["d"]]), json!(["a", "b", "c", "d"])),
             ("setintersection", json!([["a", "b", "b"], ["b", "c"], ["b", "d"]]), json!(["b"])),
             ("setsubtract", json!([["a", "b", "c", "b"], ["a", "c"]]), json!(["b"])),
-            ("setproduct", json!([["a", "b"], [1, 2]]), json!([["a", 1], ["a", 2], ["b", 1], ["b", 2]])),
+            (
+                "setproduct",
+                json!([["a", "b"], [1, 2]]),
+                json!([["a", 1], ["a", 2], ["b", 1], ["b", 2]]),
+            ),
             ("setproduct", json!([["a"], []]), json!([])),
             ("chunklist", json!([[1, 2, 3], 2]), json!([[1, 2], [3]])),
             ("matchkeys", json!([["a", "b", "c"], [1, 2, 1], [1]]), json!(["a", "c"])),
-            ("transpose", json!([{"a": ["1", "2"], "b": ["2"]}]), json!({"1": ["a"], "2": ["a", "b"]})),
+            (
+                "transpose",
+                json!([{"a": ["1", "2"], "b": ["2"]}]),
+                json!({"1": ["a"], "2": ["a", "b"]}),
+            ),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name} {arguments}");
+            assert_eq!(
+                call(name, arguments.as_array().unwrap()),
+                Ok(expected),
+                "{name} {arguments}"
+            );
         }
     }
 

@@ -1,4 +1,5 @@
-//! Functions that only rearrange the members of their arguments. Each member keeps its own marks, and may be unknown.
+//! Functions that only rearrange the members of their arguments. Each member keeps its own marks,
+//! and may be unknown.
 
 use std::collections::BTreeMap;
 
@@ -22,12 +23,16 @@ const SHALLOW: [&str; 12] = [
 
 /// Returns true if the function can succeed although a member of an argument has failed.
 pub fn may_skip_members(function: &str) -> bool {
-    SHALLOW.contains(&function) || compares_members(function) || matches!(function, "deepmerge" | "flatten" | "lookup" | "zipmap")
+    SHALLOW.contains(&function)
+        || compares_members(function)
+        || matches!(function, "deepmerge" | "flatten" | "lookup" | "zipmap")
 }
 
-/// Returns the parts of the arguments that decide the shape of the result. Their members do not count.
+/// Returns the parts of the arguments that decide the shape of the result. Their members do not
+/// count.
 ///
-/// Returns `None` if the function reads all parts, or if one of those that it reads is not known yet.
+/// Returns `None` if the function reads all parts, or if one of those that it reads is not known
+/// yet.
 pub fn inspected<'v>(function: &str, arguments: &'v [Value]) -> Option<Vec<&'v Value>> {
     let are_known = arguments.iter().all(Value::is_known);
     let mut parts: Vec<&Value> = arguments.iter().collect();
@@ -72,12 +77,13 @@ fn add_lists<'v>(list: &'v Value, parts: &mut Vec<&'v Value>) -> Option<()> {
 fn may_merge_unknown(objects: &[&Value]) -> bool {
     let mut by_key: BTreeMap<&String, Vec<&Value>> = BTreeMap::new();
     for (key, member) in objects.iter().flat_map(|object| object.ordered_members()) {
-        by_key
-            .entry(key)
-            .or_default()
-            .extend((!is_present(member) || matches!(member.data(), ValueData::Object(_))).then_some(member));
+        by_key.entry(key).or_default().extend(
+            (!is_present(member) || matches!(member.data(), ValueData::Object(_)))
+                .then_some(member),
+        );
     }
-    by_key
-        .values()
-        .any(|members| members.len() > 1 && (!members.iter().all(|member| is_present(member)) || may_merge_unknown(members)))
+    by_key.values().any(|members| {
+        members.len() > 1
+            && (!members.iter().all(|member| is_present(member)) || may_merge_unknown(members))
+    })
 }

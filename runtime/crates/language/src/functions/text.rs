@@ -78,7 +78,8 @@ fn title(a: &FunctionArguments<'_>) -> FunctionResult {
 }
 
 fn indent(a: &FunctionArguments<'_>) -> FunctionResult {
-    let spaces = usize::try_from(a.whole(0)?).map_err(|_| "`spaces` must not be negative".to_owned())?;
+    let spaces =
+        usize::try_from(a.whole(0)?).map_err(|_| "`spaces` must not be negative".to_owned())?;
     let mut text = BoundedText::default();
     for (index, line) in a.text(1)?.split('\n').enumerate() {
         if index > 0 {
@@ -107,7 +108,8 @@ fn join(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut first = true;
     for index in 1..a.count() {
         for item in a.list(index)? {
-            let word = scalar_text(item).ok_or_else(|| format!("`lists` cannot contain {}", item.type_name()))?;
+            let word = scalar_text(item)
+                .ok_or_else(|| format!("`lists` cannot contain {}", item.type_name()))?;
             if !first {
                 text.push(separator)?;
             }
@@ -175,11 +177,17 @@ mod tests {
 
     #[test]
     fn oversized_results_are_refused() {
-        assert!(call("indent", &[json!(1_i64 << 53), json!("a\nb")]).unwrap_err().contains("larger than"));
+        assert!(
+            call("indent", &[json!(1_i64 << 53), json!("a\nb")])
+                .unwrap_err()
+                .contains("larger than")
+        );
         assert!(call("indent", &[json!(-1), json!("a\nb")]).is_err());
         let wide = "x".repeat(1 << 20);
         let many: Vec<&str> = vec![""; 100];
         assert!(call("join", &[json!(wide), json!(many)]).unwrap_err().contains("larger than"));
-        assert!(call("join", &[json!(","), json!([null])]).unwrap_err().contains("cannot contain null"));
+        assert!(
+            call("join", &[json!(","), json!([null])]).unwrap_err().contains("cannot contain null")
+        );
     }
 }

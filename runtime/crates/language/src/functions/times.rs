@@ -15,10 +15,23 @@ const UNKNOWN: &str = "`spec` contains letters without a meaning; write other te
 
 const RFC_3339: &str = "YYYY-MM-DD'T'hh:mm:ssZ";
 
-const MONTHS: [&str; 12] =
-    ["January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November", "December"];
+const MONTHS: [&str; 12] = [
+    "January",
+    "February",
+    "March",
+    "April",
+    "May",
+    "June",
+    "July",
+    "August",
+    "September",
+    "October",
+    "November",
+    "December",
+];
 
-const DAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
+const DAYS: [&str; 7] =
+    ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new(
@@ -29,13 +42,21 @@ pub(super) const FUNCTIONS: &[Function] = &[
          second `ss` and zone `ZZZZZ`, `ZZZZ`, `ZZZ`, `Z`. A single letter omits the leading zero. Text between `'` stays as it is.",
         |a| OffsetTime::of(a, 1)?.write(a.text(0)?),
     ),
-    Function::new("timeadd", &["time", "duration"], "Adds a duration, such as `1h30m` or `-10s`, to a time.", |a| {
-        let (moment, failed) = (OffsetTime::of(a, 0)?, "the result is beyond the year 9999");
-        let duration = if a.text(1)? == "0" { "0s" } else { a.text(1)? };
-        let duration: SignedDuration = duration.parse().map_err(|_| "`duration` must be a duration such as `1h30m` or `-10s`")?;
-        let time = moment.timestamp.checked_add(duration).map_err(|_| failed)?;
-        OffsetTime { timestamp: time, local: moment.offset.to_datetime(time), ..moment }.write(RFC_3339)
-    }),
+    Function::new(
+        "timeadd",
+        &["time", "duration"],
+        "Adds a duration, such as `1h30m` or `-10s`, to a time.",
+        |a| {
+            let (moment, failed) = (OffsetTime::of(a, 0)?, "the result is beyond the year 9999");
+            let duration = if a.text(1)? == "0" { "0s" } else { a.text(1)? };
+            let duration: SignedDuration = duration
+                .parse()
+                .map_err(|_| "`duration` must be a duration such as `1h30m` or `-10s`")?;
+            let time = moment.timestamp.checked_add(duration).map_err(|_| failed)?;
+            OffsetTime { timestamp: time, local: moment.offset.to_datetime(time), ..moment }
+                .write(RFC_3339)
+        },
+    ),
     Function::new(
         "timecmp",
         &["time", "other"],
@@ -65,7 +86,8 @@ impl OffsetTime {
 
     fn parse(text: &str) -> Option<Self> {
         let pieces = Pieces::parse(text).ok()?;
-        let (local, offset) = (pieces.date().to_datetime(pieces.time()?), pieces.to_numeric_offset()?);
+        let (local, offset) =
+            (pieces.date().to_datetime(pieces.time()?), pieces.to_numeric_offset()?);
         Some(Self { timestamp: offset.to_timestamp(local).ok()?, local, offset })
     }
 
@@ -82,7 +104,11 @@ impl OffsetTime {
             };
             let (part, after) = rest.split_at(length);
             rest = after;
-            text.push(&if first.is_ascii_alphabetic() { self.part(part)? } else { part.to_owned() })?;
+            text.push(&if first.is_ascii_alphabetic() {
+                self.part(part)?
+            } else {
+                part.to_owned()
+            })?;
         }
         Ok(text.value()?)
     }
@@ -90,8 +116,10 @@ impl OffsetTime {
     /// Returns the text for equal letters of a format.
     fn part(&self, letters: &str) -> Result<String, String> {
         let local = self.local;
-        let names = |names: &[&str], index: i8| names[usize::from(index.unsigned_abs()) - 1].to_owned();
-        let (month, day) = (names(&MONTHS, local.month()), names(&DAYS, local.weekday().to_monday_one_offset()));
+        let names =
+            |names: &[&str], index: i8| names[usize::from(index.unsigned_abs()) - 1].to_owned();
+        let (month, day) =
+            (names(&MONTHS, local.month()), names(&DAYS, local.weekday().to_monday_one_offset()));
         let half = if local.hour() < 12 { "AM" } else { "PM" };
         let short = |number: i8| match letters.len() {
             1 => Ok(number.to_string()),
@@ -133,7 +161,8 @@ impl OffsetTime {
 /// Copies the text up to the closing `'`. Two of them stand for one. Returns the rest.
 fn literal<'s>(mut rest: &'s str, text: &mut BoundedText) -> Result<&'s str, String> {
     loop {
-        let (part, after) = rest.split_once('\'').ok_or("`spec` has an opening `'` without a closing one")?;
+        let (part, after) =
+            rest.split_once('\'').ok_or("`spec` has an opening `'` without a closing one")?;
         text.push(part)?;
         match after.strip_prefix('\'') {
             Some(after) => {
@@ -156,14 +185,25 @@ mod tests {
         for (spec, time, expected) in [
             ("DD MMM YYYY hh:mm ZZZ", "2018-01-04T23:12:01Z", "04 Jan 2018 23:12 UTC"),
             ("EEEE, D-M-YY H aa", "2018-01-04T00:12:01Z", "Thursday, 4-1-18 12 am"),
-            ("EEE HH:m:s AA ZZZZZ ZZZZ Z", "2018-12-02T13:02:01-07:30", "Sun 01:2:1 PM -07:30 -0730 -07:30"),
+            (
+                "EEE HH:m:s AA ZZZZZ ZZZZ Z",
+                "2018-12-02T13:02:01-07:30",
+                "Sun 01:2:1 PM -07:30 -0730 -07:30",
+            ),
             ("'Week' h 'o''clock'", "2018-01-04T05:12:01+01:00", "Week 5 o'clock"),
         ] {
-            assert_eq!(call("formatdate", &[json!(spec), json!(time)]), Ok(json!(expected)), "{spec}");
+            assert_eq!(
+                call("formatdate", &[json!(spec), json!(time)]),
+                Ok(json!(expected)),
+                "{spec}"
+            );
         }
-        for (spec, time) in
-            [("x", "2018-01-04T23:12:01Z"), ("MMMMM", "2018-01-04T23:12:01Z"), ("'", "2018-01-04T23:12:01Z"), ("D", "2018")]
-        {
+        for (spec, time) in [
+            ("x", "2018-01-04T23:12:01Z"),
+            ("MMMMM", "2018-01-04T23:12:01Z"),
+            ("'", "2018-01-04T23:12:01Z"),
+            ("D", "2018"),
+        ] {
             assert!(call("formatdate", &[json!(spec), json!(time)]).is_err(), "{spec} {time}");
         }
     }
@@ -175,14 +215,19 @@ mod tests {
             ("2017-11-22T00:00:00Z", "-10m", "2017-11-21T23:50:00Z"),
             ("2017-12-31T23:00:00+01:00", "1h30m", "2018-01-01T00:30:00+01:00"),
         ] {
-            assert_eq!(call("timeadd", &[json!(time), json!(duration)]), Ok(json!(expected)), "{time} {duration}");
+            assert_eq!(
+                call("timeadd", &[json!(time), json!(duration)]),
+                Ok(json!(expected)),
+                "{time} {duration}"
+            );
         }
         assert!(call("timeadd", &[json!("2017-11-22T00:00:00Z"), json!("soon")]).is_err());
     }
 
     #[test]
     fn times_are_compared_across_zones() {
-        let compared = |left: &str, right: &str| call("timecmp", &[json!(left), json!(right)]).unwrap();
+        let compared =
+            |left: &str, right: &str| call("timecmp", &[json!(left), json!(right)]).unwrap();
         assert_eq!(compared("2017-11-22T01:00:00+01:00", "2017-11-22T00:00:00Z"), json!(0));
         assert_eq!(compared("2017-11-22T00:00:00+01:00", "2017-11-22T00:00:00Z"), json!(-1));
         assert_eq!(compared("2017-11-22T00:00:01Z", "2017-11-22T00:00:00Z"), json!(1));

@@ -15,7 +15,8 @@ pub(super) const FUNCTIONS: &[Function] = &[Function::new(
 
 fn compare<'v>(mut left: &'v str, mut right: &'v str) -> Ordering {
     while !left.is_empty() || !right.is_empty() {
-        let (words, numbers) = (take(&mut left, &mut right, false), take(&mut left, &mut right, true));
+        let (words, numbers) =
+            (take(&mut left, &mut right, false), take(&mut left, &mut right, true));
         let by_words = ranks(words.0).cmp(ranks(words.1));
         let by_numbers = || {
             let [left, right] = [numbers.0, numbers.1].map(|digits| digits.trim_start_matches('0'));
@@ -40,8 +41,8 @@ fn take<'v>(left: &mut &'v str, right: &mut &'v str, digits: bool) -> (&'v str, 
     (one(left), one(right))
 }
 
-/// Returns the rank of each character and of the end: `~` is the lowest, then the end, letters and all
-/// others.
+/// Returns the rank of each character and of the end: `~` is the lowest, then the end, letters and
+/// all others.
 fn ranks(word: &str) -> impl Iterator<Item = u32> {
     let rank = |c: char| match c {
         '~' => 0,
@@ -57,7 +58,8 @@ mod tests {
 
     #[test]
     fn versions_are_compared_as_by_dpkg() {
-        let sorted = ["1.0~~", "1.0~rc1", "1.0", "1.0a", "1.0-1", "1.0.1", "1.2", "1.10", "2", "10"];
+        let sorted =
+            ["1.0~~", "1.0~rc1", "1.0", "1.0a", "1.0-1", "1.0.1", "1.2", "1.10", "2", "10"];
         for (index, left) in sorted.iter().enumerate() {
             for (other, right) in sorted.iter().enumerate() {
                 assert_eq!(compare(left, right), index.cmp(&other), "{left} {right}");

@@ -89,16 +89,29 @@ mod tests {
     #[test]
     fn collections_have_lines() {
         assert_eq!(encode(&json!(["foo", "bar", true])), "- \"foo\"\n- \"bar\"\n- true\n");
-        assert_eq!((encode(&json!(true)), encode(&json!("a"))), ("true\n...\n".to_owned(), "\"a\"\n".to_owned()));
-        let nested = json!({"foo": [1, {"a": "b", "c": [2]}, [3, 4]], "bar": {"x": null}, "e": [], "f": {}});
-        let text =
-            "\"bar\":\n  \"x\": null\n\"e\": []\n\"f\": {}\n\"foo\":\n- 1\n- \"a\": \"b\"\n  \"c\":\n  - 2\n- - 3\n  - 4\n";
+        assert_eq!(
+            (encode(&json!(true)), encode(&json!("a"))),
+            ("true\n...\n".to_owned(), "\"a\"\n".to_owned())
+        );
+        let nested =
+            json!({"foo": [1, {"a": "b", "c": [2]}, [3, 4]], "bar": {"x": null}, "e": [], "f": {}});
+        let text = "\"bar\":\n  \"x\": null\n\"e\": []\n\"f\": {}\n\"foo\":\n- 1\n- \"a\": \"b\"\n  \"c\":\n  - 2\n- - 3\n  - 4\n";
         assert_eq!(encode(&nested), text);
     }
 
     #[test]
     fn encoded_text_reads_back() {
-        for content in ["a\nb", "a\nb\n", "a\n\nb\n\n", "\na", " a\nb", "a\r\nb", "a: #\n\tb\n", "\u{1}\n", "é\n"] {
+        for content in [
+            "a\nb",
+            "a\nb\n",
+            "a\n\nb\n\n",
+            "\na",
+            " a\nb",
+            "a\r\nb",
+            "a: #\n\tb\n",
+            "\u{1}\n",
+            "é\n",
+        ] {
             for value in [json!(content), json!({"k": content, "l": [content, {"m": content}]})] {
                 let text = encode(&value);
                 assert_eq!(serde_saphyr::from_str::<Json>(&text).unwrap(), value, "{text}");

@@ -10,7 +10,8 @@ use super::{addresses, documents, formats, methods, patterns, sequences};
 
 /// Returns the name of a filter or test without its collection.
 pub(super) fn short_name(name: &str) -> &str {
-    let collections = ["ansible.builtin.", "ansible.legacy.", "ansible.utils.", "ansible.netcommon."];
+    let collections =
+        ["ansible.builtin.", "ansible.legacy.", "ansible.utils.", "ansible.netcommon."];
     collections.iter().find_map(|collection| name.strip_prefix(collection)).unwrap_or(name)
 }
 
@@ -31,16 +32,18 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
         }
         "mandatory" if input.is_defined() => Ok(input.clone()),
         "mandatory" => input.wrong("a value"),
-        // An undefined value passes through all other filters, so that a later `default` can replace it.
+        // An undefined value passes through all other filters, so that a later `default` can
+        // replace it.
         _ if !input.is_defined() => Ok(input.clone()),
-        "ternary" => {
-            arguments.bind(["true_val", "false_val", "none_val"]).and_then(|[yes, no, none]| match (input, none.non_null()) {
+        "ternary" => arguments.bind(["true_val", "false_val", "none_val"]).and_then(
+            |[yes, no, none]| match (input, none.non_null()) {
                 (JinjaValue::None, Some(none)) => Ok(none.clone()),
                 _ => Ok(if input.is_true()? { yes } else { no }),
-            })
-        }
+            },
+        ),
         _ if let Some(undefined) = arguments.undefined() => Ok(undefined.clone()),
-        _ => sequences::apply(name, input, arguments).unwrap_or_else(|| on_value(name, input, arguments)),
+        _ => sequences::apply(name, input, arguments)
+            .unwrap_or_else(|| on_value(name, input, arguments)),
     };
     result.map_err(|error| format!("`{name}`: {error}"))
 }
@@ -48,30 +51,44 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
 fn on_value(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     match name {
         "bool" => arguments.none(match input {
-            JinjaValue::Text(text) => matches!(text.to_lowercase().as_str(), "yes" | "on" | "true" | "1"),
+            JinjaValue::Text(text) => {
+                matches!(text.to_lowercase().as_str(), "yes" | "on" | "true" | "1")
+            }
             _ => input.float() == Ok(1.0),
         }),
         "int" => integer(input, arguments),
-        "float" => arguments.bind(["default"]).map(|[default]| parse_float(input).map_or(default.or(0.0), JinjaValue::from)),
+        "float" => arguments
+            .bind(["default"])
+            .map(|[default]| parse_float(input).map_or(default.or(0.0), JinjaValue::from)),
         "abs" => match input {
             JinjaValue::Float(number) => arguments.none(number.abs()),
             _ => arguments.none(input.integer()?.saturating_abs()),
         },
         "round" => round(input, arguments),
-        "pow" => arguments.bind(["y"]).and_then(|[exponent]| Ok(input.float()?.powf(exponent.float()?).into())),
+        "pow" => arguments
+            .bind(["y"])
+            .and_then(|[exponent]| Ok(input.float()?.powf(exponent.float()?).into())),
         "type_debug" => arguments.none(input.type_name()),
         "to_json" | "to_nice_json" | "tojson" => documents::to_json(name, input, arguments),
         "to_yaml" | "to_nice_yaml" => documents::to_yaml(name == "to_nice_yaml", input, arguments),
-        "from_json" => arguments.none(serde_json::from_str::<JinjaValue>(input.text()?).map_err(|error| error.to_string())?),
-        "from_yaml" => arguments.none(input.text().map_or_else(|_| Ok(input.clone()), documents::from_yaml)?),
+        "from_json" => arguments.none(
+            serde_json::from_str::<JinjaValue>(input.text()?).map_err(|error| error.to_string())?,
+        ),
+        "from_yaml" => {
+            arguments.none(input.text().map_or_else(|_| Ok(input.clone()), documents::from_yaml)?)
+        }
         "regex_replace" => patterns::replace(input, arguments),
         "regex_search" => patterns::search(input, arguments),
         "regex_findall" => patterns::list_matches(input, arguments),
         "ipaddr" | "ipv4" | "ipv6" | "ipwrap" => addresses::apply(name, input, arguments),
-        "quote" => arguments.none(quote(&input.non_null().map_or(Ok(String::new()), JinjaValue::string)?)),
+        "quote" => {
+            arguments.none(quote(&input.non_null().map_or(Ok(String::new()), JinjaValue::string)?))
+        }
         "path_join" if input.is_list() => {
             let join = |path: String, part: &JinjaValue| match part.text()? {
-                part if part.starts_with('/') || path.is_empty() => Ok::<_, String>(part.to_owned()),
+                part if part.starts_with('/') || path.is_empty() => {
+                    Ok::<_, String>(part.to_owned())
+                }
                 part => Ok(format!("{}/{part}", path.strip_suffix('/').unwrap_or(&path))),
             };
             arguments.none(input.items()?.iter().try_fold(String::new(), join)?)
@@ -82,7 +99,8 @@ fn on_value(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> Jinja
 }
 
 fn on_text(name: &str, text: &str, arguments: &JinjaArguments) -> JinjaResult {
-    const IN_URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'_').remove(b'.').remove(b'-').remove(b'~');
+    const IN_URL: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'/').remove(b'_').remove(b'.').remove(b'-').remove(b'~');
     let (directory, file_name) = text.split_at(text.rfind('/').map_or(0, |slash| slash + 1));
     match name {
         "string" | "safe" | "path_join" => arguments.none(text),
@@ -141,13 +159,18 @@ fn digest(algorithm: &str, text: &str) -> JinjaResult {
 
 /// Returns the whole part of a number.
 pub(super) fn truncate(number: f64) -> JinjaResult {
-    if number.abs() < 9e18 { Ok(JinjaValue::Integer(number as i64)) } else { Err("the number is too large".to_owned()) }
+    if number.abs() < 9e18 {
+        Ok(JinjaValue::Integer(number as i64))
+    } else {
+        Err("the number is too large".to_owned())
+    }
 }
 
 /// Removes the spaces around a number, and the underscores between its digits.
 fn bare_number(text: &str) -> String {
     let is_between_digits = |index: usize| {
-        text[..index].ends_with(|c: char| c.is_ascii_digit()) && text[index + 1..].starts_with(|c: char| c.is_ascii_digit())
+        text[..index].ends_with(|c: char| c.is_ascii_digit())
+            && text[index + 1..].starts_with(|c: char| c.is_ascii_digit())
     };
     text.char_indices()
         .filter(|(index, c)| *c != '_' || !is_between_digits(*index))
@@ -165,22 +188,34 @@ fn integer(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [default, base] = arguments.bind(["default", "base"])?;
     let exact = match (input, base.or(10_i64).integer()?) {
         (JinjaValue::Text(text), 10) => bare_number(text).parse().ok(),
-        (JinjaValue::Text(text), 16) => i64::from_str_radix(text.trim().trim_start_matches("0x"), 16).ok(),
-        (JinjaValue::Text(text), 8) => i64::from_str_radix(text.trim().trim_start_matches("0o"), 8).ok(),
-        (JinjaValue::Text(text), 2) => i64::from_str_radix(text.trim().trim_start_matches("0b"), 2).ok(),
+        (JinjaValue::Text(text), 16) => {
+            i64::from_str_radix(text.trim().trim_start_matches("0x"), 16).ok()
+        }
+        (JinjaValue::Text(text), 8) => {
+            i64::from_str_radix(text.trim().trim_start_matches("0o"), 8).ok()
+        }
+        (JinjaValue::Text(text), 2) => {
+            i64::from_str_radix(text.trim().trim_start_matches("0b"), 2).ok()
+        }
         (JinjaValue::Text(_), _) => return Err("the base is not supported".to_owned()),
         _ => input.integer().ok(),
     };
-    exact.map(|number| Ok(number.into())).or_else(|| parse_float(input).map(truncate)).unwrap_or_else(|| Ok(default.or(0_i64)))
+    exact
+        .map(|number| Ok(number.into()))
+        .or_else(|| parse_float(input).map(truncate))
+        .unwrap_or_else(|| Ok(default.or(0_i64)))
 }
 
 fn round(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [precision, method] = arguments.bind(["precision", "method"])?;
-    let precision = u8::try_from(precision.or(0_i64).integer()?).map_err(|_| "the precision is not supported")?;
+    let precision = u8::try_from(precision.or(0_i64).integer()?)
+        .map_err(|_| "the precision is not supported")?;
     let (number, scale) = (input.float()?, 10_f64.powi(precision.into()));
     Ok(match (method.or("common").text()?, input) {
         // Python rounds the exact value, with ties to the even digit. So does this format.
-        ("common", JinjaValue::Float(_)) => format!("{number:.*}", usize::from(precision)).parse().unwrap_or(number).into(),
+        ("common", JinjaValue::Float(_)) => {
+            format!("{number:.*}", usize::from(precision)).parse().unwrap_or(number).into()
+        }
         ("common", _) => input.integer()?.into(),
         // The sum turns -0.0 into 0.0.
         ("ceil", _) => (((number * scale).ceil() + 0.0) / scale).into(),
@@ -190,24 +225,39 @@ fn round(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
 }
 
 fn quote(text: &str) -> String {
-    let is_plain = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "_@%+=:,./-".contains(c));
+    let is_plain = !text.is_empty()
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "_@%+=:,./-".contains(c));
     if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\"'\"'")) }
 }
 
 fn indent(text: &str, arguments: &JinjaArguments) -> JinjaResult {
     let [width, indents_first, indents_blank] = arguments.bind(["width", "first", "blank"])?;
-    let prefix = width.text().map(str::to_owned).or_else(|_| width.or(4_i64).count().map(|width| " ".repeat(width)))?;
+    let prefix = width
+        .text()
+        .map(str::to_owned)
+        .or_else(|_| width.or(4_i64).count().map(|width| " ".repeat(width)))?;
     let (indents_first, indents_blank) = (indents_first.flag()?, indents_blank.flag()?);
-    let lines = methods::split_lines(&format!("{text}\n")).into_iter().enumerate().map(|(index, line)| {
-        let is_indented = if index == 0 { indents_first } else { indents_blank || !line.is_empty() };
-        if is_indented { format!("{prefix}{line}") } else { line }
-    });
+    let lines =
+        methods::split_lines(&format!("{text}\n")).into_iter().enumerate().map(|(index, line)| {
+            let is_indented =
+                if index == 0 { indents_first } else { indents_blank || !line.is_empty() };
+            if is_indented { format!("{prefix}{line}") } else { line }
+        });
     Ok(lines.collect::<Vec<_>>().join("\n").into())
 }
 
 fn comment(text: &str, arguments: &JinjaArguments) -> JinjaResult {
     let [style, decoration, beginning, end, prefix, postfix, prefix_count, postfix_count] =
-        arguments.bind(["style", "decoration", "beginning", "end", "prefix", "postfix", "prefix_count", "postfix_count"])?;
+        arguments.bind([
+            "style",
+            "decoration",
+            "beginning",
+            "end",
+            "prefix",
+            "postfix",
+            "prefix_count",
+            "postfix_count",
+        ])?;
     let usual = match style.or("plain").text()? {
         "plain" => ["", "# ", ""],
         "erlang" => ["", "% ", ""],
@@ -216,14 +266,20 @@ fn comment(text: &str, arguments: &JinjaArguments) -> JinjaResult {
         "xml" => ["<!--", " - ", "-->"],
         _ => return Err("unknown style".to_owned()),
     };
-    let (beginning, decoration, end) =
-        (beginning.or(usual[0]).string()?, decoration.or(usual[1]).string()?, end.or(usual[2]).string()?);
+    let (beginning, decoration, end) = (
+        beginning.or(usual[0]).string()?,
+        decoration.or(usual[1]).string()?,
+        end.or(usual[2]).string()?,
+    );
     let bare = decoration.trim_end();
     let (prefix, postfix) = (prefix.or(bare).string()?, postfix.or(bare).string()?);
     let body = format!("{decoration}{}", text.replace('\n', &format!("\n{decoration}")));
     let mut lines = Vec::from_iter((!beginning.is_empty()).then_some(beginning));
     if !prefix.is_empty() {
-        lines.extend(vec![if prefix == "\n" { String::new() } else { prefix }; prefix_count.or(1_i64).count()?]);
+        lines.extend(vec![
+            if prefix == "\n" { String::new() } else { prefix };
+            prefix_count.or(1_i64).count()?
+        ]);
     }
     lines.push(body.replace(&format!("{decoration}\n"), &format!("{bare}\n")));
     lines.extend(vec![postfix; postfix_count.or(1_i64).count()?]);

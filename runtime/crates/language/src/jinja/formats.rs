@@ -13,7 +13,8 @@ static CONVERSION: LazyLock<Regex> = LazyLock::new(|| {
 
 static FIELD: LazyLock<Regex> = LazyLock::new(|| {
     let spec = r"(?:(?<fill>.)?(?<align>[<>^]))?(?<flags>\+?0?)(?<width>[0-9]*)(?:\.(?<precision>[0-9]+))?(?<type>[a-zX]?)";
-    Regex::new(&format!(r"\{{\{{|\}}\}}|\{{(?<name>\w*)(?::{spec})?\}}|(?<invalid>[{{}}])")).expect("valid")
+    Regex::new(&format!(r"\{{\{{|\}}\}}|\{{(?<name>\w*)(?::{spec})?\}}|(?<invalid>[{{}}])"))
+        .expect("valid")
 });
 
 fn group<'t>(captures: &Captures<'t>, name: &str) -> &'t str {
@@ -36,7 +37,9 @@ fn replace_each(
 }
 
 pub(super) fn percent(format: &str, values: &JinjaValue) -> JinjaResult<String> {
-    let mut remaining = if let JinjaValue::Tuple(items) = values { items.to_vec() } else { vec![values.clone()] }.into_iter();
+    let mut remaining =
+        if let JinjaValue::Tuple(items) = values { items.to_vec() } else { vec![values.clone()] }
+            .into_iter();
     let text = replace_each(&CONVERSION, format, |spec| {
         let value = match (&spec[0], group(spec, "name")) {
             ("%%", _) => return Ok("%".to_owned()),
@@ -52,7 +55,11 @@ pub(super) fn percent(format: &str, values: &JinjaValue) -> JinjaResult<String> 
         };
         let is_left = group(spec, "flags").contains('-');
         let has_zeros = group(spec, "flags").contains('0') && !is_left && value.text().is_err();
-        pad(&convert(&value, spec)?, spec, if has_zeros { ("0", "=") } else { (" ", if is_left { "<" } else { ">" }) })
+        pad(
+            &convert(&value, spec)?,
+            spec,
+            if has_zeros { ("0", "=") } else { (" ", if is_left { "<" } else { ">" }) },
+        )
     })?;
     let is_complete = remaining.len() == 0 || matches!(values, JinjaValue::Dict(_));
     if is_complete { Ok(text) } else { Err("the format has too many arguments".to_owned()) }
@@ -63,19 +70,29 @@ pub(super) fn braces(format: &str, arguments: &JinjaArguments) -> JinjaResult<St
     replace_each(&FIELD, format, |spec| {
         let value = match (&spec[0], group(spec, "name")) {
             ("{{" | "}}", _) => return Ok(spec[0][1..].to_owned()),
-            _ if spec.name("invalid").is_some() => return Err("this form of a field is not supported".to_owned()),
+            _ if spec.name("invalid").is_some() => {
+                return Err("this form of a field is not supported".to_owned());
+            }
             (_, "") => next.next().and_then(|index: usize| arguments.positional.get(index)),
             (_, name) => match name.parse::<usize>() {
                 Ok(index) => arguments.positional.get(index),
-                Err(_) => arguments.named.iter().find(|(keyword, _)| keyword == name).map(|(_, value)| value),
+                Err(_) => arguments
+                    .named
+                    .iter()
+                    .find(|(keyword, _)| keyword == name)
+                    .map(|(_, value)| value),
             },
         };
         let value = match value.ok_or("a field has no argument")? {
-            JinjaValue::Bool(flag) if spec[0].contains(':') => &JinjaValue::Integer(i64::from(*flag)),
+            JinjaValue::Bool(flag) if spec[0].contains(':') => {
+                &JinjaValue::Integer(i64::from(*flag))
+            }
             value => value,
         };
         let (has_zeros, is_number) = (group(spec, "flags").contains('0'), value.float().is_ok());
-        let fill = Some(group(spec, "fill")).filter(|fill| !fill.is_empty()).unwrap_or(if has_zeros { "0" } else { " " });
+        let fill = Some(group(spec, "fill"))
+            .filter(|fill| !fill.is_empty())
+            .unwrap_or(if has_zeros { "0" } else { " " });
         let align = match (group(spec, "align"), is_number, has_zeros) {
             ("", false, _) => "<",
             ("", true, false) => ">",
@@ -89,7 +106,9 @@ pub(super) fn braces(format: &str, arguments: &JinjaArguments) -> JinjaResult<St
 fn convert(value: &JinjaValue, spec: &Captures<'_>) -> JinjaResult<String> {
     let precision = group(spec, "precision").parse::<u16>().ok().map(usize::from);
     let whole = |digits: fn(u64) -> String| {
-        value.integer().map(|number| format!("{}{}", if number < 0 { "-" } else { "" }, digits(number.unsigned_abs())))
+        value.integer().map(|number| {
+            format!("{}{}", if number < 0 { "-" } else { "" }, digits(number.unsigned_abs()))
+        })
     };
     let text = match (group(spec, "type"), precision) {
         ("s" | "r" | "", Some(precision)) => value.text()?.chars().take(precision).collect(),
@@ -101,13 +120,16 @@ fn convert(value: &JinjaValue, spec: &Captures<'_>) -> JinjaResult<String> {
         ("f", _) => format!("{:.*}", precision.unwrap_or(6), value.float()?),
         _ => return Err(format!("the format `{}` is not supported", &spec[0])),
     };
-    let has_plus = group(spec, "flags").contains('+') && value.float().is_ok() && !text.starts_with('-');
+    let has_plus =
+        group(spec, "flags").contains('+') && value.float().is_ok() && !text.starts_with('-');
     Ok(if has_plus { format!("+{text}") } else { text })
 }
 
 /// Pads a text to the width of `spec`. The alignment `=` pads after the sign.
 fn pad(text: &str, spec: &Captures<'_>, (fill, align): (&str, &str)) -> JinjaResult<String> {
-    let width = format!("0{}", group(spec, "width")).parse::<u16>().map_err(|_| "the width is too large")?;
+    let width = format!("0{}", group(spec, "width"))
+        .parse::<u16>()
+        .map_err(|_| "the width is too large")?;
     let missing = usize::from(width).saturating_sub(text.chars().count());
     let (sign, rest) = text.split_at(usize::from(align == "=" && text.starts_with(['+', '-'])));
     let before = match align {

@@ -12,18 +12,24 @@ const OF_TEXT: &str = "capitalize casefold center count encode endswith expandta
 const OF_LIST: &str = "append clear copy count extend index insert pop remove reverse sort";
 const OF_DICT: &str = "clear copy fromkeys get items keys pop popitem setdefault update values";
 
-/// Fails if `name` is a method of the object. Ansible would give the method itself, even if a key has that name.
+/// Fails if `name` is a method of the object. Ansible would give the method itself, even if a key
+/// has that name.
 pub(super) fn refuse_uncalled(object: &JinjaValue, name: &str) -> JinjaResult<()> {
     let methods = match object {
         JinjaValue::Text(_) => OF_TEXT,
         JinjaValue::List(_) => OF_LIST,
         JinjaValue::Tuple(_) => "count index",
         JinjaValue::Dict(_) => OF_DICT,
-        JinjaValue::Bool(_) | JinjaValue::Integer(_) | JinjaValue::Float(_) => "denominator hex imag numerator real",
+        JinjaValue::Bool(_) | JinjaValue::Integer(_) | JinjaValue::Float(_) => {
+            "denominator hex imag numerator real"
+        }
         _ => "",
     };
     if methods.split_whitespace().any(|method| method == name) {
-        return Err(format!("`{name}` is a method of `{}`: call it, or write `['{name}']` for a key", object.type_name()));
+        return Err(format!(
+            "`{name}` is a method of `{}`: call it, or write `['{name}']` for a key",
+            object.type_name()
+        ));
     }
     Ok(())
 }
@@ -33,7 +39,8 @@ pub(super) fn call(object: &JinjaValue, name: &str, arguments: &JinjaArguments) 
         (JinjaValue::Text(text), _) => of_text(text, name, arguments),
         (JinjaValue::Dict(dict), _) => of_dict(dict, name, arguments),
         (JinjaValue::Namespace(_), "cycle") => {
-            let index = object.member(&"index0".into())?.count()?.checked_rem(arguments.positional.len());
+            let index =
+                object.member(&"index0".into())?.count()?.checked_rem(arguments.positional.len());
             Ok(arguments.positional[index.ok_or("expected values")?].clone())
         }
         (_, "index") => {
@@ -42,7 +49,12 @@ pub(super) fn call(object: &JinjaValue, name: &str, arguments: &JinjaArguments) 
         }
         (_, "count") => {
             let [item] = arguments.bind(["value"])?;
-            Ok(object.items()?.iter().map(|other| other.equals(&item).map(usize::from)).sum::<JinjaResult<usize>>()?.into())
+            Ok(object
+                .items()?
+                .iter()
+                .map(|other| other.equals(&item).map(usize::from))
+                .sum::<JinjaResult<usize>>()?
+                .into())
         }
         (JinjaValue::List(items), _) => {
             // An argument can be the list itself, so the method works on a copy.
@@ -63,7 +75,10 @@ fn of_list(items: &mut Vec<JinjaValue>, name: &str, arguments: &JinjaArguments) 
     match (name, arguments.positional.as_slice()) {
         ("sort", []) => {
             let [reverse] = arguments.bind(["reverse"])?;
-            *items = sequences::sorted(items.iter().map(|item| (item.clone(), item.clone())).collect(), reverse.flag()?)?;
+            *items = sequences::sorted(
+                items.iter().map(|item| (item.clone(), item.clone())).collect(),
+                reverse.flag()?,
+            )?;
         }
         _ if !arguments.named.is_empty() => return unsupported(),
         ("append", [item]) => items.push(item.clone()),
@@ -72,9 +87,12 @@ fn of_list(items: &mut Vec<JinjaValue>, name: &str, arguments: &JinjaArguments) 
             let end = if index.integer()? < 0 { 0 } else { items.len() };
             items.insert(position_in(items.len(), index.integer()?).unwrap_or(end), item.clone());
         }
-        ("remove", [item]) => drop(items.remove(position(items, item)?.ok_or("the list does not have the value")?)),
+        ("remove", [item]) => {
+            drop(items.remove(position(items, item)?.ok_or("the list does not have the value")?))
+        }
         ("pop", index @ ([] | [_])) => {
-            let index = position_in(items.len(), index.first().map_or(Ok(-1), JinjaValue::integer)?);
+            let index =
+                position_in(items.len(), index.first().map_or(Ok(-1), JinjaValue::integer)?);
             return Ok(items.remove(index.ok_or("the list has no element at this index")?));
         }
         ("reverse", []) => items.reverse(),
@@ -88,12 +106,18 @@ fn of_list(items: &mut Vec<JinjaValue>, name: &str, arguments: &JinjaArguments) 
 fn of_dict(dict: &RefCell<Dict>, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     match name {
         "items" => arguments.none(JinjaValue::from_iter(dict.borrow().pairs())),
-        "keys" => arguments.none(dict.borrow().pairs().into_iter().map(|(key, _)| key).collect::<JinjaValue>()),
-        "values" => arguments.none(dict.borrow().pairs().into_iter().map(|(_, value)| value).collect::<JinjaValue>()),
+        "keys" => arguments
+            .none(dict.borrow().pairs().into_iter().map(|(key, _)| key).collect::<JinjaValue>()),
+        "values" => arguments.none(
+            dict.borrow().pairs().into_iter().map(|(_, value)| value).collect::<JinjaValue>(),
+        ),
         "copy" => arguments.none(dict.borrow().clone()),
         "update" => {
             let pairs = arguments.to_dict()?.pairs();
-            pairs.into_iter().try_for_each(|(key, value)| dict.borrow_mut().insert(key, value)).map(|()| JinjaValue::None)
+            pairs
+                .into_iter()
+                .try_for_each(|(key, value)| dict.borrow_mut().insert(key, value))
+                .map(|()| JinjaValue::None)
         }
         "get" | "setdefault" | "pop" | "__setitem__" => {
             let [key, default] = arguments.bind(["key", "default"])?;
@@ -102,7 +126,9 @@ fn of_dict(dict: &RefCell<Dict>, name: &str, arguments: &JinjaArguments) -> Jinj
             match name {
                 "setdefault" => dict.insert(key, value.clone()).map(|()| value),
                 "__setitem__" => dict.insert(key, default).map(|()| JinjaValue::None),
-                "pop" if dict.remove(&key)?.is_none() && !default.is_defined() => Err("the key does not exist".to_owned()),
+                "pop" if dict.remove(&key)?.is_none() && !default.is_defined() => {
+                    Err("the key does not exist".to_owned())
+                }
                 _ => Ok(value),
             }
         }
@@ -116,16 +142,26 @@ fn is_space(c: char) -> bool {
 
 /// Returns the lines of a text, without their ends.
 pub(super) fn split_lines(text: &str) -> Vec<String> {
-    let is_break = |c: char| matches!(c, '\n' | '\r' | '\x0b' | '\x0c' | '\x1c'..='\x1e' | '\u{85}' | '\u{2028}' | '\u{2029}');
+    let is_break = |c: char| {
+        matches!(
+            c,
+            '\n' | '\r' | '\x0b' | '\x0c' | '\x1c'..='\x1e' | '\u{85}' | '\u{2028}' | '\u{2029}'
+        )
+    };
     text.replace("\r\n", "\n").split_terminator(is_break).map(str::to_owned).collect()
 }
 
-/// Returns a text in lower case, with a capital letter first and after each character that `ends_word` accepts.
+/// Returns a text in lower case, with a capital letter first and after each character that
+/// `ends_word` accepts.
 pub(super) fn capitalise(text: &str, ends_word: fn(char) -> bool) -> String {
     let starts = [true].into_iter().chain(text.chars().map(ends_word));
     text.chars()
         .zip(starts)
-        .map(|(c, is_start)| if is_start { c.to_uppercase().to_string() } else { c.to_lowercase().to_string() })
+        .map(
+            |(c, is_start)| {
+                if is_start { c.to_uppercase().to_string() } else { c.to_lowercase().to_string() }
+            },
+        )
         .collect()
 }
 
@@ -135,12 +171,17 @@ fn split(text: &str, is_from_end: bool, arguments: &JinjaArguments) -> JinjaResu
     Ok(match (separator.non_null().map(JinjaValue::text).transpose()?, is_from_end) {
         (Some(""), _) => return Err("the separator is empty".to_owned()),
         (Some(separator), false) => text.splitn(parts, separator).collect(),
-        (Some(separator), true) => text.rsplitn(parts, separator).collect::<Vec<_>>().into_iter().rev().collect(),
+        (Some(separator), true) => {
+            text.rsplitn(parts, separator).collect::<Vec<_>>().into_iter().rev().collect()
+        }
         (None, true) if parts < usize::MAX => return Err("`maxsplit` needs a separator".to_owned()),
         (None, _) => {
             let (mut words, mut rest) = (Vec::new(), text.trim_start_matches(is_space));
             while !rest.is_empty() {
-                let (word, after) = rest.split_once(is_space).filter(|_| words.len() + 1 < parts).unwrap_or((rest, ""));
+                let (word, after) = rest
+                    .split_once(is_space)
+                    .filter(|_| words.len() + 1 < parts)
+                    .unwrap_or((rest, ""));
                 words.push(word);
                 rest = after.trim_start_matches(is_space);
             }
@@ -169,14 +210,17 @@ pub(super) fn of_text(text: &str, name: &str, arguments: &JinjaArguments) -> Jin
         "strip" | "lstrip" | "rstrip" => {
             let [characters] = arguments.bind(["chars"])?;
             let characters = characters.non_null().map(JinjaValue::text).transpose()?;
-            let is_stripped = |c: char| characters.map_or(is_space(c), |characters| characters.contains(c));
+            let is_stripped =
+                |c: char| characters.map_or(is_space(c), |characters| characters.contains(c));
             let text = if name == "rstrip" { text } else { text.trim_start_matches(is_stripped) };
             Ok(if name == "lstrip" { text } else { text.trim_end_matches(is_stripped) }.into())
         }
         "replace" => {
             let [old, new, count] = arguments.bind(["old", "new", "count"])?;
             let count = count.non_null().map_or(Ok(-1), JinjaValue::integer)?;
-            Ok(text.replacen(old.text()?, new.text()?, usize::try_from(count).unwrap_or(usize::MAX)).into())
+            Ok(text
+                .replacen(old.text()?, new.text()?, usize::try_from(count).unwrap_or(usize::MAX))
+                .into())
         }
         "ljust" | "rjust" | "center" | "zfill" => {
             let [width, fill] = arguments.bind(["width", "fillchar"])?;
@@ -187,8 +231,14 @@ pub(super) fn of_text(text: &str, name: &str, arguments: &JinjaArguments) -> Jin
                 "center" => missing / 2 + (missing & width & 1),
                 _ => missing,
             };
-            let (sign, rest) = text.split_at(usize::from(name == "zfill" && text.starts_with(['+', '-'])));
-            Ok(format!("{sign}{}{rest}{}", fill.text()?.repeat(before), fill.text()?.repeat(missing - before)).into())
+            let (sign, rest) =
+                text.split_at(usize::from(name == "zfill" && text.starts_with(['+', '-'])));
+            Ok(format!(
+                "{sign}{}{rest}{}",
+                fill.text()?.repeat(before),
+                fill.text()?.repeat(missing - before)
+            )
+            .into())
         }
         _ => with_one_argument(text, name, arguments),
     }
@@ -196,25 +246,47 @@ pub(super) fn of_text(text: &str, name: &str, arguments: &JinjaArguments) -> Jin
 
 fn with_one_argument(text: &str, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     let [argument] = arguments.bind(["value"])?;
-    let index = |offset: Option<usize>| offset.map_or(JinjaValue::Integer(-1), |offset| text[..offset].chars().count().into());
+    let index = |offset: Option<usize>| {
+        offset.map_or(JinjaValue::Integer(-1), |offset| text[..offset].chars().count().into())
+    };
     Ok(match name {
-        "join" => argument.items()?.iter().map(JinjaValue::text).collect::<JinjaResult<Vec<_>>>()?.join(text).into(),
+        "join" => argument
+            .items()?
+            .iter()
+            .map(JinjaValue::text)
+            .collect::<JinjaResult<Vec<_>>>()?
+            .join(text)
+            .into(),
         "startswith" | "endswith" => {
             let affixes = if argument.is_list() { argument.items()? } else { vec![argument] };
-            let matches = |affix: &str| if name == "startswith" { text.starts_with(affix) } else { text.ends_with(affix) };
-            affixes.iter().map(JinjaValue::text).collect::<JinjaResult<Vec<_>>>()?.into_iter().any(matches).into()
+            let matches = |affix: &str| {
+                if name == "startswith" { text.starts_with(affix) } else { text.ends_with(affix) }
+            };
+            affixes
+                .iter()
+                .map(JinjaValue::text)
+                .collect::<JinjaResult<Vec<_>>>()?
+                .into_iter()
+                .any(matches)
+                .into()
         }
         "removeprefix" => text.strip_prefix(argument.text()?).unwrap_or(text).into(),
         "removesuffix" => text.strip_suffix(argument.text()?).unwrap_or(text).into(),
         "count" => text.matches(argument.text()?).count().into(),
         "find" => index(text.find(argument.text()?)),
         "rfind" => index(text.rfind(argument.text()?)),
-        "index" => index(Some(text.find(argument.text()?).ok_or("the string does not have the value")?)),
+        "index" => {
+            index(Some(text.find(argument.text()?).ok_or("the string does not have the value")?))
+        }
         "partition" | "rpartition" => {
             let separator = argument.text()?;
             let parts = match name {
-                "partition" => text.split_once(separator).map_or([text, "", ""], |(before, after)| [before, separator, after]),
-                _ => text.rsplit_once(separator).map_or(["", "", text], |(before, after)| [before, separator, after]),
+                "partition" => text
+                    .split_once(separator)
+                    .map_or([text, "", ""], |(before, after)| [before, separator, after]),
+                _ => text
+                    .rsplit_once(separator)
+                    .map_or(["", "", text], |(before, after)| [before, separator, after]),
             };
             JinjaValue::Tuple(parts.map(JinjaValue::from).into())
         }

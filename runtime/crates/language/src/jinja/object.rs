@@ -36,7 +36,9 @@ pub(super) enum JinjaValue {
 pub(super) struct Dict(IndexMap<String, (JinjaValue, JinjaValue)>);
 
 impl Dict {
-    pub(super) fn of(pairs: impl IntoIterator<Item = (JinjaValue, JinjaValue)>) -> JinjaResult<Self> {
+    pub(super) fn of(
+        pairs: impl IntoIterator<Item = (JinjaValue, JinjaValue)>,
+    ) -> JinjaResult<Self> {
         let mut dict = Self::default();
         pairs.into_iter().try_for_each(|(key, value)| dict.insert(key, value))?;
         Ok(dict)
@@ -110,14 +112,21 @@ impl JinjaValue {
         }
     }
 
-    /// Returns the object with copies of those lists and dictionaries in it that `is_copied` selects.
+    /// Returns the object with copies of those lists and dictionaries in it that `is_copied`
+    /// selects.
     pub(super) fn copy(&self, is_copied: &dyn Fn(&Self) -> bool) -> JinjaResult {
-        let items = || self.items()?.iter().map(|item| item.copy(is_copied)).collect::<JinjaResult<Vec<_>>>();
+        let items = || {
+            self.items()?.iter().map(|item| item.copy(is_copied)).collect::<JinjaResult<Vec<_>>>()
+        };
         Ok(match self {
             Self::Tuple(_) => Self::Tuple(items()?.into()),
             Self::List(_) if is_copied(self) => items()?.into(),
             Self::Dict(dict) if is_copied(self) => {
-                let pairs = dict.borrow().pairs().into_iter().map(|(key, value)| Ok((key, value.copy(is_copied)?)));
+                let pairs = dict
+                    .borrow()
+                    .pairs()
+                    .into_iter()
+                    .map(|(key, value)| Ok((key, value.copy(is_copied)?)));
                 Dict::of(pairs.collect::<JinjaResult<Vec<_>>>()?)?.into()
             }
             _ => self.clone(),
@@ -199,7 +208,11 @@ impl JinjaValue {
 
     /// Returns a copy of the dictionary.
     pub(super) fn dict(&self) -> JinjaResult<Dict> {
-        if let Self::Dict(dict) = self { Ok(dict.borrow().clone()) } else { self.wrong("a dictionary") }
+        if let Self::Dict(dict) = self {
+            Ok(dict.borrow().clone())
+        } else {
+            self.wrong("a dictionary")
+        }
     }
 
     pub(super) fn is_list(&self) -> bool {
@@ -234,14 +247,18 @@ impl JinjaValue {
             Self::None => String::new(),
             Self::Bool(_) | Self::Integer(_) => self.integer()?.to_string(),
             Self::Float(number) => number.to_string(),
-            Self::Tuple(items) => format!("{:?}", items.iter().map(Self::hash_key).collect::<JinjaResult<Vec<_>>>()?),
+            Self::Tuple(items) => {
+                format!("{:?}", items.iter().map(Self::hash_key).collect::<JinjaResult<Vec<_>>>()?)
+            }
             _ => return self.wrong("a key of a dictionary"),
         })
     }
 
     pub(super) fn equals(&self, other: &Self) -> JinjaResult<bool> {
         Ok(match (self, other) {
-            (undefined @ Self::Undefined(_), _) | (_, undefined @ Self::Undefined(_)) => return undefined.wrong("a value"),
+            (undefined @ Self::Undefined(_), _) | (_, undefined @ Self::Undefined(_)) => {
+                return undefined.wrong("a value");
+            }
             (Self::None, Self::None) => true,
             (Self::Text(left), Self::Text(right)) => left == right,
             (Self::List(_), Self::List(_)) | (Self::Tuple(_), Self::Tuple(_)) => {
@@ -256,7 +273,11 @@ impl JinjaValue {
                 self.length()? == other.length()?
             }
             (Self::Namespace(left), Self::Namespace(right)) => Rc::ptr_eq(left, right),
-            _ => self.float().is_ok() && other.float().is_ok() && self.compare(other).is_ok_and(Ordering::is_eq),
+            _ => {
+                self.float().is_ok()
+                    && other.float().is_ok()
+                    && self.compare(other).is_ok_and(Ordering::is_eq)
+            }
         })
     }
 
@@ -264,11 +285,16 @@ impl JinjaValue {
         match (self, other) {
             (Self::Text(left), Self::Text(right)) => Ok(left.cmp(right)),
             (Self::Integer(left), Self::Integer(right)) => Ok(left.cmp(right)),
-            (Self::List(_), Self::List(_)) | (Self::Tuple(_), Self::Tuple(_)) => match first_difference(self, other)? {
-                Some((left, right)) => left.compare(&right),
-                None => Ok(self.length()?.cmp(&other.length()?)),
-            },
-            _ => self.float()?.partial_cmp(&other.float()?).ok_or_else(|| "`nan` has no order".to_owned()),
+            (Self::List(_), Self::List(_)) | (Self::Tuple(_), Self::Tuple(_)) => {
+                match first_difference(self, other)? {
+                    Some((left, right)) => left.compare(&right),
+                    None => Ok(self.length()?.cmp(&other.length()?)),
+                }
+            }
+            _ => self
+                .float()?
+                .partial_cmp(&other.float()?)
+                .ok_or_else(|| "`nan` has no order".to_owned()),
         }
     }
 
@@ -301,18 +327,27 @@ impl JinjaValue {
 
     fn repr_with(&self, has_tuples: bool) -> JinjaResult<String> {
         let repr = |item: &Self| item.repr_with(has_tuples);
-        let listed = || Ok::<_, String>(self.items()?.iter().map(repr).collect::<JinjaResult<Vec<_>>>()?.join(", "));
+        let listed = || {
+            Ok::<_, String>(
+                self.items()?.iter().map(repr).collect::<JinjaResult<Vec<_>>>()?.join(", "),
+            )
+        };
         Ok(match self {
             Self::None => "None".to_owned(),
             Self::Bool(flag) => if *flag { "True" } else { "False" }.to_owned(),
             Self::Integer(number) => number.to_string(),
             Self::Float(number) => float_repr(*number),
             Self::Text(text) => text_repr(text),
-            Self::Tuple(items) if has_tuples => format!("({}{})", listed()?, if items.len() == 1 { "," } else { "" }),
+            Self::Tuple(items) if has_tuples => {
+                format!("({}{})", listed()?, if items.len() == 1 { "," } else { "" })
+            }
             Self::List(_) | Self::Tuple(_) => format!("[{}]", listed()?),
             Self::Dict(dict) => {
-                let pairs =
-                    dict.borrow().pairs().into_iter().map(|(key, value)| Ok(format!("{}: {}", repr(&key)?, repr(&value)?)));
+                let pairs = dict
+                    .borrow()
+                    .pairs()
+                    .into_iter()
+                    .map(|(key, value)| Ok(format!("{}: {}", repr(&key)?, repr(&value)?)));
                 format!("{{{}}}", pairs.collect::<JinjaResult<Vec<_>>>()?.join(", "))
             }
             _ => return self.wrong("a value that can be printed"),
@@ -320,7 +355,10 @@ impl JinjaValue {
     }
 }
 
-fn first_difference(left: &JinjaValue, right: &JinjaValue) -> JinjaResult<Option<(JinjaValue, JinjaValue)>> {
+fn first_difference(
+    left: &JinjaValue,
+    right: &JinjaValue,
+) -> JinjaResult<Option<(JinjaValue, JinjaValue)>> {
     for (left, right) in left.items()?.into_iter().zip(right.items()?) {
         if !left.equals(&right)? {
             return Ok(Some((left, right)));
@@ -331,13 +369,18 @@ fn first_difference(left: &JinjaValue, right: &JinjaValue) -> JinjaResult<Option
 
 /// Returns the index of the first element that equals `needle`.
 pub(super) fn position(items: &[JinjaValue], needle: &JinjaValue) -> JinjaResult<Option<usize>> {
-    let matches = |(index, item): (usize, &JinjaValue)| item.equals(needle).map(|is_equal| is_equal.then_some(index)).transpose();
+    let matches = |(index, item): (usize, &JinjaValue)| {
+        item.equals(needle).map(|is_equal| is_equal.then_some(index)).transpose()
+    };
     items.iter().enumerate().find_map(matches).transpose()
 }
 
 pub(super) fn float_repr(number: f64) -> String {
     let scientific = format!("{number:e}");
-    match scientific.split_once('e').and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?))) {
+    match scientific
+        .split_once('e')
+        .and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?)))
+    {
         None => scientific.to_lowercase(),
         Some((_, -4..16)) if number.fract() == 0.0 => format!("{number:.1}"),
         Some((_, -4..16)) => number.to_string(),
@@ -350,7 +393,11 @@ fn text_repr(text: &str) -> String {
     let mut repr = String::from(quote);
     for c in text.chars() {
         // After a letter, Rust escapes only what Python calls unprintable.
-        let is_printable = if c.is_ascii() { !c.is_control() } else { format!("a{c}").escape_debug().count() == 2 };
+        let is_printable = if c.is_ascii() {
+            !c.is_control()
+        } else {
+            format!("a{c}").escape_debug().count() == 2
+        };
         let _ = match (c, u32::from(c)) {
             ('\n' | '\r' | '\t' | '\\', _) => write!(repr, "{}", c.escape_default()),
             _ if c == quote => write!(repr, "\\{c}"),
@@ -371,15 +418,30 @@ pub(super) struct JinjaArguments {
 }
 
 impl JinjaArguments {
-    /// Returns the arguments for these parameters. Omitted ones are undefined. Any other argument is an error.
-    pub(super) fn bind<const N: usize>(&self, parameters: [&str; N]) -> JinjaResult<[JinjaValue; N]> {
-        let open = parameters.get(self.positional.len()..).ok_or(format!("at most {N} arguments are supported"))?;
-        if let Some((name, _)) = self.named.iter().find(|(name, _)| !open.contains(&name.as_str())) {
+    /// Returns the arguments for these parameters. Omitted ones are undefined. Any other argument
+    /// is an error.
+    pub(super) fn bind<const N: usize>(
+        &self,
+        parameters: [&str; N],
+    ) -> JinjaResult<[JinjaValue; N]> {
+        let open = parameters
+            .get(self.positional.len()..)
+            .ok_or(format!("at most {N} arguments are supported"))?;
+        if let Some((name, _)) = self.named.iter().find(|(name, _)| !open.contains(&name.as_str()))
+        {
             return Err(format!("the argument `{name}` is not supported"));
         }
         Ok(std::array::from_fn(|index| {
-            let named = self.named.iter().find(|(name, _)| name == parameters[index]).map(|(_, value)| value);
-            self.positional.get(index).or(named).cloned().unwrap_or_else(|| JinjaValue::Undefined(parameters[index].into()))
+            let named = self
+                .named
+                .iter()
+                .find(|(name, _)| name == parameters[index])
+                .map(|(_, value)| value);
+            self.positional
+                .get(index)
+                .or(named)
+                .cloned()
+                .unwrap_or_else(|| JinjaValue::Undefined(parameters[index].into()))
         }))
     }
 
@@ -418,6 +480,10 @@ impl JinjaArguments {
             [pairs] => pairs.items()?.iter().map(pair).collect::<JinjaResult<_>>()?,
             _ => return Err("expected at most one argument without a name".to_owned()),
         };
-        Dict::of(pairs.into_iter().chain(self.named.iter().map(|(name, value)| (name.as_str().into(), value.clone()))))
+        Dict::of(
+            pairs.into_iter().chain(
+                self.named.iter().map(|(name, value)| (name.as_str().into(), value.clone())),
+            ),
+        )
     }
 }

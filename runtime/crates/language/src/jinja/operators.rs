@@ -9,14 +9,21 @@ impl JinjaValue {
     /// Returns `object[key]`. A missing member is undefined, and so is each member of that.
     pub(super) fn member(&self, key: &Self) -> JinjaResult {
         let found = match (self, key) {
-            (undefined @ Self::Undefined(_), _) | (_, undefined @ Self::Undefined(_)) => return Ok(undefined.clone()),
-            (Self::Dict(dict) | Self::Namespace(dict), _) => dict.borrow().get(key).unwrap_or_default(),
-            (Self::List(items), Self::Integer(index)) => element(&items.borrow(), *index),
-            (Self::Text(_) | Self::Tuple(_), Self::Integer(index)) => element(&self.items()?, *index),
-            // A result of `groupby`.
-            (Self::Tuple(pair), Self::Text(name)) if pair.len() == 2 => {
-                ["grouper", "list"].iter().position(|field| *field == &**name).map(|index| pair[index].clone())
+            (undefined @ Self::Undefined(_), _) | (_, undefined @ Self::Undefined(_)) => {
+                return Ok(undefined.clone());
             }
+            (Self::Dict(dict) | Self::Namespace(dict), _) => {
+                dict.borrow().get(key).unwrap_or_default()
+            }
+            (Self::List(items), Self::Integer(index)) => element(&items.borrow(), *index),
+            (Self::Text(_) | Self::Tuple(_), Self::Integer(index)) => {
+                element(&self.items()?, *index)
+            }
+            // A result of `groupby`.
+            (Self::Tuple(pair), Self::Text(name)) if pair.len() == 2 => ["grouper", "list"]
+                .iter()
+                .position(|field| *field == &**name)
+                .map(|index| pair[index].clone()),
             _ => None,
         };
         if let (None, Self::Text(name)) = (&found, key) {
@@ -29,7 +36,11 @@ impl JinjaValue {
 /// Returns the position of an index, which counts from the end if it is negative.
 pub(super) fn position_in(length: usize, index: i64) -> Option<usize> {
     let distance = usize::try_from(index.unsigned_abs()).ok()?;
-    if index < 0 { length.checked_sub(distance) } else { Some(distance).filter(|position| *position < length) }
+    if index < 0 {
+        length.checked_sub(distance)
+    } else {
+        Some(distance).filter(|position| *position < length)
+    }
 }
 
 fn element(items: &[JinjaValue], index: i64) -> Option<JinjaValue> {
@@ -45,14 +56,21 @@ pub(super) fn stepped(start: i64, stop: i64, step: i64) -> JinjaResult<impl Iter
     Ok(numbers.take_while(move |number| if step > 0 { *number < stop } else { *number > stop }))
 }
 
-pub(super) fn slice(object: &JinjaValue, start: Option<i64>, stop: Option<i64>, step: i64) -> JinjaResult {
+pub(super) fn slice(
+    object: &JinjaValue,
+    start: Option<i64>,
+    stop: Option<i64>,
+    step: i64,
+) -> JinjaResult {
     if !object.is_defined() {
         return Ok(object.clone());
     }
     let items = object.items()?;
     let length = JinjaValue::from(items.len()).integer()?;
     let (lowest, highest) = if step > 0 { (0, length) } else { (-1, length - 1) };
-    let bound = |index: i64| if index < 0 { index.saturating_add(length) } else { index }.clamp(lowest, highest);
+    let bound = |index: i64| {
+        if index < 0 { index.saturating_add(length) } else { index }.clamp(lowest, highest)
+    };
     let (first, end) = if step > 0 { (lowest, highest) } else { (highest, lowest) };
     let indices = stepped(start.map_or(first, bound), stop.map_or(end, bound), step)?;
     same_type(object, indices.filter_map(|index| element(&items, index)).collect())
@@ -61,7 +79,9 @@ pub(super) fn slice(object: &JinjaValue, start: Option<i64>, stop: Option<i64>, 
 /// Returns a string, tuple or list like `model`, with these elements.
 fn same_type(model: &JinjaValue, items: Vec<JinjaValue>) -> JinjaResult {
     match model {
-        JinjaValue::Text(_) => Ok(items.iter().map(JinjaValue::text).collect::<JinjaResult<String>>()?.into()),
+        JinjaValue::Text(_) => {
+            Ok(items.iter().map(JinjaValue::text).collect::<JinjaResult<String>>()?.into())
+        }
         JinjaValue::Tuple(_) => Ok(JinjaValue::Tuple(items.into())),
         JinjaValue::List(_) => Ok(items.into()),
         _ => model.wrong("a string or list"),
@@ -79,7 +99,9 @@ pub(super) fn binary(operator: BinOpKind, left: &JinjaValue, right: &JinjaValue)
         (Op::Gt, ..) => left.compare(right)?.is_gt().into(),
         (Op::Gte, ..) => left.compare(right)?.is_ge().into(),
         (Op::In, ..) => right.contains(left)?.into(),
-        (Op::Concat, ..) | (Op::Add, O::Text(_), O::Text(_)) => (left.string()? + &right.string()?).into(),
+        (Op::Concat, ..) | (Op::Add, O::Text(_), O::Text(_)) => {
+            (left.string()? + &right.string()?).into()
+        }
         (Op::Add, O::List(_), O::List(_)) | (Op::Add, O::Tuple(_), O::Tuple(_)) => {
             same_type(left, [left.items()?, right.items()?].concat())?
         }
@@ -89,18 +111,26 @@ pub(super) fn binary(operator: BinOpKind, left: &JinjaValue, right: &JinjaValue)
             _ => same_type(sequence, vec![sequence.items()?; count.count()?].concat())?,
         },
         (Op::Rem, O::Text(format), _) => formats::percent(format, right)?.into(),
-        (Op::Div | Op::FloorDiv | Op::Rem, ..) if right.float()? == 0.0 => return Err("division by zero".to_owned()),
+        (Op::Div | Op::FloorDiv | Op::Rem, ..) if right.float()? == 0.0 => {
+            return Err("division by zero".to_owned());
+        }
         (Op::Div, ..) => (left.float()? / right.float()?).into(),
         (_, O::Float(_), _) | (_, _, O::Float(_)) | (Op::Pow, _, O::Integer(..0)) => {
             float_operation(operator, left.float()?, right.float()?).into()
         }
-        _ => integer_operation(operator, left.integer()?, right.integer()?).ok_or("the number is too large")?.into(),
+        _ => integer_operation(operator, left.integer()?, right.integer()?)
+            .ok_or("the number is too large")?
+            .into(),
     })
 }
 
 fn float_operation(operator: BinOpKind, left: f64, right: f64) -> f64 {
     // In Python, a remainder has the sign of the divisor.
-    let remainder = if left % right != 0.0 && (left < 0.0) != (right < 0.0) { left % right + right } else { left % right };
+    let remainder = if left % right != 0.0 && (left < 0.0) != (right < 0.0) {
+        left % right + right
+    } else {
+        left % right
+    };
     match operator {
         BinOpKind::Add => left + right,
         BinOpKind::Sub => left - right,

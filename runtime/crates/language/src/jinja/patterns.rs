@@ -5,10 +5,18 @@ use fancy_regex::{Captures, Regex, RegexBuilder};
 use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 
 /// Compiles a pattern of Python. Rewrites the parts that `fancy-regex` reads in another way.
-fn compile(pattern: &JinjaValue, ignores_case: &JinjaValue, multiline: &JinjaValue) -> JinjaResult<RegexBuilder> {
+fn compile(
+    pattern: &JinjaValue,
+    ignores_case: &JinjaValue,
+    multiline: &JinjaValue,
+) -> JinjaResult<RegexBuilder> {
     let pattern = pattern.text()?;
-    let flags = pattern.strip_prefix("(?").and_then(|rest| rest.split_once(')')).map_or("", |(flags, _)| flags);
-    let is_multiline = multiline.flag()? || flags.contains('m') && flags.chars().all(|c| c.is_ascii_lowercase());
+    let flags = pattern
+        .strip_prefix("(?")
+        .and_then(|rest| rest.split_once(')'))
+        .map_or("", |(flags, _)| flags);
+    let is_multiline =
+        multiline.flag()? || flags.contains('m') && flags.chars().all(|c| c.is_ascii_lowercase());
     let (mut rewritten, mut characters) = (String::new(), pattern.chars());
     // Length of `rewritten` at the first member of the open class.
     let mut class_start = None;
@@ -21,7 +29,8 @@ fn compile(pattern: &JinjaValue, ignores_case: &JinjaValue, multiline: &JinjaVal
             },
             ('[', None) => {
                 rewritten.push(c);
-                class_start = Some(rewritten.len() + usize::from(characters.as_str().starts_with('^')));
+                class_start =
+                    Some(rewritten.len() + usize::from(characters.as_str().starts_with('^')));
             }
             (']', Some(start)) if rewritten.len() > start => {
                 rewritten.push(c);
@@ -42,7 +51,8 @@ fn failed(error: fancy_regex::Error) -> String {
     format!("cannot use the pattern: {error}")
 }
 
-/// Returns all matches as Python finds them: an empty one can follow another match, but not another empty one.
+/// Returns all matches as Python finds them: an empty one can follow another match, but not another
+/// empty one.
 fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> JinjaResult<Vec<Captures<'t, str>>> {
     let pattern = builder.build().map_err(failed)?;
     let mut not_empty: Option<Option<Regex>> = None;
@@ -55,11 +65,16 @@ fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> JinjaResult<Vec<Cap
         if found.is_empty() {
             let Some(next) = text[position..].chars().next() else { break };
             // A pattern that matches only the empty string does not compile with this option.
-            let not_empty = not_empty.get_or_insert_with(|| builder.find_not_empty(true).build().ok());
-            let longer =
-                not_empty.as_ref().map(|pattern| pattern.captures_from_pos(text, position)).transpose().map_err(failed)?;
+            let not_empty =
+                not_empty.get_or_insert_with(|| builder.find_not_empty(true).build().ok());
+            let longer = not_empty
+                .as_ref()
+                .map(|pattern| pattern.captures_from_pos(text, position))
+                .transpose()
+                .map_err(failed)?;
             let longer = longer.flatten().filter(|captures| range(captures).start == position);
-            position = longer.as_ref().map_or(position + next.len_utf8(), |captures| range(captures).end);
+            position =
+                longer.as_ref().map_or(position + next.len_utf8(), |captures| range(captures).end);
             matches.extend(longer);
         }
     }
@@ -68,7 +83,9 @@ fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> JinjaResult<Vec<Cap
 
 fn group<'t>(captures: &Captures<'t, str>, name: &str) -> JinjaResult<Option<&'t str>> {
     Ok(match name.parse::<usize>() {
-        Ok(index) if index >= captures.len() => return Err(format!("the pattern has no group {index}")),
+        Ok(index) if index >= captures.len() => {
+            return Err(format!("the pattern has no group {index}"));
+        }
         Ok(index) => captures.get(index),
         Err(_) => captures.name(name),
     }
@@ -83,7 +100,9 @@ fn expand(replacement: &str, captures: &Captures<'_, str>) -> JinjaResult<String
         let named = after.strip_prefix("g<").and_then(|name| name.split_once('>'));
         let (text, after) = match (named, after.chars().next()) {
             (Some((name, after)), _) => (group(captures, name)?.unwrap_or_default(), after),
-            (_, Some('1'..='9')) if digits < 3 => (group(captures, &after[..digits])?.unwrap_or_default(), &after[digits..]),
+            (_, Some('1'..='9')) if digits < 3 => {
+                (group(captures, &after[..digits])?.unwrap_or_default(), &after[digits..])
+            }
             (_, Some('n')) => ("\n", &after[1..]),
             (_, Some('r')) => ("\r", &after[1..]),
             (_, Some('t')) => ("\t", &after[1..]),
@@ -100,9 +119,13 @@ fn expand(replacement: &str, captures: &Captures<'_, str>) -> JinjaResult<String
 pub(super) fn replace(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [pattern, replacement, ignores_case, multiline, count] =
         arguments.bind(["pattern", "replacement", "ignorecase", "multiline", "count"])?;
-    let (text, count) = (input.string()?, Some(count.or(0_i64).count()?).filter(|count| *count > 0));
+    let (text, count) =
+        (input.string()?, Some(count.or(0_i64).count()?).filter(|count| *count > 0));
     let (mut replaced, mut end) = (String::new(), 0);
-    for captures in find_all(compile(&pattern, &ignores_case, &multiline)?, &text)?.iter().take(count.unwrap_or(usize::MAX)) {
+    for captures in find_all(compile(&pattern, &ignores_case, &multiline)?, &text)?
+        .iter()
+        .take(count.unwrap_or(usize::MAX))
+    {
         let whole = captures.get(0).map_or(end..end, |whole| whole.range());
         replaced.extend([&text[end..whole.start], &expand(replacement.or("").text()?, captures)?]);
         end = whole.end;
@@ -112,19 +135,29 @@ pub(super) fn replace(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRe
 
 pub(super) fn search(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [ignores_case, multiline] = arguments.options().bind(["ignorecase", "multiline"])?;
-    let (text, (pattern, groups)) = (input.string()?, arguments.positional.split_first().ok_or("expected a pattern")?);
+    let (text, (pattern, groups)) =
+        (input.string()?, arguments.positional.split_first().ok_or("expected a pattern")?);
     let pattern = compile(pattern, &ignores_case, &multiline)?.build().map_err(failed)?;
-    let Some(captures) = pattern.captures(text.as_str()).map_err(failed)? else { return Ok(JinjaValue::None) };
+    let Some(captures) = pattern.captures(text.as_str()).map_err(failed)? else {
+        return Ok(JinjaValue::None);
+    };
     let value = |name: &str| Ok(group(&captures, name)?.map_or(JinjaValue::None, JinjaValue::from));
-    let name = |reference: &str| reference.trim_start_matches("\\g<").trim_matches(['\\', '>']).to_owned();
-    if groups.is_empty() { value("0") } else { groups.iter().map(|reference| value(&name(reference.text()?))).collect() }
+    let name =
+        |reference: &str| reference.trim_start_matches("\\g<").trim_matches(['\\', '>']).to_owned();
+    if groups.is_empty() {
+        value("0")
+    } else {
+        groups.iter().map(|reference| value(&name(reference.text()?))).collect()
+    }
 }
 
 pub(super) fn list_matches(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
-    let [pattern, multiline, ignores_case] = arguments.bind(["regex", "multiline", "ignorecase"])?;
+    let [pattern, multiline, ignores_case] =
+        arguments.bind(["regex", "multiline", "ignorecase"])?;
     let text = input.string()?;
     let value = |captures: &Captures<'_, str>| {
-        let groups: Vec<JinjaValue> = captures.iter().map(|found| found.map_or("", |found| found.as_str()).into()).collect();
+        let groups: Vec<JinjaValue> =
+            captures.iter().map(|found| found.map_or("", |found| found.as_str()).into()).collect();
         match groups.as_slice() {
             [only] | [_, only] => only.clone(),
             all => JinjaValue::Tuple(all[1..].into()),
@@ -135,7 +168,8 @@ pub(super) fn list_matches(input: &JinjaValue, arguments: &JinjaArguments) -> Ji
 
 /// Returns the offset of the first match.
 pub(super) fn find(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult<Option<usize>> {
-    let [pattern, ignores_case, multiline] = arguments.bind(["pattern", "ignorecase", "multiline"])?;
+    let [pattern, ignores_case, multiline] =
+        arguments.bind(["pattern", "ignorecase", "multiline"])?;
     let pattern = compile(&pattern, &ignores_case, &multiline)?.build().map_err(failed)?;
     Ok(pattern.find(input.string()?.as_str()).map_err(failed)?.map(|found| found.start()))
 }

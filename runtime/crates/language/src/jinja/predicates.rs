@@ -7,7 +7,11 @@ use minijinja::machinery::ast::BinOpKind;
 use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 use super::{filters, methods, operators, patterns};
 
-pub(super) fn test(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult<bool> {
+pub(super) fn test(
+    name: &str,
+    input: &JinjaValue,
+    arguments: &JinjaArguments,
+) -> JinjaResult<bool> {
     let name = filters::short_name(name);
     if let Some(operator) = comparison(name).or((name == "in").then_some(BinOpKind::In)) {
         let [other] = arguments.bind(["other"])?;
@@ -31,10 +35,22 @@ pub(super) fn test(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -
         "falsy" => !input.is_true()?,
         "even" => input.integer()? % 2 == 0,
         "odd" => input.integer()? % 2 != 0,
-        "lower" | "upper" => methods::of_text(&input.string()?, &format!("is{name}"), arguments)?.is_true()?,
+        "lower" | "upper" => {
+            methods::of_text(&input.string()?, &format!("is{name}"), arguments)?.is_true()?
+        }
         "abs" | "is_abs" => input.text()?.starts_with('/'),
-        "any" => input.items()?.iter().map(JinjaValue::is_true).collect::<JinjaResult<Vec<_>>>()?.contains(&true),
-        "all" => !input.items()?.iter().map(JinjaValue::is_true).collect::<JinjaResult<Vec<_>>>()?.contains(&false),
+        "any" => input
+            .items()?
+            .iter()
+            .map(JinjaValue::is_true)
+            .collect::<JinjaResult<Vec<_>>>()?
+            .contains(&true),
+        "all" => !input
+            .items()?
+            .iter()
+            .map(JinjaValue::is_true)
+            .collect::<JinjaResult<Vec<_>>>()?
+            .contains(&false),
         "match" => return Ok(patterns::find(input, arguments)? == Some(0)),
         "search" | "regex" => return Ok(patterns::find(input, arguments)?.is_some()),
         "version" | "version_compare" => return version(input, arguments),
@@ -43,13 +59,19 @@ pub(super) fn test(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -
     arguments.bind([]).map(|[]| result)
 }
 
-fn with_one_argument(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult<bool> {
+fn with_one_argument(
+    name: &str,
+    input: &JinjaValue,
+    arguments: &JinjaArguments,
+) -> JinjaResult<bool> {
     let [other] = arguments.bind(["other"])?;
     let includes = |all: &JinjaValue, some: &JinjaValue| {
         some.items()?.iter().try_fold(true, |so_far, item| Ok(so_far && all.contains(item)?))
     };
     match (name, &other) {
-        ("sameas", JinjaValue::None | JinjaValue::Bool(_)) => Ok(input.type_name() == other.type_name() && input.equals(&other)?),
+        ("sameas", JinjaValue::None | JinjaValue::Bool(_)) => {
+            Ok(input.type_name() == other.type_name() && input.equals(&other)?)
+        }
         ("divisibleby", _) => Ok(!operators::binary(BinOpKind::Rem, input, &other)?.is_true()?),
         ("contains", _) => input.contains(&other),
         ("subset" | "issubset", _) => includes(&other.items()?.into(), input),
@@ -77,14 +99,22 @@ fn version(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult<bool> 
     let parts = |version: &JinjaValue| {
         let text = version.string()?;
         let class = |c: &u8| (c.is_ascii_digit(), c.is_ascii_lowercase(), *c == b'.');
-        let parts = text.as_bytes().chunk_by(|left, right| class(left) == class(right)).filter(|part| part[0] != b'.');
+        let parts = text
+            .as_bytes()
+            .chunk_by(|left, right| class(left) == class(right))
+            .filter(|part| part[0] != b'.');
         let part = |part| {
             String::from_utf8_lossy(part)
                 .parse::<i64>()
                 .map_or_else(|_| String::from_utf8_lossy(part).as_ref().into(), JinjaValue::from)
         };
-        if text.is_empty() { Err("a version cannot be empty".to_owned()) } else { Ok(parts.map(part).collect::<JinjaValue>()) }
+        if text.is_empty() {
+            Err("a version cannot be empty".to_owned())
+        } else {
+            Ok(parts.map(part).collect::<JinjaValue>())
+        }
     };
     let order: Ordering = parts(input)?.compare(&parts(&other)?)?;
-    operators::binary(operator, &JinjaValue::Integer(order as i64), &JinjaValue::Integer(0))?.is_true()
+    operators::binary(operator, &JinjaValue::Integer(order as i64), &JinjaValue::Integer(0))?
+        .is_true()
 }

@@ -8,18 +8,27 @@ use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue, position};
 use super::{filters, operators, predicates};
 
 /// Applies the filter `name`. Returns `None` if this module does not have it.
-pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> Option<JinjaResult> {
+pub(super) fn apply(
+    name: &str,
+    input: &JinjaValue,
+    arguments: &JinjaArguments,
+) -> Option<JinjaResult> {
     let filter: fn(&str, &JinjaValue, &JinjaArguments) -> JinjaResult = match name {
         "length" | "count" => |_, input, arguments| arguments.none(input.length()?),
         "list" => |_, input, arguments| arguments.none(input.items()?),
         "first" | "last" => |name, input, arguments| {
-            arguments.none(JinjaValue::from(input.items()?).member(&JinjaValue::Integer(if name == "first" { 0 } else { -1 }))?)
+            arguments.none(
+                JinjaValue::from(input.items()?)
+                    .member(&JinjaValue::Integer(if name == "first" { 0 } else { -1 }))?,
+            )
         },
         "reverse" => |_, input, arguments| {
             let sequence = if input.text().is_ok() { input.clone() } else { input.items()?.into() };
             arguments.none(operators::slice(&sequence, None, None, -1)?)
         },
-        "items" => |_, input, arguments| arguments.none(JinjaValue::from_iter(input.dict()?.pairs())),
+        "items" => {
+            |_, input, arguments| arguments.none(JinjaValue::from_iter(input.dict()?.pairs()))
+        }
         "join" => join,
         "sort" | "min" | "max" => sort,
         "dictsort" => dictsort,
@@ -43,7 +52,11 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
         "dict2items" | "items2dict" => convert_pairs,
         "extract" => |_, key, arguments| {
             let [container, more] = arguments.bind(["container", "morekeys"])?;
-            let more = if more.is_list() { more.items()? } else { more.non_null().cloned().into_iter().collect() };
+            let more = if more.is_list() {
+                more.items()?
+            } else {
+                more.non_null().cloned().into_iter().collect()
+            };
             more.iter().try_fold(container.member(key)?, |object, key| object.member(key))
         },
         _ => return None,
@@ -70,13 +83,18 @@ fn sort_key(value: JinjaValue, is_case_sensitive: &JinjaValue) -> JinjaResult {
 }
 
 /// Returns the items, sorted by their keys. Equal ones keep their order.
-pub(super) fn sorted(keyed: Vec<(JinjaValue, JinjaValue)>, is_reversed: bool) -> JinjaResult<Vec<JinjaValue>> {
+pub(super) fn sorted(
+    keyed: Vec<(JinjaValue, JinjaValue)>,
+    is_reversed: bool,
+) -> JinjaResult<Vec<JinjaValue>> {
     // Keys of mixed types have no order, and the standard sort may panic on them.
     let mut sorted: Vec<(JinjaValue, JinjaValue)> = Vec::new();
     for (key, item) in keyed {
         let mut failure = None;
         let later = if is_reversed { Ordering::Less } else { Ordering::Greater };
-        let index = sorted.partition_point(|(other, _)| other.compare(&key).map_err(|error| failure = Some(error)) != Ok(later));
+        let index = sorted.partition_point(|(other, _)| {
+            other.compare(&key).map_err(|error| failure = Some(error)) != Ok(later)
+        });
         failure.map_or(Ok(()), Err)?;
         sorted.insert(index, (key, item));
     }
@@ -85,34 +103,60 @@ pub(super) fn sorted(keyed: Vec<(JinjaValue, JinjaValue)>, is_reversed: bool) ->
 
 fn join(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [separator, path] = arguments.bind(["d", "attribute"])?;
-    let texts = input.items()?.iter().map(|item| at(item, &path)?.string()).collect::<JinjaResult<Vec<_>>>()?;
+    let texts = input
+        .items()?
+        .iter()
+        .map(|item| at(item, &path)?.string())
+        .collect::<JinjaResult<Vec<_>>>()?;
     Ok(texts.join(&separator.or("").string()?).into())
 }
 
 fn sort(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [is_reversed, is_case_sensitive, paths] = match name {
         "sort" => arguments.bind(["reverse", "case_sensitive", "attribute"])?,
-        _ => arguments.bind(["case_sensitive", "attribute"]).map(|[case, path]| [(name == "max").into(), case, path])?,
+        _ => arguments
+            .bind(["case_sensitive", "attribute"])
+            .map(|[case, path]| [(name == "max").into(), case, path])?,
     };
-    let paths: Vec<JinjaValue> =
-        paths.text().map_or_else(|_| vec![paths.clone()], |paths| paths.split(',').map(JinjaValue::from).collect());
-    let key = |item: &JinjaValue| paths.iter().map(|path| sort_key(at(item, path)?, &is_case_sensitive)).collect::<JinjaResult>();
-    let keyed = input.items()?.into_iter().map(|item| Ok((key(&item)?, item))).collect::<JinjaResult<_>>()?;
+    let paths: Vec<JinjaValue> = paths.text().map_or_else(
+        |_| vec![paths.clone()],
+        |paths| paths.split(',').map(JinjaValue::from).collect(),
+    );
+    let key = |item: &JinjaValue| {
+        paths
+            .iter()
+            .map(|path| sort_key(at(item, path)?, &is_case_sensitive))
+            .collect::<JinjaResult>()
+    };
+    let keyed = input
+        .items()?
+        .into_iter()
+        .map(|item| Ok((key(&item)?, item)))
+        .collect::<JinjaResult<_>>()?;
     let items = JinjaValue::from(sorted(keyed, is_reversed.flag()?)?);
     if name == "sort" { Ok(items) } else { items.member(&JinjaValue::Integer(0)) }
 }
 
 fn dictsort(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
-    let [is_case_sensitive, by, is_reversed] = arguments.bind(["case_sensitive", "by", "reverse"])?;
+    let [is_case_sensitive, by, is_reversed] =
+        arguments.bind(["case_sensitive", "by", "reverse"])?;
     let is_by_value = by.or("key").text()? == "value";
     let keyed = |(key, value): (JinjaValue, JinjaValue)| {
-        Ok((sort_key(if is_by_value { &value } else { &key }.clone(), &is_case_sensitive)?, (key, value).into()))
+        Ok((
+            sort_key(if is_by_value { &value } else { &key }.clone(), &is_case_sensitive)?,
+            (key, value).into(),
+        ))
     };
-    sorted(input.dict()?.pairs().into_iter().map(keyed).collect::<JinjaResult<_>>()?, is_reversed.flag()?).map(JinjaValue::from)
+    sorted(
+        input.dict()?.pairs().into_iter().map(keyed).collect::<JinjaResult<_>>()?,
+        is_reversed.flag()?,
+    )
+    .map(JinjaValue::from)
 }
 
 fn group_by(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
-    let [path, default, is_case_sensitive] = arguments.bind(["attribute", "default", "case_sensitive"])?;
+    let [path, default, is_case_sensitive] =
+        arguments.bind(["attribute", "default", "case_sensitive"])?;
     let mut groups: Vec<(JinjaValue, JinjaValue, Vec<JinjaValue>)> = Vec::new();
     for item in input.items()? {
         let value = at(&item, &path)?.or(default.clone());
@@ -122,8 +166,11 @@ fn group_by(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRes
             None => groups.push((key, value, vec![item])),
         }
     }
-    sorted(groups.into_iter().map(|(key, value, items)| (key, (value, items.into()).into())).collect(), false)
-        .map(JinjaValue::from)
+    sorted(
+        groups.into_iter().map(|(key, value, items)| (key, (value, items.into()).into())).collect(),
+        false,
+    )
+    .map(JinjaValue::from)
 }
 
 /// Returns the first item for each key.
@@ -142,7 +189,8 @@ fn distinct(items: Vec<JinjaValue>, key: impl Fn(&JinjaValue) -> JinjaResult) ->
 fn unique(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [is_case_sensitive, path] = arguments.bind(["case_sensitive", "attribute"])?;
     // With a list or dictionary among the items, Ansible compares strings exactly.
-    let is_exact = path.non_null().is_none() && input.items()?.iter().any(|item| item.hash_key().is_err());
+    let is_exact =
+        path.non_null().is_none() && input.items()?.iter().any(|item| item.hash_key().is_err());
     let is_case_sensitive = if is_exact { true.into() } else { is_case_sensitive };
     distinct(input.items()?, |item| sort_key(at(item, &path)?, &is_case_sensitive))
 }
@@ -153,12 +201,13 @@ fn set_operation(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> 
     let (left, right) = (input.items()?, other.items()?);
     let mut retained = Vec::new();
     for item in left.iter().chain(&right) {
-        let is_included = match (name, position(&left, item)?.is_some(), position(&right, item)?.is_some()) {
-            ("intersect", in_left, in_right) => in_left && in_right,
-            ("difference", _, in_right) => !in_right,
-            ("symmetric_difference", in_left, in_right) => in_left != in_right,
-            _ => true,
-        };
+        let is_included =
+            match (name, position(&left, item)?.is_some(), position(&right, item)?.is_some()) {
+                ("intersect", in_left, in_right) => in_left && in_right,
+                ("difference", _, in_right) => !in_right,
+                ("symmetric_difference", in_left, in_right) => in_left != in_right,
+                _ => true,
+            };
         retained.extend(is_included.then(|| item.clone()));
     }
     distinct(retained, |item| Ok(item.clone()))
@@ -166,10 +215,13 @@ fn set_operation(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> 
 
 fn sum(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [path, start] = arguments.bind(["attribute", "start"])?;
-    input.items()?.iter().try_fold(start.or(0_i64), |sum, item| operators::binary(BinOpKind::Add, &sum, &at(item, &path)?))
+    input.items()?.iter().try_fold(start.or(0_i64), |sum, item| {
+        operators::binary(BinOpKind::Add, &sum, &at(item, &path)?)
+    })
 }
 
-/// Returns the items of the input of `map` and `select`. They take any false value for an empty list.
+/// Returns the items of the input of `map` and `select`. They take any false value for an empty
+/// list.
 fn items_or_none(input: &JinjaValue) -> JinjaResult<Vec<JinjaValue>> {
     if input.is_true()? { input.items() } else { Ok(Vec::new()) }
 }
@@ -182,7 +234,11 @@ fn map(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [path, default] = arguments.bind(["attribute", "default"])?;
     items
         .iter()
-        .map(|item| at(item, &path).map(|value| default.non_null().map_or(value.clone(), |default| value.or(default.clone()))))
+        .map(|item| {
+            at(item, &path).map(|value| {
+                default.non_null().map_or(value.clone(), |default| value.or(default.clone()))
+            })
+        })
         .collect()
 }
 
@@ -194,8 +250,10 @@ fn select(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRe
     let (test, mut retained) = (arguments.split_first(), Vec::new());
     for item in items_or_none(input)? {
         let value = at(&item, path)?;
-        let passes =
-            test.as_ref().map_or_else(|| value.is_true(), |(test, rest)| predicates::test(test.text()?, &value, rest))?;
+        let passes = test.as_ref().map_or_else(
+            || value.is_true(),
+            |(test, rest)| predicates::test(test.text()?, &value, rest),
+        )?;
         retained.extend((passes == name.starts_with("select")).then_some(item));
     }
     Ok(retained.into())
@@ -203,13 +261,17 @@ fn select(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRe
 
 fn zip(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [] = arguments.options().bind([])?;
-    let mut rows: Vec<Vec<JinjaValue>> = input.items()?.into_iter().map(|item| vec![item]).collect();
-    let extended = |row: &Vec<JinjaValue>, item: &JinjaValue| [row.clone(), vec![item.clone()]].concat();
+    let mut rows: Vec<Vec<JinjaValue>> =
+        input.items()?.into_iter().map(|item| vec![item]).collect();
+    let extended =
+        |row: &Vec<JinjaValue>, item: &JinjaValue| [row.clone(), vec![item.clone()]].concat();
     for column in &arguments.positional {
         let column = column.items()?;
         rows = match name {
             "zip" => rows.iter().zip(&column).map(|(row, item)| extended(row, item)).collect(),
-            _ => rows.iter().flat_map(|row| column.iter().map(|item| extended(row, item))).collect(),
+            _ => {
+                rows.iter().flat_map(|row| column.iter().map(|item| extended(row, item))).collect()
+            }
         };
     }
     Ok(rows.into_iter().map(|row| JinjaValue::Tuple(row.into())).collect())
@@ -218,7 +280,8 @@ fn zip(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResul
 fn flatten(list: &JinjaValue, levels: usize, skips_nulls: bool) -> JinjaResult<Vec<JinjaValue>> {
     let mut flat = Vec::new();
     for item in list.items()? {
-        let is_null = matches!(item, JinjaValue::None) || matches!(item.text(), Ok("None" | "null"));
+        let is_null =
+            matches!(item, JinjaValue::None) || matches!(item.text(), Ok("None" | "null"));
         if item.is_list() && levels > 0 {
             flat.extend(flatten(&item, levels - 1, skips_nulls)?);
         } else if !(is_null && skips_nulls) {
@@ -230,10 +293,13 @@ fn flatten(list: &JinjaValue, levels: usize, skips_nulls: bool) -> JinjaResult<V
 
 fn combine(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [is_recursive, lists] = arguments.options().bind(["recursive", "list_merge"])?;
-    let all = flatten(&[input].into_iter().chain(&arguments.positional).cloned().collect(), 1, true)?;
+    let all =
+        flatten(&[input].into_iter().chain(&arguments.positional).cloned().collect(), 1, true)?;
     let mut later = all.iter().rev();
     let last = later.next().cloned().unwrap_or_else(|| Dict::default().into());
-    later.try_fold(last, |high, low| merge(low, &high, is_recursive.flag()?, lists.or("replace").text()?))
+    later.try_fold(last, |high, low| {
+        merge(low, &high, is_recursive.flag()?, lists.or("replace").text()?)
+    })
 }
 
 fn merge(low: &JinjaValue, high: &JinjaValue, is_recursive: bool, lists: &str) -> JinjaResult {
@@ -243,11 +309,14 @@ fn merge(low: &JinjaValue, high: &JinjaValue, is_recursive: bool, lists: &str) -
     let mut merged = low.dict()?;
     for (key, new) in high.dict()?.pairs() {
         let value = match (merged.get(&key)?, &new) {
-            (Some(old @ JinjaValue::Dict(_)), JinjaValue::Dict(_)) if is_recursive => merge(&old, &new, true, lists)?,
+            (Some(old @ JinjaValue::Dict(_)), JinjaValue::Dict(_)) if is_recursive => {
+                merge(&old, &new, true, lists)?
+            }
             (Some(old @ JinjaValue::List(_)), JinjaValue::List(_)) => {
                 let mut retained = Vec::new();
                 for item in old.items()? {
-                    retained.extend((!lists.ends_with("_rp") || !new.contains(&item)?).then_some(item));
+                    retained
+                        .extend((!lists.ends_with("_rp") || !new.contains(&item)?).then_some(item));
                 }
                 match lists {
                     "replace" => new,
@@ -271,6 +340,9 @@ fn convert_pairs(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> 
         let item = |(key, value)| Dict::of([(key_name.clone(), key), (value_name.clone(), value)]);
         return input.dict()?.pairs().into_iter().map(item).collect();
     }
-    let pairs = input.items()?.into_iter().map(|item| Ok((item.member(&key_name)?, item.member(&value_name)?)));
+    let pairs = input
+        .items()?
+        .into_iter()
+        .map(|item| Ok((item.member(&key_name)?, item.member(&value_name)?)));
     Dict::of(pairs.collect::<JinjaResult<Vec<_>>>()?).map(JinjaValue::from)
 }

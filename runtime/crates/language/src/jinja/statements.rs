@@ -69,7 +69,10 @@ pub(super) struct Interpreter<'t> {
 }
 
 impl<'t> Interpreter<'t> {
-    pub(super) fn new(templates: &'t BTreeMap<&'t str, Option<ParsedTemplate<'t>>>, template_variables: JinjaValue) -> Self {
+    pub(super) fn new(
+        templates: &'t BTreeMap<&'t str, Option<ParsedTemplate<'t>>>,
+        template_variables: JinjaValue,
+    ) -> Self {
         let variables = Rc::new(JinjaScope::default());
         variables.set("ansible_managed", "Ansible managed".into());
         for (name, value) in template_variables.dict().unwrap_or_default().pairs() {
@@ -99,7 +102,11 @@ impl<'t> Interpreter<'t> {
     pub(super) fn step(&mut self, span: Span) -> JinjaResult<()> {
         self.position.1 = usize::from(span.start_line);
         self.steps += 1;
-        if self.steps > FUEL { Err(format!("the template is out of fuel after {FUEL} steps")) } else { Ok(()) }
+        if self.steps > FUEL {
+            Err(format!("the template is out of fuel after {FUEL} steps"))
+        } else {
+            Ok(())
+        }
     }
 
     fn source(&self) -> &'t str {
@@ -118,7 +125,9 @@ impl<'t> Interpreter<'t> {
         Ok(match std::mem::replace(&mut self.output, outer).as_slice() {
             [] => JinjaValue::None,
             [single] => single.clone(),
-            several => several.iter().map(JinjaValue::printed).collect::<JinjaResult<String>>()?.into(),
+            several => {
+                several.iter().map(JinjaValue::printed).collect::<JinjaResult<String>>()?.into()
+            }
         })
     }
 
@@ -134,18 +143,28 @@ impl<'t> Interpreter<'t> {
     /// Prints a part of the running template.
     fn print_source(&mut self, text: &str) -> JinjaResult<()> {
         let source = self.source();
-        let before = source.get(..text.as_ptr().addr().wrapping_sub(source.as_ptr().addr())).unwrap_or_default();
+        let before = source
+            .get(..text.as_ptr().addr().wrapping_sub(source.as_ptr().addr()))
+            .unwrap_or_default();
         // The parser removes the line break after `{% raw %}`, but Jinja keeps it.
-        let tag = before.strip_suffix("%}\n").and_then(|before| before.trim_end().strip_suffix("raw"));
-        let follows_raw = tag.is_some_and(|start| start.trim_end().trim_end_matches(['-', '+']).ends_with("{%"));
+        let tag =
+            before.strip_suffix("%}\n").and_then(|before| before.trim_end().strip_suffix("raw"));
+        let follows_raw =
+            tag.is_some_and(|start| start.trim_end().trim_end_matches(['-', '+']).ends_with("{%"));
         let text = if follows_raw { format!("\n{text}") } else { text.to_owned() };
         self.print(if text.is_empty() { JinjaValue::None } else { text.into() })
     }
 
     /// Runs code of the template `name`.
-    fn within<T>(&mut self, name: &'t str, run: impl FnOnce(&mut Self) -> JinjaResult<T>) -> JinjaResult<T> {
+    fn within<T>(
+        &mut self,
+        name: &'t str,
+        run: impl FnOnce(&mut Self) -> JinjaResult<T>,
+    ) -> JinjaResult<T> {
         if self.call_depth == MAX_CALL_DEPTH {
-            return Err(format!("macros and templates are nested deeper than {MAX_CALL_DEPTH} levels"));
+            return Err(format!(
+                "macros and templates are nested deeper than {MAX_CALL_DEPTH} levels"
+            ));
         }
         let caller = std::mem::replace(&mut self.position, (name, 1));
         self.call_depth += 1;
@@ -164,10 +183,15 @@ impl<'t> Interpreter<'t> {
 
     /// Runs a template, and then those that it extends.
     fn run_template(&mut self, name: &str, scope: &Rc<JinjaScope>) -> JinjaResult<()> {
-        let layout = TemplateInheritance { blocks: Vec::new(), parent: Some(name.to_owned()), top_level: Rc::clone(scope) };
+        let layout = TemplateInheritance {
+            blocks: Vec::new(),
+            parent: Some(name.to_owned()),
+            top_level: Rc::clone(scope),
+        };
         let outer = std::mem::replace(&mut self.layout, layout);
         while let Some(name) = self.layout.parent.take() {
-            let (name, tree) = self.find(&name)?.ok_or(format!("the template `{name}` does not exist"))?;
+            let (name, tree) =
+                self.find(&name)?.ok_or(format!("the template `{name}` does not exist"))?;
             collect_blocks(name, std::slice::from_ref(tree), &mut self.layout.blocks);
             self.within(name, |this| this.statement(tree, scope))?;
         }
@@ -183,36 +207,63 @@ impl<'t> Interpreter<'t> {
         match statement {
             Stmt::Template(template) => self.run(&template.children, scope),
             // After `extends`, only the parent prints.
-            Stmt::EmitRaw(_) | Stmt::EmitExpr(_) | Stmt::Block(_) if self.layout.parent.is_some() && self.call_depth == 1 => {
+            Stmt::EmitRaw(_) | Stmt::EmitExpr(_) | Stmt::Block(_)
+                if self.layout.parent.is_some() && self.call_depth == 1 =>
+            {
                 Ok(())
             }
             Stmt::EmitRaw(text) => self.print_source(text.raw),
-            Stmt::EmitExpr(emit) => self.evaluate(&emit.expr, scope).and_then(|value| self.print(value)),
+            Stmt::EmitExpr(emit) => {
+                self.evaluate(&emit.expr, scope).and_then(|value| self.print(value))
+            }
             Stmt::IfCond(choice) => {
                 let is_true = self.evaluate(&choice.expr, scope)?.is_true()?;
                 self.run(if is_true { &choice.true_body } else { &choice.false_body }, scope)
             }
             Stmt::ForLoop(each) => self.run_loop(each, scope),
             Stmt::Set(set) => assign(&set.target, self.evaluate(&set.expr, scope)?, scope),
-            Stmt::SetBlock(set) => assign(&set.target, self.filtered(&set.body, set.filter.as_ref(), scope)?, scope),
-            Stmt::FilterBlock(block) => self.filtered(&block.body, Some(&block.filter), scope).and_then(|text| self.print(text)),
+            Stmt::SetBlock(set) => {
+                assign(&set.target, self.filtered(&set.body, set.filter.as_ref(), scope)?, scope)
+            }
+            Stmt::FilterBlock(block) => self
+                .filtered(&block.body, Some(&block.filter), scope)
+                .and_then(|text| self.print(text)),
             Stmt::WithBlock(with) => {
                 let inner = scope.inner();
-                with.assignments.iter().try_for_each(|(target, value)| assign(target, self.evaluate(value, scope)?, &inner))?;
+                with.assignments.iter().try_for_each(|(target, value)| {
+                    assign(target, self.evaluate(value, scope)?, &inner)
+                })?;
                 self.run(&with.body, &inner)
             }
             Stmt::Do(statement) => self.call(&statement.call, None, scope).map(drop),
             Stmt::Macro(definition) => {
-                scope.set(definition.name, self.define(Callable::Macro(self.position.0, definition, Rc::clone(scope))));
+                scope.set(
+                    definition.name,
+                    self.define(Callable::Macro(self.position.0, definition, Rc::clone(scope))),
+                );
                 Ok(())
             }
             Stmt::CallBlock(block) => {
-                let caller = self.define(Callable::Macro(self.position.0, &block.macro_decl, Rc::clone(scope)));
+                let caller = self.define(Callable::Macro(
+                    self.position.0,
+                    &block.macro_decl,
+                    Rc::clone(scope),
+                ));
                 self.call(&block.call, Some(caller), scope).and_then(|value| self.print(value))
             }
             Stmt::Block(block) => {
-                let definitions: Vec<_> = self.layout.blocks.iter().copied().filter(|(_, own)| own.name == block.name).collect();
-                let visible = if self.tag(block.span()).contains("scoped") { scope } else { &self.layout.top_level };
+                let definitions: Vec<_> = self
+                    .layout
+                    .blocks
+                    .iter()
+                    .copied()
+                    .filter(|(_, own)| own.name == block.name)
+                    .collect();
+                let visible = if self.tag(block.span()).contains("scoped") {
+                    scope
+                } else {
+                    &self.layout.top_level
+                };
                 self.run_block(&definitions, &Rc::clone(visible))
             }
             Stmt::Extends(extends) if self.call_depth == 1 => {
@@ -220,15 +271,23 @@ impl<'t> Interpreter<'t> {
                 Ok(())
             }
             Stmt::Include(include) => self.include(include, scope),
-            Stmt::Import(import) => assign(&import.name, self.import(&import.expr, import.span(), scope)?, scope),
+            Stmt::Import(import) => {
+                assign(&import.name, self.import(&import.expr, import.span(), scope)?, scope)
+            }
             Stmt::FromImport(import) => {
                 let module = self.import(&import.expr, import.span(), scope)?;
                 import.names.iter().try_for_each(|(name, alias)| match name {
-                    Expr::Var(variable) => assign(alias.as_ref().unwrap_or(name), module.member(&variable.id.into())?, scope),
+                    Expr::Var(variable) => assign(
+                        alias.as_ref().unwrap_or(name),
+                        module.member(&variable.id.into())?,
+                        scope,
+                    ),
                     _ => Err("expected a name to import".to_owned()),
                 })
             }
-            Stmt::Extends(_) => Err("`extends` is not supported in an included template".to_owned()),
+            Stmt::Extends(_) => {
+                Err("`extends` is not supported in an included template".to_owned())
+            }
             Stmt::AutoEscape(_) => Err("`autoescape` is not supported".to_owned()),
         }
     }
@@ -236,10 +295,20 @@ impl<'t> Interpreter<'t> {
     /// Returns the words of the tag at `span`. The tree does not have all of them.
     fn tag(&self, span: Span) -> String {
         let tag = self.source_from(span).split("%}").next().unwrap_or_default();
-        tag.rsplit(['"', '\'']).next().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
+        tag.rsplit(['"', '\''])
+            .next()
+            .unwrap_or_default()
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
-    fn filtered(&mut self, body: &'t [Stmt<'t>], filter: Option<&'t Expr<'t>>, scope: &Rc<JinjaScope>) -> JinjaResult {
+    fn filtered(
+        &mut self,
+        body: &'t [Stmt<'t>],
+        filter: Option<&'t Expr<'t>>,
+        scope: &Rc<JinjaScope>,
+    ) -> JinjaResult {
         let (inner, parent) = (scope.inner(), self.layout.parent.take());
         let text = self.capture(|this| this.run(body, &inner))?;
         self.layout.parent = parent;
@@ -259,15 +328,28 @@ impl<'t> Interpreter<'t> {
         for item in all {
             let inner = scope.inner();
             assign(&each.target, item.clone(), &inner)?;
-            if each.filter_expr.as_ref().map_or(Ok(true), |filter| self.evaluate(filter, &inner)?.is_true())? {
+            if each
+                .filter_expr
+                .as_ref()
+                .map_or(Ok(true), |filter| self.evaluate(filter, &inner)?.is_true())?
+            {
                 items.push((item, inner));
             }
         }
         for (index, (_, inner)) in items.iter().enumerate() {
             self.step(each.iter.span())?;
-            let (length, neighbour) = (items.len(), |index: usize| items.get(index).map(|(item, _)| item.clone()));
-            let numbers = [("index", index + 1), ("index0", index), ("length", length), ("depth", 1), ("depth0", 0)];
-            let numbers = numbers.into_iter().chain([("revindex", length - index), ("revindex0", length - index - 1)]);
+            let (length, neighbour) =
+                (items.len(), |index: usize| items.get(index).map(|(item, _)| item.clone()));
+            let numbers = [
+                ("index", index + 1),
+                ("index0", index),
+                ("length", length),
+                ("depth", 1),
+                ("depth0", 0),
+            ];
+            let numbers = numbers
+                .into_iter()
+                .chain([("revindex", length - index), ("revindex0", length - index - 1)]);
             let attributes = numbers.map(|(name, number)| (name, Some(number.into()))).chain([
                 ("first", Some((index == 0).into())),
                 ("last", Some((index + 1 == length).into())),
@@ -276,33 +358,50 @@ impl<'t> Interpreter<'t> {
             ]);
             inner.set(
                 "loop",
-                JinjaValue::namespace(Dict::of(attributes.filter_map(|(name, value)| Some((name.into(), value?))))?),
+                JinjaValue::namespace(Dict::of(
+                    attributes.filter_map(|(name, value)| Some((name.into(), value?))),
+                )?),
             );
             self.run(&each.body, inner)?;
-            if !matches!(collection, JinjaValue::Text(_)) && collection.length()? != original_length {
+            if !matches!(collection, JinjaValue::Text(_)) && collection.length()? != original_length
+            {
                 return Err("the loop changes the length of its own collection".to_owned());
             }
         }
         if items.is_empty() { self.run(&each.else_body, &scope.inner()) } else { Ok(()) }
     }
 
-    fn include(&mut self, include: &'t ast::Spanned<ast::Include<'t>>, scope: &Rc<JinjaScope>) -> JinjaResult<()> {
+    fn include(
+        &mut self,
+        include: &'t ast::Spanned<ast::Include<'t>>,
+        scope: &Rc<JinjaScope>,
+    ) -> JinjaResult<()> {
         let names = self.evaluate(&include.name, scope)?;
-        let visible = if self.tag(include.span()).contains("without context") { Rc::default() } else { scope.inner() };
+        let visible = if self.tag(include.span()).contains("without context") {
+            Rc::default()
+        } else {
+            scope.inner()
+        };
         for name in if names.is_list() { names.items()? } else { vec![names.clone()] } {
             if self.find(name.text()?)?.is_some() {
                 return self.run_template(name.text()?, &visible);
             }
         }
-        if include.ignore_missing { Ok(()) } else { Err(format!("the template {} does not exist", names.repr()?)) }
+        if include.ignore_missing {
+            Ok(())
+        } else {
+            Err(format!("the template {} does not exist", names.repr()?))
+        }
     }
 
     fn import(&mut self, name: &'t Expr<'t>, span: Span, scope: &Rc<JinjaScope>) -> JinjaResult {
         let name = self.evaluate(name, scope)?;
-        let module = if self.tag(span).contains("with context") { scope.inner() } else { Rc::default() };
+        let module =
+            if self.tag(span).contains("with context") { scope.inner() } else { Rc::default() };
         self.capture(|this| this.run_template(name.text()?, &module))?;
         let variables = module.variables.borrow().clone();
-        Dict::of(variables.into_iter().map(|(name, value)| (name.into(), value))).map(JinjaValue::namespace)
+        Dict::of(variables.into_iter().map(|(name, value)| (name.into(), value)))
+            .map(JinjaValue::namespace)
     }
 
     fn define(&mut self, callable: Callable<'t>) -> JinjaValue {
@@ -310,8 +409,13 @@ impl<'t> Interpreter<'t> {
         JinjaValue::Macro(self.callables.len() - 1)
     }
 
-    fn run_block(&mut self, definitions: &[(&'t str, &'t ast::Block<'t>)], scope: &Rc<JinjaScope>) -> JinjaResult<()> {
-        let ((template, block), overridden) = definitions.split_first().ok_or("the block has no `super()`")?;
+    fn run_block(
+        &mut self,
+        definitions: &[(&'t str, &'t ast::Block<'t>)],
+        scope: &Rc<JinjaScope>,
+    ) -> JinjaResult<()> {
+        let ((template, block), overridden) =
+            definitions.split_first().ok_or("the block has no `super()`")?;
         let inner = scope.inner();
         inner.set("super", self.define(Callable::Block(overridden.to_vec(), Rc::clone(scope))));
         self.within(template, |this| this.run(&block.body, &inner))
@@ -319,19 +423,33 @@ impl<'t> Interpreter<'t> {
 
     pub(super) fn call_macro(&mut self, index: usize, arguments: JinjaArguments) -> JinjaResult {
         let (template, definition, scope) = match self.callables[index].clone() {
-            Callable::Block(definitions, scope) => return self.capture(|this| this.run_block(&definitions, &scope)),
+            Callable::Block(definitions, scope) => {
+                return self.capture(|this| this.run_block(&definitions, &scope));
+            }
             Callable::Macro(template, definition, scope) => (template, definition, scope.inner()),
         };
         let (mut positional, mut named) = (arguments.positional.into_iter(), arguments.named);
-        let mut take = |name: &str| named.iter().position(|(keyword, _)| keyword == name).map(|index| named.remove(index).1);
-        scope.set("caller", take("caller").unwrap_or_else(|| JinjaValue::Undefined("caller".into())));
+        let mut take = |name: &str| {
+            named.iter().position(|(keyword, _)| keyword == name).map(|index| named.remove(index).1)
+        };
+        scope.set(
+            "caller",
+            take("caller").unwrap_or_else(|| JinjaValue::Undefined("caller".into())),
+        );
         let first_default = definition.args.len() - definition.defaults.len();
         self.within(template, |this| {
             for (index, parameter) in definition.args.iter().enumerate() {
-                let Expr::Var(parameter) = parameter else { return Err("expected the name of a parameter".to_owned()) };
-                let value = match (positional.next().or_else(|| take(parameter.id)), index.checked_sub(first_default)) {
+                let Expr::Var(parameter) = parameter else {
+                    return Err("expected the name of a parameter".to_owned());
+                };
+                let value = match (
+                    positional.next().or_else(|| take(parameter.id)),
+                    index.checked_sub(first_default),
+                ) {
                     (Some(value), _) => value,
-                    (None, Some(default)) => this.evaluate(&definition.defaults[default], &scope)?,
+                    (None, Some(default)) => {
+                        this.evaluate(&definition.defaults[default], &scope)?
+                    }
                     (None, None) => JinjaValue::Undefined(parameter.id.into()),
                 };
                 scope.set(parameter.id, value);
@@ -351,8 +469,14 @@ fn assign(target: &Expr<'_>, value: JinjaValue, scope: &JinjaScope) -> JinjaResu
             return Ok(());
         }
         Expr::GetAttr(attribute) => {
-            return match if let Expr::Var(variable) = &attribute.expr { scope.get(variable.id) } else { None } {
-                Some(JinjaValue::Namespace(namespace)) => namespace.borrow_mut().insert(attribute.name.into(), value),
+            return match if let Expr::Var(variable) = &attribute.expr {
+                scope.get(variable.id)
+            } else {
+                None
+            } {
+                Some(JinjaValue::Namespace(namespace)) => {
+                    namespace.borrow_mut().insert(attribute.name.into(), value)
+                }
                 _ => Err("only a `namespace()` has attributes that can be set".to_owned()),
             };
         }
@@ -367,7 +491,11 @@ fn assign(target: &Expr<'_>, value: JinjaValue, scope: &JinjaScope) -> JinjaResu
     targets.iter().zip(values).try_for_each(|(target, value)| assign(target, value, scope))
 }
 
-fn collect_blocks<'t>(template: &'t str, body: &'t [Stmt<'t>], blocks: &mut Vec<(&'t str, &'t ast::Block<'t>)>) {
+fn collect_blocks<'t>(
+    template: &'t str,
+    body: &'t [Stmt<'t>],
+    blocks: &mut Vec<(&'t str, &'t ast::Block<'t>)>,
+) {
     for statement in body {
         let bodies: [&[Stmt<'_>]; 2] = match statement {
             Stmt::Template(whole) => [&whole.children, &[]],

@@ -54,10 +54,12 @@ impl AttributeType {
     /// If it is not a type, nests too deep, or has a union or enum that is empty or too large.
     pub fn parse(json: &Json) -> Result<Self, InvalidTypeError> {
         if nesting(json) > 2 * MAX_TYPE_DEPTH {
-            return Err(InvalidTypeError { reason: format!("the type is nested deeper than {MAX_TYPE_DEPTH} levels") });
+            return Err(InvalidTypeError {
+                reason: format!("the type is nested deeper than {MAX_TYPE_DEPTH} levels"),
+            });
         }
-        let parsed: Self =
-            serde_json::from_value(json.clone()).map_err(|error| InvalidTypeError { reason: error.to_string() })?;
+        let parsed: Self = serde_json::from_value(json.clone())
+            .map_err(|error| InvalidTypeError { reason: error.to_string() })?;
         parsed.check_members()?;
         Ok(parsed)
     }
@@ -65,9 +67,9 @@ impl AttributeType {
     fn check_members(&self) -> Result<(), InvalidTypeError> {
         let check_count = |count: usize| match count {
             0 => Err(InvalidTypeError { reason: "a union or enum has no members".into() }),
-            n if n > MAX_TYPE_MEMBERS => {
-                Err(InvalidTypeError { reason: format!("a union or enum has more than {MAX_TYPE_MEMBERS} members") })
-            }
+            n if n > MAX_TYPE_MEMBERS => Err(InvalidTypeError {
+                reason: format!("a union or enum has more than {MAX_TYPE_MEMBERS} members"),
+            }),
             _ => Ok(()),
         };
         match self {
@@ -86,7 +88,12 @@ impl AttributeType {
                 }
             }
             Self::Text(form) => form.check(),
-            Self::Boolean | Self::Integer | Self::Number | Self::String | Self::Resource | Self::Any => Ok(()),
+            Self::Boolean
+            | Self::Integer
+            | Self::Number
+            | Self::String
+            | Self::Resource
+            | Self::Any => Ok(()),
         }
     }
 
@@ -111,7 +118,10 @@ impl AttributeType {
                 )
             }
             (Self::Union(members), _) => {
-                let closer = members.iter().map(|member| member.found(value)).find(|found| found != kind_of(value));
+                let closer = members
+                    .iter()
+                    .map(|member| member.found(value))
+                    .find(|found| found != kind_of(value));
                 closer.unwrap_or_else(|| kind_of(value).to_owned())
             }
             _ => kind_of(value).to_owned(),
@@ -128,11 +138,19 @@ impl AttributeType {
             Self::Integer => value.as_i64().is_some(),
             Self::Number => value.is_number(),
             Self::String => value.is_string(),
-            Self::Resource => value.as_str().is_some_and(|text| text.parse::<crate::ids::ResourceId>().is_ok()),
-            Self::List(member) => value.as_array().is_some_and(|list| list.iter().all(|v| member.accepts(v))),
-            Self::Map(member) => value.as_object().is_some_and(|map| map.values().all(|v| member.accepts(v))),
+            Self::Resource => {
+                value.as_str().is_some_and(|text| text.parse::<crate::ids::ResourceId>().is_ok())
+            }
+            Self::List(member) => {
+                value.as_array().is_some_and(|list| list.iter().all(|v| member.accepts(v)))
+            }
+            Self::Map(member) => {
+                value.as_object().is_some_and(|map| map.values().all(|v| member.accepts(v)))
+            }
             Self::Union(members) => members.iter().any(|member| member.accepts(value)),
-            Self::Enum(words) => value.as_str().is_some_and(|text| words.iter().any(|word| word == text)),
+            Self::Enum(words) => {
+                value.as_str().is_some_and(|text| words.iter().any(|word| word == text))
+            }
             Self::Text(form) => value.as_str().is_some_and(|text| form.matches(text)),
         }
     }
@@ -144,8 +162,12 @@ impl AttributeType {
     pub fn addresses<'v>(&self, value: &'v Json) -> Vec<&'v str> {
         match (self, value) {
             (Self::Resource, Json::String(text)) => vec![text],
-            (Self::List(of), Json::Array(items)) => items.iter().flat_map(|item| of.addresses(item)).collect(),
-            (Self::Map(of), Json::Object(members)) => members.values().flat_map(|member| of.addresses(member)).collect(),
+            (Self::List(of), Json::Array(items)) => {
+                items.iter().flat_map(|item| of.addresses(item)).collect()
+            }
+            (Self::Map(of), Json::Object(members)) => {
+                members.values().flat_map(|member| of.addresses(member)).collect()
+            }
             (Self::Union(types), _) => {
                 let fitting = || types.iter().filter(|of| of.accepts(value));
                 match fitting().any(|of| !of.holds_addresses()) {
@@ -163,14 +185,22 @@ impl AttributeType {
             Self::Resource => true,
             Self::List(of) | Self::Map(of) => of.holds_addresses(),
             Self::Union(types) => types.iter().any(Self::holds_addresses),
-            Self::Boolean | Self::Integer | Self::Number | Self::String | Self::Any | Self::Enum(_) | Self::Text(_) => false,
+            Self::Boolean
+            | Self::Integer
+            | Self::Number
+            | Self::String
+            | Self::Any
+            | Self::Enum(_)
+            | Self::Text(_) => false,
         }
     }
 }
 
 /// Returns true if `value` is the slot of a sensitive value: `{"$secret":…}`.
 pub fn is_secret_slot(value: &Json) -> bool {
-    value.as_object().is_some_and(|map| map.len() == 1 && map.get("$secret").is_some_and(Json::is_string))
+    value
+        .as_object()
+        .is_some_and(|map| map.len() == 1 && map.get("$secret").is_some_and(Json::is_string))
 }
 
 /// Returns true if `value` contains the key `$secret` at any depth. The key is reserved for
@@ -178,7 +208,9 @@ pub fn is_secret_slot(value: &Json) -> bool {
 pub fn holds_reserved_key(value: &Json) -> bool {
     match value {
         Json::Array(list) => list.iter().any(holds_reserved_key),
-        Json::Object(map) => map.iter().any(|(key, value)| key == "$secret" || holds_reserved_key(value)),
+        Json::Object(map) => {
+            map.iter().any(|(key, value)| key == "$secret" || holds_reserved_key(value))
+        }
         _ => false,
     }
 }
@@ -224,8 +256,14 @@ mod tests {
     #[test]
     fn types_check_values_without_coercion() {
         let parse = |json: Json| AttributeType::parse(&json).unwrap();
-        assert!(parse(json!("string")).accepts(&json!("1")) && !parse(json!("string")).accepts(&json!(1)));
-        assert!(parse(json!("integer")).accepts(&json!(1)) && !parse(json!("integer")).accepts(&json!(1.5)));
+        assert!(
+            parse(json!("string")).accepts(&json!("1"))
+                && !parse(json!("string")).accepts(&json!(1))
+        );
+        assert!(
+            parse(json!("integer")).accepts(&json!(1))
+                && !parse(json!("integer")).accepts(&json!(1.5))
+        );
         let list = parse(json!({"list": {"union": ["string", "integer"]}}));
         assert!(list.accepts(&json!(["a", 1])) && !list.accepts(&json!([true])));
         assert_eq!(list.to_string(), "list of string or integer");
@@ -233,35 +271,57 @@ mod tests {
         assert!(parse(json!("integer")).accepts(&json!({"$secret": "s0"})));
         let hex = parse(json!({"text": {"pattern": "[0-9a-f]+", "is": "a number in hex"}}));
         assert!(hex.accepts(&json!("1f")) && !hex.accepts(&json!("1g")) && !hex.accepts(&json!(1)));
-        assert_eq!((hex.to_string(), hex.found(&json!("hush"))), ("a number in hex".into(), "another string".into()));
+        assert_eq!(
+            (hex.to_string(), hex.found(&json!("hush"))),
+            ("a number in hex".into(), "another string".into())
+        );
     }
 
     #[test]
     fn addresses_come_only_from_resource_types() {
         let of = |json: Json, value: &Json| -> Vec<String> {
-            AttributeType::parse(&json).unwrap().addresses(value).into_iter().map(str::to_owned).collect()
+            AttributeType::parse(&json)
+                .unwrap()
+                .addresses(value)
+                .into_iter()
+                .map(str::to_owned)
+                .collect()
         };
         let address = json!("file.a");
         assert_eq!(of(json!("resource"), &address), ["file.a"]);
         assert!(of(json!("string"), &address).is_empty() && of(json!("any"), &address).is_empty());
-        assert_eq!(of(json!({"map": {"list": "resource"}}), &json!({"x": ["file.a", "file.b"]})), ["file.a", "file.b"]);
-        assert!(of(json!({"union": ["resource", "string"]}), &address).is_empty(), "it may be text");
+        assert_eq!(
+            of(json!({"map": {"list": "resource"}}), &json!({"x": ["file.a", "file.b"]})),
+            ["file.a", "file.b"]
+        );
+        assert!(
+            of(json!({"union": ["resource", "string"]}), &address).is_empty(),
+            "it may be text"
+        );
         assert_eq!(of(json!({"union": ["integer", "resource"]}), &address), ["file.a"]);
         assert!(!AttributeType::parse(&json!({"list": "string"})).unwrap().holds_addresses());
     }
 
     #[test]
     fn found_describes_type_without_value() {
-        let found = |text: &str, value: Json| AttributeType::parse(&serde_json::from_str(text).unwrap()).unwrap().found(&value);
+        let found = |text: &str, value: Json| {
+            AttributeType::parse(&serde_json::from_str(text).unwrap()).unwrap().found(&value)
+        };
         assert_eq!(found(r#"{"enum":["a","b"]}"#, json!("hush")), "another string");
         assert_eq!(found(r#"{"enum":["a","b"]}"#, json!(1)), "a number");
         assert_eq!(found(r#""integer""#, json!(1.5)), "a fractional number");
-        assert_eq!(found(r#"{"list":"string"}"#, json!(["x", 1])), "a list whose item 1 is a number");
+        assert_eq!(
+            found(r#"{"list":"string"}"#, json!(["x", 1])),
+            "a list whose item 1 is a number"
+        );
         assert_eq!(
             found(r#"{"map":{"list":"integer"}}"#, json!({"k": ["x"]})),
             "an object with an entry that is a list whose item 0 is a string"
         );
-        assert_eq!(found(r#"{"union":["integer",{"enum":["a"]}]}"#, json!("hush")), "another string");
+        assert_eq!(
+            found(r#"{"union":["integer",{"enum":["a"]}]}"#, json!("hush")),
+            "another string"
+        );
         assert_eq!(found(r#""string""#, json!([])), "a list");
     }
 

@@ -41,13 +41,19 @@ impl TextForm {
     pub(super) fn check(&self) -> Result<(), InvalidTypeError> {
         let refuse = |reason: &str| Err(InvalidTypeError { reason: reason.to_owned() });
         if self.pattern.len() > MAX_PATTERN {
-            return refuse(&format!("the pattern of a text exceeds the limit of {MAX_PATTERN} bytes"));
+            return refuse(&format!(
+                "the pattern of a text exceeds the limit of {MAX_PATTERN} bytes"
+            ));
         }
         if self.is.is_empty() || self.is.len() > MAX_NAME || escape(&self.is) != self.is {
-            return refuse(&format!("the description of a text must have 1 to {MAX_NAME} bytes without control characters"));
+            return refuse(&format!(
+                "the description of a text must have 1 to {MAX_NAME} bytes without control characters"
+            ));
         }
         // The parser's own message quotes the pattern over several lines.
-        self.regex().map(drop).or_else(|_| refuse("the pattern of a text is not a valid regular expression, or is too large"))
+        self.regex().map(drop).or_else(|_| {
+            refuse("the pattern of a text is not a valid regular expression, or is too large")
+        })
     }
 
     fn regex(&self) -> Result<Regex, regex::Error> {

@@ -12,7 +12,10 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value as Json, json};
 
-use super::{Expression, ExpressionKind, ForExpression, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan, json_depth};
+use super::{
+    Expression, ExpressionKind, ForExpression, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan,
+    json_depth,
+};
 
 /// Error for JSON that is not an expression.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,7 +42,9 @@ impl Serialize for Expression {
         let mut hidden = false;
         self.walk(&mut |part| hidden |= matches!(part.kind, ExpressionKind::Hidden(_)));
         if hidden {
-            return Err(serde::ser::Error::custom("cannot serialize an expression that contains a sensitive value"));
+            return Err(serde::ser::Error::custom(
+                "cannot serialize an expression that contains a sensitive value",
+            ));
         }
         encode(self, None).serialize(serializer)
     }
@@ -57,20 +62,32 @@ fn encode(expression: &Expression, file: Option<&Arc<str>>) -> Json {
     let below = |child: &Expression| encode(child, Some(own));
     let members: Vec<Json> = match &expression.kind {
         ExpressionKind::Literal(value) => vec![value.clone()],
-        ExpressionKind::Variable(name) | ExpressionKind::Local(name) | ExpressionKind::Iterator(name) => vec![json!(name)],
+        ExpressionKind::Variable(name)
+        | ExpressionKind::Local(name)
+        | ExpressionKind::Iterator(name) => vec![json!(name)],
         ExpressionKind::Fact(path) => path.iter().map(|step| json!(step)).collect(),
         ExpressionKind::Export { resource, attribute } => vec![json!(resource), json!(attribute)],
-        ExpressionKind::Address(resource) | ExpressionKind::Group(resource) => vec![json!(resource)],
+        ExpressionKind::Address(resource) | ExpressionKind::Group(resource) => {
+            vec![json!(resource)]
+        }
         ExpressionKind::Each(_) => Vec::new(),
         ExpressionKind::Get { of, name } => vec![below(of), json!(name)],
         ExpressionKind::Index { of, key } => vec![below(of), below(key)],
         ExpressionKind::Splat { of, name, each } => vec![below(of), json!(name), below(each)],
-        ExpressionKind::Call { name, arguments, .. } => std::iter::once(json!(name)).chain(arguments.iter().map(below)).collect(),
-        ExpressionKind::If { condition, then, otherwise } => vec![below(condition), below(then), below(otherwise)],
+        ExpressionKind::Call { name, arguments, .. } => {
+            std::iter::once(json!(name)).chain(arguments.iter().map(below)).collect()
+        }
+        ExpressionKind::If { condition, then, otherwise } => {
+            vec![below(condition), below(then), below(otherwise)]
+        }
         ExpressionKind::Not(of) | ExpressionKind::Negate(of) => vec![below(of)],
         ExpressionKind::Binary { left, right, .. } => vec![below(left), below(right)],
-        ExpressionKind::Template(parts) | ExpressionKind::List(parts) => parts.iter().map(below).collect(),
-        ExpressionKind::Object(members) => members.iter().flat_map(|(key, value)| [below(key), below(value)]).collect(),
+        ExpressionKind::Template(parts) | ExpressionKind::List(parts) => {
+            parts.iter().map(below).collect()
+        }
+        ExpressionKind::Object(members) => {
+            members.iter().flat_map(|(key, value)| [below(key), below(value)]).collect()
+        }
         ExpressionKind::For(each) => encode_for(each, &below),
         ExpressionKind::Secret(slot) => vec![json!(slot)],
         // `serialize` already rejected these. Do not write the value.
@@ -141,7 +158,11 @@ fn encode_span(span: &SourceSpan, parent: Option<&Arc<str>>) -> String {
     }
 }
 
-fn decode(json: Json, file: Option<&Arc<str>>, depth: usize) -> Result<Expression, ExpressionError> {
+fn decode(
+    json: Json,
+    file: Option<&Arc<str>>,
+    depth: usize,
+) -> Result<Expression, ExpressionError> {
     if depth > MAX_EXPRESSION_DEPTH {
         return Err(ExpressionError::TooDeep);
     }
@@ -151,21 +172,29 @@ fn decode(json: Json, file: Option<&Arc<str>>, depth: usize) -> Result<Expressio
         return Err(ExpressionError::NotANode);
     };
     let span = decode_span(&span, file).ok_or(ExpressionError::SourceSpan(span))?;
-    let members = NodeDecoder { kind: known_kind(&kind)?, rest: node, file: span.file.clone(), depth };
+    let members =
+        NodeDecoder { kind: known_kind(&kind)?, rest: node, file: span.file.clone(), depth };
     Ok(Expression { kind: decode_kind(members)?, span })
 }
 
 fn decode_span(text: &str, parent: Option<&Arc<str>>) -> Option<SourceSpan> {
     let (rest, length) = text.rsplit_once('+')?;
-    let (rest, column) = rest.rsplit_once(':').map_or((rest, None), |(rest, column)| (rest, Some(column)));
-    let (file, line) = rest.rsplit_once(':').map_or((None, rest), |(file, line)| (Some(file), line));
+    let (rest, column) =
+        rest.rsplit_once(':').map_or((rest, None), |(rest, column)| (rest, Some(column)));
+    let (file, line) =
+        rest.rsplit_once(':').map_or((None, rest), |(file, line)| (Some(file), line));
     let file: Arc<str> = match (file, parent) {
         (None, Some(parent)) => parent.clone(),
         (Some(file), parent) if parent.is_none_or(|parent| **parent != *file) => file.into(),
         _ => return None,
     };
     let number = |text: &str| text.parse::<u32>().ok().filter(|number| number.to_string() == text);
-    Some(SourceSpan { file, line: number(line)?, column: number(column?)?, length: number(length)? })
+    Some(SourceSpan {
+        file,
+        line: number(line)?,
+        column: number(column?)?,
+        length: number(length)?,
+    })
 }
 
 const KINDS: [&str; 21] = [
@@ -237,7 +266,10 @@ impl NodeDecoder {
         (0..self.rest.len()).map(|_| self.expression()).collect()
     }
 
-    fn optional<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T, ExpressionError>) -> Result<Option<T>, ExpressionError> {
+    fn optional<T>(
+        &mut self,
+        parse: impl FnOnce(&mut Self) -> Result<T, ExpressionError>,
+    ) -> Result<Option<T>, ExpressionError> {
         if self.rest.as_slice().first() == Some(&Json::Null) {
             self.rest.next();
             return Ok(None);
@@ -259,7 +291,9 @@ fn decode_kind(mut members: NodeDecoder) -> Result<ExpressionKind, ExpressionErr
     let kind = match m.kind {
         "literal" => ExpressionKind::Literal(m.literal()?),
         "template" => ExpressionKind::Template(m.expressions()?),
-        "fact" if m.rest.len() > 0 => ExpressionKind::Fact((0..m.rest.len()).map(|_| m.text()).collect::<Result<_, _>>()?),
+        "fact" if m.rest.len() > 0 => {
+            ExpressionKind::Fact((0..m.rest.len()).map(|_| m.text()).collect::<Result<_, _>>()?)
+        }
         "export" => {
             let resource = m.text()?.parse().map_err(|_| m.wrong())?;
             ExpressionKind::Export { resource, attribute: m.text()? }
@@ -268,19 +302,28 @@ fn decode_kind(mut members: NodeDecoder) -> Result<ExpressionKind, ExpressionErr
         "get" => ExpressionKind::Get { of: m.boxed()?, name: m.text()? },
         "index" => ExpressionKind::Index { of: m.boxed()?, key: m.boxed()? },
         "splat" => ExpressionKind::Splat { of: m.boxed()?, name: m.text()?, each: m.boxed()? },
-        "call" | "call_expand" => {
-            ExpressionKind::Call { name: m.text()?, expand: m.kind == "call_expand", arguments: m.expressions()? }
+        "call" | "call_expand" => ExpressionKind::Call {
+            name: m.text()?,
+            expand: m.kind == "call_expand",
+            arguments: m.expressions()?,
+        },
+        "if" => {
+            ExpressionKind::If { condition: m.boxed()?, then: m.boxed()?, otherwise: m.boxed()? }
         }
-        "if" => ExpressionKind::If { condition: m.boxed()?, then: m.boxed()?, otherwise: m.boxed()? },
         "not" => ExpressionKind::Not(m.boxed()?),
         "negate" => ExpressionKind::Negate(m.boxed()?),
         "list" => ExpressionKind::List(m.expressions()?),
         "object" => decode_object(m)?,
         "secret" => ExpressionKind::Secret(m.text()?.parse().map_err(|_| m.wrong())?),
         "fail" => ExpressionKind::Fail(m.text()?),
-        "for_list" | "for_text" | "for_object" | "for_group" => ExpressionKind::For(Box::new(decode_for(m)?)),
+        "for_list" | "for_text" | "for_object" | "for_group" => {
+            ExpressionKind::For(Box::new(decode_for(m)?))
+        }
         symbol => {
-            let operator = Operator::ALL.into_iter().find(|operator| operator.symbol() == symbol).ok_or_else(|| m.wrong())?;
+            let operator = Operator::ALL
+                .into_iter()
+                .find(|operator| operator.symbol() == symbol)
+                .ok_or_else(|| m.wrong())?;
             ExpressionKind::Binary { operator, left: m.boxed()?, right: m.boxed()? }
         }
     };
@@ -345,11 +388,18 @@ mod tests {
                 Expression { span: span("a:b.tpl", 9), ..*fact() },
             ])),
             *fact(),
-            at(ExpressionKind::Export { resource: "file.a.b".parse().unwrap(), attribute: "path".into() }),
+            at(ExpressionKind::Export {
+                resource: "file.a.b".parse().unwrap(),
+                attribute: "path".into(),
+            }),
             at(ExpressionKind::Get { of: fact(), name: "x".into() }),
             at(ExpressionKind::Index { of: fact(), key: fact() }),
             at(ExpressionKind::Splat { of: fact(), name: "*".into(), each: fact() }),
-            at(ExpressionKind::Call { name: "upper".into(), arguments: vec![*fact()], expand: false }),
+            at(ExpressionKind::Call {
+                name: "upper".into(),
+                arguments: vec![*fact()],
+                expand: false,
+            }),
             at(ExpressionKind::Call { name: "max".into(), arguments: vec![*fact()], expand: true }),
             at(ExpressionKind::If { condition: fact(), then: fact(), otherwise: fact() }),
             at(ExpressionKind::Not(fact())),
@@ -363,7 +413,11 @@ mod tests {
             each(ForForm::Object { key: *fact(), group: false }, None),
             each(ForForm::Object { key: *fact(), group: true }, Some(*fact())),
         ];
-        samples.extend(Operator::ALL.map(|operator| at(ExpressionKind::Binary { operator, left: fact(), right: fact() })));
+        samples.extend(
+            Operator::ALL.map(|operator| {
+                at(ExpressionKind::Binary { operator, left: fact(), right: fact() })
+            }),
+        );
         samples
     }
 
@@ -382,10 +436,16 @@ mod tests {
                     | ExpressionKind::Object(_)
             );
             let longer = [node.clone(), vec![json!(0)]].concat();
-            assert!(serde_json::from_value::<Expression>(Json::Array(longer)).is_err(), "{sample:?}");
+            assert!(
+                serde_json::from_value::<Expression>(Json::Array(longer)).is_err(),
+                "{sample:?}"
+            );
             let shorter = node[..node.len() - 1].to_vec();
             if !variadic {
-                assert!(serde_json::from_value::<Expression>(Json::Array(shorter)).is_err(), "{sample:?}");
+                assert!(
+                    serde_json::from_value::<Expression>(Json::Array(shorter)).is_err(),
+                    "{sample:?}"
+                );
             }
         }
     }
@@ -393,10 +453,20 @@ mod tests {
     #[test]
     fn file_appears_only_where_it_changes() {
         let text = serde_json::to_string(&samples()[1]).unwrap();
-        assert_eq!(text, r#"["template","site.hcl:1:2+3",["literal","1:2+3","x"],["fact","a:b.tpl:9:2+3","os","family"]]"#);
+        assert_eq!(
+            text,
+            r#"["template","site.hcl:1:2+3",["literal","1:2+3","x"],["fact","a:b.tpl:9:2+3","os","family"]]"#
+        );
         let named_again = text.replace(r#""1:2+3""#, r#""site.hcl:1:2+3""#);
         assert!(serde_json::from_str::<Expression>(&named_again).is_err());
-        for bad in ["1:2+3", "site.hcl:01:2+3", "site.hcl:1:2+", "site.hcl", "site.hcl:1:2+-3", "site.hcl:1:+2+3"] {
+        for bad in [
+            "1:2+3",
+            "site.hcl:01:2+3",
+            "site.hcl:1:2+",
+            "site.hcl",
+            "site.hcl:1:2+-3",
+            "site.hcl:1:+2+3",
+        ] {
             assert!(serde_json::from_value::<Expression>(json!(["list", bad])).is_err(), "{bad}");
         }
     }
@@ -410,7 +480,9 @@ mod tests {
             ExpressionKind::Address(id()),
             ExpressionKind::Group(id()),
         ];
-        for kind in named.into_iter().chain([ExpressionKind::Each(EachPart::Key), ExpressionKind::Hole]) {
+        for kind in
+            named.into_iter().chain([ExpressionKind::Each(EachPart::Key), ExpressionKind::Hole])
+        {
             let json = serde_json::to_value(at(kind)).unwrap();
             assert!(serde_json::from_value::<Expression>(json).is_err());
         }
@@ -427,17 +499,28 @@ mod tests {
 
     #[test]
     fn depth_counts_nodes_and_literals() {
-        let nested = |levels: usize| (1..levels).fold(*fact(), |inner, _| at(ExpressionKind::Not(Box::new(inner))));
+        let nested = |levels: usize| {
+            (1..levels).fold(*fact(), |inner, _| at(ExpressionKind::Not(Box::new(inner))))
+        };
         let deepest = nested(MAX_EXPRESSION_DEPTH);
         assert_eq!(deepest.depth(), MAX_EXPRESSION_DEPTH);
         let text = serde_json::to_string(&deepest).unwrap();
         assert_eq!(serde_json::from_str::<Expression>(&text).unwrap(), deepest);
         let text = serde_json::to_string(&nested(MAX_EXPRESSION_DEPTH + 1)).unwrap();
         assert!(
-            serde_json::from_str::<Expression>(&text).unwrap_err().to_string().starts_with("the expression is nested deeper")
+            serde_json::from_str::<Expression>(&text)
+                .unwrap_err()
+                .to_string()
+                .starts_with("the expression is nested deeper")
         );
-        let literal = |levels: usize| at(ExpressionKind::Literal((0..levels).fold(json!(1), |inner, _| json!([inner]))));
-        let read = |expression| serde_json::from_value::<Expression>(serde_json::to_value::<Expression>(expression).unwrap());
+        let literal = |levels: usize| {
+            at(ExpressionKind::Literal((0..levels).fold(json!(1), |inner, _| json!([inner]))))
+        };
+        let read = |expression| {
+            serde_json::from_value::<Expression>(
+                serde_json::to_value::<Expression>(expression).unwrap(),
+            )
+        };
         assert!(read(literal(MAX_EXPRESSION_DEPTH - 1)).is_ok());
         assert!(read(literal(MAX_EXPRESSION_DEPTH)).is_err());
     }

@@ -33,9 +33,14 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
 fn named(probe: &Probe<'_>, sample: &Sample, request: &AssetRequest) {
     probe.ledger.tried(ContractRule::AssetsNamed);
     let slot = escape(&request.slot);
-    let described = |path: &str| path.parse().is_ok_and(|path: AttributePath| is_described(probe.description(), &path));
+    let described = |path: &str| {
+        path.parse().is_ok_and(|path: AttributePath| is_described(probe.description(), &path))
+    };
     if !described(&request.attribute) {
-        let what = format!("errors about the asset `{slot}` refer to `{}`, which is not an attribute", request.attribute);
+        let what = format!(
+            "errors about the asset `{slot}` refer to `{}`, which is not an attribute",
+            request.attribute
+        );
         probe.fail(ContractRule::AssetsNamed, Some(sample), what);
     }
     match &request.source {
@@ -43,7 +48,10 @@ fn named(probe: &Probe<'_>, sample: &Sample, request: &AssetRequest) {
             probe.fail(
                 ContractRule::AssetsNamed,
                 Some(sample),
-                format!("the content of the asset `{slot}` comes from `{}`, which is not an attribute", escape(name)),
+                format!(
+                    "the content of the asset `{slot}` comes from `{}`, which is not an attribute",
+                    escape(name)
+                ),
             );
         }
         RequestedContent::Url(_) if request.checksum.is_none() => {
@@ -61,7 +69,11 @@ fn named(probe: &Probe<'_>, sample: &Sample, request: &AssetRequest) {
 fn is_described(description: &Description, path: &AttributePath) -> bool {
     let block = path.block.as_ref().map(|(name, _)| name.as_str());
     let is_block = block.is_none_or(|name| description.block(name).is_some());
-    is_block && path.name.as_ref().is_none_or(|name| description.attributes_of(block).iter().any(|a| a.name == *name))
+    is_block
+        && path
+            .name
+            .as_ref()
+            .is_none_or(|name| description.attributes_of(block).iter().any(|a| a.name == *name))
 }
 
 /// Checks that `validate` lists exactly the assets that were requested and assigned.
@@ -70,7 +82,8 @@ fn listed(probe: &Probe<'_>, subject: &CompiledSample) {
     if !subject.compiled.assets.is_empty() {
         probe.ledger.tried(ContractRule::AssignSlots);
     }
-    let asked: BTreeSet<AssetRef> = subject.compiled.assets.iter().map(|request| asset_for(&request.slot)).collect();
+    let asked: BTreeSet<AssetRef> =
+        subject.compiled.assets.iter().map(|request| asset_for(&request.slot)).collect();
     let listed: BTreeSet<AssetRef> = validated.semantics.assets.iter().cloned().collect();
     if asked != listed {
         let what = "`validate` lists other assets than `compile` requested";
@@ -79,7 +92,11 @@ fn listed(probe: &Probe<'_>, subject: &CompiledSample) {
 }
 
 fn unknown_slot(probe: &Probe<'_>, subject: &CompiledSample) {
-    let Some(answer) = probe.assign(&subject.sample, &subject.compiled.desired, NO_NAME, &asset_for(NO_NAME)) else { return };
+    let Some(answer) =
+        probe.assign(&subject.sample, &subject.compiled.desired, NO_NAME, &asset_for(NO_NAME))
+    else {
+        return;
+    };
     probe.ledger.tried(ContractRule::AssignSlots);
     if answer.is_ok() {
         probe.fail(
@@ -98,14 +115,19 @@ fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
     for (index, request) in subject.compiled.assets.iter().enumerate() {
         let secret = format!("{}/{}#{index}", subject.sample.name, request.attribute);
         let asset = match (&request.source, secret.parse()) {
-            (RequestedContent::Parameter(_) | RequestedContent::Inline(_), Ok(secret)) => AssetRef::Secret(secret),
+            (RequestedContent::Parameter(_) | RequestedContent::Inline(_), Ok(secret)) => {
+                AssetRef::Secret(secret)
+            }
             _ => asset_for(&request.slot),
         };
         match probe.assign(&subject.sample, &desired, &request.slot, &asset) {
             Some(Ok(next)) => desired = next,
             Some(Err(refusal)) => {
-                let what =
-                    format!("the slot `{}` rejects a sensitive asset: {}", escape(&request.slot), refusal_message(&refusal));
+                let what = format!(
+                    "the slot `{}` rejects a sensitive asset: {}",
+                    escape(&request.slot),
+                    refusal_message(&refusal)
+                );
                 return probe.fail(ContractRule::AssignSlots, Some(&subject.sample), what);
             }
             None => return,
@@ -117,18 +139,28 @@ fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
     if let Some(plain) = &subject.desired
         && renamed(&desired, &names) != *plain
     {
-        probe.fail(ContractRule::AssignSlots, Some(&subject.sample), "`assign-asset` changes more than the name of the asset");
+        probe.fail(
+            ContractRule::AssignSlots,
+            Some(&subject.sample),
+            "`assign-asset` changes more than the name of the asset",
+        );
     }
     if subject.validated.is_none() || assigned.iter().all(|asset| asset.digest().is_some()) {
         return;
     }
     match probe.validate(&subject.sample, &desired) {
-        Some(Ok(validated)) if validated.semantics.assets.iter().cloned().collect::<BTreeSet<_>>() == assigned => {}
-        Some(Ok(_)) => {
-            probe.fail(ContractRule::AssignSlots, Some(&subject.sample), "`validate` does not list a sensitive asset by its slot")
-        }
+        Some(Ok(validated))
+            if validated.semantics.assets.iter().cloned().collect::<BTreeSet<_>>() == assigned => {}
+        Some(Ok(_)) => probe.fail(
+            ContractRule::AssignSlots,
+            Some(&subject.sample),
+            "`validate` does not list a sensitive asset by its slot",
+        ),
         Some(Err(refusal)) => {
-            let what = format!("`validate` rejects a state with a sensitive asset: {}", refusal_message(&refusal));
+            let what = format!(
+                "`validate` rejects a state with a sensitive asset: {}",
+                refusal_message(&refusal)
+            );
             probe.fail(ContractRule::AssignSlots, Some(&subject.sample), what);
         }
         None => {}
@@ -139,13 +171,16 @@ fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
 fn renamed(state: &Json, names: &[(String, String)]) -> Json {
     match state {
         Json::String(text) => {
-            let other = names.iter().find(|(name, _)| name == text).map_or(text, |(_, other)| other);
+            let other =
+                names.iter().find(|(name, _)| name == text).map_or(text, |(_, other)| other);
             Json::from(other.as_str())
         }
         Json::Array(list) => list.iter().map(|member| renamed(member, names)).collect(),
-        Json::Object(map) => {
-            map.iter().map(|(key, value)| (key.clone(), renamed(value, names))).collect::<serde_json::Map<_, _>>().into()
-        }
+        Json::Object(map) => map
+            .iter()
+            .map(|(key, value)| (key.clone(), renamed(value, names)))
+            .collect::<serde_json::Map<_, _>>()
+            .into(),
         other => other.clone(),
     }
 }

@@ -19,39 +19,68 @@ fn documented(probe: &Probe<'_>) {
     probe.ledger.tried(ContractRule::DescribeDocumented);
     for (name, text) in texts(probe.description()) {
         if text.trim().is_empty() {
-            probe.fail(ContractRule::DescribeDocumented, None, format!("{name} has no documentation"));
+            probe.fail(
+                ContractRule::DescribeDocumented,
+                None,
+                format!("{name} has no documentation"),
+            );
         }
     }
 }
 
 fn texts(description: &Description) -> Vec<(String, &str)> {
     let mut texts = vec![("the type".to_owned(), description.summary.as_str())];
-    texts.extend(description.attributes.iter().map(|a| (format!("the attribute `{}`", a.name), a.doc.as_str())));
+    texts.extend(
+        description
+            .attributes
+            .iter()
+            .map(|a| (format!("the attribute `{}`", a.name), a.doc.as_str())),
+    );
     for block in &description.blocks {
         texts.push((format!("the block `{}`", block.name), block.doc.as_str()));
         let of_block = |name: &str| format!("the attribute `{name}` of the block `{}`", block.name);
         texts.extend(block.attributes.iter().map(|a| (of_block(&a.name), a.doc.as_str())));
     }
-    texts.extend(description.outputs.iter().map(|output| (format!("the output `{}`", output.name), output.doc.as_str())));
+    texts.extend(
+        description
+            .outputs
+            .iter()
+            .map(|output| (format!("the output `{}`", output.name), output.doc.as_str())),
+    );
     let words = description.ensure.iter().flat_map(|ensure| &ensure.values);
-    texts.extend(words.map(|(word, text)| (format!("the value `{word}` of `ensure`"), text.as_str())));
+    texts.extend(
+        words.map(|(word, text)| (format!("the value `{word}` of `ensure`"), text.as_str())),
+    );
     texts
 }
 
 fn check_capability_requests(probe: &Probe<'_>) {
     let capabilities = &probe.description().capabilities;
     if capabilities.is_empty() {
-        probe.ledger.not_applicable(ContractRule::CapabilityAsks, "the type requests no permissions");
+        probe
+            .ledger
+            .not_applicable(ContractRule::CapabilityAsks, "the type requests no permissions");
     }
     let mut unique_requests = BTreeSet::new();
     for capability in capabilities {
         probe.ledger.tried(ContractRule::CapabilityAsks);
-        let label = format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
-        if let Err(error) = CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope) {
-            probe.fail(ContractRule::CapabilityAsks, None, format!("{label}: {}", escape(&error.to_string())));
+        let label =
+            format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
+        if let Err(error) =
+            CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope)
+        {
+            probe.fail(
+                ContractRule::CapabilityAsks,
+                None,
+                format!("{label}: {}", escape(&error.to_string())),
+            );
         }
         if capability.reason.trim().is_empty() {
-            probe.fail(ContractRule::CapabilityAsks, None, format!("{label} is requested without a reason"));
+            probe.fail(
+                ContractRule::CapabilityAsks,
+                None,
+                format!("{label} is requested without a reason"),
+            );
         }
         if !unique_requests.insert((&capability.interface, &capability.action, &capability.scope)) {
             probe.fail(ContractRule::CapabilityAsks, None, format!("{label} is requested twice"));
@@ -62,12 +91,22 @@ fn check_capability_requests(probe: &Probe<'_>) {
 /// Checks that the type requests every capability that its resources need. Otherwise they could
 /// never run.
 fn check_needed_capabilities(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    let requested: BTreeSet<String> =
-        probe.description().capabilities.iter().map(|c| format!("{}.{}", c.interface, c.action)).collect();
+    let requested: BTreeSet<String> = probe
+        .description()
+        .capabilities
+        .iter()
+        .map(|c| format!("{}.{}", c.interface, c.action))
+        .collect();
     for subject in subjects {
-        let needed = subject.validated.iter().flat_map(|validated| &validated.semantics.capabilities);
-        for capability in needed.filter(|capability| !requested.contains(*capability) && !is_qualifier(capability)) {
-            let what = format!("`validate` needs the permission `{}`, which `describe` does not request", escape(capability));
+        let needed =
+            subject.validated.iter().flat_map(|validated| &validated.semantics.capabilities);
+        for capability in needed
+            .filter(|capability| !requested.contains(*capability) && !is_qualifier(capability))
+        {
+            let what = format!(
+                "`validate` needs the permission `{}`, which `describe` does not request",
+                escape(capability)
+            );
             probe.fail(ContractRule::CapabilityAsks, Some(&subject.sample), what);
         }
     }

@@ -19,7 +19,11 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
         }
         return;
     };
-    let words = ensure.values.iter().map(|(word, _)| word).chain(ensure.aliases.iter().map(|(alias, _)| alias));
+    let words = ensure
+        .values
+        .iter()
+        .map(|(word, _)| word)
+        .chain(ensure.aliases.iter().map(|(alias, _)| alias));
     for word in words {
         is_of_type(probe, word);
         accepted(probe, subjects, &ensure, word);
@@ -30,15 +34,22 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
 }
 
 fn is_of_type(probe: &Probe<'_>, word: &str) {
-    let attribute = probe.description().attributes.iter().find(|attribute| attribute.name == ENSURE);
+    let attribute =
+        probe.description().attributes.iter().find(|attribute| attribute.name == ENSURE);
     if attribute.is_some_and(|attribute| !attribute.attribute_type.accepts(&Json::from(word))) {
-        probe.fail(ContractRule::EnsureWords, None, format!("the type of `ensure` does not accept `{word}`"));
+        probe.fail(
+            ContractRule::EnsureWords,
+            None,
+            format!("the type of `ensure` does not accept `{word}`"),
+        );
     }
 }
 
 /// Finds a declaration with `word` that `compile` accepts, and checks the value in its test view.
 fn accepted(probe: &Probe<'_>, subjects: &[CompiledSample], ensure: &Ensure, word: &str) {
-    let has_word = |subject: &&CompiledSample| subject.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word);
+    let has_word = |subject: &&CompiledSample| {
+        subject.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word)
+    };
     if let Some(subject) = subjects.iter().find(has_word) {
         probe.ledger.tried(ContractRule::EnsureWords);
         let viewed = subject.view.as_ref().and_then(|view| view.attributes.get(ENSURE));
@@ -62,7 +73,9 @@ fn accepted(probe: &Probe<'_>, subjects: &[CompiledSample], ensure: &Ensure, wor
 /// Returns the accepted declarations with `ensure` set to `word`: once complete, and once with
 /// required attributes only.
 fn candidates(probe: &Probe<'_>, subjects: &[CompiledSample], word: &str) -> Vec<Sample> {
-    let required = |name: &str| probe.description().attribute(name).is_some_and(|attribute| attribute.required);
+    let required = |name: &str| {
+        probe.description().attribute(name).is_some_and(|attribute| attribute.required)
+    };
     let mut candidates = Vec::new();
     for subject in subjects {
         let whole = subject.sample.with(ENSURE, Some(Json::from(word)));
@@ -79,25 +92,41 @@ fn never_accepted(probe: &Probe<'_>, word: &str, refusals: Vec<(Sample, Definiti
     let blames_word = |refusal: &DefinitionRefusal| refusal.attribute.as_deref() == Some(ENSURE);
     match refusals.iter().find(|(_, refusal)| !blames_word(refusal)).or(refusals.first()) {
         Some((sample, refusal)) if blames_word(refusal) => {
-            probe.fail(ContractRule::EnsureWords, Some(sample), format!("`{word}` is rejected: {}", refusal_message(refusal)));
+            probe.fail(
+                ContractRule::EnsureWords,
+                Some(sample),
+                format!("`{word}` is rejected: {}", refusal_message(refusal)),
+            );
         }
-        _ => probe
-            .ledger
-            .not_tried(ContractRule::EnsureWords, format!("the module accepts no declaration with `ensure = \"{word}\"`")),
+        _ => probe.ledger.not_tried(
+            ContractRule::EnsureWords,
+            format!("the module accepts no declaration with `ensure = \"{word}\"`"),
+        ),
     }
 }
 
-fn viewed_ensure(probe: &Probe<'_>, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
+fn viewed_ensure(
+    probe: &Probe<'_>,
+    sample: &Sample,
+    compiled: &CompiledDeclaration,
+) -> Option<Json> {
     let desired = subject::assign_all(probe, sample, compiled)?;
     probe.view(sample, &desired)?.ok()?.attributes.remove(ENSURE)
 }
 
 /// Checks that the test view shows the word itself, or the word that it is an alias of.
-fn canonical(probe: &Probe<'_>, ensure: &Ensure, word: &str, sample: &Sample, viewed: Option<&Json>) {
+fn canonical(
+    probe: &Probe<'_>,
+    ensure: &Ensure,
+    word: &str,
+    sample: &Sample,
+    viewed: Option<&Json>,
+) {
     // A view without `ensure`, or a missing view, breaks another rule.
     let Some(viewed) = viewed else { return };
     probe.ledger.tried(ContractRule::EnsureCanonical);
-    let expected = ensure.aliases.iter().find(|(alias, _)| alias == word).map_or(word, |(_, word)| word);
+    let expected =
+        ensure.aliases.iter().find(|(alias, _)| alias == word).map_or(word, |(_, word)| word);
     if viewed.as_str() != Some(expected) {
         probe.fail(
             ContractRule::EnsureCanonical,
@@ -109,7 +138,10 @@ fn canonical(probe: &Probe<'_>, ensure: &Ensure, word: &str, sample: &Sample, vi
 
 /// Checks that an alias and its word compile to the same state.
 fn same_state(probe: &Probe<'_>, subjects: &[CompiledSample], alias: &str, word: &str) {
-    for subject in subjects.iter().filter(|s| s.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word)) {
+    for subject in subjects
+        .iter()
+        .filter(|s| s.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word))
+    {
         let sample = subject.sample.with(ENSURE, Some(Json::from(alias)));
         if let Some(answer) = probe.compile(&sample) {
             probe.ledger.tried(ContractRule::EnsureCanonical);

@@ -18,9 +18,16 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
 
 fn defaults(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description();
-    let of_ensure =
-        |name: &str| description.ensure.as_ref().filter(|_| name == "ensure").and_then(|ensure| ensure.default.clone());
-    let default = |attribute: &Attribute| attribute.default.clone().or_else(|| of_ensure(&attribute.name).map(Json::String));
+    let of_ensure = |name: &str| {
+        description
+            .ensure
+            .as_ref()
+            .filter(|_| name == "ensure")
+            .and_then(|ensure| ensure.default.clone())
+    };
+    let default = |attribute: &Attribute| {
+        attribute.default.clone().or_else(|| of_ensure(&attribute.name).map(Json::String))
+    };
     if description.attributes.iter().all(|attribute| default(attribute).is_none()) {
         probe.ledger.not_applicable(ContractRule::DefaultOmitted, "no attribute has a default");
         return;
@@ -32,7 +39,10 @@ fn defaults(probe: &Probe<'_>, subjects: &[CompiledSample]) {
             Some(Ok(_)) => probe.ledger.tried(ContractRule::DefaultOmitted),
         }
         if let Some(difference) = difference(probe, subject, sample) {
-            let what = format!("setting `{}` to its default differs from omitting it: {difference}", attribute.name);
+            let what = format!(
+                "setting `{}` to its default differs from omitting it: {difference}",
+                attribute.name
+            );
             probe.fail(ContractRule::DefaultOmitted, Some(sample), what);
         }
     });
@@ -64,8 +74,12 @@ fn each_omitted(
 /// declaration.
 fn difference(probe: &Probe<'_>, subject: &CompiledSample, sample: &Sample) -> Option<String> {
     match probe.compile(sample)? {
-        Err(refusal) => return Some(format!("`compile` rejects the default: {}", refusal_message(&refusal))),
-        Ok(compiled) if compiled != subject.compiled => return Some("`compile` returns another state".to_owned()),
+        Err(refusal) => {
+            return Some(format!("`compile` rejects the default: {}", refusal_message(&refusal)));
+        }
+        Ok(compiled) if compiled != subject.compiled => {
+            return Some("`compile` returns another state".to_owned());
+        }
         Ok(_) => {}
     }
     if let (Some(Ok(footprint)), Some(known)) = (probe.identity(sample), &subject.footprint)
@@ -79,14 +93,21 @@ fn difference(probe: &Probe<'_>, subject: &CompiledSample, sample: &Sample) -> O
 fn waiting(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description();
     for subject in subjects.iter().take(MAX_SUBJECTS) {
-        for attribute in description.attributes.iter().filter(|a| !a.identity && !a.source && a.checksum_of.is_none()) {
+        for attribute in description
+            .attributes
+            .iter()
+            .filter(|a| !a.identity && !a.source && a.checksum_of.is_none())
+        {
             if subject.sample.attributes.contains_key(&attribute.name) {
                 wait_for(probe, subject, &attribute.name);
             }
         }
     }
     if description.attributes.iter().all(|a| a.identity || a.source || a.checksum_of.is_some()) {
-        probe.ledger.not_applicable(ContractRule::DeferredPassedOn, "no attribute can be deferred to the node");
+        probe.ledger.not_applicable(
+            ContractRule::DeferredPassedOn,
+            "no attribute can be deferred to the node",
+        );
     }
 }
 
@@ -102,5 +123,9 @@ fn wait_for(probe: &Probe<'_>, subject: &CompiledSample, name: &str) {
         Err(refusal) => format!("`compile` returns another error: {}", refusal_message(&refusal)),
         Ok(_) => "`compile` returns a state instead of a parameter error".to_owned(),
     };
-    probe.fail(ContractRule::DeferredPassedOn, Some(&subject.sample), format!("when `{name}` is deferred to the node, {wrong}"));
+    probe.fail(
+        ContractRule::DeferredPassedOn,
+        Some(&subject.sample),
+        format!("when `{name}` is deferred to the node, {wrong}"),
+    );
 }

@@ -8,9 +8,14 @@ use crate::subject::CompiledSample;
 use crate::transcript::{InstanceReuse, OtherProcess, Transcript};
 
 /// Rules that a transcript checks.
-const RULES: [ContractRule; 3] = [ContractRule::DescribeStable, ContractRule::CompilePure, ContractRule::AnswersRepeat];
+const RULES: [ContractRule; 3] =
+    [ContractRule::DescribeStable, ContractRule::CompilePure, ContractRule::AnswersRepeat];
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample], other_process: Option<&(dyn OtherProcess + Sync)>) {
+pub(crate) fn check(
+    probe: &Probe<'_>,
+    subjects: &[CompiledSample],
+    other_process: Option<&(dyn OtherProcess + Sync)>,
+) {
     let samples: Vec<Sample> = subjects.iter().map(|subject| subject.sample.clone()).collect();
     let backwards: Vec<Sample> = samples.iter().rev().cloned().collect();
     let twice: Vec<Sample> = samples.iter().chain(&samples).cloned().collect();
@@ -27,15 +32,21 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample], other_proces
     compare(probe, &fresh, &repeated, "when called again in one instance");
     compare(probe, &fresh, &reversed, "when called in another order");
     if !described {
-        probe.fail(ContractRule::DescribeStable, None, "`describe` returns another result when called again in one instance");
+        probe.fail(
+            ContractRule::DescribeStable,
+            None,
+            "`describe` returns another result when called again in one instance",
+        );
     }
-    let other =
-        other_process.map_or_else(|| Err("no other process was started".to_owned()), |other_process| other_process.transcript());
+    let other = other_process.map_or_else(
+        || Err("no other process was started".to_owned()),
+        |other_process| other_process.transcript(),
+    );
     match other {
         Ok(other) => compare(probe, &fresh, &other, "in another process with another environment"),
-        Err(why) => {
-            RULES.iter().for_each(|rule| probe.ledger.not_tried(*rule, format!("not compared with another process: {why}")))
-        }
+        Err(why) => RULES.iter().for_each(|rule| {
+            probe.ledger.not_tried(*rule, format!("not compared with another process: {why}"))
+        }),
     }
 }
 
@@ -66,14 +77,20 @@ fn rule_of(function: &str) -> ContractRule {
 fn compare(probe: &Probe<'_>, one: &Transcript, other: &Transcript, how: &str) {
     let found = one.differences(other);
     let compiled_otherwise = |sample: &str| {
-        found.iter().any(|(function, key)| rule_of(function) == ContractRule::CompilePure && first_word(key) == sample)
+        found.iter().any(|(function, key)| {
+            rule_of(function) == ContractRule::CompilePure && first_word(key) == sample
+        })
     };
     for (function, key) in &found {
-        let follows =
-            matches!(function.as_str(), "validate" | "test-view" | "relationships") && compiled_otherwise(first_word(key));
+        let follows = matches!(function.as_str(), "validate" | "test-view" | "relationships")
+            && compiled_otherwise(first_word(key));
         if !follows {
             let of = if key.is_empty() { String::new() } else { format!(" for `{key}`") };
-            probe.fail(rule_of(function), None, format!("`{function}` returns another result{of} {how}"));
+            probe.fail(
+                rule_of(function),
+                None,
+                format!("`{function}` returns another result{of} {how}"),
+            );
         }
     }
 }

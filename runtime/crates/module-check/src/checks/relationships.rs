@@ -20,13 +20,19 @@ const MAX_PEERS: usize = 16;
 type Prerequisites<'a> = BTreeMap<ResourceId, &'a [String]>;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    let known: Vec<&CompiledSample> = subjects.iter().filter(|subject| subject.validated.is_some()).take(MAX_PEERS).collect();
+    let known: Vec<&CompiledSample> =
+        subjects.iter().filter(|subject| subject.validated.is_some()).take(MAX_PEERS).collect();
     let mut peers: Vec<Peer> = known.iter().filter_map(|subject| peer(probe, subject)).collect();
     peers.push(foreign_peer());
     let peers = Arc::new(Peers::new(peers));
     let prerequisites: Prerequisites<'_> = known
         .iter()
-        .filter_map(|s| Some((s.sample.id(probe.description()), s.validated.as_ref()?.semantics.prerequisites.as_slice())))
+        .filter_map(|s| {
+            Some((
+                s.sample.id(probe.description()),
+                s.validated.as_ref()?.semantics.prerequisites.as_slice(),
+            ))
+        })
         .collect();
     let mut found = 0;
     for subject in known {
@@ -35,7 +41,10 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
         }
     }
     if found == 0 {
-        probe.ledger.not_applicable(ContractRule::RelationshipsActions, "no order was derived for an action");
+        probe.ledger.not_applicable(
+            ContractRule::RelationshipsActions,
+            "no order was derived for an action",
+        );
     }
 }
 
@@ -57,7 +66,12 @@ fn foreign_peer() -> Peer {
         id: "stranger.other".parse().expect("a type and a name with a dot between are an address"),
         desired: None,
         claims: vec![Claim { domain: "path".into(), key: path.clone(), qualifier: String::new() }],
-        effects: vec![Effect { domain: "path".into(), key: path.clone(), actions: vec!["write".into()], qualifier: None }],
+        effects: vec![Effect {
+            domain: "path".into(),
+            key: path.clone(),
+            actions: vec!["write".into()],
+            qualifier: None,
+        }],
         affected_paths: vec![path],
     }
 }
@@ -78,7 +92,8 @@ fn edges(
             // A type can report a contradiction between resources, but not if the state of this
             // one is unknown.
             if desired.is_none() || refusal.case != RefusalKind::Invalid {
-                let what = format!("`relationships` returns an error: {}", refusal_message(&refusal));
+                let what =
+                    format!("`relationships` returns an error: {}", refusal_message(&refusal));
                 probe.fail(ContractRule::RelationshipsOwn, Some(&subject.sample), what);
             }
             return 0;
@@ -100,17 +115,28 @@ fn ends(probe: &Probe<'_>, subject: &CompiledSample, edge: &DerivedEdge, peers: 
         }
     }
     if edge.prerequisite == edge.dependent {
-        probe.fail(ContractRule::RelationshipsOwn, Some(&subject.sample), "a derived order connects the resource with itself");
+        probe.fail(
+            ContractRule::RelationshipsOwn,
+            Some(&subject.sample),
+            "a derived order connects the resource with itself",
+        );
     }
 }
 
 /// Returns true if the edge is for an action. Checks that its dependent lists this action.
-fn action(probe: &Probe<'_>, subject: &CompiledSample, edge: &DerivedEdge, prerequisites: &Prerequisites<'_>) -> bool {
+fn action(
+    probe: &Probe<'_>,
+    subject: &CompiledSample,
+    edge: &DerivedEdge,
+    prerequisites: &Prerequisites<'_>,
+) -> bool {
     let EdgeReason::Action(key) = &edge.reason else { return false };
     probe.ledger.tried(ContractRule::RelationshipsActions);
     if !prerequisites.get(&edge.dependent).is_some_and(|listed| listed.contains(key)) {
-        let what =
-            format!("a derived order names the action `{key}`, which `{}` does not list as a prerequisite", edge.dependent);
+        let what = format!(
+            "a derived order names the action `{key}`, which `{}` does not list as a prerequisite",
+            edge.dependent
+        );
         probe.fail(ContractRule::RelationshipsActions, Some(&subject.sample), what);
     }
     true

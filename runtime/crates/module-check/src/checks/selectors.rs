@@ -20,14 +20,35 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let selectors = &description.selectors;
     let equal = ComparisonFunction { function: "equal", call: TypeSession::equal };
     let replace = ComparisonFunction { function: "must-replace", call: TypeSession::must_replace };
-    let drift = ComparisonFunction { function: "must-replace-on-drift", call: TypeSession::must_replace_on_drift };
+    let drift = ComparisonFunction {
+        function: "must-replace-on-drift",
+        call: TypeSession::must_replace_on_drift,
+    };
     for attribute in &description.attributes {
         let values = values_of(subjects, &attribute.name, &attribute.attribute_type);
-        equal.check(probe, &attribute.name, &values, selectors.equality.contains(&attribute.name), Some(true));
-        replace.check(probe, &attribute.name, &values, selectors.replace_when.contains(&attribute.name), None);
+        equal.check(
+            probe,
+            &attribute.name,
+            &values,
+            selectors.equality.contains(&attribute.name),
+            Some(true),
+        );
+        replace.check(
+            probe,
+            &attribute.name,
+            &values,
+            selectors.replace_when.contains(&attribute.name),
+            None,
+        );
     }
     for output in &description.outputs {
-        drift.check(probe, &output.name, &values::plausible(&output.output_type), selectors.drift.contains(&output.name), None);
+        drift.check(
+            probe,
+            &output.name,
+            &values::plausible(&output.output_type),
+            selectors.drift.contains(&output.name),
+            None,
+        );
     }
     for comparison in [&equal, &replace, &drift] {
         comparison.check(probe, NO_NAME, &[json!("a"), json!("b")], false, None);
@@ -38,10 +59,12 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     }
 }
 
-/// Checks that the host finds each selected attribute in the desired state, and can delete the object.
+/// Checks that the host finds each selected attribute in the desired state, and can delete the
+/// object.
 fn replaceable(probe: &Probe<'_>, CompiledSample { sample, desired, .. }: &CompiledSample) {
     let (Some(desired), selectors) = (desired, &probe.description().selectors) else { return };
-    let is_missing = |name: &&String| sample.attributes.contains_key(*name) && desired.get(name).is_none();
+    let is_missing =
+        |name: &&String| sample.attributes.contains_key(*name) && desired.get(name).is_none();
     if let Some(name) = selectors
         .equality
         .iter()
@@ -56,7 +79,10 @@ fn replaceable(probe: &Probe<'_>, CompiledSample { sample, desired, .. }: &Compi
             format!("a selector lists `{name}`, but the desired state has no such field"),
         );
     }
-    let id = ResourceId { type_name: sample.type_name.clone(), name: "deleted".parse().expect("a valid name") };
+    let id = ResourceId {
+        type_name: sample.type_name.clone(),
+        name: "deleted".parse().expect("a valid name"),
+    };
     if let Err(error) = absent_state(probe.module, &id, desired) {
         probe.fail(
             ContractRule::SelectorsTotal,
@@ -68,7 +94,8 @@ fn replaceable(probe: &Probe<'_>, CompiledSample { sample, desired, .. }: &Compi
 
 /// Returns values of an attribute from compiled states, and other values of its type.
 fn values_of(subjects: &[CompiledSample], name: &str, ty: &AttributeType) -> Vec<Json> {
-    let viewed = subjects.iter().filter_map(|subject| subject.view.as_ref()?.attributes.get(name).cloned());
+    let viewed =
+        subjects.iter().filter_map(|subject| subject.view.as_ref()?.attributes.get(name).cloned());
     let mut values: Vec<Json> = Vec::new();
     for value in viewed.chain(values::plausible(ty)) {
         if values.len() < MAX_VALUES && !value.is_null() && !values.contains(&value) {
@@ -87,21 +114,37 @@ struct ComparisonFunction {
 impl ComparisonFunction {
     /// Compares each pair of `values`. `of_same` is the expected result for a value and itself, if
     /// there is one.
-    fn check(&self, probe: &Probe<'_>, name: &str, values: &[Json], is_declared: bool, of_same: Option<bool>) {
-        for (one, other) in values.iter().flat_map(|one| values.iter().map(move |other| (one, other))) {
+    fn check(
+        &self,
+        probe: &Probe<'_>,
+        name: &str,
+        values: &[Json],
+        is_declared: bool,
+        of_same: Option<bool>,
+    ) {
+        for (one, other) in
+            values.iter().flat_map(|one| values.iter().map(move |other| (one, other)))
+        {
             let Some(answer) = self.ask(probe, name, one, other) else { return };
             probe.ledger.tried(ContractRule::SelectorsTotal);
             let function = self.function;
             let wrong = match answer {
-                Ok(_) if !is_declared => format!("`{function}` returns a result for `{name}`, which no selector lists"),
+                Ok(_) if !is_declared => {
+                    format!("`{function}` returns a result for `{name}`, which no selector lists")
+                }
                 Ok(same) if one == other && of_same.is_some_and(|expected| expected != same) => {
                     format!("`{function}` reports that a value of `{name}` differs from itself")
                 }
                 Err(refusal) if is_declared => {
-                    format!("`{function}` returns an error for `{name}`: {}", refusal_message(&refusal))
+                    format!(
+                        "`{function}` returns an error for `{name}`: {}",
+                        refusal_message(&refusal)
+                    )
                 }
                 Err(refusal) if !is_declared && refusal.case != RefusalKind::Unsupported => {
-                    format!("`{function}` must return `unsupported` for `{name}`, which no selector lists")
+                    format!(
+                        "`{function}` must return `unsupported` for `{name}`, which no selector lists"
+                    )
                 }
                 _ => continue,
             };
@@ -110,7 +153,9 @@ impl ComparisonFunction {
     }
 
     fn ask(&self, probe: &Probe<'_>, name: &str, one: &Json, other: &Json) -> ProbeResult<bool> {
-        probe.call(self.function, None, || (self.call)(&mut probe.module.session(self.function)?, name, one, other))
+        probe.call(self.function, None, || {
+            (self.call)(&mut probe.module.session(self.function)?, name, one, other)
+        })
     }
 }
 
@@ -127,7 +172,9 @@ fn migrations(probe: &Probe<'_>, subjects: &[CompiledSample], version: u32) {
         let Some(answer) = probe.call("migrate", None, ask) else { return };
         probe.ledger.tried(ContractRule::SelectorsTotal);
         if answer.is_ok() && !(1..version).contains(&from) {
-            let what = format!("`migrate` accepts state of schema version {from}, but the type has version {version}");
+            let what = format!(
+                "`migrate` accepts state of schema version {from}, but the type has version {version}"
+            );
             return probe.fail(ContractRule::SelectorsTotal, None, what);
         }
     }

@@ -17,7 +17,8 @@ use crate::subject::CompiledSample;
 use crate::{mutate, subject};
 
 /// Rules that a module must follow for this method to be conclusive.
-const REQUIRED_RULES: [ContractRule; 3] = [ContractRule::ViewDeclared, ContractRule::CompilePure, ContractRule::AssignSlots];
+const REQUIRED_RULES: [ContractRule; 3] =
+    [ContractRule::ViewDeclared, ContractRule::CompilePure, ContractRule::AssignSlots];
 
 /// Maximum number of declarations whose state is altered.
 const MAX_SUBJECTS: usize = 12;
@@ -35,7 +36,9 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
 
 fn footprints(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     for subject in subjects {
-        let (Some(footprint), Some(validated)) = (&subject.footprint, &subject.validated) else { continue };
+        let (Some(footprint), Some(validated)) = (&subject.footprint, &subject.validated) else {
+            continue;
+        };
         probe.ledger.tried(ContractRule::IdentityFootprint);
         let differs = [
             ("claims", footprint.claims != validated.footprint.claims),
@@ -61,9 +64,13 @@ fn check_mutation(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutati
     let severity = match can_be_compiled(probe, subject, &mutation.state, &validated) {
         RoundTrip::SameState => return,
         // A test view or a `compile` that breaks its own rule proves nothing about `validate`.
-        _ if REQUIRED_RULES.iter().any(|required| probe.ledger.has_failed(*required)) => FindingSeverity::Warning,
+        _ if REQUIRED_RULES.iter().any(|required| probe.ledger.has_failed(*required)) => {
+            FindingSeverity::Warning
+        }
         // A test view does not contain child blocks.
-        _ if !subject.sample.blocks.is_empty() && rule != ContractRule::ValidateUnknown => FindingSeverity::Warning,
+        _ if !subject.sample.blocks.is_empty() && rule != ContractRule::ValidateUnknown => {
+            FindingSeverity::Warning
+        }
         RoundTrip::OtherState if rule == ContractRule::ValidateStrict => FindingSeverity::Warning,
         RoundTrip::Rejected | RoundTrip::OtherState => FindingSeverity::Failure,
     };
@@ -74,11 +81,15 @@ fn check_mutation(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutati
 /// Shortens very long texts in a state for display.
 fn shortened(state: &Json) -> Json {
     match state {
-        Json::String(text) if text.len() > 200 => Json::from(format!("{}… ({} bytes)", truncate(text, 40), text.len())),
-        Json::Array(list) => list.iter().map(shortened).collect(),
-        Json::Object(map) => {
-            map.iter().map(|(key, value)| (key.clone(), shortened(value))).collect::<serde_json::Map<_, _>>().into()
+        Json::String(text) if text.len() > 200 => {
+            Json::from(format!("{}… ({} bytes)", truncate(text, 40), text.len()))
         }
+        Json::Array(list) => list.iter().map(shortened).collect(),
+        Json::Object(map) => map
+            .iter()
+            .map(|(key, value)| (key.clone(), shortened(value)))
+            .collect::<serde_json::Map<_, _>>()
+            .into(),
         other => other.clone(),
     }
 }
@@ -95,7 +106,12 @@ enum RoundTrip {
 }
 
 /// Compiles the test view of `state` and compares the result with `state`.
-fn can_be_compiled(probe: &Probe<'_>, subject: &CompiledSample, state: &Json, validated: &ValidatedState) -> RoundTrip {
+fn can_be_compiled(
+    probe: &Probe<'_>,
+    subject: &CompiledSample,
+    state: &Json,
+    validated: &ValidatedState,
+) -> RoundTrip {
     let Some(Ok(view)) = probe.view(&subject.sample, state) else { return RoundTrip::Rejected };
     let mut round_trip = RoundTrip::Rejected;
     for sample in candidates(probe, subject, &view, validated) {
@@ -111,7 +127,12 @@ fn can_be_compiled(probe: &Probe<'_>, subject: &CompiledSample, state: &Json, va
 
 /// Returns the declarations that can belong to a test view: the subject's own with the values of
 /// the view, with and without its assets.
-fn candidates(probe: &Probe<'_>, subject: &CompiledSample, view: &TestedState, validated: &ValidatedState) -> Vec<Sample> {
+fn candidates(
+    probe: &Probe<'_>,
+    subject: &CompiledSample,
+    view: &TestedState,
+    validated: &ValidatedState,
+) -> Vec<Sample> {
     let mut sample = subject.sample.clone();
     for (name, value) in &view.attributes {
         // A name that is not an attribute breaks another rule.

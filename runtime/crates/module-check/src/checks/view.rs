@@ -24,18 +24,29 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
             probe.ledger.not_applicable(rule, "the type exports nothing");
         }
     }
-    for attribute in probe.description().attributes.clone().iter().filter(|attribute| attribute.exported) {
+    for attribute in
+        probe.description().attributes.clone().iter().filter(|attribute| attribute.exported)
+    {
         subjects.iter().for_each(|subject| exported(probe, subject, attribute));
     }
 }
 
-fn view_of(probe: &Probe<'_>, subject: &CompiledSample, view: &TestedState, in_assets: &BTreeSet<String>) {
+fn view_of(
+    probe: &Probe<'_>,
+    subject: &CompiledSample,
+    view: &TestedState,
+    in_assets: &BTreeSet<String>,
+) {
     let fail = |what: String| probe.fail(ContractRule::ViewDeclared, Some(&subject.sample), what);
     let description = probe.description();
     for name in view.attributes.keys() {
-        let is_declared = description.attributes.iter().any(|a| a.name == *name) || description.block(name).is_some();
+        let is_declared = description.attributes.iter().any(|a| a.name == *name)
+            || description.block(name).is_some();
         if !is_declared {
-            let alias = description.attribute(name).map(|a| format!(", but an alias of `{}`", a.name)).unwrap_or_default();
+            let alias = description
+                .attribute(name)
+                .map(|a| format!(", but an alias of `{}`", a.name))
+                .unwrap_or_default();
             fail(format!("`test-view` shows `{}`, which is not an attribute{alias}", escape(name)));
         }
     }
@@ -52,13 +63,25 @@ fn view_of(probe: &Probe<'_>, subject: &CompiledSample, view: &TestedState, in_a
                 }
             }
             Some(value) if !attribute.attribute_type.accepts(value) => {
-                fail(format!("`test-view` shows a value of the wrong type for `{}`", attribute.name));
+                fail(format!(
+                    "`test-view` shows a value of the wrong type for `{}`",
+                    attribute.name
+                ));
             }
             // The value can depend on other attributes. A constant value should be the described
             // default.
             Some(_) if is_unmanaged(probe, subject, attribute) => {
-                let what = format!("`test-view` shows a value for `{}`, which is omitted and has no default", attribute.name);
-                probe.find(ContractRule::ViewDeclared, FindingSeverity::Warning, Some(&subject.sample), what, None);
+                let what = format!(
+                    "`test-view` shows a value for `{}`, which is omitted and has no default",
+                    attribute.name
+                );
+                probe.find(
+                    ContractRule::ViewDeclared,
+                    FindingSeverity::Warning,
+                    Some(&subject.sample),
+                    what,
+                    None,
+                );
             }
             Some(_) => {}
         }
@@ -71,8 +94,8 @@ fn view_of(probe: &Probe<'_>, subject: &CompiledSample, view: &TestedState, in_a
 
 /// Returns true if an attribute is nullable, omitted and without a default.
 fn is_unmanaged(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribute) -> bool {
-    let has_word =
-        attribute.name == "ensure" && probe.description().ensure.as_ref().is_some_and(|ensure| ensure.default.is_some());
+    let has_word = attribute.name == "ensure"
+        && probe.description().ensure.as_ref().is_some_and(|ensure| ensure.default.is_some());
     let is_set = subject.sample.attributes.contains_key(&attribute.name);
     attribute.nullable && attribute.default.is_none() && !has_word && !is_set
 }
@@ -95,18 +118,24 @@ fn exported(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribute) 
                 );
             }
             Err(refusal) if !viewed.is_null() => {
-                let what = format!("`{name}` has a compiled value, but cannot be exported: {}", refusal_message(refusal));
+                let what = format!(
+                    "`{name}` has a compiled value, but cannot be exported: {}",
+                    refusal_message(refusal)
+                );
                 probe.fail(ContractRule::ExportEquals, Some(&subject.sample), what);
             }
             _ => {}
         }
     }
     probe.ledger.tried(ContractRule::ExportReads);
-    let others: Vec<String> = reads.known.borrow().iter().filter(|read| *read != name).cloned().collect();
+    let others: Vec<String> =
+        reads.known.borrow().iter().filter(|read| *read != name).cloned().collect();
     for other in &others {
         let described = probe.description().attributes.iter().find(|a| a.name == *other);
-        if described.is_some_and(|other| (other.sensitive && !attribute.sensitive) || other.source) {
-            let what = format!("the export of `{name}` reads `{other}`, which is sensitive or a source");
+        if described.is_some_and(|other| (other.sensitive && !attribute.sensitive) || other.source)
+        {
+            let what =
+                format!("the export of `{name}` reads `{other}`, which is sensitive or a source");
             probe.fail(ContractRule::ExportReads, Some(&subject.sample), what);
         }
     }

@@ -2,7 +2,9 @@
 use std::fmt::Write as _;
 
 use host_access::text::escape;
-use runtime_model::description::{Attribute, Block, BlockKind, Capability, Description, Ensure, Output};
+use runtime_model::description::{
+    Attribute, Block, BlockKind, Capability, Description, Ensure, Output,
+};
 use runtime_model::provider::{ANY_SYSTEM, ProviderDescription};
 
 /// Directory of the pages, as the README of a module links to it.
@@ -42,14 +44,21 @@ pub fn index_page(types: &[Description]) -> String {
 
 /// Returns the page of a type, with those of `providers` that implement it.
 ///
-/// The first section of `readme`, the example, comes before the attributes, and the others after them.
-pub fn type_page(description: &Description, providers: &[ProviderDescription], readme: &str) -> String {
+/// The first section of `readme`, the example, comes before the attributes, and the others after
+/// them.
+pub fn type_page(
+    description: &Description,
+    providers: &[ProviderDescription],
+    readme: &str,
+) -> String {
     let name = &description.type_name;
-    let providers: Vec<_> = providers.iter().filter(|provider| provider.type_name == *name).collect();
+    let providers: Vec<_> =
+        providers.iter().filter(|provider| provider.type_name == *name).collect();
     let readme = readme.replace(PAGES_DIRECTORY, "");
     let mut sections = readme.split("\n## ").skip(1).map(|section| format!("\n## {section}"));
 
-    let mut text = format!("<!-- Generated from the module's description and modules/{name}/README.md. -->\n");
+    let mut text =
+        format!("<!-- Generated from the module's description and modules/{name}/README.md. -->\n");
     let _ = writeln!(text, "# `{name}`\n\n{}", escape(&description.summary));
     text.extend(sections.next());
     write_attributes(&mut text, "## Attributes", &description.attributes);
@@ -81,14 +90,26 @@ fn write_attributes(text: &mut String, heading: &str, attributes: &[Attribute]) 
     let _ = write!(text, "\n{heading}\n\n| name | type | meaning |\n|---|---|---|\n");
     for attribute in attributes {
         let names: Vec<String> = attribute.spellings().map(|name| format!("`{name}`")).collect();
-        let _ = writeln!(text, "| {} | {} | {} |", names.join(", also "), type_cell(attribute), cell(&attribute.doc));
+        let _ = writeln!(
+            text,
+            "| {} | {} | {} |",
+            names.join(", also "),
+            type_cell(attribute),
+            cell(&attribute.doc)
+        );
     }
     let clauses = [
-        ("the controller must know", names_where(attributes, |attribute| attribute.identity || attribute.source)),
+        (
+            "the controller must know",
+            names_where(attributes, |attribute| attribute.identity || attribute.source),
+        ),
         ("you can write `null` for", names_where(attributes, |attribute| attribute.nullable)),
         ("other resources can read", names_where(attributes, |attribute| attribute.exported)),
     ];
-    let clauses: Vec<String> = clauses.into_iter().filter_map(|(start, names)| Some(format!("{start} {}", names?))).collect();
+    let clauses: Vec<String> = clauses
+        .into_iter()
+        .filter_map(|(start, names)| Some(format!("{start} {}", names?)))
+        .collect();
     if let Some((initial, rest)) = clauses.join("; ").split_at_checked(1) {
         let _ = writeln!(text, "\n{}{rest}.", initial.to_uppercase());
     }
@@ -103,7 +124,8 @@ fn type_cell(attribute: &Attribute) -> String {
     cell(&parts.join(", "))
 }
 
-/// Lists the attributes that match, or the exceptions if that is much shorter. `None` if none matches.
+/// Lists the attributes that match, or the exceptions if that is much shorter. `None` if none
+/// matches.
 fn names_where(attributes: &[Attribute], matches: fn(&Attribute) -> bool) -> Option<String> {
     let names = |expected: bool| -> Vec<String> {
         let selected = attributes.iter().filter(|attribute| matches(attribute) == expected);
@@ -124,9 +146,19 @@ fn names_where(attributes: &[Attribute], matches: fn(&Attribute) -> bool) -> Opt
 fn write_ensure(text: &mut String, ensure: &Ensure) {
     text.push_str("\n### Values of `ensure`\n\n| value | meaning |\n|---|---|\n");
     for (word, meaning) in &ensure.values {
-        let aliases = ensure.aliases.iter().filter(|(_, of)| of == word).map(|(alias, _)| format!(", also `{}`", cell(alias)));
+        let aliases = ensure
+            .aliases
+            .iter()
+            .filter(|(_, of)| of == word)
+            .map(|(alias, _)| format!(", also `{}`", cell(alias)));
         let default = if ensure.default.as_ref() == Some(word) { ", the default" } else { "" };
-        let _ = writeln!(text, "| `{}`{}{default} | {} |", cell(word), aliases.collect::<String>(), cell(meaning));
+        let _ = writeln!(
+            text,
+            "| `{}`{}{default} | {} |",
+            cell(word),
+            aliases.collect::<String>(),
+            cell(meaning)
+        );
     }
     if ensure.default.is_none() {
         text.push_str("\nIf `ensure` is omitted, it is not managed.\n");
@@ -155,7 +187,12 @@ fn write_outputs(text: &mut String, outputs: &[Output]) {
     for output in outputs {
         let output_type = cell(&output.output_type.to_string());
         let sensitive = if output.sensitive { ", sensitive" } else { "" };
-        let _ = writeln!(text, "| `{}` | {output_type}{sensitive} | {} |", output.name, cell(&output.doc));
+        let _ = writeln!(
+            text,
+            "| `{}` | {output_type}{sensitive} | {} |",
+            output.name,
+            cell(&output.doc)
+        );
     }
 }
 
@@ -163,8 +200,11 @@ fn write_provider(text: &mut String, provider: &ProviderDescription) {
     let name = &provider.name;
     let _ = write!(text, "\n## Provider `{name}`\n\n{} Supports", escape(&provider.summary));
     for (index, system) in provider.systems.iter().enumerate() {
-        let id =
-            if system.id == ANY_SYSTEM { "any system without another provider".to_owned() } else { format!("`{}`", system.id) };
+        let id = if system.id == ANY_SYSTEM {
+            "any system without another provider".to_owned()
+        } else {
+            format!("`{}`", system.id)
+        };
         let comma = if index == 0 { "" } else { "," };
         let _ = write!(text, "{comma} {id}");
         if !system.versions.is_empty() {
@@ -183,14 +223,22 @@ fn write_permissions<'a>(text: &mut String, capabilities: impl Iterator<Item = &
     let mut rows: Vec<String> = Vec::new();
     for capability in capabilities {
         let (interface, action) = (cell(&capability.interface), cell(&capability.action));
-        let row = format!("| `{interface}.{action}` | `{}` | {} |\n", cell(&capability.scope), cell(&capability.reason));
+        let row = format!(
+            "| `{interface}.{action}` | `{}` | {} |\n",
+            cell(&capability.scope),
+            cell(&capability.reason)
+        );
         // The providers of a type request mostly the same.
         if !rows.contains(&row) {
             rows.push(row);
         }
     }
     if !rows.is_empty() {
-        let _ = write!(text, "\n## Requested permissions\n\n| permission | scope | reason |\n|---|---|---|\n{}", rows.concat());
+        let _ = write!(
+            text,
+            "\n## Requested permissions\n\n| permission | scope | reason |\n|---|---|---|\n{}",
+            rows.concat()
+        );
     }
 }
 
@@ -204,12 +252,25 @@ mod tests {
 
     #[test]
     fn page_merges_description_and_readme() {
-        let path =
-            Attribute { required: true, identity: true, exported: true, aliases: vec!["name".into()], ..attribute("path") };
-        let mode = Attribute { nullable: true, default: Some(json!("a|b")), sensitive: true, ..attribute("mode") };
+        let path = Attribute {
+            required: true,
+            identity: true,
+            exported: true,
+            aliases: vec!["name".into()],
+            ..attribute("path")
+        };
+        let mode = Attribute {
+            nullable: true,
+            default: Some(json!("a|b")),
+            sensitive: true,
+            ..attribute("mode")
+        };
         let mut description = description(vec![path, mode]);
         description.ensure = Some(Ensure {
-            values: vec![("present".into(), "It is there.".into()), ("absent".into(), "It is not.".into())],
+            values: vec![
+                ("present".into(), "It is there.".into()),
+                ("absent".into(), "It is not.".into()),
+            ],
             aliases: vec![("file".into(), "present".into())],
             default: Some("present".into()),
         });
@@ -220,8 +281,12 @@ mod tests {
             attributes: vec![attribute("size")],
             doc: "A part.".into(),
         }];
-        description.outputs =
-            vec![Output { name: "id".into(), output_type: AttributeType::String, sensitive: true, doc: "Its number.".into() }];
+        description.outputs = vec![Output {
+            name: "id".into(),
+            output_type: AttributeType::String,
+            sensitive: true,
+            doc: "Its number.".into(),
+        }];
         let readme = "# thing\n\n## Example\n\nOne.\n\n## Limits\n\nSee [file](../../docs/reference/types/file.md).\n";
         insta::assert_snapshot!(type_page(&description, &[], readme), @r#"
         <!-- Generated from the module's description and modules/thing/README.md. -->

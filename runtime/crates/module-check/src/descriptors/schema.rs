@@ -20,8 +20,11 @@ const ADDRESS: &str = "^[a-z][a-z0-9_]{0,62}\\.[A-Za-z0-9_][A-Za-z0-9_.:-]{0,254
 /// Returns the schema of a declaration of the type.
 pub fn schema(description: &Description) -> Json {
     let mut schema = object(&description.attributes, &description.blocks);
-    let head =
-        [("$schema", json!(DIALECT)), ("title", json!(description.type_name)), ("description", json!(description.summary))];
+    let head = [
+        ("$schema", json!(DIALECT)),
+        ("title", json!(description.type_name)),
+        ("description", json!(description.summary)),
+    ];
     schema.extend(head.map(|(key, value)| (key.to_owned(), value)));
     let meta = json!({ "type": "object", "description": "Settings that every resource has: order, gate, timeout." });
     if let Some(properties) = schema.get_mut("properties").and_then(Json::as_object_mut) {
@@ -34,7 +37,11 @@ pub fn schema(description: &Description) -> Json {
 pub fn options_schema(provider: &ProviderDescription) -> Json {
     let mut schema = object(&provider.options, &[]);
     let title = format!("{} of {}", provider.name, provider.type_name);
-    let head = [("$schema", json!(DIALECT)), ("title", json!(title)), ("description", json!(provider.summary))];
+    let head = [
+        ("$schema", json!(DIALECT)),
+        ("title", json!(title)),
+        ("description", json!(provider.summary)),
+    ];
     schema.extend(head.map(|(key, value)| (key.to_owned(), value)));
     Json::Object(schema)
 }
@@ -117,14 +124,20 @@ fn alias_of(attribute: &Attribute) -> Json {
 fn of_type(ty: &AttributeType) -> Json {
     match ty {
         AttributeType::Boolean => json!({ "type": "boolean" }),
-        AttributeType::Integer => json!({ "type": "integer", "minimum": -MAX_INTEGER, "maximum": MAX_INTEGER }),
+        AttributeType::Integer => {
+            json!({ "type": "integer", "minimum": -MAX_INTEGER, "maximum": MAX_INTEGER })
+        }
         AttributeType::Number => json!({ "type": "number" }),
         AttributeType::String => json!({ "type": "string" }),
         AttributeType::Resource => json!({ "type": "string", "pattern": ADDRESS }),
         AttributeType::Any => json!({}),
         AttributeType::List(member) => json!({ "type": "array", "items": of_type(member) }),
-        AttributeType::Map(member) => json!({ "type": "object", "additionalProperties": of_type(member) }),
-        AttributeType::Union(members) => json!({ "anyOf": members.iter().map(of_type).collect::<Vec<_>>() }),
+        AttributeType::Map(member) => {
+            json!({ "type": "object", "additionalProperties": of_type(member) })
+        }
+        AttributeType::Union(members) => {
+            json!({ "anyOf": members.iter().map(of_type).collect::<Vec<_>>() })
+        }
         AttributeType::Enum(words) => json!({ "enum": words }),
         AttributeType::Text(form) => json!({ "type": "string", "pattern": form.anchored() }),
     }
@@ -134,7 +147,9 @@ fn child(block: &Block) -> Json {
     let one = Json::Object(object(&block.attributes, &[]));
     let mut schema = match block.kind {
         BlockKind::Single => one,
-        BlockKind::Repeated if block.required => json!({ "type": "array", "items": one, "minItems": 1 }),
+        BlockKind::Repeated if block.required => {
+            json!({ "type": "array", "items": one, "minItems": 1 })
+        }
         BlockKind::Repeated => json!({ "type": "array", "items": one }),
         BlockKind::Labelled if block.required => {
             json!({ "type": "object", "additionalProperties": one, "minProperties": 1 })
@@ -158,7 +173,9 @@ mod tests {
         compiler.enable_format_assertions();
         compiler.add_resource("schema.json", schema.clone()).unwrap();
         let mut schemas = boon::Schemas::new();
-        let index = compiler.compile("schema.json", &mut schemas).unwrap_or_else(|error| panic!("{error:#}: {schema:#}"));
+        let index = compiler
+            .compile("schema.json", &mut schemas)
+            .unwrap_or_else(|error| panic!("{error:#}: {schema:#}"));
         schemas.validate(instance, index).is_ok()
     }
 
@@ -195,9 +212,15 @@ mod tests {
         for attribute in &attributes {
             for value in &values {
                 // The host's JSON parser refuses integers beyond 2^53 before it checks types.
-                let is_exact = *value != json!(1_u64 << 54) || !matches!(attribute.attribute_type, AttributeType::Integer);
+                let is_exact = *value != json!(1_u64 << 54)
+                    || !matches!(attribute.attribute_type, AttributeType::Integer);
                 let expected = attribute.attribute_type.accepts(value) && is_exact;
-                assert_eq!(accepts(&schema, &json!({ &attribute.name: value })), expected, "{} = {value}", attribute.name);
+                assert_eq!(
+                    accepts(&schema, &json!({ &attribute.name: value })),
+                    expected,
+                    "{} = {value}",
+                    attribute.name
+                );
             }
         }
         assert!(!accepts(&schema, &json!({"more": 1})), "unknown attributes are refused");
@@ -208,9 +231,17 @@ mod tests {
     fn schema_shows_attribute_flags() {
         let path = Attribute { required: true, aliases: vec!["name".into()], ..attribute("path") };
         let key = Attribute { sensitive: true, nullable: true, ..attribute("key") };
-        let mode = Attribute { default: Some(json!("0644")), aliases: vec!["perm".into()], ..attribute("mode") };
+        let mode = Attribute {
+            default: Some(json!("0644")),
+            aliases: vec!["perm".into()],
+            ..attribute("mode")
+        };
         let schema = schema(&description(vec![path, key, mode]));
-        for good in [json!({"path": "/a"}), json!({"name": "/a", "key": null}), json!({"path": "/a", "perm": "1"})] {
+        for good in [
+            json!({"path": "/a"}),
+            json!({"name": "/a", "key": null}),
+            json!({"path": "/a", "perm": "1"}),
+        ] {
             assert!(accepts(&schema, &good), "{good}");
         }
         let bad = [
@@ -247,8 +278,16 @@ mod tests {
         ];
         let schema = schema(&description);
         let part = json!({"size": "1"});
-        assert!(accepts(&schema, &json!({"one": part, "many": [part, part], "named": {"a": part}})));
-        for bad in [json!({}), json!({"many": []}), json!({"many": [{}]}), json!({"many": [part], "named": part})] {
+        assert!(accepts(
+            &schema,
+            &json!({"one": part, "many": [part, part], "named": {"a": part}})
+        ));
+        for bad in [
+            json!({}),
+            json!({"many": []}),
+            json!({"many": [{}]}),
+            json!({"many": [part], "named": part}),
+        ] {
             assert!(!accepts(&schema, &bad), "{bad}");
         }
     }

@@ -21,9 +21,12 @@ use super::AdmissionError;
 pub(super) fn check(resource: &Resource, module: &Module) -> Result<(), AdmissionError> {
     check_blocks(resource, module.description())?;
     check_attributes(resource, module.description())?;
-    let footprint =
-        module.footprint(&resource.id, Rc::new(ResourceLiterals { state: Rc::new(resource.state.clone()), block: None }));
-    let footprint = footprint.map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
+    let footprint = module.footprint(
+        &resource.id,
+        Rc::new(ResourceLiterals { state: Rc::new(resource.state.clone()), block: None }),
+    );
+    let footprint = footprint
+        .map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
     let same = [
         ("claims", footprint.claims == resource.claims),
         ("effects", footprint.effects == resource.effects),
@@ -70,10 +73,16 @@ pub(super) fn check_options(
             return Err(invalid_attribute(resource, &format!("{}.{name}", provider.name), reason));
         }
     }
-    match provider.options.iter().find(|option| option.required && !attributes.contains_key(&option.name)) {
-        Some(missing) => {
-            Err(invalid_attribute(resource, &format!("{}.{}", provider.name, missing.name), "missing required option".into()))
-        }
+    match provider
+        .options
+        .iter()
+        .find(|option| option.required && !attributes.contains_key(&option.name))
+    {
+        Some(missing) => Err(invalid_attribute(
+            resource,
+            &format!("{}.{}", provider.name, missing.name),
+            "missing required option".into(),
+        )),
         None => Ok(()),
     }
 }
@@ -103,10 +112,12 @@ impl Parameters for OptionLiterals {
     }
 }
 
-/// Returns the value of a literal, with slots for its sensitive parts. Other expressions are deferred, because their values
-/// depend on the node.
+/// Returns the value of a literal, with slots for its sensitive parts. Other expressions are
+/// deferred, because their values depend on the node.
 fn literal(expression: Option<&Expression>) -> Result<Option<Json>, ParameterError> {
-    let value = expression.map(|expression| slots::outline(expression).ok_or(ParameterError::Deferred)).transpose()?;
+    let value = expression
+        .map(|expression| slots::outline(expression).ok_or(ParameterError::Deferred))
+        .transpose()?;
     Ok(value.filter(|value| !value.is_null()))
 }
 
@@ -128,8 +139,12 @@ fn check_blocks(resource: &Resource, description: &Description) -> Result<(), Ad
             return Err(invalid_attribute(resource, name, "duplicate block".into()));
         }
     }
-    match description.blocks.iter().find(|block| block.required && !declared_blocks.iter().any(|(name, _)| *name == block.name)) {
-        Some(missing) => Err(invalid_attribute(resource, &missing.name, "missing required block".into())),
+    match description.blocks.iter().find(|block| {
+        block.required && !declared_blocks.iter().any(|(name, _)| *name == block.name)
+    }) {
+        Some(missing) => {
+            Err(invalid_attribute(resource, &missing.name, "missing required block".into()))
+        }
         None => Ok(()),
     }
 }
@@ -137,8 +152,12 @@ fn check_blocks(resource: &Resource, description: &Description) -> Result<(), Ad
 /// Checks that the conditions of the gate can be evaluated on a node.
 pub(super) fn check_gate(resource: &Resource) -> Result<(), AdmissionError> {
     let Some(control) = &resource.control else { return Ok(()) };
-    for (attribute, condition) in [("control.if", &control.if_), ("control.unless", &control.unless)] {
-        if let Some(error) = condition.as_ref().and_then(|condition| check_node_expression(condition).err()) {
+    for (attribute, condition) in
+        [("control.if", &control.if_), ("control.unless", &control.unless)]
+    {
+        if let Some(error) =
+            condition.as_ref().and_then(|condition| check_node_expression(condition).err())
+        {
             return Err(invalid_attribute(resource, attribute, error.to_string()));
         }
     }
@@ -146,7 +165,11 @@ pub(super) fn check_gate(resource: &Resource) -> Result<(), AdmissionError> {
 }
 
 fn invalid_attribute(resource: &Resource, attribute: &str, reason: String) -> AdmissionError {
-    AdmissionError::Deferred { resource: resource.id.clone(), attribute: host_access::text::escape(attribute), reason }
+    AdmissionError::Deferred {
+        resource: resource.id.clone(),
+        attribute: host_access::text::escape(attribute),
+        reason,
+    }
 }
 
 /// Attributes of a deferred resource or one of its blocks, with the values that are known without
@@ -162,7 +185,9 @@ impl ResourceLiterals {
         match (&*self.state, self.block) {
             (CatalogState::Compiled { .. } | CatalogState::Skipped, _) => None,
             (CatalogState::Deferred { attributes, .. }, None) => attributes.get(name),
-            (CatalogState::Deferred { blocks, .. }, Some(index)) => blocks.get(index)?.attributes.get(name),
+            (CatalogState::Deferred { blocks, .. }, Some(index)) => {
+                blocks.get(index)?.attributes.get(name)
+            }
         }
     }
 

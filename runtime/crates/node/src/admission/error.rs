@@ -30,7 +30,9 @@ pub enum AdmissionError {
         source: EngineError,
     },
     /// The component is not the module that the catalog names.
-    #[error("the component {digest} does not match the catalog: expected `{expected}`, found `{found}`")]
+    #[error(
+        "the component {digest} does not match the catalog: expected `{expected}`, found `{found}`"
+    )]
     OtherModule {
         digest: ComponentDigest,
         /// Type and schema version in the catalog.
@@ -83,8 +85,15 @@ pub struct FactDifference {
 impl fmt::Display for FactDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, expected, found } = self;
-        let display_value = |json: &Json| escape(&json.to_string().chars().take(240).collect::<String>());
-        write!(f, "`facts.{}` is {} here, not {}", escape(path), display_value(found), display_value(expected))
+        let display_value =
+            |json: &Json| escape(&json.to_string().chars().take(240).collect::<String>());
+        write!(
+            f,
+            "`facts.{}` is {} here, not {}",
+            escape(path),
+            display_value(found),
+            display_value(expected)
+        )
     }
 }
 
@@ -104,10 +113,14 @@ impl AdmissionError {
         match self {
             Self::Bundle(error) => error.hint(),
             Self::Policy(refusals) => {
-                let rows: Vec<&str> = refusals.iter().filter_map(|refusal| refusal.row.as_deref()).collect();
-                (!rows.is_empty()).then(|| format!("to allow this, add to the policy file:\n{}", rows.join("\n")))
+                let rows: Vec<&str> =
+                    refusals.iter().filter_map(|refusal| refusal.row.as_deref()).collect();
+                (!rows.is_empty())
+                    .then(|| format!("to allow this, add to the policy file:\n{}", rows.join("\n")))
             }
-            Self::TargetFacts(_) => Some("compile the manifest with `--target` and the facts of this node".to_owned()),
+            Self::TargetFacts(_) => {
+                Some("compile the manifest with `--target` and the facts of this node".to_owned())
+            }
             Self::Disagrees { .. }
             | Self::OtherModule { .. }
             | Self::Definition { .. }

@@ -88,12 +88,18 @@ pub struct AdmittedModule {
 ///
 /// # Errors
 /// See [`AdmissionError`]. Nothing has changed.
-pub fn admit(bundle: Bundle, policy: &Policy, engine: &Engine, facts: &Facts) -> Result<AdmittedBundle, AdmissionError> {
+pub fn admit(
+    bundle: Bundle,
+    policy: &Policy,
+    engine: &Engine,
+    facts: &Facts,
+) -> Result<AdmittedBundle, AdmissionError> {
     let catalog = Arc::new(bundle.catalog()?);
     let granted = modules::decide(&catalog, policy)?;
     let of_providers = providers::decide(&catalog, policy)?;
     let secret_readers = secrets::decide(&catalog, bundle.digest(), policy)?;
-    let refusals = [policy.health_check_refusals(&catalog), policy.query_refusals(&catalog)].concat();
+    let refusals =
+        [policy.health_check_refusals(&catalog), policy.query_refusals(&catalog)].concat();
     if !refusals.is_empty() {
         return Err(AdmissionError::Policy(refusals));
     }
@@ -105,14 +111,27 @@ pub fn admit(bundle: Bundle, policy: &Policy, engine: &Engine, facts: &Facts) ->
     let mut notes = of_providers.notes;
     notes.extend(unused_rows(&catalog, policy));
     let provider_preferences = providers::provider_preferences(&catalog, policy);
-    Ok(AdmittedBundle { bundle, catalog, modules, providers, provider_preferences, secret_readers, policy: policy_record, notes })
+    Ok(AdmittedBundle {
+        bundle,
+        catalog,
+        modules,
+        providers,
+        provider_preferences,
+        secret_readers,
+        policy: policy_record,
+        notes,
+    })
 }
 
 fn unused_rows(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
-    let components: Vec<_> = catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect();
+    let components: Vec<_> =
+        catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect();
     let note = |unused: runtime_policy::UnusedRow| Note {
         severity: Severity::Info,
-        message: format!("the policy row `{}` (line {}) does not apply to this bundle", unused.row, unused.line),
+        message: format!(
+            "the policy row `{}` (line {}) does not apply to this bundle",
+            unused.row, unused.line
+        ),
         hint: None,
     };
     let mut unused = policy.unused(&components);

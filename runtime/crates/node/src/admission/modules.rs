@@ -31,11 +31,19 @@ pub(super) struct ComponentGrant {
 ///
 /// # Errors
 /// Returns all refusals.
-pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<BTreeMap<TypeName, ComponentGrant>, AdmissionError> {
+pub(super) fn decide(
+    catalog: &Catalog,
+    policy: &Policy,
+) -> Result<BTreeMap<TypeName, ComponentGrant>, AdmissionError> {
     let (mut granted, mut refusals) = (BTreeMap::new(), Vec::new());
     for (name, required) in required_access::by_type(catalog) {
         let digest = catalog.modules[name].component;
-        let identity = ModuleIdentity { name, digest, builtin: policy.builtin_version(name, digest), required: &required };
+        let identity = ModuleIdentity {
+            name,
+            digest,
+            builtin: policy.builtin_version(name, digest),
+            required: &required,
+        };
         match policy.decide(&identity) {
             Decision::Granted { grant, by } => {
                 granted.insert(name.clone(), ComponentGrant { grant: *grant, by });
@@ -57,9 +65,14 @@ pub(super) fn load(
     for (name, granted) in granted {
         let entry = &catalog.modules[&name];
         let loaded = engine.load(&bundle.component(entry.component)?);
-        let module = loaded.map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?;
+        let module = loaded
+            .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?;
         let expected = format!("{name}, schema version {}", entry.schema_version);
-        let found = format!("{}, schema version {}", module.type_name(), module.description().schema_version);
+        let found = format!(
+            "{}, schema version {}",
+            module.type_name(),
+            module.description().schema_version
+        );
         if expected != found {
             return Err(AdmissionError::OtherModule { digest: entry.component, expected, found });
         }
@@ -72,40 +85,66 @@ pub(super) fn load(
 pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModules, AdmissionError> {
     let mut builtins = BuiltinModules::default();
     for builtin in engine.builtins().iter() {
-        let name: TypeName = builtin.name.parse().expect("the build checks the names of built-in modules");
+        let name: TypeName =
+            builtin.name.parse().expect("the build checks the names of built-in modules");
         let required = BTreeSet::new();
-        let identity =
-            ModuleIdentity { name: &name, digest: builtin.digest, builtin: Some(BuiltinVersion::Same), required: &required };
+        let identity = ModuleIdentity {
+            name: &name,
+            digest: builtin.digest,
+            builtin: Some(BuiltinVersion::Same),
+            required: &required,
+        };
         let Decision::Granted { grant, .. } = policy.decide(&identity) else { continue };
         let loaded = engine.load_any(builtin.bytes);
-        match loaded.map_err(|source| AdmissionError::Component { type_name: name.clone(), source })? {
-            LoadedComponent::Type(module) => drop(builtins.modules.insert(name, admitted(module, *grant)?)),
+        match loaded
+            .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?
+        {
+            LoadedComponent::Type(module) => {
+                drop(builtins.modules.insert(name, admitted(module, *grant)?))
+            }
             LoadedComponent::Provider(provider) => {
                 let of_type = builtins.providers.entry(provider.type_name().clone()).or_default();
-                of_type.insert(provider.name().clone(), super::providers::admitted(provider, *grant)?);
+                of_type
+                    .insert(provider.name().clone(), super::providers::admitted(provider, *grant)?);
             }
         }
     }
     Ok(builtins)
 }
 
-/// Returns the module of the type `name` that an earlier run has stored. `None` if policy refuses it, or it no longer loads.
-pub fn stored_module(name: &TypeName, bytes: &[u8], policy: &Policy, engine: &Engine) -> Option<AdmittedModule> {
+/// Returns the module of the type `name` that an earlier run has stored. `None` if policy refuses
+/// it, or it no longer loads.
+pub fn stored_module(
+    name: &TypeName,
+    bytes: &[u8],
+    policy: &Policy,
+    engine: &Engine,
+) -> Option<AdmittedModule> {
     let digest = ComponentDigest::of(bytes);
-    let identity = ModuleIdentity { name, digest, builtin: policy.builtin_version(name, digest), required: &BTreeSet::new() };
+    let identity = ModuleIdentity {
+        name,
+        digest,
+        builtin: policy.builtin_version(name, digest),
+        required: &BTreeSet::new(),
+    };
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
     admitted(engine.load(bytes).ok().filter(|module| module.type_name() == name)?, *grant).ok()
 }
 
-/// Returns the permissions of a module that is not loaded, without effects and assets. `None` if policy
-/// refuses the module.
+/// Returns the permissions of a module that is not loaded, without effects and assets. `None` if
+/// policy refuses the module.
 pub fn module_permissions(
     policy: &Policy,
     name: &TypeName,
     digest: ComponentDigest,
     capabilities: &[Capability],
 ) -> Option<Permissions> {
-    let identity = ModuleIdentity { name, digest, builtin: policy.builtin_version(name, digest), required: &BTreeSet::new() };
+    let identity = ModuleIdentity {
+        name,
+        digest,
+        builtin: policy.builtin_version(name, digest),
+        required: &BTreeSet::new(),
+    };
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
     Some(Permissions {
         resource: String::new(),
@@ -127,8 +166,15 @@ fn admitted(module: Module, grant: Grant) -> Result<AdmittedModule, AdmissionErr
 }
 
 /// Returns the capabilities that the module `name` requests.
-pub(super) fn requested(name: &TypeName, capabilities: &[Capability]) -> Result<Arc<Vec<CapabilityRequest>>, AdmissionError> {
-    let parse = |capability: &Capability| CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope);
+pub(super) fn requested(
+    name: &TypeName,
+    capabilities: &[Capability],
+) -> Result<Arc<Vec<CapabilityRequest>>, AdmissionError> {
+    let parse = |capability: &Capability| {
+        CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope)
+    };
     let requested = capabilities.iter().map(parse).collect::<Result<Vec<CapabilityRequest>, _>>();
-    requested.map(Arc::new).map_err(|source| AdmissionError::CapabilityRequest { type_name: name.clone(), source })
+    requested
+        .map(Arc::new)
+        .map_err(|source| AdmissionError::CapabilityRequest { type_name: name.clone(), source })
 }

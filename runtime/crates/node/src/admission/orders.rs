@@ -47,7 +47,9 @@ pub enum OrderError {
         name: String,
     },
     /// The subscriber does not support refreshes.
-    #[error("the catalog refreshes `{subscriber}` after `{prerequisite}`, but `{subscriber}` does not support refreshes")]
+    #[error(
+        "the catalog refreshes `{subscriber}` after `{prerequisite}`, but `{subscriber}` does not support refreshes"
+    )]
     NoRefresh {
         /// Resource whose change causes the refresh.
         prerequisite: ResourceId,
@@ -62,15 +64,19 @@ type Modules = BTreeMap<TypeName, AdmittedModule>;
 
 /// Compares the edges that modules derive with those of the catalog.
 pub(super) fn check_derived(catalog: &Catalog, modules: &Modules) -> Result<(), AdmissionError> {
-    let (edges, errors) = Relations::new(&catalog.resources).derive(|id| &modules[&id.type_name].module);
+    let (edges, errors) =
+        Relations::new(&catalog.resources).derive(|id| &modules[&id.type_name].module);
     if let Some(error) = errors.into_iter().next() {
         return Err(match error {
-            RelationError::Definition { deriving, source } => AdmissionError::Definition { resource: deriving, source },
+            RelationError::Definition { deriving, source } => {
+                AdmissionError::Definition { resource: deriving, source }
+            }
             error => AdmissionError::Order(OrderError::Relation(error)),
         });
     }
     let derived: BTreeSet<Edge> = edges.into_sorted().into_iter().collect();
-    let in_catalog: BTreeSet<Edge> = catalog.edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
+    let in_catalog: BTreeSet<Edge> =
+        catalog.edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
     match difference(&derived, &in_catalog) {
         Some(error) => Err(AdmissionError::Order(error)),
         None => Ok(()),
@@ -79,13 +85,17 @@ pub(super) fn check_derived(catalog: &Catalog, modules: &Modules) -> Result<(), 
 
 /// Returns the first difference between the derived edges and those of the catalog.
 fn difference(derived: &BTreeSet<Edge>, in_catalog: &BTreeSet<Edge>) -> Option<OrderError> {
-    let same_ends = |edge: &Edge, other: &&Edge| (&edge.prerequisite, &edge.dependent) == (&other.prerequisite, &other.dependent);
+    let same_ends = |edge: &Edge, other: &&Edge| {
+        (&edge.prerequisite, &edge.dependent) == (&other.prerequisite, &other.dependent)
+    };
     let boxed = |edge: &Edge| Box::new(edge.clone());
     let missing = derived.difference(in_catalog).next();
     if let Some(missing) = missing {
         let instead = in_catalog.difference(derived).find(|other| same_ends(missing, other));
         return Some(match instead {
-            Some(in_catalog) => OrderError::Changed { in_catalog: boxed(in_catalog), derived: boxed(missing) },
+            Some(in_catalog) => {
+                OrderError::Changed { in_catalog: boxed(in_catalog), derived: boxed(missing) }
+            }
             None => OrderError::Missing(boxed(missing)),
         });
     }
@@ -95,11 +105,17 @@ fn difference(derived: &BTreeSet<Edge>, in_catalog: &BTreeSet<Edge>) -> Option<O
 /// Checks that every subscriber supports refreshes. Resources that are compiled on the node are
 /// checked during the run.
 pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionError> {
-    let rejects_refresh =
-        |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
-    let unrefreshable: BTreeSet<&ResourceId> =
-        catalog.resources.iter().filter(|resource| rejects_refresh(&resource.state)).map(|resource| &resource.id).collect();
-    let invalid_edge = catalog.edges.iter().find(|edge| edge.reason.is_subscription() && unrefreshable.contains(&edge.dependent));
+    let rejects_refresh = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
+    let unrefreshable: BTreeSet<&ResourceId> = catalog
+        .resources
+        .iter()
+        .filter(|resource| rejects_refresh(&resource.state))
+        .map(|resource| &resource.id)
+        .collect();
+    let invalid_edge = catalog
+        .edges
+        .iter()
+        .find(|edge| edge.reason.is_subscription() && unrefreshable.contains(&edge.dependent));
     match invalid_edge {
         Some(Edge { prerequisite, dependent, .. }) => {
             let (prerequisite, subscriber) = (prerequisite.clone(), dependent.clone());
@@ -113,19 +129,29 @@ pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionErro
 /// output, and the catalog must order its resource first.
 pub(super) fn check_reads(catalog: &Catalog, modules: &Modules) -> Result<(), AdmissionError> {
     let references = catalog.edges.iter().filter(|edge| edge.reason == EdgeReason::Reference);
-    let references: BTreeSet<(&ResourceId, &ResourceId)> = references.map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
+    let references: BTreeSet<(&ResourceId, &ResourceId)> =
+        references.map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
     for resource in &catalog.resources {
         for (attribute, expression) in expressions(resource) {
             for (read, name) in reads(expression) {
                 let description = modules[&read.type_name].module.description();
                 let exported = description.attribute(name).is_some_and(|found| found.exported);
                 if !exported && description.output(name).is_none() {
-                    let reason = format!("`{read}.{}` is neither an export nor an output", escape(name));
-                    return Err(AdmissionError::Deferred { resource: resource.id.clone(), attribute: escape(attribute), reason });
+                    let reason =
+                        format!("`{read}.{}` is neither an export nor an output", escape(name));
+                    return Err(AdmissionError::Deferred {
+                        resource: resource.id.clone(),
+                        attribute: escape(attribute),
+                        reason,
+                    });
                 }
                 if !references.contains(&(read, &resource.id)) {
                     let (prerequisite, dependent) = (read.clone(), resource.id.clone());
-                    return Err(AdmissionError::Order(OrderError::Unordered { prerequisite, dependent, name: name.to_owned() }));
+                    return Err(AdmissionError::Order(OrderError::Unordered {
+                        prerequisite,
+                        dependent,
+                        name: name.to_owned(),
+                    }));
                 }
             }
         }
@@ -163,12 +189,19 @@ mod tests {
 
     fn edge(dependent: &str, reason: EdgeReason, line: u32) -> Edge {
         let source = SourcePosition { file: "site.hcl".into(), line, column: 1 };
-        Edge { prerequisite: "file.a".parse().unwrap(), dependent: dependent.parse().unwrap(), reason, source }
+        Edge {
+            prerequisite: "file.a".parse().unwrap(),
+            dependent: dependent.parse().unwrap(),
+            reason,
+            source,
+        }
     }
 
     fn message(derived: &[Edge], in_catalog: &[Edge]) -> String {
         let set = |edges: &[Edge]| edges.iter().cloned().collect();
-        difference(&set(derived), &set(in_catalog)).map(|error| error.to_string()).unwrap_or_default()
+        difference(&set(derived), &set(in_catalog))
+            .map(|error| error.to_string())
+            .unwrap_or_default()
     }
 
     #[test]

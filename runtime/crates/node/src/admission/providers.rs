@@ -35,25 +35,38 @@ pub(super) struct ProviderDecisions {
 ///
 /// # Errors
 /// Returns all refusals of providers that the manifest selects.
-pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<ProviderDecisions, AdmissionError> {
+pub(super) fn decide(
+    catalog: &Catalog,
+    policy: &Policy,
+) -> Result<ProviderDecisions, AdmissionError> {
     let mut decisions = ProviderDecisions { granted: GrantedProviders::new(), notes: Vec::new() };
     let mut refusals = Vec::new();
-    let forced_providers: BTreeSet<(&TypeName, &ProviderName)> = catalog.resources.iter().filter_map(forced).collect();
+    let forced_providers: BTreeSet<(&TypeName, &ProviderName)> =
+        catalog.resources.iter().filter_map(forced).collect();
     for (type_name, known) in &catalog.providers {
         for (name, entry) in known {
             let Ok(module) = module_name(type_name, name) else { continue };
             let required = required_access::of_provider(catalog, type_name, name);
             let builtin = policy.builtin_version(&module, entry.component);
-            let identity = ModuleIdentity { name: &module, digest: entry.component, builtin, required: &required };
+            let identity = ModuleIdentity {
+                name: &module,
+                digest: entry.component,
+                builtin,
+                required: &required,
+            };
             match policy.decide(&identity) {
                 Decision::Granted { grant, by } => {
                     let of_type = decisions.granted.entry(type_name.clone()).or_default();
                     of_type.insert(name.clone(), ComponentGrant { grant: *grant, by });
                 }
-                Decision::Refused(refusal) if forced_providers.contains(&(type_name, name)) => refusals.push(refusal),
+                Decision::Refused(refusal) if forced_providers.contains(&(type_name, name)) => {
+                    refusals.push(refusal)
+                }
                 Decision::Refused(refusal) => decisions.notes.push(Note {
                     severity: Severity::Info,
-                    message: format!("the provider `{name}` of `{type_name}` is not used on this node: {refusal}"),
+                    message: format!(
+                        "the provider `{name}` of `{type_name}` is not used on this node: {refusal}"
+                    ),
                     hint: refusal.hint(),
                 }),
             }
@@ -67,7 +80,10 @@ fn forced(resource: &Resource) -> Option<(&TypeName, &ProviderName)> {
 }
 
 /// Returns the policy on the providers of each type.
-pub(super) fn provider_preferences(catalog: &Catalog, policy: &Policy) -> BTreeMap<TypeName, ProviderPreference> {
+pub(super) fn provider_preferences(
+    catalog: &Catalog,
+    policy: &Policy,
+) -> BTreeMap<TypeName, ProviderPreference> {
     let preference = |type_name: &TypeName| ProviderPreference {
         forced: None,
         used: policy.used_provider(type_name).cloned(),
@@ -88,15 +104,31 @@ pub(super) fn load(
         for (name, granted) in of_type {
             let entry = &catalog.providers[&type_name][&name];
             let loaded = engine.load_any(&bundle.component(entry.component)?);
-            let loaded = loaded.map_err(|source| AdmissionError::Component { type_name: type_name.clone(), source })?;
-            let expected = format!("the provider {name} of {type_name}, schema version {}", entry.schema_version);
-            let other = |found| AdmissionError::OtherModule { digest: entry.component, expected: expected.clone(), found };
+            let loaded = loaded.map_err(|source| AdmissionError::Component {
+                type_name: type_name.clone(),
+                source,
+            })?;
+            let expected = format!(
+                "the provider {name} of {type_name}, schema version {}",
+                entry.schema_version
+            );
+            let other = |found| AdmissionError::OtherModule {
+                digest: entry.component,
+                expected: expected.clone(),
+                found,
+            };
             let provider = match loaded {
                 LoadedComponent::Provider(provider) => provider,
-                LoadedComponent::Type(module) => return Err(other(format!("the resource type {}", module.type_name()))),
+                LoadedComponent::Type(module) => {
+                    return Err(other(format!("the resource type {}", module.type_name())));
+                }
             };
             let version = provider.description().schema_version;
-            let found = format!("the provider {} of {}, schema version {version}", provider.name(), provider.type_name());
+            let found = format!(
+                "the provider {} of {}, schema version {version}",
+                provider.name(),
+                provider.type_name()
+            );
             if expected != found {
                 return Err(other(found));
             }
@@ -107,15 +139,24 @@ pub(super) fn load(
     Ok(providers)
 }
 
-pub(super) fn admitted(provider: Provider, grant: Grant) -> Result<AdmittedProvider, AdmissionError> {
+pub(super) fn admitted(
+    provider: Provider,
+    grant: Grant,
+) -> Result<AdmittedProvider, AdmissionError> {
     let requested = requested(&provider.module_name(), &provider.description().capabilities)?;
     Ok(AdmittedProvider { provider, grant: Arc::new(grant), requested })
 }
 
 /// Compares the results of every provider that may run with the catalog, for one resource.
 /// Requires a large stack.
-pub(super) fn check(resource: &Resource, providers: &AdmittedProviders) -> Result<(), AdmissionError> {
-    let Some(candidates) = resource.providers.as_ref().map(|providers| &providers.candidates) else { return Ok(()) };
+pub(super) fn check(
+    resource: &Resource,
+    providers: &AdmittedProviders,
+) -> Result<(), AdmissionError> {
+    let Some(candidates) = resource.providers.as_ref().map(|providers| &providers.candidates)
+    else {
+        return Ok(());
+    };
     let Some(known) = providers.get(&resource.id.type_name) else { return Ok(()) };
     let base = resource.footprint();
     for (name, candidate) in candidates {
@@ -146,16 +187,31 @@ fn check_candidate(
         }
         ProviderOptions::Deferred { attributes, added, .. } => {
             check_options(resource, provider.description(), attributes)?;
-            let literals = Rc::new(OptionLiterals::new(attributes.clone(), provider.description().options.clone()));
+            let literals = Rc::new(OptionLiterals::new(
+                attributes.clone(),
+                provider.description().options.clone(),
+            ));
             let footprint = provider.footprint(&resource.id, base, literals).map_err(failed)?;
-            if footprint == *added { Ok(()) } else { disagrees("provider claims, effects or affected paths") }
+            if footprint == *added {
+                Ok(())
+            } else {
+                disagrees("provider claims, effects or affected paths")
+            }
         }
-        ProviderOptions::Refused { message, hint } => match answer_without_options(resource, provider, base, desired) {
-            NoOptionsAnswer::Rejected(rejection) if (&rejection.0, &rejection.1) == (message, hint) => Ok(()),
-            NoOptionsAnswer::Rejected(_) | NoOptionsAnswer::Accepted => disagrees("provider refusal"),
-            NoOptionsAnswer::Unknown => Ok(()),
-            NoOptionsAnswer::Failed(source) => Err(failed(source)),
-        },
+        ProviderOptions::Refused { message, hint } => {
+            match answer_without_options(resource, provider, base, desired) {
+                NoOptionsAnswer::Rejected(rejection)
+                    if (&rejection.0, &rejection.1) == (message, hint) =>
+                {
+                    Ok(())
+                }
+                NoOptionsAnswer::Rejected(_) | NoOptionsAnswer::Accepted => {
+                    disagrees("provider refusal")
+                }
+                NoOptionsAnswer::Unknown => Ok(()),
+                NoOptionsAnswer::Failed(source) => Err(failed(source)),
+            }
+        }
     }
 }
 
@@ -179,8 +235,9 @@ fn answer_without_options(
         return NoOptionsAnswer::Rejected((missing.message, missing.hint));
     }
     let no_options = || Rc::new(NoOptions(provider.clone()));
-    let compiled =
-        provider.footprint(&resource.id, base, no_options()).and_then(|_| provider.compile_options(&resource.id, no_options()));
+    let compiled = provider
+        .footprint(&resource.id, base, no_options())
+        .and_then(|_| provider.compile_options(&resource.id, no_options()));
     let validated = match compiled {
         Ok(compiled) if !compiled.assets.is_empty() => return NoOptionsAnswer::Unknown,
         Ok(compiled) => provider.validate(&compiled.desired, base, desired).map(drop),
@@ -188,8 +245,12 @@ fn answer_without_options(
     };
     match validated {
         Ok(()) => NoOptionsAnswer::Accepted,
-        Err(DefinitionError::Invalid(diagnostic)) => NoOptionsAnswer::Rejected((diagnostic.message, diagnostic.hint)),
-        Err(DefinitionError::Unsupported { message, .. }) => NoOptionsAnswer::Rejected((message, None)),
+        Err(DefinitionError::Invalid(diagnostic)) => {
+            NoOptionsAnswer::Rejected((diagnostic.message, diagnostic.hint))
+        }
+        Err(DefinitionError::Unsupported { message, .. }) => {
+            NoOptionsAnswer::Rejected((message, None))
+        }
         Err(error) => NoOptionsAnswer::Failed(error),
     }
 }

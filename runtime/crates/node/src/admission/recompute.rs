@@ -18,7 +18,11 @@ type Modules = BTreeMap<TypeName, AdmittedModule>;
 ///
 /// # Errors
 /// Returns a difference between a module and the catalog.
-pub(super) fn check(catalog: &Catalog, modules: &Modules, of_types: &AdmittedProviders) -> Result<(), AdmissionError> {
+pub(super) fn check(
+    catalog: &Catalog,
+    modules: &Modules,
+    of_types: &AdmittedProviders,
+) -> Result<(), AdmissionError> {
     let check_one = |resource: &Resource| {
         check_state(resource, modules)?;
         providers::check(resource, of_types)
@@ -32,7 +36,9 @@ pub(super) fn check(catalog: &Catalog, modules: &Modules, of_types: &AdmittedPro
 fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionError> {
     deferred::check_gate(resource)?;
     let module = &modules[&resource.id.type_name].module;
-    if resource.state != CatalogState::Skipped && module.description().has_providers != resource.providers.is_some() {
+    if resource.state != CatalogState::Skipped
+        && module.description().has_providers != resource.providers.is_some()
+    {
         return Err(AdmissionError::Disagrees { resource: resource.id.clone(), what: "providers" });
     }
     let (desired, semantics) = match &resource.state {
@@ -41,7 +47,8 @@ fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionEr
         CatalogState::Skipped => return Ok(()),
     };
     let validated = module.validate(&desired.json());
-    let validated = validated.map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
+    let validated = validated
+        .map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
     match difference(resource, semantics, &validated) {
         Some(what) => Err(AdmissionError::Disagrees { resource: resource.id.clone(), what }),
         None => Ok(()),
@@ -50,9 +57,20 @@ fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionEr
 
 /// Returns the first part in which the module differs from the catalog. The pattern names every
 /// field, so that a new one cannot be forgotten.
-fn difference(resource: &Resource, semantics: &Semantics, validated: &ValidatedState) -> Option<&'static str> {
-    let Semantics { capabilities, assets, sensitive, accepts_refresh, timeout_ms, prerequisites, programs } =
-        &validated.semantics;
+fn difference(
+    resource: &Resource,
+    semantics: &Semantics,
+    validated: &ValidatedState,
+) -> Option<&'static str> {
+    let Semantics {
+        capabilities,
+        assets,
+        sensitive,
+        accepts_refresh,
+        timeout_ms,
+        prerequisites,
+        programs,
+    } = &validated.semantics;
     let footprint = &validated.footprint;
     let same = [
         ("claims", footprint.claims == resource.claims),

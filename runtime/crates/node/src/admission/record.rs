@@ -15,7 +15,10 @@
 
 use std::collections::BTreeMap;
 
-use host_access::{ArgumentsPattern, FileGrant, Grant, GrantedLimits, NamePattern, ObjectGrant, ObjectRow, PathPattern};
+use host_access::{
+    ArgumentsPattern, FileGrant, Grant, GrantedLimits, NamePattern, ObjectGrant, ObjectRow,
+    PathPattern,
+};
 use runtime_model::catalog::Catalog;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{ProviderName, SecretName, TypeName};
@@ -34,21 +37,34 @@ pub(super) fn text(
     readers: &SecretReaders,
 ) -> String {
     let module = |(name, granted): (&TypeName, &ComponentGrant)| {
-        let secrets: Vec<&SecretName> =
-            readers.iter().filter(|(_, users)| users.keys().any(|id| id.type_name == *name)).map(|(secret, _)| secret).collect();
+        let secrets: Vec<&SecretName> = readers
+            .iter()
+            .filter(|(_, users)| users.keys().any(|id| id.type_name == *name))
+            .map(|(secret, _)| secret)
+            .collect();
         (name.to_string(), of_module(catalog.modules[name].component, granted, &secrets))
     };
     let of_provider = |(type_name, name, granted): (&TypeName, &ProviderName, &ComponentGrant)| {
         let module = module_name(type_name, name).ok()?;
-        Some((module.to_string(), of_module(catalog.providers[type_name][name].component, granted, &[])))
+        Some((
+            module.to_string(),
+            of_module(catalog.providers[type_name][name].component, granted, &[]),
+        ))
     };
-    let providers =
-        providers.iter().flat_map(|(type_name, known)| known.iter().map(move |(name, granted)| (type_name, name, granted)));
-    Json::Object(granted.iter().map(module).chain(providers.filter_map(of_provider)).collect()).to_string()
+    let providers = providers.iter().flat_map(|(type_name, known)| {
+        known.iter().map(move |(name, granted)| (type_name, name, granted))
+    });
+    Json::Object(granted.iter().map(module).chain(providers.filter_map(of_provider)).collect())
+        .to_string()
 }
 
-fn of_module(component: ComponentDigest, granted: &ComponentGrant, secrets: &[&SecretName]) -> Json {
-    let Grant { builtin: _, files, accounts, objects: granted_objects, facts, limits } = &granted.grant;
+fn of_module(
+    component: ComponentDigest,
+    granted: &ComponentGrant,
+    secrets: &[&SecretName],
+) -> Json {
+    let Grant { builtin: _, files, accounts, objects: granted_objects, facts, limits } =
+        &granted.grant;
     let FileGrant { read, write, deny, secrets: secret_files, setuid, chown, links, code } = files;
     let GrantedLimits { memory, deadline } = limits;
     json!({
@@ -74,10 +90,13 @@ fn of_module(component: ComponentDigest, granted: &ComponentGrant, secrets: &[&S
 
 fn objects(grant: &ObjectGrant) -> Json {
     let ObjectGrant { everything, rows, maintenance, commands, unconfined_queries, deny } = grant;
-    let names = |names: &[NamePattern]| names.iter().map(|name| name.as_str().to_owned()).collect::<Vec<_>>();
+    let names = |names: &[NamePattern]| {
+        names.iter().map(|name| name.as_str().to_owned()).collect::<Vec<_>>()
+    };
     let row = |row: &ObjectRow| json!({ "domain": row.domain.as_str(), "names": names(&row.names), "verbs": row.verbs });
-    let lines =
-        |patterns: &Vec<ArgumentsPattern>| patterns.iter().map(ArgumentsPattern::texts).map(Json::from).collect::<Vec<_>>();
+    let lines = |patterns: &Vec<ArgumentsPattern>| {
+        patterns.iter().map(ArgumentsPattern::texts).map(Json::from).collect::<Vec<_>>()
+    };
     json!({
         "everything": everything.iter().map(|interface| interface.as_str()).collect::<Vec<_>>(),
         "rows": rows.iter().map(row).collect::<Vec<_>>(),

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{Domain, PATH};
-use runtime_model::catalog::{Catalog, CatalogState, Claim, Effect, Footprint, Resource, Semantics};
+use runtime_model::catalog::{
+    Catalog, CatalogState, Claim, Effect, Footprint, Resource, Semantics,
+};
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_policy::RequiredAccess;
 
@@ -20,11 +22,18 @@ pub fn by_type(catalog: &Catalog) -> BTreeMap<&TypeName, BTreeSet<RequiredAccess
 
 /// Returns the access that a provider requires: that of all resources that it may serve, and what
 /// it adds itself.
-pub fn of_provider(catalog: &Catalog, type_name: &TypeName, provider: &ProviderName) -> BTreeSet<RequiredAccess> {
+pub fn of_provider(
+    catalog: &Catalog,
+    type_name: &TypeName,
+    provider: &ProviderName,
+) -> BTreeSet<RequiredAccess> {
     let mut required = BTreeSet::new();
-    for resource in catalog.resources.iter().filter(|resource| resource.id.type_name == *type_name) {
+    for resource in catalog.resources.iter().filter(|resource| resource.id.type_name == *type_name)
+    {
         let candidates = resource.providers.as_ref().map(|providers| &providers.candidates);
-        let Some(candidate) = candidates.and_then(|candidates| candidates.get(provider)) else { continue };
+        let Some(candidate) = candidates.and_then(|candidates| candidates.get(provider)) else {
+            continue;
+        };
         required.extend(of_resource(resource));
         if let Some(Footprint { claims, effects, .. }) = candidate.added() {
             required.extend(of(effects, claims));
@@ -33,43 +42,68 @@ pub fn of_provider(catalog: &Catalog, type_name: &TypeName, provider: &ProviderN
     required
 }
 
-/// Returns the access that one resource requires. What depends on a deferred state is checked once that is compiled.
+/// Returns the access that one resource requires. What depends on a deferred state is checked once
+/// that is compiled.
 pub fn of_resource(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
     let semantics = match &resource.state {
         CatalogState::Compiled { semantics, .. } => Some(semantics),
         CatalogState::Deferred { .. } | CatalogState::Skipped => None,
     };
-    let is_program =
-        |access: &RequiredAccess| matches!(access, RequiredAccess::Object { domain: Domain::Process, verb: "run" | "query", .. });
+    let is_program = |access: &RequiredAccess| {
+        matches!(
+            access,
+            RequiredAccess::Object { domain: Domain::Process, verb: "run" | "query", .. }
+        )
+    };
     let objects = of(&resource.effects, &resource.claims).filter(move |access| !is_program(access));
-    objects.chain(own_group(resource)).chain(semantics.into_iter().flat_map(|semantics| of_state(resource, semantics)))
+    objects
+        .chain(own_group(resource))
+        .chain(semantics.into_iter().flat_map(|semantics| of_state(resource, semantics)))
 }
 
-/// Returns the access that the desired state of a resource adds. Effects name every program that any state may run.
-pub fn of_state<'r>(resource: &'r Resource, semantics: &'r Semantics) -> impl Iterator<Item = RequiredAccess> + use<'r> {
+/// Returns the access that the desired state of a resource adds. Effects name every program that
+/// any state may run.
+pub fn of_state<'r>(
+    resource: &'r Resource,
+    semantics: &'r Semantics,
+) -> impl Iterator<Item = RequiredAccess> + use<'r> {
     let is_run = |access: &RequiredAccess| match access {
         RequiredAccess::Object { domain: Domain::Process, verb, .. } => {
             semantics.programs.is_empty()
-                && semantics.capabilities.iter().any(|name| name.strip_prefix("processes.") == Some(verb))
+                && semantics
+                    .capabilities
+                    .iter()
+                    .any(|name| name.strip_prefix("processes.") == Some(verb))
         }
         _ => false,
     };
-    resource.effects.iter().flat_map(RequiredAccess::of_effect).filter(is_run).chain(RequiredAccess::of_semantics(semantics))
+    resource
+        .effects
+        .iter()
+        .flat_map(RequiredAccess::of_effect)
+        .filter(is_run)
+        .chain(RequiredAccess::of_semantics(semantics))
 }
 
 /// A new user joins the group of its name, if that exists and no other is declared.
 fn own_group(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
     resource.effects.iter().flat_map(RequiredAccess::of_effect).filter_map(|access| match access {
-        RequiredAccess::Object { domain: Domain::User, verb: "create", name } => Some(RequiredAccess::OwnGroup(name)),
+        RequiredAccess::Object { domain: Domain::User, verb: "create", name } => {
+            Some(RequiredAccess::OwnGroup(name))
+        }
         _ => None,
     })
 }
 
-fn of<'c>(effects: &'c [Effect], claims: &'c [Claim]) -> impl Iterator<Item = RequiredAccess> + use<'c> {
+fn of<'c>(
+    effects: &'c [Effect],
+    claims: &'c [Claim],
+) -> impl Iterator<Item = RequiredAccess> + use<'c> {
     let of_effects = effects.iter().flat_map(RequiredAccess::of_effect);
     // An effect on the same object already requires access, according to its actions.
     let has_effect = move |claim: &&Claim| {
-        claim.domain != PATH && effects.iter().any(|effect| effect.domain == claim.domain && effect.key == claim.key)
+        claim.domain != PATH
+            && effects.iter().any(|effect| effect.domain == claim.domain && effect.key == claim.key)
     };
     let claims = claims.iter().filter(move |claim| !has_effect(claim));
     of_effects.chain(claims.filter_map(RequiredAccess::of_claim))

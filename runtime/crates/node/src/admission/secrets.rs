@@ -13,9 +13,17 @@ use super::AdmissionError;
 ///
 /// # Errors
 /// Returns all refusals.
-pub(super) fn decide(catalog: &Catalog, bundle: BundleDigest, policy: &Policy) -> Result<SecretReaders, AdmissionError> {
+pub(super) fn decide(
+    catalog: &Catalog,
+    bundle: BundleDigest,
+    policy: &Policy,
+) -> Result<SecretReaders, AdmissionError> {
     let refusals = policy.secret_refusals(&catalog.owner, bundle, &uses(catalog));
-    if refusals.is_empty() { Ok(policy.secret_readers(catalog, bundle)) } else { Err(AdmissionError::Policy(refusals)) }
+    if refusals.is_empty() {
+        Ok(policy.secret_readers(catalog, bundle))
+    } else {
+        Err(AdmissionError::Policy(refusals))
+    }
 }
 
 /// Returns the resources whose expressions read each secret.

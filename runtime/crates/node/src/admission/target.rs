@@ -11,14 +11,22 @@ use super::{AdmissionError, FactDifference};
 ///
 /// # Errors
 /// Returns all facts that differ.
-pub(super) fn check(expected: &BTreeMap<String, Json>, facts: &Facts) -> Result<(), AdmissionError> {
-    let differences: Vec<FactDifference> = expected.iter().filter_map(|(path, value)| difference(path, value, facts)).collect();
+pub(super) fn check(
+    expected: &BTreeMap<String, Json>,
+    facts: &Facts,
+) -> Result<(), AdmissionError> {
+    let differences: Vec<FactDifference> =
+        expected.iter().filter_map(|(path, value)| difference(path, value, facts)).collect();
     if differences.is_empty() { Ok(()) } else { Err(AdmissionError::TargetFacts(differences)) }
 }
 
 fn difference(path: &str, expected: &Json, facts: &Facts) -> Option<FactDifference> {
     let found = at(facts, path);
-    (found != *expected).then(|| FactDifference { path: path.to_owned(), expected: expected.clone(), found })
+    (found != *expected).then(|| FactDifference {
+        path: path.to_owned(),
+        expected: expected.clone(),
+        found,
+    })
 }
 
 /// Returns the fact at a dotted path, or null if there is none. An empty path returns all facts.
@@ -34,14 +42,16 @@ mod tests {
 
     fn check_one(path: &str, expected: Json) -> Result<(), String> {
         let facts = json!({ "os": { "id": "debian", "id_like": [] }, "kernel": "Linux" });
-        check(&BTreeMap::from([(path.to_owned(), expected)]), &Facts::from_json(facts)).map_err(|error| error.to_string())
+        check(&BTreeMap::from([(path.to_owned(), expected)]), &Facts::from_json(facts))
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn facts_are_compared_by_path() {
         check_one("os.id", json!("debian")).unwrap();
         check_one("os", json!({ "id_like": [], "id": "debian" })).unwrap();
-        check_one("", json!({ "os": { "id": "debian", "id_like": [] }, "kernel": "Linux" })).unwrap();
+        check_one("", json!({ "os": { "id": "debian", "id_like": [] }, "kernel": "Linux" }))
+            .unwrap();
         check_one("os.version_id", Json::Null).unwrap();
         check_one("kernel.name", Json::Null).unwrap();
         let error = check_one("os.id", json!("fedora")).unwrap_err();

@@ -13,17 +13,21 @@ use runtime_model::saved_plan::{SavedPlan, difference};
 
 use crate::resolve::ResolvedResource;
 
-/// Returns a text that differs once the file at `path` has changed, or anything in the directory there.
+/// Returns a text that differs once the file at `path` has changed, or anything in the directory
+/// there.
 pub(super) fn stamp(node: &Arc<Node>, path: &Key) -> Option<String> {
     node.file_stamp(&path.0).or_else(|| {
-        let (reader, mut paths, mut listed) = (Retirement::new(node, "", &[]), vec![path.0.clone()], 0);
+        let (reader, mut paths, mut listed) =
+            (Retirement::new(node, "", &[]), vec![path.0.clone()], 0);
         while let Some(directory) = paths.get(listed) {
             paths.extend(reader.entries(directory));
             listed += 1;
         }
         paths.sort();
-        let stamped: Vec<Vec<u8>> =
-            paths.iter().flat_map(|path| [path.clone(), node.file_stamp(path).unwrap_or_default().into_bytes()]).collect();
+        let stamped: Vec<Vec<u8>> = paths
+            .iter()
+            .flat_map(|path| [path.clone(), node.file_stamp(path).unwrap_or_default().into_bytes()])
+            .collect();
         (paths.len() > 1).then(|| AssetDigest::of(&stamped.join(&0)).hex())
     })
 }
@@ -40,9 +44,11 @@ pub struct PlanApproval {
 impl PlanApproval {
     /// Looks at the files before any resource runs, since several may edit the same one.
     pub fn new(plan: &Arc<SavedPlan>, node: &Arc<Node>) -> Self {
-        let changing = plan.report.resources.iter().enumerate().filter(|(_, planned)| planned.is_planned());
+        let changing =
+            plan.report.resources.iter().enumerate().filter(|(_, planned)| planned.is_planned());
         let changed_files = plan.premises.iter().filter_map(|(id, premises)| {
-            let (path, _) = premises.files.iter().find(|(path, planned)| stamp(node, path) != *planned)?;
+            let (path, _) =
+                premises.files.iter().find(|(path, planned)| stamp(node, path) != *planned)?;
             Some((id.clone(), path.clone()))
         });
         Self {
@@ -52,7 +58,8 @@ impl PlanApproval {
         }
     }
 
-    /// Returns the reason why the plan does not permit the `needed` change of the object with this stable id.
+    /// Returns the reason why the plan does not permit the `needed` change of the object with this
+    /// stable id.
     pub(super) fn forbids(
         &self,
         resolved: &ResolvedResource,
@@ -62,21 +69,25 @@ impl PlanApproval {
         let Some(position) = self.positions.get(resolved.id()) else {
             return Some("the saved plan has no change of this resource".to_owned());
         };
-        if let Some(reason) =
-            difference(&self.plan.report.resources[*position], needed, &resolved.module().description().selectors)
-        {
+        if let Some(reason) = difference(
+            &self.plan.report.resources[*position],
+            needed,
+            &resolved.module().description().selectors,
+        ) {
             return Some(reason);
         }
         let premises = self.plan.premises.get(resolved.id())?;
         let mut inputs = resolved.inputs.iter().flat_map(|inputs| &inputs.digests);
-        if let Some((name, _)) =
-            inputs.find(|(name, digest)| premises.inputs.get(*name).is_some_and(|planned| planned != *digest))
-        {
+        if let Some((name, _)) = inputs.find(|(name, digest)| {
+            premises.inputs.get(*name).is_some_and(|planned| planned != *digest)
+        }) {
             return Some(format!("`{name}` has another value than in the saved plan"));
         }
         if premises.stable_id.is_some() && premises.stable_id.as_deref() != stable_id {
             return Some("the saved plan was made for another object with this name".to_owned());
         }
-        self.changed_files.get(resolved.id()).map(|path| format!("`{path}` has changed since the plan was saved"))
+        self.changed_files
+            .get(resolved.id())
+            .map(|path| format!("`{path}` has changed since the plan was saved"))
     }
 }

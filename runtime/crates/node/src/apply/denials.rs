@@ -11,7 +11,8 @@ use super::verdict::{AttemptActivity, DeniedCall, FailureVerdict};
 pub(super) fn of(attempt: &mut Attempt) -> AttemptActivity {
     let host = attempt.host();
     let denial = host.denied_change().or_else(|| host.denials().0.last());
-    let denial = denial.map(|denial| DeniedCall { message: denial.to_string(), hint: denial.hint() });
+    let denial =
+        denial.map(|denial| DeniedCall { message: denial.to_string(), hint: denial.hint() });
     AttemptActivity { changed: host.may_have_changed(), denial }
 }
 
@@ -27,5 +28,7 @@ pub(super) fn wrote_in_check(module: &str, attempt: &mut Attempt) -> Option<Fail
 
 /// Returns the text difference of a file's content, or a sentence that explains why there is none.
 pub(super) fn text_diff(attempt: &mut Attempt, change: &ContentChange) -> Option<String> {
-    diff::text_diff(attempt.host(), &change.path.0, &change.content).ok().map(|diff| diff.to_string())
+    diff::text_diff(attempt.host(), &change.path.0, &change.content)
+        .ok()
+        .map(|diff| diff.to_string())
 }

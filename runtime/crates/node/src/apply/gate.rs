@@ -10,7 +10,10 @@ use runtime_state::journal::{IntentToken, IntentWitness};
 /// Allows an attempt to make changes while its intent is open.
 pub(super) fn open_gate(host: &mut HostContext, token: &IntentToken) {
     let staging = token.staging_name().as_str().parse();
-    host.set_intent(Arc::new(WitnessGate(token.witness())), staging.expect("the host accepts the staging names of the journal"));
+    host.set_intent(
+        Arc::new(WitnessGate(token.witness())),
+        staging.expect("the host accepts the staging names of the journal"),
+    );
 }
 
 /// Implements the host's gate with a witness from the journal.

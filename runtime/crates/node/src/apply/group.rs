@@ -12,7 +12,8 @@ use crate::resolve::ResolvedResource;
 /// the node has no control groups. The first program creates the group.
 pub(super) fn of(resolved: &ResolvedResource) -> Option<ControlGroup> {
     let runs = |actions: &[String]| actions.iter().any(|action| action == "run");
-    let may_run = resolved.has_effect(|effect| effect.domain == Domain::Process.as_str() && runs(&effect.actions));
+    let may_run = resolved
+        .has_effect(|effect| effect.domain == Domain::Process.as_str() && runs(&effect.actions));
     may_run.then(|| ControlGroup::below_current(&random_name())).flatten()
 }
 

@@ -14,7 +14,8 @@ use serde_json::Value as Json;
 /// Maximum length of a stored message, in bytes.
 const MAX_MESSAGE: usize = 1_000;
 
-/// Runs all checks, and returns the worst result. With several, its message names each command that is not ok. Blocks.
+/// Runs all checks, and returns the worst result. With several, its message names each command that
+/// is not ok. Blocks.
 pub(super) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> {
     let results: Vec<HealthReport> = checks.iter().map(|health| check(node, health)).collect();
     let mut worst = results.iter().max_by_key(|result| result.status)?.clone();
@@ -26,8 +27,12 @@ pub(super) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> 
                 result.message.as_deref().unwrap_or(result.status.as_str())
             )
         };
-        let messages: Vec<String> =
-            checks.iter().zip(&results).filter(|(_, it)| it.status != HealthStatus::Ok).map(named).collect();
+        let messages: Vec<String> = checks
+            .iter()
+            .zip(&results)
+            .filter(|(_, it)| it.status != HealthStatus::Ok)
+            .map(named)
+            .collect();
         worst.message = (!messages.is_empty()).then(|| messages.join("; "));
     }
     Some(worst)
@@ -47,13 +52,19 @@ fn check(node: &Node, health: &Health) -> HealthReport {
 }
 
 fn run_once(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
-    match host_functions::processes::check_health(node, &health.command, Duration::from_millis(health.timeout_ms)) {
+    match host_functions::processes::check_health(
+        node,
+        &health.command,
+        Duration::from_millis(health.timeout_ms),
+    ) {
         Ok(report) => {
             let (status, message) = read(health.format, &report);
             (status, message.map(|message| escape_and_truncate(&message)))
         }
         Err(error) => {
-            let source = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
+            let source = std::error::Error::source(&error)
+                .map(|source| format!(": {source}"))
+                .unwrap_or_default();
             (HealthStatus::Unknown, Some(escape_and_truncate(&format!("{error}{source}"))))
         }
     }
@@ -62,7 +73,9 @@ fn run_once(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
 fn read(format: HealthFormat, report: &ProcessReport) -> (HealthStatus, Option<String>) {
     let code = match report.ended {
         ProcessStatus::Exited(code) => code,
-        ProcessStatus::Killed(signal) => return (HealthStatus::Unknown, Some(format!("killed by signal {signal}"))),
+        ProcessStatus::Killed(signal) => {
+            return (HealthStatus::Unknown, Some(format!("killed by signal {signal}")));
+        }
         ProcessStatus::TimedOut => return (HealthStatus::Unknown, Some("timed out".to_owned())),
     };
     match format {
@@ -76,7 +89,11 @@ fn exit(code: u8, report: &ProcessReport) -> (HealthStatus, Option<String>) {
     if code == 0 {
         return (HealthStatus::Ok, None);
     }
-    let detail = if report.stderr.is_empty() { first_line(&report.stdout) } else { first_line(&report.stderr) };
+    let detail = if report.stderr.is_empty() {
+        first_line(&report.stdout)
+    } else {
+        first_line(&report.stderr)
+    };
     let detail = detail.map(|detail| format!(": {detail}")).unwrap_or_default();
     (HealthStatus::Critical, Some(format!("exited with code {code}{detail}")))
 }
@@ -98,8 +115,14 @@ fn goss(code: u8, stdout: &[u8]) -> (HealthStatus, Option<String>) {
     let count = |name: &str| answer.as_ref()?.get("summary")?.get(name)?.as_u64();
     match (count("failed-count"), count("test-count")) {
         (Some(0), Some(all)) if code == 0 && all > 0 => (HealthStatus::Ok, None),
-        (Some(failed), Some(all)) => (HealthStatus::Critical, Some(format!("{failed} of {all} tests failed, exit code {code}"))),
-        _ => (HealthStatus::Unknown, Some("the output is not goss JSON: run goss with `--format json`".to_owned())),
+        (Some(failed), Some(all)) => (
+            HealthStatus::Critical,
+            Some(format!("{failed} of {all} tests failed, exit code {code}")),
+        ),
+        _ => (
+            HealthStatus::Unknown,
+            Some("the output is not goss JSON: run goss with `--format json`".to_owned()),
+        ),
     }
 }
 
@@ -132,22 +155,33 @@ mod tests {
 
     #[test]
     fn read_parses_each_format() {
-        let read = |format, code, stdout: &str| read(format, &report(ProcessStatus::Exited(code), stdout, ""));
+        let read = |format, code, stdout: &str| {
+            read(format, &report(ProcessStatus::Exited(code), stdout, ""))
+        };
         assert_eq!(read(HealthFormat::Exit, 0, "x"), (HealthStatus::Ok, None));
-        assert_eq!(read(HealthFormat::Exit, 1, "no\n"), (HealthStatus::Critical, Some("exited with code 1: no".into())));
+        assert_eq!(
+            read(HealthFormat::Exit, 1, "no\n"),
+            (HealthStatus::Critical, Some("exited with code 1: no".into()))
+        );
         assert_eq!(
             read(HealthFormat::Nagios, 1, "LOAD WARNING | a=1\nmore"),
             (HealthStatus::Warning, Some("LOAD WARNING".into()))
         );
         assert_eq!(read(HealthFormat::Nagios, 2, "").0, HealthStatus::Critical);
         assert_eq!(read(HealthFormat::Nagios, 4, "").0, HealthStatus::Unknown);
-        let goss = |failed: u8, all: u8| format!(r#"{{"results":[],"summary":{{"failed-count":{failed},"test-count":{all}}}}}"#);
+        let goss = |failed: u8, all: u8| {
+            format!(r#"{{"results":[],"summary":{{"failed-count":{failed},"test-count":{all}}}}}"#)
+        };
         assert_eq!(read(HealthFormat::Goss, 0, &goss(0, 2)).0, HealthStatus::Ok);
         assert_eq!(
             read(HealthFormat::Goss, 1, &goss(1, 2)),
             (HealthStatus::Critical, Some("1 of 2 tests failed, exit code 1".into()))
         );
-        assert_eq!(read(HealthFormat::Goss, 0, &goss(0, 0)).0, HealthStatus::Critical, "no test has said anything");
+        assert_eq!(
+            read(HealthFormat::Goss, 0, &goss(0, 0)).0,
+            HealthStatus::Critical,
+            "no test has said anything"
+        );
         assert_eq!(read(HealthFormat::Goss, 0, "fine").0, HealthStatus::Unknown);
     }
 

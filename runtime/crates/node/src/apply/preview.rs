@@ -31,7 +31,12 @@ type PlannedObjects = Option<Vec<PlannedObject>>;
 impl PlannedFiles {
     /// Checks each resource that writes files, to get its planned content. Does nothing if no
     /// resource of the run validates files with a program.
-    pub fn new(run: &WalkState, catalog: &Catalog, plan: &ResolvedCatalog, runtime: &Handle) -> Self {
+    pub fn new(
+        run: &WalkState,
+        catalog: &Catalog,
+        plan: &ResolvedCatalog,
+        runtime: &Handle,
+    ) -> Self {
         let validates = |effects: &[Effect]| writes_files(effects) && effects.iter().any(is_query);
         if !catalog.resources.iter().any(|resource| validates(&resource.effects)) {
             return Self::default();
@@ -43,7 +48,9 @@ impl PlannedFiles {
                 _ if !writes_files(&resource.effects) => continue,
                 NodeResource::Ended(_) => continue,
                 NodeResource::Deferred(_) => None,
-                NodeResource::Resolved(resolved) => runtime.block_on(objects(run, resolved, &mut remaining_bytes)),
+                NodeResource::Resolved(resolved) => {
+                    runtime.block_on(objects(run, resolved, &mut remaining_bytes))
+                }
             };
             resources.insert(resource.id.clone(), known);
         }
@@ -70,9 +77,13 @@ impl PlannedFiles {
     }
 }
 
-/// Loads the content of planned objects and subtracts its size from `remaining_bytes`, in bytes. Returns
-/// `None` if it does not fit.
-pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<FileContent>>, remaining_bytes: &mut usize) -> PlannedObjects {
+/// Loads the content of planned objects and subtracts its size from `remaining_bytes`, in bytes.
+/// Returns `None` if it does not fit.
+pub(super) fn load(
+    host: &HostContext,
+    planned: Vec<PlannedObject<FileContent>>,
+    remaining_bytes: &mut usize,
+) -> PlannedObjects {
     let mut objects = Vec::with_capacity(planned.len());
     for object in planned {
         let object = host.load_planned(object, *remaining_bytes)?;
@@ -82,7 +93,11 @@ pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<FileContent>>,
     Some(objects)
 }
 
-async fn objects(run: &WalkState, resolved: &ResolvedResource, remaining_bytes: &mut usize) -> PlannedObjects {
+async fn objects(
+    run: &WalkState,
+    resolved: &ResolvedResource,
+    remaining_bytes: &mut usize,
+) -> PlannedObjects {
     if repeated_check(run, resolved, Instant::now()).is_some() {
         return Some(Vec::new());
     }
@@ -96,9 +111,12 @@ async fn objects(run: &WalkState, resolved: &ResolvedResource, remaining_bytes: 
 }
 
 fn writes_files(effects: &[Effect]) -> bool {
-    effects.iter().any(|effect| effect.domain == "path" && effect.actions.iter().any(|action| action == "write"))
+    effects.iter().any(|effect| {
+        effect.domain == "path" && effect.actions.iter().any(|action| action == "write")
+    })
 }
 
 fn is_query(effect: &Effect) -> bool {
-    effect.domain == Domain::Process.as_str() && effect.actions.iter().any(|action| action == "query")
+    effect.domain == Domain::Process.as_str()
+        && effect.actions.iter().any(|action| action == "query")
 }

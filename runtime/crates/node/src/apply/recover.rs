@@ -3,8 +3,8 @@
 //!
 //! This does not mean that the old operation succeeded: the resource is checked like any other
 //! afterwards. If the module cannot do it, a change of a lost run stays open and blocks its
-//! resource. A change that failed in a completed run blocks only if the module says that a check would miss what
-//! it left. Only the node's journal decides what is open, never a clock.
+//! resource. A change that failed in a completed run blocks only if the module says that a check
+//! would miss what it left. Only the node's journal decides what is open, never a clock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +14,16 @@ use host_access::terminal::line;
 use host_functions::assets::{AssetSource, NoAssets};
 use host_functions::{HostContext, Node};
 use runtime_engine::{
-    Attempt, AttemptError, AttemptLimits, InterruptedOperation, LifecycleContext, OperationReason, ValidatedState,
-    canonical_json, on_large_stack,
+    Attempt, AttemptError, AttemptLimits, InterruptedOperation, LifecycleContext, OperationReason,
+    ValidatedState, canonical_json, on_large_stack,
 };
 use runtime_model::desired_state::{DesiredState, RecordedProvider};
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::report::{EffectClass, ReportedPhase};
 use runtime_state::OpenIntent;
-use runtime_state::journal::{IntentOperation, IntentResolution, IntentToken, JournalError, JournalHandle};
+use runtime_state::journal::{
+    IntentOperation, IntentResolution, IntentToken, JournalError, JournalHandle,
+};
 use serde_json::Value as Json;
 
 use super::gate::open_gate;
@@ -79,7 +81,11 @@ pub async fn recover(
                 drop(recovery.unresolved.insert(intent.resource.clone(), unresolved))
             }
             Err(UnresolvedIntent { reason, .. }) => {
-                journal.resolve(journal.adopt(intent), IntentResolution::Abandoned, Some(reason))?;
+                journal.resolve(
+                    journal.adopt(intent),
+                    IntentResolution::Abandoned,
+                    Some(reason),
+                )?;
                 recovery.recovered.push(intent.resource.clone());
             }
         }
@@ -132,11 +138,18 @@ fn usable_module<'a>(
 ) -> Result<&'a AdmittedModule, UnresolvedIntent> {
     let type_name = &intent.resource.type_name;
     let found = modules.get(type_name).filter(|admitted| {
-        admitted.module.digest() == intent.component || admitted.module.description().schema_version == intent.schema_version
+        admitted.module.digest() == intent.component
+            || admitted.module.description().schema_version == intent.schema_version
     });
     found.ok_or_else(|| UnresolvedIntent {
-        reason: format!("no available module can recover the change that `{type_name}` {} started", intent.component.short()),
-        hint: Some(format!("pass a bundle with the component {} to `runtime recover`", intent.component)),
+        reason: format!(
+            "no available module can recover the change that `{type_name}` {} started",
+            intent.component.short()
+        ),
+        hint: Some(format!(
+            "pass a bundle with the component {} to `runtime recover`",
+            intent.component
+        )),
         has_leftover: false,
     })
 }
@@ -148,28 +161,46 @@ async fn run_module_recovery(
     token: &IntentToken,
 ) -> Result<(), UnresolvedIntent> {
     let unresolved = |reason: String| UnresolvedIntent { reason, hint: None, has_leftover: false };
-    let recorded: Json = serde_json::from_str(&intent.desired).map_err(|error| unresolved(error.to_string()))?;
-    let desired_state = DesiredState::read(recorded, admitted.module.description().has_providers).map_err(unresolved)?;
+    let recorded: Json =
+        serde_json::from_str(&intent.desired).map_err(|error| unresolved(error.to_string()))?;
+    let desired_state = DesiredState::read(recorded, admitted.module.description().has_providers)
+        .map_err(unresolved)?;
     let desired = &desired_state.desired;
-    let validated = on_large_stack(|| admitted.module.validate(desired)).map_err(|error| unresolved(error.to_string()))?;
+    let validated = on_large_stack(|| admitted.module.validate(desired))
+        .map_err(|error| unresolved(error.to_string()))?;
     let limits = permissions::limits_for(admitted, validated.semantics.timeout_ms);
-    let mut permissions =
-        permissions::for_effects(admitted, &intent.resource, &validated.footprint.effects, &validated.semantics);
+    let mut permissions = permissions::for_effects(
+        admitted,
+        &intent.resource,
+        &validated.footprint.effects,
+        &validated.semantics,
+    );
     let provider = match &desired_state.provider {
         None => None,
         Some(recorded) => Some(provider(intent, recorded, desired, &validated, providers, limits)?),
     };
     permissions.provider = provider.as_ref().map(|provider| provider.name().to_string());
     let assets: Arc<dyn AssetSource> = Arc::new(NoAssets);
-    let mut host = HostContext::new(Arc::clone(node), permissions, Arc::clone(&assets), Instant::now() + limits.deadline);
+    let mut host = HostContext::new(
+        Arc::clone(node),
+        permissions,
+        Arc::clone(&assets),
+        Instant::now() + limits.deadline,
+    );
     if let Some(provider) = &provider {
         provider.attach(&mut host, node, &assets);
     }
     open_gate(&mut host, token);
-    let mut attempt = Attempt::start(&admitted.module, host, limits).await.map_err(|error| unresolved(error.to_string()))?;
+    let mut attempt = Attempt::start(&admitted.module, host, limits)
+        .await
+        .map_err(|error| unresolved(error.to_string()))?;
     let staging_name = token.staging_name().to_string();
-    let operation = InterruptedOperation { staging_name: staging_name.clone(), reason: operation_reason(&intent.operation) };
-    let reason = LifecycleContext { staging_name: Some(staging_name), ..LifecycleContext::default() };
+    let operation = InterruptedOperation {
+        staging_name: staging_name.clone(),
+        reason: operation_reason(&intent.operation),
+    };
+    let reason =
+        LifecycleContext { staging_name: Some(staging_name), ..LifecycleContext::default() };
     let desired = canonical_json(desired).map_err(unresolved)?;
     let ended = attempt.recover(&desired, &operation, &reason).await;
     let activity = denials::of(&mut attempt);
@@ -198,10 +229,13 @@ fn provider(
     limits: AttemptLimits,
 ) -> Result<ResolvedProvider, UnresolvedIntent> {
     let type_name = &intent.resource.type_name;
-    let found = providers.get(type_name).and_then(|known| known.get(&recorded.provider)).filter(|admitted| {
-        let provider = &admitted.provider;
-        provider.digest() == recorded.component || provider.description().schema_version == recorded.schema_version
-    });
+    let found = providers.get(type_name).and_then(|known| known.get(&recorded.provider)).filter(
+        |admitted| {
+            let provider = &admitted.provider;
+            provider.digest() == recorded.component
+                || provider.description().schema_version == recorded.schema_version
+        },
+    );
     let admitted = found.ok_or_else(|| UnresolvedIntent {
         reason: format!(
             "no available module can recover the change that the provider `{}` of `{type_name}` {} started",
@@ -211,13 +245,30 @@ fn provider(
         hint: Some(format!("pass a bundle with the component {} to `runtime recover`", recorded.component)),
         has_leftover: false,
     })?;
-    let validated_options = on_large_stack(|| admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired)));
-    let validated_options =
-        validated_options.map_err(|error| UnresolvedIntent { reason: error.to_string(), hint: None, has_leftover: false })?;
-    let effects: Vec<_> = validated.footprint.effects.iter().chain(&validated_options.footprint.effects).cloned().collect();
+    let validated_options = on_large_stack(|| {
+        admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired))
+    });
+    let validated_options = validated_options.map_err(|error| UnresolvedIntent {
+        reason: error.to_string(),
+        hint: None,
+        has_leftover: false,
+    })?;
+    let effects: Vec<_> = validated
+        .footprint
+        .effects
+        .iter()
+        .chain(&validated_options.footprint.effects)
+        .cloned()
+        .collect();
     let resource = (&intent.resource, &validated.semantics);
-    ResolvedProvider::new(admitted, resource, &effects, (recorded.options.clone(), &validated_options.semantics), limits)
-        .map_err(|reason| UnresolvedIntent { reason, hint: None, has_leftover: false })
+    ResolvedProvider::new(
+        admitted,
+        resource,
+        &effects,
+        (recorded.options.clone(), &validated_options.semantics),
+        limits,
+    )
+    .map_err(|reason| UnresolvedIntent { reason, hint: None, has_leftover: false })
 }
 
 fn operation_reason(operation: &IntentOperation) -> OperationReason {

@@ -40,15 +40,19 @@ pub struct WalkState {
     pub journal: Option<JournalHandle>,
     /// State that earlier runs recorded.
     pub recorded: BTreeMap<ResourceId, ResourceRecord>,
-    /// Parts of files that any resource of the owner has added, such as SSH keys. Empty in a dry run.
+    /// Parts of files that any resource of the owner has added, such as SSH keys. Empty in a dry
+    /// run.
     pub created_parts: BTreeSet<Claim>,
     /// Resources whose interrupted change is not recovered yet, and the reason.
     pub unresolved: BTreeMap<ResourceId, UnresolvedIntent>,
-    /// Resources whose last change failed, and is not recovered yet. Empty in an apply, which recovers them first.
+    /// Resources whose last change failed, and is not recovered yet. Empty in an apply, which
+    /// recovers them first.
     pub failed: BTreeSet<ResourceId>,
-    /// Paths of the resources that are no longer declared, with those that runs have created for them.
+    /// Paths of the resources that are no longer declared, with those that runs have created for
+    /// them.
     pub removed_paths: BTreeSet<Vec<u8>>,
-    /// Resources whose object the last apply has failed to delete, with the reason. Empty in an apply.
+    /// Resources whose object the last apply has failed to delete, with the reason. Empty in an
+    /// apply.
     pub failed_deletions: BTreeMap<ResourceId, String>,
     /// Units that a resource starts or stops itself.
     pub controlled_units: BTreeSet<String>,
@@ -74,7 +78,8 @@ pub struct WalkState {
     pub premises: Option<Mutex<BTreeMap<ResourceId, Premises>>>,
     /// Claims of other manifests. Empty unless a type of the run replaces objects by rules.
     pub claims_of_others: Vec<Claim>,
-    /// Makes the node take the run back, unless it is confirmed within this time after its end. The error is a message.
+    /// Makes the node take the run back, unless it is confirmed within this time after its end. The
+    /// error is a message.
     pub await_confirmation: Box<dyn Fn(Duration) -> Result<(), String> + Send + Sync>,
     /// Checks that earlier runs made.
     pub traces: Arc<Traces>,
@@ -88,9 +93,17 @@ impl WalkState {
     /// Returns the report of a resource that an interrupted change blocks, or `None` if there is no
     /// such change.
     pub(super) fn unresolved_report(&self, id: &ResourceId) -> Option<Box<ResourceReport>> {
-        let reason = format!("an interrupted change is not recovered yet: {}", self.unresolved.get(id)?.reason);
+        let reason = format!(
+            "an interrupted change is not recovered yet: {}",
+            self.unresolved.get(id)?.reason
+        );
         let report = ResourceReport::untouched(id.clone());
-        Some(Box::new(ResourceReport { outcome: Outcome::Unresolved, action: Action::Skip, reason: Some(reason), ..report }))
+        Some(Box::new(ResourceReport {
+            outcome: Outcome::Unresolved,
+            action: Action::Skip,
+            reason: Some(reason),
+            ..report
+        }))
     }
 
     /// Publishes the outputs of an ended resource: those of this run, or else the recorded ones. A
@@ -105,13 +118,17 @@ impl WalkState {
         if self.mode == RunMode::Apply {
             self.preview.forget(&report.id);
         }
-        let recorded = || self.recorded.get(&report.id).and_then(|recorded| recorded.outputs.clone());
-        let known = |outputs: Option<Json>, without| outputs.map_or(without, AvailableOutputs::Known);
+        let recorded =
+            || self.recorded.get(&report.id).and_then(|recorded| recorded.outputs.clone());
+        let known =
+            |outputs: Option<Json>, without| outputs.map_or(without, AvailableOutputs::Known);
         let available = match report.outcome {
             Outcome::Changed => known(outputs, AvailableOutputs::Silent),
             Outcome::Unchanged => known(outputs.or_else(recorded), AvailableOutputs::Silent),
             Outcome::Skipped => known(recorded(), AvailableOutputs::Skipped),
-            Outcome::WouldChange => AvailableOutputs::WouldChange { lasting: outputs, recorded: recorded() },
+            Outcome::WouldChange => {
+                AvailableOutputs::WouldChange { lasting: outputs, recorded: recorded() }
+            }
             _ => return report,
         };
         self.outputs.note(report.id.clone(), available);
@@ -135,8 +152,8 @@ impl WalkState {
         self.journal.as_ref().expect("a dry run ends before it needs the journal")
     }
 
-    /// Repeats `inspect-safety` and `composition-conflicts`. Returns the claims that `resolved` does
-    /// not hold yet, and a message if it conflicts with another resource of its type.
+    /// Repeats `inspect-safety` and `composition-conflicts`. Returns the claims that `resolved`
+    /// does not hold yet, and a message if it conflicts with another resource of its type.
     pub(super) async fn inspect_again(
         &self,
         attempt: &mut Attempt,
@@ -162,6 +179,9 @@ impl WalkState {
             return Ok(Some(refusal));
         }
         let conflicts = self.journal().add_claims(&self.owner, resolved.id(), claims).await?;
-        Ok(conflicts.list.first().map(|conflict| Refusal { reason: conflict.to_string(), row: None }))
+        Ok(conflicts
+            .list
+            .first()
+            .map(|conflict| Refusal { reason: conflict.to_string(), row: None }))
     }
 }

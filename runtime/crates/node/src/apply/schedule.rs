@@ -32,10 +32,17 @@ impl Schedule {
     /// resources and have no cycle.
     pub(super) fn new(catalog: &Catalog) -> Self {
         let count = catalog.resources.len();
-        let indices: BTreeMap<&ResourceId, usize> =
-            catalog.resources.iter().enumerate().map(|(index, resource)| (&resource.id, index)).collect();
-        let pairs: BTreeSet<(usize, usize)> =
-            catalog.edges.iter().map(|edge| (indices[&edge.prerequisite], indices[&edge.dependent])).collect();
+        let indices: BTreeMap<&ResourceId, usize> = catalog
+            .resources
+            .iter()
+            .enumerate()
+            .map(|(index, resource)| (&resource.id, index))
+            .collect();
+        let pairs: BTreeSet<(usize, usize)> = catalog
+            .edges
+            .iter()
+            .map(|edge| (indices[&edge.prerequisite], indices[&edge.dependent]))
+            .collect();
         let mut waiting = vec![0_usize; count];
         let mut dependents = vec![Vec::new(); count];
         for (prerequisite, dependent) in pairs {
@@ -46,8 +53,8 @@ impl Schedule {
         Self { waiting: waiting.into_iter().map(Some).collect(), dependents, ready, ended: 0 }
     }
 
-    /// Returns the first resource in catalog order that may start and that `is_free` accepts. Returns
-    /// each resource once.
+    /// Returns the first resource in catalog order that may start and that `is_free` accepts.
+    /// Returns each resource once.
     pub(super) fn next(&mut self, is_free: impl Fn(usize) -> bool) -> Option<usize> {
         let next = self.ready.iter().copied().find(|index| is_free(*index))?;
         self.ready.remove(&next);
@@ -59,7 +66,10 @@ impl Schedule {
         let mut required = BTreeSet::new();
         // The catalog has each resource after those that it requires.
         for other in (0..index).rev() {
-            if self.dependents[other].iter().any(|dependent| *dependent == index || required.contains(dependent)) {
+            if self.dependents[other]
+                .iter()
+                .any(|dependent| *dependent == index || required.contains(dependent))
+            {
                 required.insert(other);
             }
         }
@@ -92,7 +102,8 @@ impl Schedule {
 
     /// Marks all resources that have not started as ended, and returns them in catalog order.
     pub(super) fn abandon(&mut self) -> Vec<usize> {
-        let blocked = (0..self.waiting.len()).filter(|index| self.waiting[*index].is_some_and(|count| count > 0));
+        let blocked = (0..self.waiting.len())
+            .filter(|index| self.waiting[*index].is_some_and(|count| count > 0));
         let rest: BTreeSet<usize> = blocked.chain(std::mem::take(&mut self.ready)).collect();
         rest.iter().for_each(|index| self.waiting[*index] = None);
         self.ended += rest.len();
@@ -121,7 +132,8 @@ impl Schedule {
 mod tests {
     use runtime_model::canonical::CanonicalJson;
     use runtime_model::catalog::{
-        CATALOG_VERSION, CatalogState, Edge, EdgeReason, LANGUAGE_VERSION, Resource, Semantics, SourcePosition,
+        CATALOG_VERSION, CatalogState, Edge, EdgeReason, LANGUAGE_VERSION, Resource, Semantics,
+        SourcePosition,
     };
 
     use super::*;
@@ -184,8 +196,12 @@ mod tests {
 
     #[test]
     fn resources_start_after_prerequisites() {
-        let mut schedule = Schedule::new(&catalog(&["a", "b", "c"], &[("a", "c"), ("b", "c"), ("a", "c")]));
-        assert_eq!((schedule.next(|_| true), schedule.next(|_| true), schedule.next(|_| true)), (Some(0), Some(1), None));
+        let mut schedule =
+            Schedule::new(&catalog(&["a", "b", "c"], &[("a", "c"), ("b", "c"), ("a", "c")]));
+        assert_eq!(
+            (schedule.next(|_| true), schedule.next(|_| true), schedule.next(|_| true)),
+            (Some(0), Some(1), None)
+        );
         assert!(schedule.end(1, Outcome::Changed).is_empty());
         assert_eq!(schedule.next(|_| true), None);
         assert!(schedule.end(0, Outcome::Skipped).is_empty());
@@ -197,7 +213,8 @@ mod tests {
 
     #[test]
     fn failure_ends_only_dependents() {
-        let mut schedule = Schedule::new(&catalog(&["a", "b", "c", "d"], &[("a", "b"), ("b", "c")]));
+        let mut schedule =
+            Schedule::new(&catalog(&["a", "b", "c", "d"], &[("a", "b"), ("b", "c")]));
         assert_eq!((schedule.next(|_| true), schedule.next(|_| true)), (Some(0), Some(3)));
         let unmet = schedule.end(0, Outcome::Failed);
         let blocked: Vec<_> = unmet.iter().map(|u| (u.index, u.prerequisite, u.outcome)).collect();

@@ -28,6 +28,8 @@ impl SecretFingerprints {
     /// equal fingerprints in all manifests.
     pub fn of_value(&self, slot: &SecretSlot) -> Option<String> {
         let any = "value".parse().expect("`value` is a valid slot name");
-        self.key.as_ref().map(|key| key.fingerprint(std::iter::once((&any, self.secrets.slot(slot)))))
+        self.key
+            .as_ref()
+            .map(|key| key.fingerprint(std::iter::once((&any, self.secrets.slot(slot)))))
     }
 }

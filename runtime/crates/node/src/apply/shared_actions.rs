@@ -58,9 +58,18 @@ mod tests {
         let mut permit = shared_actions.take("reload", early).await.expect("the first delivers");
         permit.begin();
         drop(permit);
-        assert!(shared_actions.take("reload", also_early).await.is_none(), "it was done for this one too");
-        assert!(shared_actions.take("reload", shared_actions.now()).await.is_some(), "a later check may need it again");
-        assert!(shared_actions.take("update", also_early).await.is_some(), "another action is another matter");
+        assert!(
+            shared_actions.take("reload", also_early).await.is_none(),
+            "it was done for this one too"
+        );
+        assert!(
+            shared_actions.take("reload", shared_actions.now()).await.is_some(),
+            "a later check may need it again"
+        );
+        assert!(
+            shared_actions.take("update", also_early).await.is_some(),
+            "another action is another matter"
+        );
     }
 
     #[tokio::test]

@@ -30,7 +30,8 @@ impl Subscriptions {
             subscriptions.sources.entry(subscriber).or_default().insert(source);
         }
         for obligation in open {
-            let open_obligations = subscriptions.open_obligations.entry(obligation.subscriber.clone()).or_default();
+            let open_obligations =
+                subscriptions.open_obligations.entry(obligation.subscriber.clone()).or_default();
             open_obligations.insert(obligation.because_of.clone());
         }
         subscriptions
@@ -57,8 +58,14 @@ impl Subscriptions {
     /// (noop) only.
     pub(super) fn would_owe(&self, subscriber: &ResourceId) -> Vec<ResourceId> {
         let would_change = self.would_change.lock().unwrap_or_else(PoisonError::into_inner);
-        let sources = self.sources.get(subscriber).into_iter().flatten().filter(|source| would_change.contains(source));
-        let all: BTreeSet<&ResourceId> = self.open_obligations.get(subscriber).into_iter().flatten().chain(sources).collect();
+        let sources = self
+            .sources
+            .get(subscriber)
+            .into_iter()
+            .flatten()
+            .filter(|source| would_change.contains(source));
+        let all: BTreeSet<&ResourceId> =
+            self.open_obligations.get(subscriber).into_iter().flatten().chain(sources).collect();
         all.into_iter().cloned().collect()
     }
 }
@@ -100,7 +107,10 @@ mod tests {
             subscriber: id("service.w"),
             status: ObligationStatus::Owed,
         };
-        let subscriptions = Subscriptions::new(&[edge("file.a", "service.w", EdgeReason::Notify)], &[open_obligations]);
+        let subscriptions = Subscriptions::new(
+            &[edge("file.a", "service.w", EdgeReason::Notify)],
+            &[open_obligations],
+        );
         assert_eq!(subscriptions.would_owe(&id("service.w")), [id("file.z")]);
         subscriptions.note_would_change(&id("file.other"));
         subscriptions.note_would_change(&id("file.a"));

@@ -33,7 +33,12 @@ pub(super) struct DeniedCall {
 }
 
 /// Returns the verdict on a failed call.
-pub(super) fn of_error(module: &str, phase: ReportedPhase, error: AttemptError, activity: &AttemptActivity) -> FailureVerdict {
+pub(super) fn of_error(
+    module: &str,
+    phase: ReportedPhase,
+    error: AttemptError,
+    activity: &AttemptActivity,
+) -> FailureVerdict {
     match error {
         AttemptError::Call(error) => of_call(module, phase, error, activity),
         AttemptError::Module(error) => of_module(module, phase, error, activity),
@@ -42,8 +47,21 @@ pub(super) fn of_error(module: &str, phase: ReportedPhase, error: AttemptError, 
 
 /// Returns the verdict on an attempt whose module ignored the denial of a change. Later answers of
 /// the module are not trusted.
-pub(super) fn of_denial(module: &str, phase: ReportedPhase, activity: &AttemptActivity) -> FailureVerdict {
-    with_denial(refusal(module, phase, "a host call that changes the node was denied".into(), None, activity), activity)
+pub(super) fn of_denial(
+    module: &str,
+    phase: ReportedPhase,
+    activity: &AttemptActivity,
+) -> FailureVerdict {
+    with_denial(
+        refusal(
+            module,
+            phase,
+            "a host call that changes the node was denied".into(),
+            None,
+            activity,
+        ),
+        activity,
+    )
 }
 
 /// Returns the verdict on an attempt that broke a rule but reported no error.
@@ -55,7 +73,15 @@ pub(super) fn refusal(
     activity: &AttemptActivity,
 ) -> FailureVerdict {
     let effect = effect(EffectClass::BeforeChange, activity.changed);
-    let failure = Failure { module: module.into(), phase, effect, attribute: None, message, hint, limit: None };
+    let failure = Failure {
+        module: module.into(),
+        phase,
+        effect,
+        attribute: None,
+        message,
+        hint,
+        limit: None,
+    };
     FailureVerdict { outcome: Outcome::Refused, failure }
 }
 
@@ -78,7 +104,8 @@ pub(super) fn no_such_action(module: &str, action: &str, why: &str) -> FailureVe
 pub(super) fn not_as_desired(module: &str, changes: &[GuestChange]) -> FailureVerdict {
     let mut verdict = not_converged(module, changes);
     let reasons: Vec<&str> = changes.iter().map(|change| change.reason.as_str()).collect();
-    verdict.failure.message = format!("no longer in the desired state after the refresh: {}", reasons.join("; "));
+    verdict.failure.message =
+        format!("no longer in the desired state after the refresh: {}", reasons.join("; "));
     verdict
 }
 
@@ -104,7 +131,12 @@ pub(super) fn not_converged(module: &str, changes: &[GuestChange]) -> FailureVer
     FailureVerdict { outcome: Outcome::Failed, failure }
 }
 
-fn of_call(module: &str, phase: ReportedPhase, error: GuestCallError, activity: &AttemptActivity) -> FailureVerdict {
+fn of_call(
+    module: &str,
+    phase: ReportedPhase,
+    error: GuestCallError,
+    activity: &AttemptActivity,
+) -> FailureVerdict {
     let failure = Failure {
         module: module.into(),
         phase,
@@ -117,7 +149,12 @@ fn of_call(module: &str, phase: ReportedPhase, error: GuestCallError, activity: 
     with_denial(FailureVerdict { outcome: Outcome::Failed, failure }, activity)
 }
 
-fn of_module(module: &str, phase: ReportedPhase, error: LifecycleError, activity: &AttemptActivity) -> FailureVerdict {
+fn of_module(
+    module: &str,
+    phase: ReportedPhase,
+    error: LifecycleError,
+    activity: &AttemptActivity,
+) -> FailureVerdict {
     let failure = Failure {
         module: module.into(),
         phase,
@@ -158,7 +195,8 @@ mod tests {
     use super::*;
 
     fn module_error(effect: EffectClass, denied: bool) -> AttemptError {
-        let diagnostic = ModuleDiagnostic { attribute: Some("mode".into()), message: "no".into(), hint: None };
+        let diagnostic =
+            ModuleDiagnostic { attribute: Some("mode".into()), message: "no".into(), hint: None };
         AttemptError::Module(LifecycleError { effect, diagnostic, denied, unsupported: false })
     }
 
@@ -166,7 +204,9 @@ mod tests {
     fn host_corrects_reported_effect() {
         let verdict = |reported, changed| {
             let activity = AttemptActivity { changed, denial: None };
-            of_error("file", ReportedPhase::Apply, module_error(reported, false), &activity).failure.effect
+            of_error("file", ReportedPhase::Apply, module_error(reported, false), &activity)
+                .failure
+                .effect
         };
         assert_eq!(verdict(EffectClass::BeforeChange, true), EffectClass::PartialChangeUnknown);
         assert_eq!(verdict(EffectClass::PartialChange, true), EffectClass::PartialChange);
@@ -177,8 +217,16 @@ mod tests {
     fn denial_turns_failure_into_refusal() {
         let denial = DeniedCall { message: "denied".into(), hint: Some("row".into()) };
         let activity = AttemptActivity { changed: false, denial: Some(denial) };
-        let verdict = of_error("file", ReportedPhase::Apply, module_error(EffectClass::BeforeChange, true), &activity);
-        assert_eq!((verdict.outcome, verdict.failure.hint.as_deref()), (Outcome::Refused, Some("row")));
+        let verdict = of_error(
+            "file",
+            ReportedPhase::Apply,
+            module_error(EffectClass::BeforeChange, true),
+            &activity,
+        );
+        assert_eq!(
+            (verdict.outcome, verdict.failure.hint.as_deref()),
+            (Outcome::Refused, Some("row"))
+        );
         let trap = GuestCallError { module: "file".into(), function: "check", fault: Fault::Stack };
         let verdict = of_error("file", ReportedPhase::Check, AttemptError::Call(trap), &activity);
         assert_eq!(verdict.outcome, Outcome::Refused);
@@ -187,19 +235,28 @@ mod tests {
     #[test]
     fn not_converged_hint_blames_change_first() {
         let reason = "the command ran, but `/a` does not exist".to_owned();
-        let change = GuestChange { attribute: "creates".into(), before: None, after: None, reason, content: None };
+        let change = GuestChange {
+            attribute: "creates".into(),
+            before: None,
+            after: None,
+            reason,
+            content: None,
+        };
         let failure = not_converged("exec", &[change]).failure;
         assert_eq!(
             failure.message,
             "still differs from the desired state after the change (creates): the command ran, but `/a` does not exist"
         );
-        assert!(failure.hint.unwrap().starts_with("the change does not produce the desired state, or"));
+        assert!(
+            failure.hint.unwrap().starts_with("the change does not produce the desired state, or")
+        );
     }
 
     #[test]
     fn exceeded_limit_is_reported() {
         let fault = Fault::Deadline { limit_ms: 50 };
-        let error = AttemptError::Call(GuestCallError { module: "file".into(), function: "check", fault });
+        let error =
+            AttemptError::Call(GuestCallError { module: "file".into(), function: "check", fault });
         let verdict = of_error("file", ReportedPhase::Check, error, &AttemptActivity::default());
         assert_eq!(verdict.failure.limit.as_deref(), Some("deadline 50ms"));
         assert_eq!(verdict.outcome, Outcome::Failed);

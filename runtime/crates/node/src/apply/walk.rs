@@ -78,7 +78,9 @@ pub fn walk(
     thread::scope(|scope| {
         for _ in 0..(places + waiters).min(count.max(1)) {
             let worker = thread::Builder::new().name("resource".into());
-            worker.spawn_scoped(scope, || shared.work(run, runtime)).expect("the system can start a thread");
+            worker
+                .spawn_scoped(scope, || shared.work(run, runtime))
+                .expect("the system can start a thread");
         }
     });
     shared.walk.into_inner().unwrap_or_else(PoisonError::into_inner).into_reports()
@@ -164,7 +166,9 @@ impl Drop for ActiveJob<'_, '_> {
             walk.edited.remove(file);
         }
         match self.ended.take() {
-            Some(Ok(ended)) if (ended.has_obstacle || walk.is_unknown(&ended)) && !walk.fail_fast => {
+            Some(Ok(ended))
+                if (ended.has_obstacle || walk.is_unknown(&ended)) && !walk.fail_fast =>
+            {
                 walk.postponed.push_back((self.job.clone(), ended));
             }
             Some(ended) => walk.finish(self.job.index, ended),
@@ -190,11 +194,13 @@ enum JobInput {
     Deferred(Arc<DeferredResource>),
 }
 
-/// Returns the files of which a resource changes only a part. Others may change another part, but not at
-/// the same time.
+/// Returns the files of which a resource changes only a part. Others may change another part, but
+/// not at the same time.
 fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
     let claims = catalog.resources[index].claims.iter();
-    claims.filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY).map(|claim| &claim.key)
+    claims
+        .filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY)
+        .map(|claim| &claim.key)
 }
 
 /// Progress of the resources that change parts of one file.
@@ -209,20 +215,31 @@ struct FileEditors {
 
 /// Returns the files of which a resource declares a part.
 fn files_with_parts(resource: &Resource) -> BTreeSet<&Key> {
-    let claims = resource.claims.iter().filter(|claim| claim.is_on_part_of_file() && claim.qualifier != PERMISSIONS);
+    let claims = resource
+        .claims
+        .iter()
+        .filter(|claim| claim.is_on_part_of_file() && claim.qualifier != PERMISSIONS);
     claims.map(|claim| &claim.key).collect()
 }
 
 fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key, FileEditors> {
-    let runs = catalog.resources.iter().zip(&plan.resources).filter(|(_, planned)| !matches!(planned, NodeResource::Ended(_)));
+    let runs = catalog
+        .resources
+        .iter()
+        .zip(&plan.resources)
+        .filter(|(_, planned)| !matches!(planned, NodeResource::Ended(_)));
     let mut editors = BTreeMap::<_, FileEditors>::new();
-    runs.flat_map(|(resource, _)| files_with_parts(resource)).for_each(|file| editors.entry(file).or_default().open += 1);
+    runs.flat_map(|(resource, _)| files_with_parts(resource))
+        .for_each(|file| editors.entry(file).or_default().open += 1);
     editors
 }
 
-/// Returns true if a resource may run any program, and does not say that others may run at the same time.
+/// Returns true if a resource may run any program, and does not say that others may run at the same
+/// time.
 fn runs_alone(resource: &Resource) -> bool {
-    resource.any_program("run").is_some_and(|effect| effect.qualifier.as_deref() != Some("parallel"))
+    resource
+        .any_program("run")
+        .is_some_and(|effect| effect.qualifier.as_deref() != Some("parallel"))
 }
 
 fn is_mutating(effect: &Effect) -> bool {
@@ -279,7 +296,10 @@ impl Walk<'_> {
                 NodeResource::Ended(report) => {
                     // An unsettled operation takes precedence over the result of the resolution.
                     let report = self.run.unresolved_report(&report.id).unwrap_or(report);
-                    self.finish(index, Ok(TurnResult { report: *report, outputs: None, has_obstacle: false }));
+                    self.finish(
+                        index,
+                        Ok(TurnResult { report: *report, outputs: None, has_obstacle: false }),
+                    );
                     continue;
                 }
                 NodeResource::Resolved(resolved) => JobInput::Resolved(resolved.into()),
@@ -294,11 +314,20 @@ impl Walk<'_> {
         None
     }
 
-    /// Notes the end of an editor. For the last one of a file, returns those whose parts a later one may have undone.
-    fn earlier_editors(&mut self, job: &ResourceJob, outcome: Outcome) -> Vec<Arc<ResolvedResource>> {
+    /// Notes the end of an editor. For the last one of a file, returns those whose parts a later
+    /// one may have undone.
+    fn earlier_editors(
+        &mut self,
+        job: &ResourceJob,
+        outcome: Outcome,
+    ) -> Vec<Arc<ResolvedResource>> {
         let mut earlier = BTreeMap::new();
-        let has_converged = self.run.mode == RunMode::Apply && matches!(outcome, Outcome::Changed | Outcome::Unchanged);
-        for file in files_with_parts(&self.catalog.resources[job.index]).into_iter().filter(|_| has_converged) {
+        let has_converged = self.run.mode == RunMode::Apply
+            && matches!(outcome, Outcome::Changed | Outcome::Unchanged);
+        for file in files_with_parts(&self.catalog.resources[job.index])
+            .into_iter()
+            .filter(|_| has_converged)
+        {
             let Some(editors) = self.editors.get_mut(file) else { continue };
             editors.open -= 1;
             if outcome == Outcome::Changed {
@@ -308,13 +337,19 @@ impl Walk<'_> {
                 editors.converged.push(Arc::clone(resolved));
             }
             if editors.open == 0 {
-                earlier.extend(editors.converged.drain(..editors.outdated).map(|resolved| (resolved.id().clone(), resolved)));
+                earlier.extend(
+                    editors
+                        .converged
+                        .drain(..editors.outdated)
+                        .map(|resolved| (resolved.id().clone(), resolved)),
+                );
             }
         }
         earlier.into_values().collect()
     }
 
-    /// Returns true if the resource must not run beside another such one. Two commands may change the same thing unseen.
+    /// Returns true if the resource must not run beside another such one. Two commands may change
+    /// the same thing unseen.
     fn is_serial(&self, index: usize) -> bool {
         self.run.mode == RunMode::Apply && runs_alone(&self.catalog.resources[index])
     }
@@ -348,15 +383,22 @@ impl Walk<'_> {
         }
         match self.journal_error {
             Some(error) => Err(error),
-            None => Ok(self.reports.into_iter().map(|report| report.expect("every resource has ended")).collect()),
+            None => Ok(self
+                .reports
+                .into_iter()
+                .map(|report| report.expect("every resource has ended"))
+                .collect()),
         }
     }
 
     fn finish(&mut self, index: usize, ended: Result<TurnResult, JournalError>) {
         match ended {
             Ok(mut ended) => {
-                if self.is_unknown(&ended) && self.is_provided(index, ended.report.reason.as_deref().unwrap_or_default()) {
-                    (ended.report.outcome, ended.report.incomplete_preview) = (Outcome::WouldChange, ended.report.reason.take());
+                if self.is_unknown(&ended)
+                    && self.is_provided(index, ended.report.reason.as_deref().unwrap_or_default())
+                {
+                    (ended.report.outcome, ended.report.incomplete_preview) =
+                        (Outcome::WouldChange, ended.report.reason.take());
                 }
                 if self.run.mode == RunMode::Noop {
                     self.mark_outdated_query(index, &mut ended);
@@ -383,16 +425,22 @@ impl Walk<'_> {
         }
     }
 
-    /// Hides the outputs of a resource that only reads and comes after a change of this plan, because the apply may get another one.
+    /// Hides the outputs of a resource that only reads and comes after a change of this plan,
+    /// because the apply may get another one.
     fn mark_outdated_query(&self, index: usize, ended: &mut TurnResult) {
         let only_reads = self.catalog.resources[index].all_claims().next().is_none()
             && !self.catalog.resources[index].effects.iter().any(is_mutating);
         if !only_reads || ended.outputs.is_none() || ended.report.outcome != Outcome::Unchanged {
             return;
         }
-        let mut required = self.schedule.required_by(index).into_iter().filter_map(|other| self.reports[other].as_ref());
+        let mut required = self
+            .schedule
+            .required_by(index)
+            .into_iter()
+            .filter_map(|other| self.reports[other].as_ref());
         if let Some(changing) = required.find(|report| report.outcome == Outcome::WouldChange) {
-            ended.report.incomplete_preview = Some(format!("the answer is known only after the change of `{}`", changing.id));
+            ended.report.incomplete_preview =
+                Some(format!("the answer is known only after the change of `{}`", changing.id));
             (ended.report.outcome, ended.outputs) = (Outcome::WouldChange, None);
         }
     }
@@ -403,28 +451,39 @@ impl Walk<'_> {
         let is_new = report.outcome == Outcome::WouldChange && report.action == Action::Create;
         let [path] = resources[index].affected_paths.as_slice() else { return };
         let is_file = resources[index].claims.iter().any(|claim| claim.key == *path);
-        let Some(slash) = path.0.iter().rposition(|byte| *byte == b'/').filter(|slash| is_new && is_file && *slash > 0) else {
+        let Some(slash) = path
+            .0
+            .iter()
+            .rposition(|byte| *byte == b'/')
+            .filter(|slash| is_new && is_file && *slash > 0)
+        else {
             return;
         };
         let directory = &path.0[..slash];
         let real = LazyCell::new(|| node.real_directory(directory).unwrap_or_default());
         let may_create = |effect: &Effect| match effect.domain.as_str() {
             PATH => {
-                let tree = effect.key.0.strip_suffix(b"**").filter(|tree| directory.starts_with(tree));
-                is_mutating(effect) && (effect.key.0 == directory || effect.key.0 == *real || tree.is_some())
+                let tree =
+                    effect.key.0.strip_suffix(b"**").filter(|tree| directory.starts_with(tree));
+                is_mutating(effect)
+                    && (effect.key.0 == directory || effect.key.0 == *real || tree.is_some())
             }
             _ => is_mutating(effect),
         };
         let is_missing = self.missing_directories.entry(directory.to_vec()).or_insert_with(|| {
             matches!(node.path_exists(directory), Ok(false))
                 && !resources.iter().any(|resource| {
-                    resource.providers.is_some() || resource.effects.iter().any(may_create) || is_link_above(resource, directory)
+                    resource.providers.is_some()
+                        || resource.effects.iter().any(may_create)
+                        || is_link_above(resource, directory)
                 })
         });
         if *is_missing {
             let directory = Key(directory.to_vec());
-            report.reason = Some(format!("the directory `{directory}` does not exist; declare it as well"));
-            (report.outcome, report.action, report.changes) = (Outcome::CannotPlan, Action::Skip, Vec::new());
+            report.reason =
+                Some(format!("the directory `{directory}` does not exist; declare it as well"));
+            (report.outcome, report.action, report.changes) =
+                (Outcome::CannotPlan, Action::Skip, Vec::new());
         }
     }
 
@@ -433,36 +492,51 @@ impl Walk<'_> {
         self.run.mode == RunMode::Noop && ended.report.outcome == Outcome::CannotPlan
     }
 
-    /// Returns true if a change of this plan may bring what the resource at `index` lacks for this `reason`: the change of
-    /// a resource that it requires, that claims the missing object, or that installs a package.
+    /// Returns true if a change of this plan may bring what the resource at `index` lacks for this
+    /// `reason`: the change of a resource that it requires, that claims the missing object, or that
+    /// installs a package.
     fn is_provided(&self, index: usize, reason: &str) -> bool {
         let lacks_file = reason.contains("`/") && reason.contains("does not exist");
         let provides = |claim: &Claim| {
-            reason.contains(&format!("`{}`", claim.key)) || (lacks_file && claim.domain == Domain::Package.as_str())
+            reason.contains(&format!("`{}`", claim.key))
+                || (lacks_file && claim.domain == Domain::Package.as_str())
         };
         let required = self.schedule.required_by(index);
-        let would_change =
-            |other: &usize| self.reports[*other].as_ref().is_some_and(|report| report.outcome == Outcome::WouldChange);
+        let would_change = |other: &usize| {
+            self.reports[*other]
+                .as_ref()
+                .is_some_and(|report| report.outcome == Outcome::WouldChange)
+        };
         let is_provider = |other: usize| {
             let is_own = |claim: &Claim| {
-                claim.is_on_part_of_file() && self.catalog.resources[index].claims.iter().any(|own| own.key == claim.key)
+                claim.is_on_part_of_file()
+                    && self.catalog.resources[index].claims.iter().any(|own| own.key == claim.key)
             };
             required.contains(&other)
-                || self.catalog.resources[other].claims.iter().any(|claim| provides(claim) && !is_own(claim))
+                || self.catalog.resources[other]
+                    .claims
+                    .iter()
+                    .any(|claim| provides(claim) && !is_own(claim))
         };
         (0..self.reports.len()).filter(would_change).any(is_provider)
     }
 
     fn unmet(&mut self, unmet: &UnmetResource) {
         let prerequisite = &self.catalog.resources[unmet.prerequisite].id;
-        let reason = format!("requires `{prerequisite}` ({})", unmet.outcome.as_str().replace('-', " "));
+        let reason =
+            format!("requires `{prerequisite}` ({})", unmet.outcome.as_str().replace('-', " "));
         let report = self.unstarted(unmet.index, Outcome::Unmet, reason);
         self.store_report(unmet.index, report);
     }
 
     fn unstarted(&self, index: usize, outcome: Outcome, reason: String) -> ResourceReport {
         let id = self.catalog.resources[index].id.clone();
-        ResourceReport { outcome, action: Action::Skip, reason: Some(reason), ..ResourceReport::untouched(id) }
+        ResourceReport {
+            outcome,
+            action: Action::Skip,
+            reason: Some(reason),
+            ..ResourceReport::untouched(id)
+        }
     }
 
     fn store_report(&mut self, index: usize, report: ResourceReport) {

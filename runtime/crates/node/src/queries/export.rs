@@ -77,16 +77,20 @@ impl ExportError {
         matches!(self, Self::Missing { .. } | Self::NoText(_) | Self::Special(_))
             || matches!(
                 self,
-                Self::Call(HostCallError::Denied(_) | HostCallError::UnsafePath(_) | HostCallError::InvalidArgument(_))
+                Self::Call(
+                    HostCallError::Denied(_)
+                        | HostCallError::UnsafePath(_)
+                        | HostCallError::InvalidArgument(_)
+                )
             )
     }
 
     /// Returns advice for the user.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::NoText(path) => {
-                Some(format!("copy it beside the manifest, and write `source` instead of exporting `file:{path}`"))
-            }
+            Self::NoText(path) => Some(format!(
+                "copy it beside the manifest, and write `source` instead of exporting `file:{path}`"
+            )),
             _ => None,
         }
     }
@@ -105,13 +109,22 @@ fn manifest(context: &RunContext, request: &ExportRequest) -> Result<String, Exp
     }
     if request.manual_packages {
         let packages = node.installed_packages(deadline)?;
-        let names: BTreeSet<String> =
-            packages.into_iter().filter(|package| !package.automatic).map(|package| package.name).collect();
+        let names: BTreeSet<String> = packages
+            .into_iter()
+            .filter(|package| !package.automatic)
+            .map(|package| package.name)
+            .collect();
         names.iter().for_each(|name| manifest.add("package", name, vec![("name", json!(name))]));
     }
     if request.enabled_services {
         for name in node.systemd().enabled_services(deadline)? {
-            add(&mut manifest, context, &request.node, &ExportedObject { type_name: "service", name }, deadline)?;
+            add(
+                &mut manifest,
+                context,
+                &request.node,
+                &ExportedObject { type_name: "service", name },
+                deadline,
+            )?;
         }
     }
     Ok(manifest.text)
@@ -127,7 +140,9 @@ fn add(
     let (node, ExportedObject { type_name, name }) = (&context.node, object);
     let missing = || ExportError::Missing { type_name, name: name.clone() };
     let attributes = match *type_name {
-        "file" => file(node, name, context.inspect(request, name.as_bytes())?.ok_or_else(missing)?)?,
+        "file" => {
+            file(node, name, context.inspect(request, name.as_bytes())?.ok_or_else(missing)?)?
+        }
         "user" => user(node, name)?.ok_or_else(missing)?,
         "group" => {
             let group = node.group(name)?.ok_or_else(missing)?;
@@ -135,8 +150,12 @@ fn add(
         }
         "package" => {
             let packages = node.installed_packages(deadline)?;
-            let package = packages.iter().find(|package| package.name == *name).ok_or_else(missing)?;
-            vec![("name", json!(name)), ("hold", if package.held { json!(true) } else { Json::Null })]
+            let package =
+                packages.iter().find(|package| package.name == *name).ok_or_else(missing)?;
+            vec![
+                ("name", json!(name)),
+                ("hold", if package.held { json!(true) } else { Json::Null }),
+            ]
         }
         _ => service(node, name, deadline)?.ok_or_else(missing)?,
     };
@@ -203,7 +222,8 @@ fn file(
         FileKind::File => (Json::Null, vec![mode, ("content", text(content)?)]),
         _ => return Err(ExportError::Special(path.to_owned())),
     };
-    Ok([vec![("path", json!(path)), ("ensure", ensure), ("owner", owner), ("group", group)], rest].concat())
+    Ok([vec![("path", json!(path)), ("ensure", ensure), ("owner", owner), ("group", group)], rest]
+        .concat())
 }
 
 /// Text of a manifest, with the names of its resources.
@@ -220,7 +240,8 @@ impl ExportedManifest {
         if !self.objects.insert((type_name, object.to_owned())) {
             return;
         }
-        let attributes: Attributes = attributes.into_iter().filter(|(_, value)| !value.is_null()).collect();
+        let attributes: Attributes =
+            attributes.into_iter().filter(|(_, value)| !value.is_null()).collect();
         let width = attributes.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
         let start = if self.text.is_empty() { "" } else { "\n" };
         let name = self.name(type_name, object);
@@ -231,16 +252,21 @@ impl ExportedManifest {
         self.text += "}\n";
     }
 
-    /// Returns a new name for the resource: the end of the object's own name, without special characters.
+    /// Returns a new name for the resource: the end of the object's own name, without special
+    /// characters.
     fn name(&mut self, type_name: &'static str, object: &str) -> String {
         let last = object.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
         let plain = |c: char| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' };
-        let mut name: String = last.strip_suffix(".service").unwrap_or(last).chars().map(plain).collect();
+        let mut name: String =
+            last.strip_suffix(".service").unwrap_or(last).chars().map(plain).collect();
         if !name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_') {
             name.insert(0, '_');
         }
         let numbered = (2..).map(|number| format!("{name}_{number}"));
-        let free = [name.clone()].into_iter().chain(numbered).find(|name| !self.names.contains(&(type_name, name.clone())));
+        let free = [name.clone()]
+            .into_iter()
+            .chain(numbered)
+            .find(|name| !self.names.contains(&(type_name, name.clone())));
         let free = free.unwrap_or(name);
         self.names.insert((type_name, free.clone()));
         free
@@ -260,7 +286,10 @@ mod tests {
 
     #[test]
     fn objects_have_type_and_name() {
-        assert_eq!("file:/etc/a:b".parse(), Ok(ExportedObject { type_name: "file", name: "/etc/a:b".into() }));
+        assert_eq!(
+            "file:/etc/a:b".parse(),
+            Ok(ExportedObject { type_name: "file", name: "/etc/a:b".into() })
+        );
         for text in ["nginx", "file:", "exec:x", ""] {
             assert!(text.parse::<ExportedObject>().is_err(), "{text:?}");
         }
@@ -269,7 +298,11 @@ mod tests {
     #[test]
     fn resources_have_different_names() {
         let mut manifest = ExportedManifest::default();
-        manifest.add("file", "/etc/nginx/sites-enabled/a.conf", vec![("path", json!("/a")), ("ensure", Json::Null)]);
+        manifest.add(
+            "file",
+            "/etc/nginx/sites-enabled/a.conf",
+            vec![("path", json!("/a")), ("ensure", Json::Null)],
+        );
         manifest.add("file", "/srv/a.conf", vec![("content", json!("one\ntwo ${x}\n"))]);
         let expected = "resource \"file\" \"a_conf\" {\n  path = \"/a\"\n}\n\n\
                         resource \"file\" \"a_conf_2\" {\n  content = <<-EOT\n    one\n    two $${x}\n  EOT\n}\n";

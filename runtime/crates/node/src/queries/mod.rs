@@ -1,4 +1,5 @@
-//! Commands that read the node and its records, or release a claim. None of them changes a resource.
+//! Commands that read the node and its records, or release a claim. None of them changes a
+//! resource.
 
 pub(crate) mod accept;
 pub(crate) mod export;

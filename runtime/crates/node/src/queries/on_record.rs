@@ -10,7 +10,8 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{Outcome, Report};
 use runtime_state::journal::{JournalEntry, random_run_id};
 use runtime_state::{
-    ClaimHolding, OpenIntent, Release, ReleaseResult, RunRecord, StateLocation, StateSnapshot, StateView, Store,
+    ClaimHolding, OpenIntent, Release, ReleaseResult, RunRecord, StateLocation, StateSnapshot,
+    StateView, Store,
 };
 
 use crate::error::NodeError;
@@ -82,7 +83,11 @@ pub struct ReleaseSummary {
 }
 
 /// Returns the newest `limit` runs, of `owner` or of all owners.
-pub fn history(request: &StateRequest, owner: Option<&OwnerName>, limit: u32) -> Result<RunHistory, NodeError> {
+pub fn history(
+    request: &StateRequest,
+    owner: Option<&OwnerName>,
+    limit: u32,
+) -> Result<RunHistory, NodeError> {
     let mut runs = request.snapshot()?.view().runs(owner, limit.saturating_add(1))?;
     let has_older = runs.len() > limit as usize;
     runs.truncate(limit as usize);
@@ -96,13 +101,21 @@ pub fn history(request: &StateRequest, owner: Option<&OwnerName>, limit: u32) ->
 /// # Errors
 /// [`NodeError::NoRun`] or [`NodeError::SeveralRuns`]. Also if the state or the report cannot be
 /// used.
-pub fn show(request: &StateRequest, prefix: Option<&str>) -> Result<Option<RunOnRecord>, NodeError> {
+pub fn show(
+    request: &StateRequest,
+    prefix: Option<&str>,
+) -> Result<Option<RunOnRecord>, NodeError> {
     let snapshot = request.snapshot()?;
     let view = snapshot.view();
     let Some(record) = find(view, prefix)? else { return Ok(None) };
-    let report = view.report(&record.run)?.map(|text| stored_report::decode(&record.run, &text)).transpose()?;
+    let report = view
+        .report(&record.run)?
+        .map(|text| stored_report::decode(&record.run, &text))
+        .transpose()?;
     let entries = view.entries(&record.run)?;
-    let of_run = |open: OpenIntent| (open.run == record.run && open.status.is_lost()).then_some(open.resource);
+    let of_run = |open: OpenIntent| {
+        (open.run == record.run && open.status.is_lost()).then_some(open.resource)
+    };
     let open = view.open_intents(None)?.into_iter().filter_map(of_run).collect();
     Ok(Some(RunOnRecord { record, report, entries, open }))
 }
@@ -133,8 +146,9 @@ pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
     let ReleaseRequest { state, owner, object, noop } = request;
     let run = random_run_id();
     let build_release = |view: &StateView| {
-        let kept_reports =
-            crate::removals::last_report(view, owner)?.into_iter().filter(|report| report.outcome == Outcome::Kept);
+        let kept_reports = crate::removals::last_report(view, owner)?
+            .into_iter()
+            .filter(|report| report.outcome == Outcome::Kept);
         let undeleted = kept_reports.map(|report| report.id).collect();
         Ok::<_, NodeError>(Release {
             run: run.clone(),
@@ -173,11 +187,17 @@ fn summary(
     if !known.contains(&request.owner) {
         return Err(NodeError::UnknownOwner { owner: request.owner.clone(), known });
     }
-    let Some(object) = &request.object else { return Ok(ReleaseSummary { run, released, held_by: Vec::new() }) };
+    let Some(object) = &request.object else {
+        return Ok(ReleaseSummary { run, released, held_by: Vec::new() });
+    };
     let held_by = view.holdings(None, Some(object))?;
     if !view.has_released(&request.owner, object)? {
         let (owner, object) = (request.owner.clone(), object.clone());
-        let holds = view.holdings(Some(&owner), None)?.into_iter().map(|holding| holding.held.claim).collect();
+        let holds = view
+            .holdings(Some(&owner), None)?
+            .into_iter()
+            .map(|holding| holding.held.claim)
+            .collect();
         return Err(NodeError::UnknownObject { owner, object, holds, held_by });
     }
     Ok(ReleaseSummary { run, released, held_by })

@@ -23,16 +23,28 @@ pub struct PolicyNeeds<'c> {
 
 impl<'c> PolicyNeeds<'c> {
     pub fn of(catalog: &'c Catalog, builtins: Builtins) -> Self {
-        let resources =
-            |name: &TypeName| catalog.resources.iter().map(|resource| &resource.id).filter(|id| id.type_name == *name).collect();
+        let resources = |name: &TypeName| {
+            catalog
+                .resources
+                .iter()
+                .map(|resource| &resource.id)
+                .filter(|id| id.type_name == *name)
+                .collect()
+        };
         let types = required_access::by_type(catalog).into_iter().map(|(name, required)| {
-            (name.clone(), ModuleNeeds { digest: catalog.modules[name].component, required, resources: resources(name) })
+            (
+                name.clone(),
+                ModuleNeeds {
+                    digest: catalog.modules[name].component,
+                    required,
+                    resources: resources(name),
+                },
+            )
         });
         let mut modules: BTreeMap<TypeName, ModuleNeeds<'c>> = types.collect();
-        let providers = catalog
-            .providers
-            .iter()
-            .flat_map(|(type_name, providers)| providers.iter().map(move |(name, provider)| (type_name, name, provider)));
+        let providers = catalog.providers.iter().flat_map(|(type_name, providers)| {
+            providers.iter().map(move |(name, provider)| (type_name, name, provider))
+        });
         let providers = providers.filter_map(|(type_name, name, provider)| {
             let mut required = required_access::of_provider(catalog, type_name, name);
             // A built-in provider also has the rows of its type.
@@ -41,7 +53,11 @@ impl<'c> PolicyNeeds<'c> {
             }
             Some((
                 module_name(type_name, name).ok()?,
-                ModuleNeeds { digest: provider.component, required, resources: resources(type_name) },
+                ModuleNeeds {
+                    digest: provider.component,
+                    required,
+                    resources: resources(type_name),
+                },
             ))
         });
         modules.extend(providers.collect::<Vec<_>>());
@@ -51,7 +67,9 @@ impl<'c> PolicyNeeds<'c> {
     /// Adds the needs of a resource whose desired state is known on this node.
     pub fn add_resolved(&mut self, resolved: &ResolvedResource) {
         if let Some(needs) = self.modules.get_mut(&resolved.id().type_name) {
-            needs.required.extend(required_access::of_state(resolved.resource(), resolved.semantics()));
+            needs
+                .required
+                .extend(required_access::of_state(resolved.resource(), resolved.semantics()));
         }
         if !resolved.secrets.is_empty() {
             self.compiled.insert(resolved.id().clone(), resolved.desired.json());
@@ -65,6 +83,13 @@ impl<'c> PolicyNeeds<'c> {
 
     /// Returns the text of the policy.
     pub fn policy(&self) -> String {
-        suggest(self.builtins, self.catalog, &self.modules, &secrets::uses(self.catalog), &self.compiled, &self.unknown)
+        suggest(
+            self.builtins,
+            self.catalog,
+            &self.modules,
+            &secrets::uses(self.catalog),
+            &self.compiled,
+            &self.unknown,
+        )
     }
 }

@@ -19,17 +19,23 @@ pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
     let bundle = request.open_bundle()?;
     let catalog = bundle.catalog()?;
     let mut needs = PolicyNeeds::of(&catalog, request.builtins);
-    if catalog.resources.iter().all(|resource| !matches!(resource.state, CatalogState::Deferred { .. })) {
+    if catalog
+        .resources
+        .iter()
+        .all(|resource| !matches!(resource.state, CatalogState::Deferred { .. }))
+    {
         return Ok(needs.policy());
     }
     // Programs of deferred resources are known only after these are compiled here. Sensitive values
     // make no difference.
-    let context = RunContext::with_policy(request, Policy::trusting(&needs.policy(), request.builtins))?;
+    let context =
+        RunContext::with_policy(request, Policy::trusting(&needs.policy(), request.builtins))?;
     let admitted = context.admit(bundle)?;
     let unread = SecretValue::of(&json!("unread"));
     let secrets = catalog.node_secrets.iter().map(|name| (name.clone(), unread.clone())).collect();
     let secrets = RunSecrets::new(&admitted, secrets, Arc::clone(context.node.known_secrets()));
-    let resolved = resolve(&admitted, secrets, &context.node, request.parallelism, context.runtime.handle());
+    let resolved =
+        resolve(&admitted, secrets, &context.node, request.parallelism, context.runtime.handle());
     for resource in &resolved.resources {
         match resource {
             NodeResource::Resolved(resolved) => needs.add_resolved(resolved),

@@ -32,42 +32,64 @@ pub struct ManagedObject {
 pub fn why(request: &StateRequest, query: &str) -> Result<Vec<ManagedObject>, NodeError> {
     let snapshot = request.snapshot()?;
     let view = snapshot.view();
-    let names: Vec<String> = [query.to_owned()].into_iter().chain(real_path(request, query)).collect();
+    let names: Vec<String> =
+        [query.to_owned()].into_iter().chain(real_path(request, query)).collect();
     let mut holdings = view.holdings(None, None)?;
     holdings.retain(|holding| names.iter().any(|name| matches_query(&holding.held.claim, name)));
     let mut visited = BTreeSet::new();
-    holdings.retain(|holding| visited.insert((holding.owner.clone(), holding.held.resource.clone())));
+    holdings
+        .retain(|holding| visited.insert((holding.owner.clone(), holding.held.resource.clone())));
     holdings.into_iter().map(|holding| managed(view, holding)).collect()
 }
 
 /// Returns `path` without the links in its directory.
 fn real_path(request: &StateRequest, path: &str) -> Option<String> {
-    let (directory, name) = path.rsplit_once('/').filter(|(directory, _)| directory.starts_with('/'))?;
+    let (directory, name) =
+        path.rsplit_once('/').filter(|(directory, _)| directory.starts_with('/'))?;
     let real = Node::open(&request.root, &[]).ok()?.real_directory(directory.as_bytes())?;
     Some(format!("{}/{name}", String::from_utf8(real).ok()?.trim_end_matches('/')))
 }
 
 fn matches_query(claim: &Claim, query: &str) -> bool {
     if query.starts_with('/') {
-        let object = Claim { domain: "path".into(), key: Key::from(query), qualifier: claim.qualifier.clone() };
+        let object = Claim {
+            domain: "path".into(),
+            key: Key::from(query),
+            qualifier: claim.qualifier.clone(),
+        };
         return claim.domain == "path" && claim.covers(&object);
     }
-    let (domain, name) = query.split_once(':').map_or((None, query), |(domain, name)| (Some(domain), name));
-    let is_name = claim.key.0 == name.as_bytes() || claim.key.0 == format!("{name}.service").as_bytes();
+    let (domain, name) =
+        query.split_once(':').map_or((None, query), |(domain, name)| (Some(domain), name));
+    let is_name =
+        claim.key.0 == name.as_bytes() || claim.key.0 == format!("{name}.service").as_bytes();
     claim.domain != "path" && domain.is_none_or(|domain| claim.domain == domain) && is_name
 }
 
 /// Looks for the resource in the reports of its manifest, the newest first.
-fn managed(view: &StateView, ClaimHolding { owner, held }: ClaimHolding) -> Result<ManagedObject, NodeError> {
-    let mut managed = ManagedObject { object: held.claim, owner, resource: held.resource, source: None, changed: None };
-    let former =
-        view.recorded(&managed.owner, &managed.resource)?.map(|recorded| recorded.removal.former_addresses).unwrap_or_default();
+fn managed(
+    view: &StateView,
+    ClaimHolding { owner, held }: ClaimHolding,
+) -> Result<ManagedObject, NodeError> {
+    let mut managed = ManagedObject {
+        object: held.claim,
+        owner,
+        resource: held.resource,
+        source: None,
+        changed: None,
+    };
+    let former = view
+        .recorded(&managed.owner, &managed.resource)?
+        .map(|recorded| recorded.removal.former_addresses)
+        .unwrap_or_default();
     for run in view.runs(Some(&managed.owner), MAX_STORED_RUNS)? {
         let Some(text) = view.report(&run.run)? else { continue };
         // Reports of other versions are left out.
         let Ok(mut report) = stored_report::decode(&run.run, &text) else { continue };
         let is_renamed = report.resources.iter().all(|found| found.id != managed.resource);
-        report.resources.retain(|found| if is_renamed { former.contains(&found.id) } else { found.id == managed.resource });
+        report.resources.retain(|found| {
+            if is_renamed { former.contains(&found.id) } else { found.id == managed.resource }
+        });
         report.notes.clear();
         let Some(found) = report.resources.first() else { continue };
         managed.source = managed.source.or_else(|| found.source.clone());

@@ -17,22 +17,29 @@ use host_access::{Domain, PATH};
 use host_functions::Node;
 use host_functions::retire::{Retirement, unit_at};
 use runtime_engine::on_large_stack;
-use runtime_model::catalog::{Catalog, CatalogModule, CatalogState, Claim, DIRECTORY, Edge, EdgeReason, REST, Resource};
+use runtime_model::catalog::{
+    Catalog, CatalogModule, CatalogState, Claim, DIRECTORY, Edge, EdgeReason, REST, Resource,
+};
 use runtime_model::conventions::{copies_of_line, declared_lines, is_sudo_rule};
 use runtime_model::description::is_within;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
 use runtime_model::properties::Properties;
 use runtime_model::report::{Note, Outcome, ResourceReport, Severity};
 use runtime_state::journal::ResourceRecord;
-use runtime_state::{ClaimHolding, DroppedPart, MAX_STORED_RUNS, OldObjects, RunKind, StateView, Store};
+use runtime_state::{
+    ClaimHolding, DroppedPart, MAX_STORED_RUNS, OldObjects, RunKind, StateView, Store,
+};
 
-use crate::admission::{AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules};
+use crate::admission::{
+    AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules,
+};
 use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::migration::records;
 use crate::removals::old_objects::{
-    ClaimsOf, content_claims, declared_claims, dropped_parts, heirs, left_to_rules, may_be_respelled, moved, with_real_paths,
+    ClaimsOf, content_claims, declared_claims, dropped_parts, heirs, left_to_rules,
+    may_be_respelled, moved, with_real_paths,
 };
 use crate::removals::undeclared::own_claim;
 use crate::resolve::{TypeModules, denial, removal};
@@ -59,7 +66,12 @@ impl KeptObjects {
     fn add_undeletable(&mut self, id: &ResourceId, why: &str, owner: &OwnerName, claims: &[Claim]) {
         self.noted.insert(id.clone());
         self.denied.insert(id.clone());
-        self.undeletable.push(ResourceReport::undeleted(id.clone(), why, owner, own_claim(id, claims)));
+        self.undeletable.push(ResourceReport::undeleted(
+            id.clone(),
+            why,
+            owner,
+            own_claim(id, claims),
+        ));
     }
 }
 
@@ -70,12 +82,12 @@ struct Deletion {
     resource: Resource,
 }
 
-/// Adds a resource to the catalog for each object to delete. Objects that cannot be deleted stay, and
-/// get a note.
+/// Adds a resource to the catalog for each object to delete. Objects that cannot be deleted stay,
+/// and get a note.
 ///
 /// # Errors
-/// If the state cannot be read. With `limit`, also if more than half of the manifest's objects would
-/// be deleted.
+/// If the state cannot be read. With `limit`, also if more than half of the manifest's objects
+/// would be deleted.
 pub(crate) fn add(
     admitted: &mut AdmittedBundle,
     view: &StateView,
@@ -91,13 +103,20 @@ pub(crate) fn add(
     let mut recorded = records(view, admitted)?.recorded;
     let (mut own, others) = holders(view, &owner)?;
     let builtins = OnceCell::new();
-    let module = |id: &ResourceId| Some(modules(admitted, context, &builtins, id).ok()?.module.module.clone());
-    let parts =
-        dropped_parts(admitted, &context.node, &mut recorded, &mut own, |id| module(id).filter(|_| !unresolved.contains_key(id)));
+    let module = |id: &ResourceId| {
+        Some(modules(admitted, context, &builtins, id).ok()?.module.module.clone())
+    };
+    let parts = dropped_parts(admitted, &context.node, &mut recorded, &mut own, |id| {
+        module(id).filter(|_| !unresolved.contains_key(id))
+    });
     for (id, record) in &recorded {
-        // A replacement that was refused, or has failed, leaves the claims of the new object with the record of the old one.
-        let module =
-            admitted.modules.get(&id.type_name).map(|it| &it.module).filter(|it| it.description().selectors.can_replace());
+        // A replacement that was refused, or has failed, leaves the claims of the new object with
+        // the record of the old one.
+        let module = admitted
+            .modules
+            .get(&id.type_name)
+            .map(|it| &it.module)
+            .filter(|it| it.description().selectors.can_replace());
         if let Some((module, held)) = module.zip(own.get_mut(id))
             && let Ok(validated) = on_large_stack(|| module.validate(&record.inputs.json()))
             && !validated.footprint.claims.iter().all(|claim| held.contains(claim))
@@ -105,11 +124,14 @@ pub(crate) fn add(
             *held = with_real_paths(&context.node, &validated.footprint.claims);
         }
     }
-    let mut kept_objects = separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts, left_to_rules);
-    let declared: BTreeSet<&ResourceId> = admitted.catalog.resources.iter().map(|resource| &resource.id).collect();
+    let mut kept_objects =
+        separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts, left_to_rules);
+    let declared: BTreeSet<&ResourceId> =
+        admitted.catalog.resources.iter().map(|resource| &resource.id).collect();
     let is_gone = |(id, recorded): &(&ResourceId, &ResourceRecord)| {
         let gives_access = || {
-            own.get(*id).is_some_and(|claims| claims.iter().any(gives_access_as_whole)) || is_sudo_rule(&recorded.inputs.json())
+            own.get(*id).is_some_and(|claims| claims.iter().any(gives_access_as_whole))
+                || is_sudo_rule(&recorded.inputs.json())
         };
         recorded.removal.deletes
             && !declared.contains(id)
@@ -121,71 +143,99 @@ pub(crate) fn add(
         return Ok(kept_objects);
     }
     let in_use = declared_claims(admitted, &context.node);
-    let contents = with_real_paths(&context.node, admitted.catalog.resources.iter().flat_map(content_claims));
+    let contents =
+        with_real_paths(&context.node, admitted.catalog.resources.iter().flat_map(content_claims));
     let (mut removals, mut notes) = (Vec::new(), Vec::new());
     let last_applied = view.last_applied(&owner)?.unwrap_or_default();
     let is_new = |resource: &&Resource| {
-        recorded.get(&resource.id).is_none_or(|recorded| resource.state.desired() != Some(&recorded.inputs))
+        recorded
+            .get(&resource.id)
+            .is_none_or(|recorded| resource.state.desired() != Some(&recorded.inputs))
     };
     let is_unrecorded = |resource: &Resource| !recorded.contains_key(&resource.id);
     let heirs = heirs(&admitted.catalog, &own, |id| recorded.contains_key(id));
-    let last_addresses: BTreeSet<ResourceId> = last_report(view, &owner)?.into_iter().map(|report| report.id).collect();
+    let last_addresses: BTreeSet<ResourceId> =
+        last_report(view, &owner)?.into_iter().map(|report| report.id).collect();
     // The catalog does not say which object such a resource names.
-    let is_new_and_skipped =
-        |resource: &&Resource| resource.state == CatalogState::Skipped && !last_addresses.contains(&resource.id);
+    let is_new_and_skipped = |resource: &&Resource| {
+        resource.state == CatalogState::Skipped && !last_addresses.contains(&resource.id)
+    };
     for (&id, recorded) in &gone {
         let claims = match own.get(id) {
             Some(claims) => claims.as_slice(),
-            None if commands::is_left_to_undo(&admitted.catalog, id, recorded, &is_unrecorded) => &[],
+            None if commands::is_left_to_undo(&admitted.catalog, id, recorded, &is_unrecorded) => {
+                &[]
+            }
             // Without a claim, the object may belong to somebody else.
             None => continue,
         };
         let is_used = |claim: &Claim| match claim.is_on_part_of_file() {
-            true => contents.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other)),
+            true => {
+                contents.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other))
+            }
             false => in_use.iter().any(|other| other.overlaps(claim) && !other.leaves_room(claim)),
         };
         if claims.iter().any(is_used) {
-            // A file that gives access keeps what the run has written, and no resource would see it.
-            let has_only_parts =
-                |claim: &&Claim| contents.iter().filter(|other| other.overlaps(claim)).all(Claim::is_on_part_of_file);
+            // A file that gives access keeps what the run has written, and no resource would see
+            // it.
+            let has_only_parts = |claim: &&Claim| {
+                contents.iter().filter(|other| other.overlaps(claim)).all(Claim::is_on_part_of_file)
+            };
             let is_left_over = |claim: &Claim| {
-                let is_own_file =
-                    claim.domain == PATH && claim.qualifier.is_empty() && recorded.removal.created_paths.contains(&claim.key);
+                let is_own_file = claim.domain == PATH
+                    && claim.qualifier.is_empty()
+                    && recorded.removal.created_paths.contains(&claim.key);
                 is_own_file && !is_used(claim) && context.node.file_stamp(&claim.key.0).is_some()
             };
-            let whole = claims.iter().filter(|claim| claim.qualifier.is_empty() && is_access_file(claim)).find(has_only_parts);
-            if whole.is_some() && !Properties::of_desired(&recorded.inputs.json()).has_no_content() {
+            let whole = claims
+                .iter()
+                .filter(|claim| claim.qualifier.is_empty() && is_access_file(claim))
+                .find(has_only_parts);
+            if whole.is_some() && !Properties::of_desired(&recorded.inputs.json()).has_no_content()
+            {
                 let why = "other resources declare only parts of the file, and the rest may still give access";
                 kept_objects.add_undeletable(id, why, &owner, claims);
             } else if !heirs.contains_key(id)
                 && let Some(rest) = claims.iter().find(|claim| is_left_over(claim))
             {
                 // It can neither be deleted, nor keep its claims beside those of the new resource.
-                return Err(NodeError::PartlyDeclared { owner, resource: id.clone(), rest: rest.key.to_string() });
+                return Err(NodeError::PartlyDeclared {
+                    owner,
+                    resource: id.clone(),
+                    rest: rest.key.to_string(),
+                });
             }
             continue;
         }
-        let is_shared = |holding: &&ClaimHolding| claims.iter().any(|claim| holding.held.claim.overlaps(claim));
+        let is_shared =
+            |holding: &&ClaimHolding| claims.iter().any(|claim| holding.held.claim.overlaps(claim));
         // A resource that lists its files can leave the directory to others.
-        let listed = Properties::of_desired(&recorded.inputs.json())
-            .files
-            .filter(|_| recorded.removal.successor.is_some() || claims.iter().any(Claim::gives_access));
+        let listed = Properties::of_desired(&recorded.inputs.json()).files.filter(|_| {
+            recorded.removal.successor.is_some() || claims.iter().any(Claim::gives_access)
+        });
         let is_at_risk = |other: &Claim, directory: &Claim| {
             listed.as_ref().is_none_or(|files| {
-                files.iter().any(|name| other.key.0 == [&directory.key.0, b"/".as_slice(), name.as_bytes()].concat())
+                files.iter().any(|name| {
+                    other.key.0 == [&directory.key.0, b"/".as_slice(), name.as_bytes()].concat()
+                })
             })
         };
-        if let Some(inner) =
-            own_claim(id, claims).and_then(|claim| in_use.iter().find(|other| lies_in(other, claim) && is_at_risk(other, claim)))
-        {
+        if let Some(inner) = own_claim(id, claims).and_then(|claim| {
+            in_use.iter().find(|other| lies_in(other, claim) && is_at_risk(other, claim))
+        }) {
             kept_objects.denied.insert(id.clone());
             kept_objects.noted.insert(id.clone());
             notes.push(kept_note(id, &format!("`{}` lies in it", inner.key)));
             continue;
         }
-        let may_repeat = |heir: &&Resource| !claims.iter().any(is_access_file) || repeats_access(heir, recorded);
-        let mut editors =
-            admitted.catalog.resources.iter().filter(|resource| may_take_over(resource, id, claims)).filter(may_repeat);
+        let may_repeat =
+            |heir: &&Resource| !claims.iter().any(is_access_file) || repeats_access(heir, recorded);
+        let mut editors = admitted
+            .catalog
+            .resources
+            .iter()
+            .filter(|resource| may_take_over(resource, id, claims))
+            .filter(may_repeat);
         let is_access = claims.iter().any(is_access_file);
         let mut skipped = admitted
             .catalog
@@ -193,17 +243,28 @@ pub(crate) fn add(
             .iter()
             .filter(is_new_and_skipped)
             .filter(|it| it.id.type_name == id.type_name && !is_access);
-        let heir_reason = editors.find(is_new).or_else(|| skipped.next()).map(|heir| format!("`{}` may declare it now", heir.id));
-        if let Some(why) = heir_reason.or_else(|| foreign_content(&context.node, recorded, claims, last_applied)) {
+        let heir_reason = editors
+            .find(is_new)
+            .or_else(|| skipped.next())
+            .map(|heir| format!("`{}` may declare it now", heir.id));
+        if let Some(why) =
+            heir_reason.or_else(|| foreign_content(&context.node, recorded, claims, last_applied))
+        {
             kept_objects.noted.insert(id.clone());
             notes.push(kept_note(id, &why));
             continue;
         }
         if let Some(ClaimHolding { owner, held }) = others.iter().find(is_shared) {
-            let stable_id =
-                admitted.modules.get(&id.type_name).and_then(|it| it.module.description().selectors.stable_id.as_ref());
-            let id_of = |recorded: &ResourceRecord| Some(recorded.outputs.as_ref()?[stable_id?].clone());
-            if view.recorded(owner, &held.resource)?.is_some_and(|theirs| id_of(&theirs) == id_of(recorded)) {
+            let stable_id = admitted
+                .modules
+                .get(&id.type_name)
+                .and_then(|it| it.module.description().selectors.stable_id.as_ref());
+            let id_of =
+                |recorded: &ResourceRecord| Some(recorded.outputs.as_ref()?[stable_id?].clone());
+            if view
+                .recorded(owner, &held.resource)?
+                .is_some_and(|theirs| id_of(&theirs) == id_of(recorded))
+            {
                 kept_objects.shared.push((owner.clone(), held.resource.clone()));
             }
             kept_objects.noted.insert(id.clone());
@@ -218,24 +279,41 @@ pub(crate) fn add(
         let removal = modules.and_then(|modules| {
             let resource = deletion((id, recorded), claims, modules)?;
             let providers = modules.providers.cloned().unwrap_or_default();
-            denial(modules.module, &resource).map_or(Ok(Deletion { module: modules.module.clone(), providers, resource }), Err)
+            denial(modules.module, &resource)
+                .map_or(Ok(Deletion { module: modules.module.clone(), providers, resource }), Err)
         });
         match removal {
             Ok(removal) => removals.push(removal),
             Err(why) => kept_objects.add_undeletable(id, &why, &owner, claims),
         }
     }
-    let units: BTreeSet<&str> =
-        removals.iter().flat_map(|removal| &removal.resource.claims).filter_map(|claim| unit_at(&claim.key.0)).collect();
-    let loses_unit = |claim: &Claim| claim.domain == Domain::Unit.as_str() && units.contains(claim.key.to_string().as_str());
-    kept_objects.noted.extend(own.iter().filter(|(_, claims)| claims.iter().any(loses_unit)).map(|(id, _)| id.clone()));
+    let units: BTreeSet<&str> = removals
+        .iter()
+        .flat_map(|removal| &removal.resource.claims)
+        .filter_map(|claim| unit_at(&claim.key.0))
+        .collect();
+    let loses_unit = |claim: &Claim| {
+        claim.domain == Domain::Unit.as_str() && units.contains(claim.key.to_string().as_str())
+    };
+    kept_objects.noted.extend(
+        own.iter().filter(|(_, claims)| claims.iter().any(loses_unit)).map(|(id, _)| id.clone()),
+    );
     let has_successor = |deletion: &&Deletion| {
-        recorded[&deletion.resource.id].removal.successor.as_ref().is_some_and(|new| declared.contains(new))
+        recorded[&deletion.resource.id]
+            .removal
+            .successor
+            .as_ref()
+            .is_some_and(|new| declared.contains(new))
     };
     // The parts of a resource count as one object.
-    let whole: BTreeMap<_, _> = kept_objects.old.parts.iter().map(|part| (&part.id, &part.of)).collect();
-    let undeclared = removals.iter().filter(|deletion| !has_successor(deletion)).map(|deletion| &deletion.resource.id);
-    let undeclared = undeclared.map(|id| whole.get(id).copied().unwrap_or(id)).collect::<BTreeSet<_>>().len();
+    let whole: BTreeMap<_, _> =
+        kept_objects.old.parts.iter().map(|part| (&part.id, &part.of)).collect();
+    let undeclared = removals
+        .iter()
+        .filter(|deletion| !has_successor(deletion))
+        .map(|deletion| &deletion.resource.id);
+    let undeclared =
+        undeclared.map(|id| whole.get(id).copied().unwrap_or(id)).collect::<BTreeSet<_>>().len();
     let objects = recorded.len() - whole.values().filter(|of| declared.contains(*of)).count();
     if limit && undeclared * 2 > objects {
         return Err(NodeError::ManyRemovals { owner, removals: undeclared, objects });
@@ -248,27 +326,42 @@ pub(crate) fn add(
 /// Returns true for a claim on a file with SSH keys or rules of sudo, or on a part of one.
 fn is_access_file(claim: &Claim) -> bool {
     let path = claim.key.0.as_slice();
-    claim.domain == PATH && (claim.gives_access() || path == b"/etc/sudoers" || path.ends_with(b"/authorized_keys"))
+    claim.domain == PATH
+        && (claim.gives_access() || path == b"/etc/sudoers" || path.ends_with(b"/authorized_keys"))
 }
 
 /// Returns true if `heir` declares each key or rule of `recorded` again.
 fn repeats_access(heir: &Resource, recorded: &ResourceRecord) -> bool {
-    let (old, new) = (recorded.inputs.json(), heir.state.desired().map(|desired| desired.json()).unwrap_or_default());
+    let (old, new) = (
+        recorded.inputs.json(),
+        heir.state.desired().map(|desired| desired.json()).unwrap_or_default(),
+    );
     let (old, new) = (declared_lines(&old), declared_lines(&new));
     !old.is_empty() && old.iter().all(|line| new.contains(line))
 }
 
-/// Returns true if the claim gives access, and is not one of several parts that [`dropped_parts`] finds.
+/// Returns true if the claim gives access, and is not one of several parts that [`dropped_parts`]
+/// finds.
 fn gives_access_as_whole(claim: &Claim) -> bool {
     claim.gives_access() && !claim.qualifier.starts_with("key ")
 }
 
-/// Returns the paths of the resources that delete an object, with those that runs have created for them.
-pub(crate) fn paths(catalog: &Catalog, recorded: &BTreeMap<ResourceId, ResourceRecord>) -> BTreeSet<Vec<u8>> {
+/// Returns the paths of the resources that delete an object, with those that runs have created for
+/// them.
+pub(crate) fn paths(
+    catalog: &Catalog,
+    recorded: &BTreeMap<ResourceId, ResourceRecord>,
+) -> BTreeSet<Vec<u8>> {
     let of_resource = |resource: &Resource| {
-        let whole =
-            resource.claims.iter().filter(|claim| claim.domain == PATH && claim.qualifier.is_empty()).map(|claim| &claim.key);
-        let created = recorded.get(&resource.id).into_iter().flat_map(|recorded| &recorded.removal.created_paths);
+        let whole = resource
+            .claims
+            .iter()
+            .filter(|claim| claim.domain == PATH && claim.qualifier.is_empty())
+            .map(|claim| &claim.key);
+        let created = recorded
+            .get(&resource.id)
+            .into_iter()
+            .flat_map(|recorded| &recorded.removal.created_paths);
         whole.chain(created).map(|path| path.0.clone()).collect::<Vec<_>>()
     };
     catalog.resources.iter().filter(|resource| resource.is_removal).flat_map(of_resource).collect()
@@ -276,32 +369,59 @@ pub(crate) fn paths(catalog: &Catalog, recorded: &BTreeMap<ResourceId, ResourceR
 
 /// Returns the units that a resource of the catalog claims, if any resource deletes an object.
 pub(crate) fn controlled_units(catalog: &Catalog) -> BTreeSet<String> {
-    let resources = if catalog.resources.iter().any(|resource| resource.is_removal) { catalog.resources.as_slice() } else { &[] };
-    let units = resources.iter().flat_map(Resource::all_claims).filter(|claim| claim.domain == Domain::Unit.as_str());
+    let resources = if catalog.resources.iter().any(|resource| resource.is_removal) {
+        catalog.resources.as_slice()
+    } else {
+        &[]
+    };
+    let units = resources
+        .iter()
+        .flat_map(Resource::all_claims)
+        .filter(|claim| claim.domain == Domain::Unit.as_str());
     units.map(|claim| claim.key.to_string()).collect()
 }
 
-/// Returns true if a resource of another type may declare the object of `id` in other words: it edits the same file, or fills
-/// the directory with that file.
+/// Returns true if a resource of another type may declare the object of `id` in other words: it
+/// edits the same file, or fills the directory with that file.
 fn may_take_over(resource: &Resource, id: &ResourceId, held: &[Claim]) -> bool {
     let lists = |directory: &Claim, file: &Claim| {
-        let name = directory.key.0.strip_suffix(b"**").and_then(|directory| file.key.0.strip_prefix(directory));
+        let name = directory
+            .key
+            .0
+            .strip_suffix(b"**")
+            .and_then(|directory| file.key.0.strip_prefix(directory));
         let name = name.filter(|name| !name.ends_with(b"**")).map(String::from_utf8_lossy);
-        name.is_some_and(|name| Properties::of(resource).files.is_none_or(|files| files.contains(&*name)))
+        name.is_some_and(|name| {
+            Properties::of(resource).files.is_none_or(|files| files.contains(&*name))
+        })
     };
     let meets = |own: &Claim, old: &Claim| match own.qualifier.as_str() {
         REST => old.domain == PATH && lists(own, old),
         _ => own.is_on_part_of_file() && old.is_on_part_of_file() && own.key == old.key,
     };
-    resource.id.type_name != id.type_name && resource.all_claims().any(|own| held.iter().any(|old| meets(own, old)))
+    resource.id.type_name != id.type_name
+        && resource.all_claims().any(|own| held.iter().any(|old| meets(own, old)))
 }
 
-/// Returns the reason to keep a file whose content its module cannot judge, because the record has none, or only a secret.
-fn foreign_content(node: &Node, recorded: &ResourceRecord, held: &[Claim], last_applied: i64) -> Option<String> {
-    let (inputs, properties) = (recorded.inputs.json(), Properties::of_desired(&recorded.inputs.json()));
-    let path =
-        inputs["path"].as_str().filter(|_| held.iter().any(|claim| claim.domain == PATH) && !held.iter().any(is_access_file))?;
-    let text = || Some(String::from_utf8_lossy(&node.root().read_file(path.as_bytes(), MAX_TEXT).ok()??).into_owned());
+/// Returns the reason to keep a file whose content its module cannot judge, because the record has
+/// none, or only a secret.
+fn foreign_content(
+    node: &Node,
+    recorded: &ResourceRecord,
+    held: &[Claim],
+    last_applied: i64,
+) -> Option<String> {
+    let (inputs, properties) =
+        (recorded.inputs.json(), Properties::of_desired(&recorded.inputs.json()));
+    let path = inputs["path"].as_str().filter(|_| {
+        held.iter().any(|claim| claim.domain == PATH) && !held.iter().any(is_access_file)
+    })?;
+    let text = || {
+        Some(
+            String::from_utf8_lossy(&node.root().read_file(path.as_bytes(), MAX_TEXT).ok()??)
+                .into_owned(),
+        )
+    };
     if let Some(copies) = copies_of_line(&inputs, text) {
         return (copies > 1).then(|| format!("`{path}` has the line once more"));
     }
@@ -322,7 +442,11 @@ fn has_path(edges: &[Edge], from: &ResourceId, to: &ResourceId) -> bool {
     let (mut open, mut visited) = (vec![from], BTreeSet::new());
     while let Some(id) = open.pop() {
         open.extend(
-            edges.iter().filter(|edge| edge.prerequisite == *id).map(|edge| &edge.dependent).filter(|id| visited.insert(*id)),
+            edges
+                .iter()
+                .filter(|edge| edge.prerequisite == *id)
+                .map(|edge| &edge.dependent)
+                .filter(|id| visited.insert(*id)),
         );
     }
     visited.contains(to)
@@ -338,13 +462,23 @@ fn separate_old_objects(
     left_to_rules: BTreeSet<ResourceId>,
 ) -> KeptObjects {
     let is_deletable = |id: &ResourceId, recorded: &ResourceRecord| {
-        recorded.removal.deletes && recorded.removal.is_created && !unresolved.contains_key(id) && !left_to_rules.contains(id)
+        recorded.removal.deletes
+            && recorded.removal.is_created
+            && !unresolved.contains_key(id)
+            && !left_to_rules.contains(id)
     };
-    let moved = moved(admitted, own, |id| recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded)));
-    let mut kept_objects = KeptObjects { old: OldObjects { moved, parts }, noted: left_to_rules, ..KeptObjects::default() };
+    let moved = moved(admitted, own, |id| {
+        recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded))
+    });
+    let mut kept_objects = KeptObjects {
+        old: OldObjects { moved, parts },
+        noted: left_to_rules,
+        ..KeptObjects::default()
+    };
     rename(recorded, &kept_objects.old.moved);
     rename(own, &kept_objects.old.moved);
-    let old_addresses: BTreeMap<_, _> = kept_objects.old.moved.iter().map(|(id, old)| (id, old)).collect();
+    let old_addresses: BTreeMap<_, _> =
+        kept_objects.old.moved.iter().map(|(id, old)| (id, old)).collect();
     for resource in &admitted.catalog.resources {
         if let Some(claims) = old_addresses.get(&resource.id).and_then(|old| own.get_mut(*old)) {
             claims.retain(|claim| !resource.all_claims().any(|other| other.overlaps(claim)));
@@ -364,24 +498,30 @@ fn separate_old_objects(
 }
 
 fn kept_note(id: &ResourceId, why: &str) -> Note {
-    Note { severity: Severity::Warning, message: format!("no longer declared: {id}, kept because {why}"), hint: None }
+    Note {
+        severity: Severity::Warning,
+        message: format!("no longer declared: {id}, kept because {why}"),
+        hint: None,
+    }
 }
 
 /// Returns true if `inner` is a path in the directory of `outer`, which is more than a part of it.
 fn lies_in(inner: &Claim, outer: &Claim) -> bool {
-    let is_directory = outer.domain == PATH && matches!(outer.qualifier.as_str(), "" | REST | DIRECTORY);
+    let is_directory =
+        outer.domain == PATH && matches!(outer.qualifier.as_str(), "" | REST | DIRECTORY);
     let path = inner.key.0.strip_prefix(outer.key.0.as_slice());
     is_directory && inner.domain == PATH && path.is_some_and(|path| path.starts_with(b"/"))
 }
 
 /// Gives entries a new address, all at once, since two may swap theirs.
 pub(crate) fn rename<T>(entries: &mut BTreeMap<ResourceId, T>, moved: &[(ResourceId, ResourceId)]) {
-    let taken: Vec<_> = moved.iter().filter_map(|(from, to)| Some((to.clone(), entries.remove(from)?))).collect();
+    let taken: Vec<_> =
+        moved.iter().filter_map(|(from, to)| Some((to.clone(), entries.remove(from)?))).collect();
     entries.extend(taken);
 }
 
-/// Returns the records that pass to another address, because another resource of their type declares the object now. Those
-/// in `moved` have the address for an old object by then.
+/// Returns the records that pass to another address, because another resource of their type
+/// declares the object now. Those in `moved` have the address for an old object by then.
 pub(crate) fn renamed(
     view: &StateView,
     admitted: &AdmittedBundle,
@@ -390,15 +530,26 @@ pub(crate) fn renamed(
     let recorded = view.recorded_of(&admitted.catalog.owner)?;
     let (own, _) = holders(view, &admitted.catalog.owner)?;
     let interrupted = view.interrupted_creations(&admitted.catalog.owner)?;
-    let mut renamed = heirs(&admitted.catalog, &own, |id| recorded.contains_key(id) || interrupted.contains_key(id));
+    let mut renamed = heirs(&admitted.catalog, &own, |id| {
+        recorded.contains_key(id) || interrupted.contains_key(id)
+    });
     rename(&mut renamed, moved);
     Ok(renamed.into_iter().chain(commands::renamed(&admitted.catalog, &recorded)).collect())
 }
 
 /// Returns the resources in the newest report of an apply.
-pub(crate) fn last_report(view: &StateView, owner: &OwnerName) -> Result<Vec<ResourceReport>, NodeError> {
-    for run in view.runs(Some(owner), MAX_STORED_RUNS)?.into_iter().filter(|run| run.kind == RunKind::Apply) {
-        if let Some(report) = view.report(&run.run)?.and_then(|text| stored_report::decode(&run.run, &text).ok()) {
+pub(crate) fn last_report(
+    view: &StateView,
+    owner: &OwnerName,
+) -> Result<Vec<ResourceReport>, NodeError> {
+    for run in view
+        .runs(Some(owner), MAX_STORED_RUNS)?
+        .into_iter()
+        .filter(|run| run.kind == RunKind::Apply)
+    {
+        if let Some(report) =
+            view.report(&run.run)?.and_then(|text| stored_report::decode(&run.run, &text).ok())
+        {
             return Ok(report.resources);
         }
     }
@@ -406,7 +557,10 @@ pub(crate) fn last_report(view: &StateView, owner: &OwnerName) -> Result<Vec<Res
 }
 
 /// Returns the objects that the last apply has failed to delete, with the reason.
-pub(crate) fn failed_deletions(view: &StateView, catalog: &Catalog) -> Result<BTreeMap<ResourceId, String>, NodeError> {
+pub(crate) fn failed_deletions(
+    view: &StateView,
+    catalog: &Catalog,
+) -> Result<BTreeMap<ResourceId, String>, NodeError> {
     let deletes = catalog.resources.iter().any(|resource| resource.is_removal);
     let failed = if deletes { last_report(view, &catalog.owner)? } else { Vec::new() }
         .into_iter()
@@ -415,7 +569,10 @@ pub(crate) fn failed_deletions(view: &StateView, catalog: &Catalog) -> Result<BT
 }
 
 /// Returns the claims of the owner by resource, and those of all other owners.
-fn holders(view: &StateView, owner: &OwnerName) -> Result<(ClaimsOf, Vec<ClaimHolding>), NodeError> {
+fn holders(
+    view: &StateView,
+    owner: &OwnerName,
+) -> Result<(ClaimsOf, Vec<ClaimHolding>), NodeError> {
     let (mut own, mut others) = (ClaimsOf::new(), Vec::new());
     for holding in view.holdings(None, None)? {
         match holding.owner == *owner {
@@ -436,11 +593,16 @@ fn modules<'m>(
     if let Some(module) = admitted.modules.get(&id.type_name) {
         return Ok(TypeModules { module, providers: admitted.providers.get(&id.type_name) });
     }
-    let load = || builtin_modules(&context.policy, &context.engine).map_err(|error| error.to_string());
+    let load =
+        || builtin_modules(&context.policy, &context.engine).map_err(|error| error.to_string());
     let builtins = builtins.get_or_init(load).as_ref().map_err(String::clone)?;
     let module = builtins.modules.get(&id.type_name);
-    let module = module
-        .ok_or_else(|| format!("neither the bundle nor the node has a module `{}` that the policy allows", id.type_name))?;
+    let module = module.ok_or_else(|| {
+        format!(
+            "neither the bundle nor the node has a module `{}` that the policy allows",
+            id.type_name
+        )
+    })?;
     Ok(TypeModules { module, providers: builtins.providers.get(&id.type_name) })
 }
 
@@ -453,48 +615,67 @@ fn deletion(
 ) -> Result<Resource, String> {
     let resource = removal(id, recorded, modules)?;
     // A resource that follows the home of its user claims other paths than it declares.
-    let follows_home = resource
-        .effects
-        .iter()
-        .any(|effect| effect.domain == Domain::User.as_str() && effect.qualifier.as_deref() == Some("home"));
+    let follows_home = resource.effects.iter().any(|effect| {
+        effect.domain == Domain::User.as_str() && effect.qualifier.as_deref() == Some("home")
+    });
     match other_object(id, held, &resource.claims).filter(|_| !follows_home) {
-        Some(other) if other.domain == PATH => Err(format!("a symbolic link leads from its path to `{}`", other.key)),
+        Some(other) if other.domain == PATH => {
+            Err(format!("a symbolic link leads from its path to `{}`", other.key))
+        }
         Some(other) => Err(format!("it also manages `{}`", other.key)),
         None => Ok(resource),
     }
 }
 
 /// Returns a claim of the kind that names the object, but on something that the deletion does not
-/// cover, such as the destination of a link. Backups (`PATH.~1~`) stay, so their claims do not count.
+/// cover, such as the destination of a link. Backups (`PATH.~1~`) stay, so their claims do not
+/// count.
 ///
-/// The real path of an object below a symbolic link counts on purpose: the link may lead elsewhere by the time
-/// of the deletion.
+/// The real path of an object below a symbolic link counts on purpose: the link may lead elsewhere
+/// by the time of the deletion.
 fn other_object<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Option<&'c Claim> {
     let own = own_claim(id, deleted)?;
     let backup = [own.key.0.as_slice(), b".~"].concat();
     // Of a file that the resource had to itself, only the declared keys go.
-    let is_covered =
-        |claim: &Claim| deleted.iter().any(|other| other.covers(claim) || (own.is_on_part_of_file() && claim.covers(other)));
-    held.iter().find(|claim| claim.domain == own.domain && !claim.key.0.starts_with(&backup) && !is_covered(claim))
+    let is_covered = |claim: &Claim| {
+        deleted
+            .iter()
+            .any(|other| other.covers(claim) || (own.is_on_part_of_file() && claim.covers(other)))
+    };
+    held.iter().find(|claim| {
+        claim.domain == own.domain && !claim.key.0.starts_with(&backup) && !is_covered(claim)
+    })
 }
 
 /// Adds the resources with their orders: after everything that used to depend on them, and before
-/// everything that is refreshed because of them. The old object of a resource that names another one is
-/// deleted once the new one exists.
-fn extend(admitted: &mut AdmittedBundle, removals: Vec<Deletion>, recorded: &BTreeMap<ResourceId, ResourceRecord>) {
+/// everything that is refreshed because of them. The old object of a resource that names another
+/// one is deleted once the new one exists.
+fn extend(
+    admitted: &mut AdmittedBundle,
+    removals: Vec<Deletion>,
+    recorded: &BTreeMap<ResourceId, ResourceRecord>,
+) {
     let catalog = Arc::make_mut(&mut admitted.catalog);
-    let declared: BTreeSet<ResourceId> = catalog.resources.iter().map(|resource| resource.id.clone()).collect();
-    let removed: BTreeSet<ResourceId> = removals.iter().map(|deletion| deletion.resource.id.clone()).collect();
+    let declared: BTreeSet<ResourceId> =
+        catalog.resources.iter().map(|resource| resource.id.clone()).collect();
+    let removed: BTreeSet<ResourceId> =
+        removals.iter().map(|deletion| deletion.resource.id.clone()).collect();
     let path = |resource: &Resource| {
         let claim = own_claim(&resource.id, &resource.claims).filter(|claim| claim.domain == PATH);
         claim.map(|claim| claim.key.0.clone())
     };
-    let paths: BTreeMap<Vec<u8>, ResourceId> =
-        removals.iter().filter_map(|deletion| Some((path(&deletion.resource)?, deletion.resource.id.clone()))).collect();
+    let paths: BTreeMap<Vec<u8>, ResourceId> = removals
+        .iter()
+        .filter_map(|deletion| Some((path(&deletion.resource)?, deletion.resource.id.clone())))
+        .collect();
     for Deletion { module, providers, resource } in removals {
         let removal = &recorded[&resource.id].removal;
         let path = path(&resource).unwrap_or_default();
-        let parents = path.iter().enumerate().filter(|(_, byte)| **byte == b'/').filter_map(|(end, _)| paths.get(&path[..end]));
+        let parents = path
+            .iter()
+            .enumerate()
+            .filter(|(_, byte)| **byte == b'/')
+            .filter_map(|(end, _)| paths.get(&path[..end]));
         let parents = parents.filter(|parent| !removal.requires.contains(*parent));
         let edge = |prerequisite: &ResourceId, dependent: &ResourceId, reason| Edge {
             prerequisite: prerequisite.clone(),
@@ -502,12 +683,15 @@ fn extend(admitted: &mut AdmittedBundle, removals: Vec<Deletion>, recorded: &BTr
             reason,
             source: resource.source.clone(),
         };
-        let successor =
-            removal.successor.as_ref().and_then(|id| catalog.resources.iter().find(|it| it.id == *id && !it.is_removal));
+        let successor = removal
+            .successor
+            .as_ref()
+            .and_then(|id| catalog.resources.iter().find(|it| it.id == *id && !it.is_removal));
         let is_nested = |old: &Claim, new: &Claim| {
             old.is_on_part_of_file()
                 && old.key == new.key
-                && (is_within(&old.qualifier, &new.qualifier) || is_within(&new.qualifier, &old.qualifier))
+                && (is_within(&old.qualifier, &new.qualifier)
+                    || is_within(&new.qualifier, &old.qualifier))
         };
         let new = successor.into_iter().filter_map(|new| match &resource.claims {
             // A revoked key waits for nothing that may fail.
@@ -518,20 +702,32 @@ fn extend(admitted: &mut AdmittedBundle, removals: Vec<Deletion>, recorded: &BTr
             }
             _ => Some(edge(&new.id, &resource.id, EdgeReason::Require)),
         });
-        let later = removal.requires.intersection(&removed).map(|required| edge(&resource.id, required, EdgeReason::Require));
+        let later = removal
+            .requires
+            .intersection(&removed)
+            .map(|required| edge(&resource.id, required, EdgeReason::Require));
         let parents = parents.map(|parent| edge(&resource.id, parent, EdgeReason::Require));
-        let refreshed = removal.subscribers.intersection(&declared).map(|it| edge(&resource.id, it, EdgeReason::Subscribe));
+        let refreshed = removal
+            .subscribers
+            .intersection(&declared)
+            .map(|it| edge(&resource.id, it, EdgeReason::Subscribe));
         let mut edges: Vec<Edge> = new.chain(later).chain(parents).chain(refreshed).collect();
         // Only then: a resource between the deletion and a refresh could close a cycle.
-        if removal.subscribers.is_disjoint(&declared) && !resource.claims.iter().any(Claim::gives_access) {
-            let former = declared
-                .iter()
-                .filter(|id| recorded.get(*id).is_some_and(|recorded| recorded.removal.requires.contains(&resource.id)));
+        if removal.subscribers.is_disjoint(&declared)
+            && !resource.claims.iter().any(Claim::gives_access)
+        {
+            let former = declared.iter().filter(|id| {
+                recorded
+                    .get(*id)
+                    .is_some_and(|recorded| recorded.removal.requires.contains(&resource.id))
+            });
             edges.extend(former.map(|id| edge(id, &resource.id, EdgeReason::Require)));
         }
         catalog.edges.extend(edges);
-        let named =
-            CatalogModule { component: module.module.digest(), schema_version: module.module.description().schema_version };
+        let named = CatalogModule {
+            component: module.module.digest(),
+            schema_version: module.module.description().schema_version,
+        };
         catalog.modules.entry(resource.id.type_name.clone()).or_insert(named);
         admitted.modules.entry(resource.id.type_name.clone()).or_insert(module);
         if !providers.is_empty() {
@@ -541,34 +737,59 @@ fn extend(admitted: &mut AdmittedBundle, removals: Vec<Deletion>, recorded: &BTr
     }
     let (removals, declared): (Vec<&Resource>, Vec<&Resource>) =
         catalog.resources.iter().partition(|resource| resource.is_removal);
-    let has_claim = |resource: &Resource, holds: fn(&Claim) -> bool| resource.claims.iter().any(holds);
+    let has_claim =
+        |resource: &Resource, holds: fn(&Claim) -> bool| resource.claims.iter().any(holds);
     let mut orders = Vec::new();
     for &removal in &removals {
-        // A resource that declares the same value in other words then finds it missing, and adds it in this run.
-        orders.extend(declared.iter().filter(|it| may_take_over(it, &removal.id, &removal.claims)).map(|heir| (removal, *heir)));
+        // A resource that declares the same value in other words then finds it missing, and adds it
+        // in this run.
+        orders.extend(
+            declared
+                .iter()
+                .filter(|it| may_take_over(it, &removal.id, &removal.claims))
+                .map(|heir| (removal, *heir)),
+        );
         // An account cannot go while a service runs under it.
         if has_claim(removal, |claim| claim.domain == Domain::User.as_str()) {
-            let units =
-                removals.iter().filter(|it| has_claim(it, |claim| claim.qualifier == REST || unit_at(&claim.key.0).is_some()));
+            let units = removals.iter().filter(|it| {
+                has_claim(it, |claim| claim.qualifier == REST || unit_at(&claim.key.0).is_some())
+            });
             orders.extend(units.map(|unit| (*unit, removal)));
         }
-        // The undo of a command may need what goes with it, and must not take back the work of a new command.
+        // The undo of a command may need what goes with it, and must not take back the work of a
+        // new command.
         if removal.claims.is_empty() {
-            let new = declared.iter().filter(|it| it.id.type_name == removal.id.type_name && !recorded.contains_key(&it.id));
-            orders.extend(removals.iter().filter(|it| !it.claims.is_empty()).chain(new).map(|later| (removal, *later)));
+            let new = declared.iter().filter(|it| {
+                it.id.type_name == removal.id.type_name && !recorded.contains_key(&it.id)
+            });
+            orders.extend(
+                removals
+                    .iter()
+                    .filter(|it| !it.claims.is_empty())
+                    .chain(new)
+                    .map(|later| (removal, *later)),
+            );
         }
     }
     for (first, later) in orders {
-        if !has_path(&catalog.edges, &first.id, &later.id) && !has_path(&catalog.edges, &later.id, &first.id) {
-            let (prerequisite, dependent, source) = (first.id.clone(), later.id.clone(), first.source.clone());
-            catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Require, source });
+        if !has_path(&catalog.edges, &first.id, &later.id)
+            && !has_path(&catalog.edges, &later.id, &first.id)
+        {
+            let (prerequisite, dependent, source) =
+                (first.id.clone(), later.id.clone(), first.source.clone());
+            catalog.edges.push(Edge {
+                prerequisite,
+                dependent,
+                reason: EdgeReason::Require,
+                source,
+            });
         }
     }
     catalog.edges.sort_by(|left, right| left.key().cmp(&right.key()));
 }
 
-/// Forgets the resources whose objects the run has deleted, or has kept for their data. Removes the empty files and directories that
-/// runs have created for them, and returns notes about the others.
+/// Forgets the resources whose objects the run has deleted, or has kept for their data. Removes the
+/// empty files and directories that runs have created for them, and returns notes about the others.
 pub(crate) fn forget(
     store: &mut Store,
     admitted: &AdmittedBundle,
@@ -576,27 +797,49 @@ pub(crate) fn forget(
     reports: &[ResourceReport],
 ) -> Result<Vec<Note>, NodeError> {
     const MAX_NOTES: usize = 20;
-    let removals: BTreeSet<&ResourceId> =
-        admitted.catalog.resources.iter().filter(|resource| resource.is_removal).map(|resource| &resource.id).collect();
+    let removals: BTreeSet<&ResourceId> = admitted
+        .catalog
+        .resources
+        .iter()
+        .filter(|resource| resource.is_removal)
+        .map(|resource| &resource.id)
+        .collect();
     let is_deleted = |report: &&ResourceReport| {
-        matches!(report.outcome, Outcome::Changed | Outcome::Unchanged | Outcome::Skipped) && removals.contains(&report.id)
+        matches!(report.outcome, Outcome::Changed | Outcome::Unchanged | Outcome::Skipped)
+            && removals.contains(&report.id)
     };
-    let deleted: Vec<ResourceId> = reports.iter().filter(is_deleted).map(|report| report.id.clone()).collect();
+    let deleted: Vec<ResourceId> =
+        reports.iter().filter(is_deleted).map(|report| report.id.clone()).collect();
     if deleted.is_empty() {
         return Ok(Vec::new());
     }
     let recorded = store.view().recorded_of(&admitted.catalog.owner)?;
     store.forget_deleted(&admitted.catalog.owner, &deleted)?;
-    let claimed: BTreeSet<_> = store.view().holdings(None, None)?.into_iter().map(|holding| holding.held.claim.key).collect();
+    let claimed: BTreeSet<_> = store
+        .view()
+        .holdings(None, None)?
+        .into_iter()
+        .map(|holding| holding.held.claim.key)
+        .collect();
     let mut notes = Vec::new();
-    let created =
-        deleted.iter().filter_map(|id| Some(recorded.get(id)?.removal.created_paths.iter().map(move |path| (path, id))));
-    for (path, id) in created.flatten().filter(|(path, _)| !claimed.contains(path)).collect::<BTreeMap<_, _>>().into_iter().rev()
+    let created = deleted.iter().filter_map(|id| {
+        Some(recorded.get(id)?.removal.created_paths.iter().map(move |path| (path, id)))
+    });
+    for (path, id) in created
+        .flatten()
+        .filter(|(path, _)| !claimed.contains(path))
+        .collect::<BTreeMap<_, _>>()
+        .into_iter()
+        .rev()
     {
-        let removed = Retirement::new(&context.node, &id.to_string(), context.policy.denied_files()).remove_if_empty(&path.0);
-        let is_named = || reports.iter().any(|report| report.id == *id && report.outcome == Outcome::Skipped);
+        let removed =
+            Retirement::new(&context.node, &id.to_string(), context.policy.denied_files())
+                .remove_if_empty(&path.0);
+        let is_named =
+            || reports.iter().any(|report| report.id == *id && report.outcome == Outcome::Skipped);
         if !removed.is_ok_and(|is_gone| is_gone) && !is_named() {
-            let message = format!("a run has created `{path}` for {id}; it is kept, because it is not empty");
+            let message =
+                format!("a run has created `{path}` for {id}; it is kept, because it is not empty");
             notes.push(Note { severity: Severity::Info, message, hint: None });
         }
     }

@@ -1,5 +1,5 @@
-//! Objects that a resource no longer names, although it is still declared. Each gets an address of its
-//! own, and is then deleted like the object of an undeclared resource.
+//! Objects that a resource no longer names, although it is still declared. Each gets an address of
+//! its own, and is then deleted like the object of an undeclared resource.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,9 @@ use host_functions::Node;
 use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::{Module, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Catalog, CatalogState, Claim, DIRECTORY, PERMISSIONS, REST, Resource};
+use runtime_model::catalog::{
+    Catalog, CatalogState, Claim, DIRECTORY, PERMISSIONS, REST, Resource,
+};
 use runtime_model::description::ABSENT;
 use runtime_model::digest::AssetDigest;
 use runtime_model::expression::ExpressionKind;
@@ -27,8 +29,8 @@ use crate::resolve::{RealDirectories, listed_parts};
 /// Claims by resource.
 pub(crate) type ClaimsOf = BTreeMap<ResourceId, Vec<Claim>>;
 
-/// Returns the resources that name another object than in the last run. Each has a new address for the
-/// old object: `file.site["/srv/old"]`.
+/// Returns the resources that name another object than in the last run. Each has a new address for
+/// the old object: `file.site["/srv/old"]`.
 pub(crate) fn moved(
     admitted: &AdmittedBundle,
     own: &ClaimsOf,
@@ -42,9 +44,12 @@ pub(crate) fn moved(
         }
         let held = own_claim(id, own.get(id)?)?;
         let claim = own_claim(id, resource.all_claims())?;
-        // Values of kernel parameters, for example, are not part of the object. Nor is a home part of its account.
-        let is_part =
-            |held: &&Claim| held.domain == claim.domain || (held.domain == PATH && claim.domain != Domain::User.as_str());
+        // Values of kernel parameters, for example, are not part of the object. Nor is a home part
+        // of its account.
+        let is_part = |held: &&Claim| {
+            held.domain == claim.domain
+                || (held.domain == PATH && claim.domain != Domain::User.as_str())
+        };
         let is_shared = |held: &Claim| resource.all_claims().any(|claim| claim.overlaps(held));
         let is_other = held.domain == claim.domain
             && (&held.key, &held.qualifier) != (&claim.key, &claim.qualifier)
@@ -56,9 +61,12 @@ pub(crate) fn moved(
     resources.filter_map(|resource| Some((resource.id.clone(), old_address(resource)?))).collect()
 }
 
-/// Returns true if two names of values in a file differ only in their spelling. Many programs take them for the same.
+/// Returns true if two names of values in a file differ only in their spelling. Many programs take
+/// them for the same.
 pub(crate) fn may_be_respelled(old: &Claim, new: &Claim) -> bool {
-    let name = |claim: &Claim| claim.qualifier.strip_prefix("setting ").map(|name| name.to_lowercase().replace('-', "_"));
+    let name = |claim: &Claim| {
+        claim.qualifier.strip_prefix("setting ").map(|name| name.to_lowercase().replace('-', "_"))
+    };
     old.key == new.key && name(old).is_some() && name(old) == name(new)
 }
 
@@ -69,7 +77,10 @@ pub(crate) fn heirs(
     is_recorded: impl Fn(&ResourceId) -> bool,
 ) -> BTreeMap<ResourceId, ResourceId> {
     let keeps_object = |resource: &&Resource| {
-        let held = own.get(&resource.id).filter(|_| is_recorded(&resource.id)).map_or(&[][..], Vec::as_slice);
+        let held = own
+            .get(&resource.id)
+            .filter(|_| is_recorded(&resource.id))
+            .map_or(&[][..], Vec::as_slice);
         let domain = own_claim(&resource.id, held).map(|claim| &claim.domain);
         held.iter()
             .filter(|held| Some(&held.domain) == domain)
@@ -78,36 +89,49 @@ pub(crate) fn heirs(
     let (keeping, others): (Vec<_>, Vec<_>) = catalog.resources.iter().partition(keeps_object);
     let keeping: BTreeSet<&ResourceId> = keeping.into_iter().map(|resource| &resource.id).collect();
     let new = others.into_iter().filter(|resource| !resource.is_removal);
-    let mut new: BTreeMap<_, _> =
-        new.filter_map(|it| Some(((&it.id.type_name, own_claim(&it.id, it.all_claims())?), &it.id))).collect();
+    let mut new: BTreeMap<_, _> = new
+        .filter_map(|it| Some(((&it.id.type_name, own_claim(&it.id, it.all_claims())?), &it.id)))
+        .collect();
     let left = own.iter().filter(|(id, _)| is_recorded(id) && !keeping.contains(id));
-    left.filter_map(|(id, claims)| Some((id.clone(), new.remove(&(&id.type_name, own_claim(id, claims)?))?.clone()))).collect()
+    left.filter_map(|(id, claims)| {
+        Some((id.clone(), new.remove(&(&id.type_name, own_claim(id, claims)?))?.clone()))
+    })
+    .collect()
 }
 
-/// Returns the resources that name their object differently than in the last run, and whose type has a rule for that: it is
-/// the same object, or the resource replaces it.
+/// Returns the resources that name their object differently than in the last run, and whose type
+/// has a rule for that: it is the same object, or the resource replaces it.
 pub(crate) fn left_to_rules(
     admitted: &AdmittedBundle,
     view: &StateView,
     own: impl Fn() -> Result<ClaimsOf, NodeError>,
 ) -> Result<BTreeSet<ResourceId>, NodeError> {
-    let (mut resources, interrupted) = (BTreeSet::new(), view.interrupted_creations(&admitted.catalog.owner)?);
+    let (mut resources, interrupted) =
+        (BTreeSet::new(), view.interrupted_creations(&admitted.catalog.owner)?);
     for resource in &admitted.catalog.resources {
         let module = &admitted.modules[&resource.id.type_name].module;
         let selectors = &module.description().selectors;
         if !selectors.can_replace() && selectors.equality.is_empty() {
             continue;
         }
-        let Some(recorded) = view.recorded(&admitted.catalog.owner, &resource.id)? else { continue };
+        let Some(recorded) = view.recorded(&admitted.catalog.owner, &resource.id)? else {
+            continue;
+        };
         let (last, comparison) = (recorded.inputs.json(), StateComparison(module));
-        let desired = resource.state.desired().map_or_else(|| with_literals(last.clone(), &resource.state), CanonicalJson::json);
-        let is_respelled = module.description().naming_attributes().any(|it| last[&it.name] != desired[&it.name])
-            && comparison.has_same_name(&last, &desired);
-        let is_as_recorded = on_large_stack(|| module.validate(&last)).is_ok_and(|it| it.footprint.claims == resource.claims);
+        let desired = resource
+            .state
+            .desired()
+            .map_or_else(|| with_literals(last.clone(), &resource.state), CanonicalJson::json);
+        let is_respelled =
+            module.description().naming_attributes().any(|it| last[&it.name] != desired[&it.name])
+                && comparison.has_same_name(&last, &desired);
+        let is_as_recorded = on_large_stack(|| module.validate(&last))
+            .is_ok_and(|it| it.footprint.claims == resource.claims);
         if is_respelled
             || is_as_recorded
             || (!recorded.converged && interrupted.contains_key(&resource.id))
-            || (desired["ensure"] != ABSENT && comparison.relocating(&last, &desired).is_ok_and(|changes| !changes.is_empty()))
+            || (desired["ensure"] != ABSENT
+                && comparison.relocating(&last, &desired).is_ok_and(|changes| !changes.is_empty()))
         {
             resources.insert(resource.id.clone());
         }
@@ -121,7 +145,8 @@ pub(crate) fn left_to_rules(
     Ok(resources)
 }
 
-/// Returns `last` with the values that the catalog has for a deferred state. They include all that name the object.
+/// Returns `last` with the values that the catalog has for a deferred state. They include all that
+/// name the object.
 fn with_literals(mut last: Json, state: &CatalogState) -> Json {
     for (block, attributes) in state.deferred_parts() {
         let part = match block {
@@ -129,7 +154,11 @@ fn with_literals(mut last: Json, state: &CatalogState) -> Json {
             None => Some(&mut last),
         };
         let literals = attributes.iter().filter_map(|(name, it)| {
-            if let ExpressionKind::Literal(value) = &it.kind { Some((name.clone(), value.clone())) } else { None }
+            if let ExpressionKind::Literal(value) = &it.kind {
+                Some((name.clone(), value.clone()))
+            } else {
+                None
+            }
         });
         if let Some(Json::Object(fields)) = part {
             fields.extend(literals);
@@ -138,15 +167,22 @@ fn with_literals(mut last: Json, state: &CatalogState) -> Json {
     last
 }
 
-/// Returns the address for the old object of `id`. A name that is too long is replaced by its digest.
+/// Returns the address for the old object of `id`. A name that is too long is replaced by its
+/// digest.
 fn address(id: &ResourceId, held: &Claim) -> Option<ResourceId> {
     let (group, key) = id.split_key().unwrap_or_else(|| (id.clone(), String::new()));
     let key = format!("{key} {} {}", held.key, held.qualifier);
-    group.instance(key.trim()).or_else(|_| group.instance(&AssetDigest::of(key.as_bytes()).short())).ok()
+    group
+        .instance(key.trim())
+        .or_else(|_| group.instance(&AssetDigest::of(key.as_bytes()).short()))
+        .ok()
 }
 
 /// Returns the claims of one resource, with their declared paths and with symbolic links resolved.
-pub(crate) fn with_real_paths<'c>(node: &Node, claims: impl IntoIterator<Item = &'c Claim>) -> Vec<Claim> {
+pub(crate) fn with_real_paths<'c>(
+    node: &Node,
+    claims: impl IntoIterator<Item = &'c Claim>,
+) -> Vec<Claim> {
     let mut claims = claims.into_iter().cloned().collect();
     RealDirectories::default().add_claims(node, &mut claims);
     claims
@@ -154,10 +190,16 @@ pub(crate) fn with_real_paths<'c>(node: &Node, claims: impl IntoIterator<Item = 
 
 /// Returns the claims of all resources, [`with_real_paths`].
 pub(crate) fn declared_claims(admitted: &AdmittedBundle, node: &Node) -> BTreeSet<Claim> {
-    admitted.catalog.resources.iter().flat_map(|resource| with_real_paths(node, resource.all_claims())).collect()
+    admitted
+        .catalog
+        .resources
+        .iter()
+        .flat_map(|resource| with_real_paths(node, resource.all_claims()))
+        .collect()
 }
 
-/// Returns the claims that decide what is in a file. Others only set its owner and mode, or fill a directory above it.
+/// Returns the claims that decide what is in a file. Others only set its owner and mode, or fill a
+/// directory above it.
 pub(crate) fn content_claims(resource: &Resource) -> impl Iterator<Item = &Claim> {
     let has_no_content = LazyCell::new(|| Properties::of(resource).has_no_content());
     resource.all_claims().filter(move |claim| match claim.qualifier.as_str() {
@@ -167,8 +209,8 @@ pub(crate) fn content_claims(resource: &Resource) -> impl Iterator<Item = &Claim
     })
 }
 
-/// Returns the parts of files that runs have added and that no resource lists now, such as SSH keys. Each
-/// has a record of its own, and takes its claims from its resource in `own`.
+/// Returns the parts of files that runs have added and that no resource lists now, such as SSH
+/// keys. Each has a record of its own, and takes its claims from its resource in `own`.
 pub(crate) fn dropped_parts(
     admitted: &AdmittedBundle,
     node: &Node,
@@ -177,21 +219,31 @@ pub(crate) fn dropped_parts(
     module: impl Fn(&ResourceId) -> Option<Module>,
 ) -> Vec<DroppedPart> {
     let resources = &admitted.catalog.resources;
-    let listed = LazyCell::new(|| BTreeSet::from_iter(with_real_paths(node, resources.iter().flat_map(content_claims))));
-    let is_listed = |claim: &Claim| listed.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other));
-    let is_used = |claim: &Claim| listed.contains(claim) || with_real_paths(node, [claim]).iter().any(is_listed);
+    let listed = LazyCell::new(|| {
+        BTreeSet::from_iter(with_real_paths(node, resources.iter().flat_map(content_claims)))
+    });
+    let is_listed = |claim: &Claim| {
+        listed.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other))
+    };
+    let is_used = |claim: &Claim| {
+        listed.contains(claim) || with_real_paths(node, [claim]).iter().any(is_listed)
+    };
     let mut dropped = Vec::new();
     for (id, record) in recorded.iter_mut().filter(|(_, record)| record.removal.deletes) {
         // A resource that may be skipped must not lose its parts.
-        let is_gated = || resources.iter().any(|resource| resource.id == *id && resource.control.is_some());
+        let is_gated =
+            || resources.iter().any(|resource| resource.id == *id && resource.control.is_some());
         if record.removal.created_parts.iter().all(is_used) || is_gated() {
             continue;
         }
         let (Some(module), Some(held)) = (module(id), own.get_mut(id)) else { continue };
         let parts = listed_parts(&module, &record.inputs);
-        // A single part is the whole object of its resource, and so are values that all go together.
-        let goes_whole =
-            || resources.iter().all(|it| it.id != *id) && !held.iter().any(|claim| claim.gives_access() || is_used(claim));
+        // A single part is the whole object of its resource, and so are values that all go
+        // together.
+        let goes_whole = || {
+            resources.iter().all(|it| it.id != *id)
+                && !held.iter().any(|claim| claim.gives_access() || is_used(claim))
+        };
         if record.removal.is_created && (parts.len() == 1 || goes_whole()) {
             continue;
         }
@@ -200,12 +252,16 @@ pub(crate) fn dropped_parts(
         for (inputs, claims) in parts {
             // False if a symbolic link on the path leads elsewhere than in the last run.
             let is_held = with_real_paths(node, &claims).iter().all(|claim| held.contains(claim));
-            let is_dropped = is_held && claims.iter().all(|claim| created.contains(claim) && !is_used(claim));
-            let Some(address) = own_claim(id, &claims).filter(|_| is_dropped).and_then(|claim| address(id, claim)) else {
+            let is_dropped =
+                is_held && claims.iter().all(|claim| created.contains(claim) && !is_used(claim));
+            let Some(address) =
+                own_claim(id, &claims).filter(|_| is_dropped).and_then(|claim| address(id, claim))
+            else {
                 continue;
             };
             held.retain(|claim| !claims.contains(claim));
-            let removal = Removal { is_created: true, successor: Some(id.clone()), ..record.removal.clone() };
+            let removal =
+                Removal { is_created: true, successor: Some(id.clone()), ..record.removal.clone() };
             dropped.push(DroppedPart {
                 of: id.clone(),
                 id: address,

@@ -1,5 +1,5 @@
-//! Keeps a module on the node as long as its records. A bundle without a resource of a type has no module for it, but the last
-//! objects must still be deleted.
+//! Keeps a module on the node as long as its records. A bundle without a resource of a type has no
+//! module for it, but the last objects must still be deleted.
 #![expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 
 use std::collections::BTreeSet;
@@ -21,8 +21,14 @@ use crate::error::NodeError;
 /// Directory in the state directory. Each file has the digest of its component as name.
 const DIRECTORY: &str = "modules";
 
-/// Adds the stored modules of the types that the bundle no longer has, as far as the policy allows them.
-pub(crate) fn load(admitted: &mut AdmittedBundle, view: &StateView, context: &RunContext, state: &Path) -> Result<(), NodeError> {
+/// Adds the stored modules of the types that the bundle no longer has, as far as the policy allows
+/// them.
+pub(crate) fn load(
+    admitted: &mut AdmittedBundle,
+    view: &StateView,
+    context: &RunContext,
+    state: &Path,
+) -> Result<(), NodeError> {
     if !state.join(DIRECTORY).exists() {
         return Ok(());
     }
@@ -30,7 +36,8 @@ pub(crate) fn load(admitted: &mut AdmittedBundle, view: &StateView, context: &Ru
         if !admitted.modules.contains_key(&id.type_name)
             && let Ok(bytes) = fs::read(state.join(DIRECTORY).join(digest.hex()))
             && ComponentDigest::of(&bytes) == digest
-            && let Some(module) = admission::stored_module(&id.type_name, &bytes, &context.policy, &context.engine)
+            && let Some(module) =
+                admission::stored_module(&id.type_name, &bytes, &context.policy, &context.engine)
         {
             admitted.modules.insert(id.type_name, module);
         }
@@ -38,11 +45,20 @@ pub(crate) fn load(admitted: &mut AdmittedBundle, view: &StateView, context: &Ru
     Ok(())
 }
 
-/// Stores the modules of the resources whose objects a later run may have to delete, except the built-in ones.
-pub(crate) fn store(admitted: &AdmittedBundle, builtins: Builtins, state: &Path) -> Result<(), NodeError> {
+/// Stores the modules of the resources whose objects a later run may have to delete, except the
+/// built-in ones.
+pub(crate) fn store(
+    admitted: &AdmittedBundle,
+    builtins: Builtins,
+    state: &Path,
+) -> Result<(), NodeError> {
     let catalog = &admitted.catalog;
-    let deleting = catalog.resources.iter().filter(|resource| resource.removed == Removed::Delete && !resource.is_removal);
-    let digests: BTreeSet<ComponentDigest> = deleting.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
+    let deleting = catalog
+        .resources
+        .iter()
+        .filter(|resource| resource.removed == Removed::Delete && !resource.is_removal);
+    let digests: BTreeSet<ComponentDigest> =
+        deleting.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
     let directory = state.join(DIRECTORY);
     for digest in digests.into_iter().filter(|digest| builtins.with_digest(digest).is_none()) {
         let path = directory.join(digest.hex());

@@ -18,10 +18,14 @@ use crate::removals::old_objects::content_claims;
 const MAX_NAMED: usize = 20;
 
 /// Returns the open refreshes. Closes those whose subscriber is no longer declared.
-pub(crate) fn open_obligations(store: &mut Store, admitted: &AdmittedBundle) -> Result<Vec<OpenObligation>, NodeError> {
+pub(crate) fn open_obligations(
+    store: &mut Store,
+    admitted: &AdmittedBundle,
+) -> Result<Vec<OpenObligation>, NodeError> {
     let declared = declared(admitted);
     let open = store.view().open_obligations(&admitted.catalog.owner)?;
-    let (open, gone): (Vec<_>, Vec<_>) = open.into_iter().partition(|owed| declared.contains(&owed.subscriber));
+    let (open, gone): (Vec<_>, Vec<_>) =
+        open.into_iter().partition(|owed| declared.contains(&owed.subscriber));
     for orphan in gone.iter().filter(|orphan| orphan.status == ObligationStatus::Owed) {
         store.close_obligation(orphan.obligation, CloseReason::Orphaned, None)?;
     }
@@ -37,7 +41,8 @@ pub(crate) fn forget(
 ) -> Result<(), NodeError> {
     let mut declared = declared(admitted);
     declared.extend(retained);
-    let gone: Vec<ResourceId> = recorded.keys().filter(|id| !declared.contains(id)).cloned().collect();
+    let gone: Vec<ResourceId> =
+        recorded.keys().filter(|id| !declared.contains(id)).cloned().collect();
     recorded.retain(|id, _| !gone.contains(id));
     if gone.is_empty() { Ok(()) } else { Ok(store.forget(&admitted.catalog.owner, &gone)?) }
 }
@@ -47,46 +52,67 @@ fn declared(admitted: &AdmittedBundle) -> BTreeSet<&ResourceId> {
 }
 
 /// Returns a report for each resource that is no longer declared but has an interrupted change.
-pub(crate) fn unresolved(admitted: &AdmittedBundle, unresolved: &BTreeMap<ResourceId, UnresolvedIntent>) -> Vec<ResourceReport> {
+pub(crate) fn unresolved(
+    admitted: &AdmittedBundle,
+    unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
+) -> Vec<ResourceReport> {
     let declared = declared(admitted);
     let left = unresolved.iter().filter(|(id, _)| !declared.contains(id));
     left.map(|(id, why)| ResourceReport {
         outcome: Outcome::Unresolved,
         action: Action::Skip,
-        reason: Some(format!("no longer declared, and an interrupted change is not recovered yet: {}", why.reason)),
+        reason: Some(format!(
+            "no longer declared, and an interrupted change is not recovered yet: {}",
+            why.reason
+        )),
         ..ResourceReport::untouched(id.clone())
     })
     .collect()
 }
 
-/// Returns a note for each object that is no longer declared. The objects themselves stay unchanged.
+/// Returns a note for each object that is no longer declared. The objects themselves stay
+/// unchanged.
 pub(crate) fn notes(
     view: &StateView,
     admitted: &AdmittedBundle,
     unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
     noted: &BTreeSet<ResourceId>,
 ) -> Result<Vec<Note>, NodeError> {
-    let claims: BTreeSet<&Claim> = admitted.catalog.resources.iter().flat_map(Resource::all_claims).collect();
+    let claims: BTreeSet<&Claim> =
+        admitted.catalog.resources.iter().flat_map(Resource::all_claims).collect();
     let managed: BTreeSet<_> = claims.iter().map(|claim| (&claim.domain, &claim.key)).collect();
     let declared = declared(admitted);
-    let (mut objects, mut same): (BTreeMap<ResourceId, Claim>, BTreeSet<ResourceId>) = Default::default();
+    let (mut objects, mut same): (BTreeMap<ResourceId, Claim>, BTreeSet<ResourceId>) =
+        Default::default();
     let mut parts: BTreeMap<(ResourceId, String), Claim> = BTreeMap::new();
     let is_dropped_part = |claim: &Claim| {
         let is_part = claim.is_on_part_of_file() && !claims.contains(claim);
-        is_part && !admitted.catalog.resources.iter().flat_map(content_claims).any(|other| other.covers(claim))
+        is_part
+            && !admitted
+                .catalog
+                .resources
+                .iter()
+                .flat_map(content_claims)
+                .any(|other| other.covers(claim))
     };
     let (mut memberships, mut files) = (Vec::new(), Vec::new());
     let by_id: BTreeMap<&ResourceId, &Resource> =
         admitted.catalog.resources.iter().map(|resource| (&resource.id, resource)).collect();
-    for ClaimHolding { held: HeldClaim { resource, claim }, .. } in view.holdings(Some(&admitted.catalog.owner), None)? {
+    for ClaimHolding { held: HeldClaim { resource, claim }, .. } in
+        view.holdings(Some(&admitted.catalog.owner), None)?
+    {
         if unresolved.contains_key(&resource) || noted.contains(&resource) {
             continue;
         }
         if !claims.contains(&claim)
-            && let Some(current) = by_id.get(&resource).filter(|it| !it.is_removal && it.control.is_none())
+            && let Some(current) =
+                by_id.get(&resource).filter(|it| !it.is_removal && it.control.is_none())
         {
             if claim.qualifier.starts_with("member:")
-                && current.state.desired().is_some_and(|desired| desired.json()["membership"] != "exact")
+                && current
+                    .state
+                    .desired()
+                    .is_some_and(|desired| desired.json()["membership"] != "exact")
             {
                 memberships.push(format!("{resource} (member of {})", claim.key));
             } else if is_dropped_file(view, admitted, current, &claim)? {
@@ -99,60 +125,107 @@ pub(crate) fn notes(
             same.insert(resource.clone());
         }
         if is_managed && is_dropped_part(&claim) {
-            // Sorted by path, so the file replaces its directory, but `authorized_keys2` does not replace `authorized_keys`.
-            let named = parts.entry((resource, claim.qualifier.clone())).or_insert_with(|| claim.clone());
-            if claim.key.0.strip_prefix(named.key.0.as_slice()).is_none_or(|rest| rest.starts_with(b"/")) {
+            // Sorted by path, so the file replaces its directory, but `authorized_keys2` does not
+            // replace `authorized_keys`.
+            let named =
+                parts.entry((resource, claim.qualifier.clone())).or_insert_with(|| claim.clone());
+            if claim
+                .key
+                .0
+                .strip_prefix(named.key.0.as_slice())
+                .is_none_or(|rest| rest.starts_with(b"/"))
+            {
                 *named = claim;
             }
-        } else if objects.get(&resource).is_none_or(|other| rank(&resource, &claim) < rank(&resource, other)) {
+        } else if objects
+            .get(&resource)
+            .is_none_or(|other| rank(&resource, &claim) < rank(&resource, other))
+        {
             objects.insert(resource, claim);
         }
     }
-    objects.retain(|resource, claim| !same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key)));
+    objects.retain(|resource, claim| {
+        !same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key))
+    });
     let files: Vec<_> = files
         .into_iter()
-        .filter(|(resource, claim)| same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key)))
+        .filter(|(resource, claim)| {
+            same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key))
+        })
         .collect();
-    let parts = parts.iter().map(|((resource, part), claim)| format!("{resource} (`{part}` in {})", claim.key)).collect();
-    let objects = objects.into_iter().chain(files).map(|(resource, claim)| format!("{resource} ({})", claim.key)).collect();
+    let parts = parts
+        .iter()
+        .map(|((resource, part), claim)| format!("{resource} (`{part}` in {})", claim.key))
+        .collect();
+    let objects = objects
+        .into_iter()
+        .chain(files)
+        .map(|(resource, claim)| format!("{resource} ({})", claim.key))
+        .collect();
     let deletes = view.deletes_removed(&admitted.catalog.owner)?
         || admitted.catalog.resources.iter().any(|resource| resource.removed == Removed::Delete);
-    let deletion = (!deletes).then_some("`manifest { removed = \"delete\" }` lets later runs delete what they created");
+    let deletion = (!deletes)
+        .then_some("`manifest { removed = \"delete\" }` lets later runs delete what they created");
     let by_hand = "remove them from their files, or declare them with `ensure = \"absent\"`";
     let unclaimed = view
         .recorded_without_claims(&admitted.catalog.owner)?
         .into_iter()
         .filter(|(id, _)| !declared.contains(id) && !noted.contains(id));
     let is_declared = |inputs: &str| {
-        admitted.catalog.resources.iter().any(|it| it.state.desired().is_some_and(|desired| desired.text() == inputs))
+        admitted
+            .catalog
+            .resources
+            .iter()
+            .any(|it| it.state.desired().is_some_and(|desired| desired.text() == inputs))
     };
-    let commands =
-        unclaimed.filter(|(_, inputs)| !is_declared(inputs)).map(|(id, _)| format!("{id} (what its command has done)")).collect();
+    let commands = unclaimed
+        .filter(|(_, inputs)| !is_declared(inputs))
+        .map(|(id, _)| format!("{id} (what its command has done)"))
+        .collect();
     Ok([
         kept_notes(parts, Some(by_hand)),
         kept_notes(objects, deletion),
         kept_notes(commands, None),
-        kept_notes(memberships, Some("`membership = \"exact\"` removes a user from the groups that it does not list")),
+        kept_notes(
+            memberships,
+            Some("`membership = \"exact\"` removes a user from the groups that it does not list"),
+        ),
     ]
     .concat())
 }
 
-/// Returns true for a file that an attribute of `resource` has named in the last run, such as the key of a certificate.
-fn is_dropped_file(view: &StateView, admitted: &AdmittedBundle, resource: &Resource, claim: &Claim) -> Result<bool, NodeError> {
+/// Returns true for a file that an attribute of `resource` has named in the last run, such as the
+/// key of a certificate.
+fn is_dropped_file(
+    view: &StateView,
+    admitted: &AdmittedBundle,
+    resource: &Resource,
+    claim: &Claim,
+) -> Result<bool, NodeError> {
     if claim.domain != PATH || !claim.qualifier.is_empty() {
         return Ok(false);
     }
-    let last = view.recorded(&admitted.catalog.owner, &resource.id)?.map(|recorded| recorded.inputs.json()).unwrap_or_default();
-    Ok(last
-        .as_object()
-        .is_some_and(|fields| fields.values().any(|value| value.as_str().is_some_and(|path| path.as_bytes() == claim.key.0))))
+    let last = view
+        .recorded(&admitted.catalog.owner, &resource.id)?
+        .map(|recorded| recorded.inputs.json())
+        .unwrap_or_default();
+    Ok(last.as_object().is_some_and(|fields| {
+        fields
+            .values()
+            .any(|value| value.as_str().is_some_and(|path| path.as_bytes() == claim.key.0))
+    }))
 }
 
 /// Returns a note for each object. The last one has the hint.
 fn kept_notes(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
     let more = objects.len().saturating_sub(MAX_NAMED);
-    let named = objects.into_iter().take(MAX_NAMED).chain((more > 0).then(|| format!("{more} more")));
-    let note = |object| Note { severity: Severity::Info, message: format!("no longer declared: {object}, kept"), hint: None };
+    let named =
+        objects.into_iter().take(MAX_NAMED).chain((more > 0).then(|| format!("{more} more")));
+    let note = |object| Note {
+        severity: Severity::Info,
+        message: format!("no longer declared: {object}, kept"),
+        hint: None,
+    };
     let mut notes: Vec<Note> = named.map(note).collect();
     if let Some(last) = notes.last_mut() {
         last.hint = hint.map(str::to_owned);
@@ -162,11 +235,19 @@ fn kept_notes(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
 
 /// Returns the claim of a resource on its own object. A user, for example, also claims its home
 /// directory and its memberships.
-pub(crate) fn own_claim<'c>(resource: &ResourceId, claims: impl IntoIterator<Item = &'c Claim>) -> Option<&'c Claim> {
+pub(crate) fn own_claim<'c>(
+    resource: &ResourceId,
+    claims: impl IntoIterator<Item = &'c Claim>,
+) -> Option<&'c Claim> {
     claims.into_iter().min_by_key(|claim| rank(resource, claim))
 }
 
 /// Ranks the claims of a resource. The claim on its own object is the lowest.
 fn rank(resource: &ResourceId, claim: &Claim) -> (bool, bool, bool, usize) {
-    (claim.domain != resource.type_name.as_str(), claim.domain != PATH, !claim.qualifier.is_empty(), claim.key.0.len())
+    (
+        claim.domain != resource.type_name.as_str(),
+        claim.domain != PATH,
+        !claim.qualifier.is_empty(),
+        claim.key.0.len(),
+    )
 }

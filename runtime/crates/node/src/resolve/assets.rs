@@ -67,7 +67,10 @@ impl AssetSource for RunAssets {
         if let Some(bytes) = self.node_asset(asset(digest)) {
             return Ok(Box::new(Cursor::new(bytes)));
         }
-        let reader = self.bundle.asset_reader(asset(digest)).map_err(|error| io::Error::new(io::ErrorKind::NotFound, error))?;
+        let reader = self
+            .bundle
+            .asset_reader(asset(digest))
+            .map_err(|error| io::Error::new(io::ErrorKind::NotFound, error))?;
         Ok(Box::new(reader))
     }
 }

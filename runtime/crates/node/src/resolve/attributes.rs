@@ -71,7 +71,8 @@ impl NodeValues {
     fn read_output(&self, id: &ResourceId, output: &Output) -> Result<Value, String> {
         let read = self.sources.outputs.read(id, output);
         // A gate decides if there is anything to compare, so it assumes nothing.
-        if let (Err(_), Some(count), true) = (&read, self.assumed.get(), self.resolving.borrow().is_some())
+        if let (Err(_), Some(count), true) =
+            (&read, self.assumed.get(), self.resolving.borrow().is_some())
             && let Some(value) = self.sources.outputs.assume(id, output)
         {
             self.assumed.set(Some(count + 1));
@@ -104,7 +105,11 @@ impl NodeScope for AttributeScope {
     }
 
     fn secret(&self, name: &SecretName) -> Result<Json, String> {
-        self.0.sources.secrets.of_node(name, self.0.resolving.borrow().as_ref()).map(|value| value.json())
+        self.0
+            .sources
+            .secrets
+            .of_node(name, self.0.resolving.borrow().as_ref())
+            .map(|value| value.json())
     }
 
     fn query(&self, query: NodeQuery, subject: &str) -> Result<Json, String> {
@@ -119,17 +124,28 @@ impl NodeScope for AttributeScope {
         if let Some(output) = description.output(name) {
             return self.0.read_output(id, output);
         }
-        let attribute = description.attribute(name).map_or(name, |attribute| attribute.name.as_str());
+        let attribute =
+            description.attribute(name).map_or(name, |attribute| attribute.name.as_str());
         let name = format!("{id}.{attribute}");
-        if self.0.reading.borrow().len() >= MAX_EXPORT_DEPTH || self.0.reading.borrow().contains(&name) {
-            return Err(format!("`{name}` depends on itself, or exports are nested more than {MAX_EXPORT_DEPTH} levels deep"));
+        if self.0.reading.borrow().len() >= MAX_EXPORT_DEPTH
+            || self.0.reading.borrow().contains(&name)
+        {
+            return Err(format!(
+                "`{name}` depends on itself, or exports are nested more than {MAX_EXPORT_DEPTH} levels deep"
+            ));
         }
         self.0.reading.borrow_mut().push(name);
         let parameters = Rc::new(DeferredAttributes::new(Rc::clone(&self.0), id.clone()));
-        let read = self.0.module(id).resolve_export(id, attribute, Rc::clone(&parameters) as Rc<dyn Parameters>);
+        let read = self.0.module(id).resolve_export(
+            id,
+            attribute,
+            Rc::clone(&parameters) as Rc<dyn Parameters>,
+        );
         self.0.reading.borrow_mut().pop();
         let json = match read {
-            Ok(_) if parameters.has_failed() => return Err(parameters.explain(DefinitionError::Parameter).message),
+            Ok(_) if parameters.has_failed() => {
+                return Err(parameters.explain(DefinitionError::Parameter).message);
+            }
             read => read.map_err(|error| parameters.explain(error).message)?,
         };
         let value = slots::reveal(&json, &parameters.slots());
@@ -166,7 +182,14 @@ struct AttributeReads {
 
 impl DeferredAttributes {
     pub(super) fn new(node: Rc<NodeValues>, id: ResourceId) -> Self {
-        Self { node, id, block: None, options: None, known: RefCell::default(), reads: Rc::default() }
+        Self {
+            node,
+            id,
+            block: None,
+            options: None,
+            known: RefCell::default(),
+            reads: Rc::default(),
+        }
     }
 
     /// Creates the options of a provider that may serve the resource.
@@ -187,7 +210,10 @@ impl DeferredAttributes {
     /// Returns the path of an attribute in the catalog.
     fn path(&self, name: &str) -> AttributePath {
         if let Some(provider) = &self.options {
-            return AttributePath { block: Some((provider.to_string(), 0)), name: Some(name.to_owned()) };
+            return AttributePath {
+                block: Some((provider.to_string(), 0)),
+                name: Some(name.to_owned()),
+            };
         }
         let blocks = self.blocks();
         let block = self.block.and_then(|index| {
@@ -199,15 +225,22 @@ impl DeferredAttributes {
 
     /// Returns the value of the attribute at `path`.
     pub(super) fn read_path(&self, path: &str) -> Result<Option<Json>, ParameterError> {
-        let unknown = || self.fail(format!("the module reads `{}`, which is not an attribute", host_access::text::escape(path)));
+        let unknown = || {
+            self.fail(format!(
+                "the module reads `{}`, which is not an attribute",
+                host_access::text::escape(path)
+            ))
+        };
         let path: AttributePath = path.parse().map_err(|_| unknown())?;
         if self.options.is_some() {
-            return self.read(path.name.as_deref().filter(|_| path.block.is_none()).ok_or_else(unknown)?);
+            return self
+                .read(path.name.as_deref().filter(|_| path.block.is_none()).ok_or_else(unknown)?);
         }
         let block = match &path.block {
             None => None,
             Some((name, index)) => {
-                let mut named = self.blocks().iter().enumerate().filter(|(_, block)| block.name == *name);
+                let mut named =
+                    self.blocks().iter().enumerate().filter(|(_, block)| block.name == *name);
                 Some(named.nth(*index).ok_or_else(unknown)?.0)
             }
         };
@@ -234,8 +267,15 @@ impl DeferredAttributes {
             )));
         };
         let block = self.block.and_then(|index| blocks.get(index));
-        let descriptors = self.node.module(&self.id).description().attributes_of(block.map(|block| block.name.as_str()));
-        let descriptor = descriptors.iter().find(|attribute| attribute.name == name).ok_or(ParameterError::Unknown)?;
+        let descriptors = self
+            .node
+            .module(&self.id)
+            .description()
+            .attributes_of(block.map(|block| block.name.as_str()));
+        let descriptor = descriptors
+            .iter()
+            .find(|attribute| attribute.name == name)
+            .ok_or(ParameterError::Unknown)?;
         Ok((descriptor, block.map_or(attributes, |block| &block.attributes).get(name)))
     }
 
@@ -248,32 +288,53 @@ impl DeferredAttributes {
     ) -> Result<(&'r Attribute, Option<&'r Expression>), ParameterError> {
         let admitted = self.node.sources.providers(&self.id).and_then(|known| known.get(provider));
         let options = &admitted.ok_or(ParameterError::Unknown)?.provider.description().options;
-        let descriptor = options.iter().find(|option| option.name == name).ok_or(ParameterError::Unknown)?;
-        let candidate = resource.providers.as_ref().and_then(|providers| providers.candidates.get(provider));
-        Ok((descriptor, candidate.and_then(ProviderOptions::deferred).and_then(|attributes| attributes.get(name))))
+        let descriptor =
+            options.iter().find(|option| option.name == name).ok_or(ParameterError::Unknown)?;
+        let candidate =
+            resource.providers.as_ref().and_then(|providers| providers.candidates.get(provider));
+        Ok((
+            descriptor,
+            candidate
+                .and_then(ProviderOptions::deferred)
+                .and_then(|attributes| attributes.get(name)),
+        ))
     }
 
     fn evaluate(&self, name: &str) -> Result<Option<Json>, ParameterError> {
         let (attribute, expression) = self.attribute(name)?;
         let Some(expression) = expression else { return Ok(None) };
         let value = evaluate_on_node(expression, &AttributeScope(Rc::clone(&self.node)));
-        let evaluated = value.map_err(|error| self.fail(format!("{} ({})", error.summary, error.span)))?;
+        let evaluated =
+            value.map_err(|error| self.fail(format!("{} ({})", error.summary, error.span)))?;
         let sensitive = evaluated.sensitive || attribute.sensitive;
         self.reads.sensitive.set(self.reads.sensitive.get() || sensitive);
         // Check the real value. The module receives a slot in place of each sensitive part.
         let converted = evaluated.value.converted_for(attribute);
-        let value =
-            attribute.check(converted.json().unwrap_or(evaluated.json)).map_err(|mismatch| self.fail(mismatch.to_string()))?;
-        let mut addresses = value.iter().flat_map(|value| attribute.attribute_type.addresses(value));
+        let value = attribute
+            .check(converted.json().unwrap_or(evaluated.json))
+            .map_err(|mismatch| self.fail(mismatch.to_string()))?;
+        let mut addresses =
+            value.iter().flat_map(|value| attribute.attribute_type.addresses(value));
         if addresses.any(|address| !self.is_ordered_after(address)) {
-            return Err(self.fail(format!("`{name}` names a resource that the bundle does not order before this one")));
+            return Err(self.fail(format!(
+                "`{name}` names a resource that the bundle does not order before this one"
+            )));
         }
         if value.is_none() {
             return Ok(None);
         }
         let path = SlotPath::attribute(&self.id, &self.path(name));
-        let concealed = slots::conceal(&converted, attribute.sensitive, &path, &mut self.reads.slots.borrow_mut());
-        concealed.map_err(|_| self.fail(format!("a sensitive part of `{name}` is nested too deep, or its keys are too long")))
+        let concealed = slots::conceal(
+            &converted,
+            attribute.sensitive,
+            &path,
+            &mut self.reads.slots.borrow_mut(),
+        );
+        concealed.map_err(|_| {
+            self.fail(format!(
+                "a sensitive part of `{name}` is nested too deep, or its keys are too long"
+            ))
+        })
     }
 
     fn note_input(&self, name: &str, value: Option<&Json>, is_assumed: bool) {
@@ -282,9 +343,13 @@ impl DeferredAttributes {
         }
         let (path, mut inputs) = (self.path(name), self.node.inputs.borrow_mut());
         if is_assumed {
-            inputs.pending.insert(path.block.map_or_else(|| name.to_owned(), |(block, _)| format!("{block}.{name}")));
+            inputs.pending.insert(
+                path.block.map_or_else(|| name.to_owned(), |(block, _)| format!("{block}.{name}")),
+            );
         } else if let Some(value) = value {
-            inputs.digests.insert(path.to_string(), AssetDigest::of(value.to_string().as_bytes()).hex());
+            inputs
+                .digests
+                .insert(path.to_string(), AssetDigest::of(value.to_string().as_bytes()).hex());
         }
     }
 
@@ -292,7 +357,9 @@ impl DeferredAttributes {
     /// for all references that it can know.
     fn is_ordered_after(&self, address: &str) -> bool {
         self.node.sources.catalog.edges.iter().any(|edge| {
-            edge.dependent == self.id && edge.reason == EdgeReason::Reference && edge.prerequisite.to_string() == address
+            edge.dependent == self.id
+                && edge.reason == EdgeReason::Reference
+                && edge.prerequisite.to_string() == address
         })
     }
 
@@ -317,7 +384,9 @@ impl DeferredAttributes {
             DefinitionError::Invalid(diagnostic) => {
                 ResolveError { hint: diagnostic.hint, ..ResolveError::failed(diagnostic.message) }
             }
-            DefinitionError::Call(call) => ResolveError { hint: call.fault.hint(), ..ResolveError::failed(call.to_string()) },
+            DefinitionError::Call(call) => {
+                ResolveError { hint: call.fault.hint(), ..ResolveError::failed(call.to_string()) }
+            }
             other => ResolveError::failed(other.to_string()),
         }
     }
@@ -340,7 +409,8 @@ impl Parameters for DeferredAttributes {
         if self.block.is_some() || self.options.is_some() {
             return Err(ParameterError::Unknown);
         }
-        let named = self.blocks().iter().enumerate().filter(|(_, child_block)| child_block.name == block);
+        let named =
+            self.blocks().iter().enumerate().filter(|(_, child_block)| child_block.name == block);
         let child = |(index, child_block): (usize, &DeferredBlock)| ChildBlock {
             label: child_block.label.clone(),
             parameters: Rc::new(self.of(Some(index))),

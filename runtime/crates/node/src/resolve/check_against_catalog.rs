@@ -18,25 +18,33 @@ pub(super) fn check_state(
     check_derived_edges(sources, resource, &compiled.desired)
 }
 
-/// Compares claims, effects and affected paths. `component_kind` is the source that messages name: the module
-/// or the provider.
-pub(super) fn check_footprint(component_kind: &str, found: &Footprint, expected: &Footprint) -> Result<(), String> {
+/// Compares claims, effects and affected paths. `component_kind` is the source that messages name:
+/// the module or the provider.
+pub(super) fn check_footprint(
+    component_kind: &str,
+    found: &Footprint,
+    expected: &Footprint,
+) -> Result<(), String> {
     let same = [
         ("claims", found.claims == expected.claims),
         ("effects", found.effects == expected.effects),
         ("affected paths", found.affected_paths == expected.affected_paths),
     ];
     match same.into_iter().find(|(_, same)| !same) {
-        Some((what, _)) => {
-            Err(format!("the {what} that the {component_kind} returns on this node differ from those in the bundle"))
-        }
+        Some((what, _)) => Err(format!(
+            "the {what} that the {component_kind} returns on this node differ from those in the bundle"
+        )),
         None => Ok(()),
     }
 }
 
 /// Checks that the prerequisites, which are known only now, include each shared action for which
 /// the catalog orders the resource.
-fn check_actions(sources: &ResolveInputs, resource: &Resource, prerequisites: &[String]) -> Result<(), String> {
+fn check_actions(
+    sources: &ResolveInputs,
+    resource: &Resource,
+    prerequisites: &[String],
+) -> Result<(), String> {
     for edge in sources.actions_of(&resource.id) {
         if let EdgeReason::Action(key) = &edge.reason
             && !prerequisites.contains(key)
@@ -52,11 +60,19 @@ fn check_actions(sources: &ResolveInputs, resource: &Resource, prerequisites: &[
 
 /// Checks that the module derives no order that is missing in the catalog, now that the desired
 /// state is known. An order that is only in the catalog does no harm.
-fn check_derived_edges(sources: &ResolveInputs, resource: &Resource, desired: &Json) -> Result<(), String> {
+fn check_derived_edges(
+    sources: &ResolveInputs,
+    resource: &Resource,
+    desired: &Json,
+) -> Result<(), String> {
     let module = &sources.module(&resource.id).module;
-    let derived = sources.relations().of(&resource.id, module, Some(desired)).map_err(|error| error_chain(&error))?;
+    let derived = sources
+        .relations()
+        .of(&resource.id, module, Some(desired))
+        .map_err(|error| error_chain(&error))?;
     let edges = &sources.catalog.edges;
-    let is_known = |edge: &Edge| edges.binary_search_by(|known| known.key().cmp(&edge.key())).is_ok();
+    let is_known =
+        |edge: &Edge| edges.binary_search_by(|known| known.key().cmp(&edge.key())).is_ok();
     match derived.into_iter().find(|edge| !is_known(edge)) {
         Some(Edge { prerequisite, dependent, reason, .. }) => Err(format!(
             "on this node, the module orders `{prerequisite}` before `{dependent}`, but the bundle does not: {reason}"

@@ -31,11 +31,19 @@ impl RealDirectories {
     pub fn add_claims(&mut self, node: &Node, claims: &mut Vec<Claim>) {
         let mut real_claim = |claim: &Claim| {
             let (directory, rest) = split(claim, claims)?;
-            let real = self.0.entry(directory.to_vec()).or_insert_with(|| linked(node, directory)).as_deref()?;
+            let real = self
+                .0
+                .entry(directory.to_vec())
+                .or_insert_with(|| linked(node, directory))
+                .as_deref()?;
             let key = Key([real.strip_suffix(b"/").unwrap_or(real), rest].concat());
             Some(Claim { key, ..claim.clone() }).filter(|real| real.key != claim.key)
         };
-        let real: Vec<Claim> = claims.iter().filter_map(&mut real_claim).filter(|real| !claims.contains(real)).collect();
+        let real: Vec<Claim> = claims
+            .iter()
+            .filter_map(&mut real_claim)
+            .filter(|real| !claims.contains(real))
+            .collect();
         claims.extend(real);
     }
 
@@ -47,7 +55,8 @@ impl RealDirectories {
 
 /// Returns the real path of a directory, if it is another one.
 fn linked(node: &Node, directory: &[u8]) -> Option<Vec<u8>> {
-    node.real_directory(if directory.is_empty() { b"/" } else { directory }).filter(|real| real != directory)
+    node.real_directory(if directory.is_empty() { b"/" } else { directory })
+        .filter(|real| real != directory)
 }
 
 /// Splits the path of a claim into the directory whose links are resolved, and the rest: a name,
@@ -55,7 +64,8 @@ fn linked(node: &Node, directory: &[u8]) -> Option<Vec<u8>> {
 /// link itself.
 fn split<'c>(claim: &'c Claim, claims: &[Claim]) -> Option<(&'c [u8], &'c [u8])> {
     let path = claim.key.0.as_slice();
-    let is_claimed = |top: &&[u8]| claims.iter().any(|other| other.domain == "path" && other.key.0 == *top);
+    let is_claimed =
+        |top: &&[u8]| claims.iter().any(|other| other.domain == "path" && other.key.0 == *top);
     let object = path.strip_suffix(TREE).filter(is_claimed).unwrap_or(path);
     let slash = object.iter().rposition(|byte| *byte == b'/').filter(|_| claim.domain == "path")?;
     Some(path.split_at(slash))
@@ -84,14 +94,19 @@ struct ClaimEntry {
 impl CatalogClaims {
     pub(super) fn new(admitted: &AdmittedBundle, resources: &[NodeResource]) -> Self {
         let takes = |planned: &NodeResource| match planned {
-            NodeResource::Ended(report) => !matches!(report.outcome, Outcome::Skipped | Outcome::NoProvider),
+            NodeResource::Ended(report) => {
+                !matches!(report.outcome, Outcome::Skipped | Outcome::NoProvider)
+            }
             NodeResource::Resolved(_) | NodeResource::Deferred(_) => true,
         };
-        let (takes, properties) = resources.iter().map(|resource| (takes(resource), OnceLock::new())).unzip();
-        let has =
-            |module: &AdmittedModule, name| module.module.description().attributes.iter().any(|attribute| attribute.name == name);
-        let attributes =
-            admitted.modules.iter().map(|(type_name, module)| (type_name.clone(), OWNERSHIP.map(|name| has(module, name))));
+        let (takes, properties) =
+            resources.iter().map(|resource| (takes(resource), OnceLock::new())).unzip();
+        let has = |module: &AdmittedModule, name| {
+            module.module.description().attributes.iter().any(|attribute| attribute.name == name)
+        };
+        let attributes = admitted.modules.iter().map(|(type_name, module)| {
+            (type_name.clone(), OWNERSHIP.map(|name| has(module, name)))
+        });
         Self {
             catalog: Arc::clone(&admitted.catalog),
             takes,
@@ -108,13 +123,26 @@ impl CatalogClaims {
     fn by_path(&self) -> &BTreeMap<Vec<u8>, Vec<ClaimEntry>> {
         self.by_path.get_or_init(|| {
             let mut by_path = BTreeMap::<_, Vec<ClaimEntry>>::new();
-            for (index, resource) in self.catalog.resources.iter().enumerate().filter(|(index, _)| self.takes[*index]) {
-                for Claim { key, qualifier, .. } in resource.all_claims().filter(|claim| claim.domain == "path") {
-                    by_path.entry(key.0.clone()).or_default().push(ClaimEntry { index, qualifier: qualifier.clone() });
-                    let Some(directory) = key.0.strip_suffix(b"**").filter(|_| qualifier == REST) else { continue };
+            for (index, resource) in
+                self.catalog.resources.iter().enumerate().filter(|(index, _)| self.takes[*index])
+            {
+                for Claim { key, qualifier, .. } in
+                    resource.all_claims().filter(|claim| claim.domain == "path")
+                {
+                    by_path
+                        .entry(key.0.clone())
+                        .or_default()
+                        .push(ClaimEntry { index, qualifier: qualifier.clone() });
+                    let Some(directory) = key.0.strip_suffix(b"**").filter(|_| qualifier == REST)
+                    else {
+                        continue;
+                    };
                     for name in self.properties(index).files.iter().flatten() {
                         let entry = ClaimEntry { index, qualifier: String::new() };
-                        by_path.entry([directory, name.as_bytes()].concat()).or_default().push(entry);
+                        by_path
+                            .entry([directory, name.as_bytes()].concat())
+                            .or_default()
+                            .push(entry);
                     }
                 }
             }
@@ -122,10 +150,12 @@ impl CatalogClaims {
         })
     }
 
-    /// Returns the entries on `path` and then those on the trees around it, nearest first, each with its key.
+    /// Returns the entries on `path` and then those on the trees around it, nearest first, each
+    /// with its key.
     fn around<'c>(&'c self, path: &'c [u8]) -> impl Iterator<Item = (&'c [u8], &'c ClaimEntry)> {
         let slashes = path.iter().enumerate().rev().filter(|(_, byte)| **byte == b'/');
-        let keys = std::iter::once(path.to_vec()).chain(slashes.map(|(slash, _)| [&path[..slash], TREE].concat()));
+        let keys = std::iter::once(path.to_vec())
+            .chain(slashes.map(|(slash, _)| [&path[..slash], TREE].concat()));
         let found = keys.filter_map(|key| self.by_path().get_key_value(&key));
         found.flat_map(|(key, entries)| entries.iter().map(move |entry| (key.as_slice(), entry)))
     }
@@ -143,14 +173,24 @@ impl PathClaims for CatalogClaims {
             .find(|holder| holder.resource != resource)
     }
 
-    fn declared_by_others(&self, directory: &[u8], path: &[u8], resource: &str) -> Option<[bool; 3]> {
-        let own = self.by_path().get(&[directory, TREE].concat())?.iter().find(|entry| self.address(entry) == resource)?;
+    fn declared_by_others(
+        &self,
+        directory: &[u8],
+        path: &[u8],
+        resource: &str,
+    ) -> Option<[bool; 3]> {
+        let own = self
+            .by_path()
+            .get(&[directory, TREE].concat())?
+            .iter()
+            .find(|entry| self.address(entry) == resource)?;
         let mut declared = None;
         for (key, entry) in self.around(path).filter(|(_, entry)| entry.index != own.index) {
             let (theirs, is_tree) = (self.properties(entry.index), key.ends_with(TREE));
             let is_nearer = key.strip_suffix(TREE).unwrap_or(key).len() > directory.len();
             // An archive leaves to `permissions` what it does not declare itself.
-            let fills_in = is_tree && entry.qualifier == PERMISSIONS && own.qualifier != PERMISSIONS;
+            let fills_in =
+                is_tree && entry.qualifier == PERMISSIONS && own.qualifier != PERMISSIONS;
             let is_specific = match entry.qualifier.as_str() {
                 DIRECTORY => false,
                 REST => is_nearer && theirs.files.is_none(),
@@ -158,12 +198,18 @@ impl PathClaims for CatalogClaims {
                 _ => true,
             };
             if is_specific || fills_in {
-                let described =
-                    self.attributes.get(&self.catalog.resources[entry.index].id.type_name).copied().unwrap_or_default();
-                for ((flag, name), is_described) in declared.get_or_insert([false; 3]).iter_mut().zip(OWNERSHIP).zip(described) {
+                let described = self
+                    .attributes
+                    .get(&self.catalog.resources[entry.index].id.type_name)
+                    .copied()
+                    .unwrap_or_default();
+                for ((flag, name), is_described) in
+                    declared.get_or_insert([false; 3]).iter_mut().zip(OWNERSHIP).zip(described)
+                {
                     // A type without the attribute has its own idea of it.
                     *flag |= !is_tree && !is_described;
-                    *flag |= theirs.declares(name) && (is_specific || !self.properties(own.index).declares(name));
+                    *flag |= theirs.declares(name)
+                        && (is_specific || !self.properties(own.index).declares(name));
                 }
             }
         }

@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use runtime_engine::declaration::compile::{AssetNames, CompileContext, CompiledState, Definition, compile};
-use runtime_engine::{AssetRequest, CompiledDeclaration, DefinitionError, Parameters, RequestedContent};
+use runtime_engine::declaration::compile::{
+    AssetNames, CompileContext, CompiledState, Definition, compile,
+};
+use runtime_engine::{
+    AssetRequest, CompiledDeclaration, DefinitionError, Parameters, RequestedContent,
+};
 use runtime_language::value::Value;
 use runtime_model::asset::AssetRef;
 use runtime_model::description::is_secret_slot;
@@ -19,7 +23,8 @@ use super::attributes::DeferredAttributes;
 use super::error::ResolveError;
 
 /// Compiles the attributes of a resource, or the options of its provider. Adds inline content to
-/// `node_assets`. `sources` are the files in the bundle, by the path of the attribute that names them.
+/// `node_assets`. `sources` are the files in the bundle, by the path of the attribute that names
+/// them.
 pub(super) fn compile_here<D: Definition>(
     definition: &D,
     id: &ResourceId,
@@ -43,9 +48,16 @@ impl CompileContext for NodeCompileContext<'_> {
         Rc::clone(self.attributes) as Rc<dyn Parameters>
     }
 
-    fn check_reads(&self, answer: Result<CompiledDeclaration, DefinitionError>) -> Result<CompiledDeclaration, ResolveError> {
+    fn check_reads(
+        &self,
+        answer: Result<CompiledDeclaration, DefinitionError>,
+    ) -> Result<CompiledDeclaration, ResolveError> {
         let compiled = answer.map_err(|error| self.failed(error))?;
-        if self.attributes.has_failed() { Err(self.failed(DefinitionError::Parameter)) } else { Ok(compiled) }
+        if self.attributes.has_failed() {
+            Err(self.failed(DefinitionError::Parameter))
+        } else {
+            Ok(compiled)
+        }
     }
 
     fn assets(&mut self, requests: &[AssetRequest]) -> Result<AssetNames, ResolveError> {
@@ -71,15 +83,25 @@ impl NodeCompileContext<'_> {
             RequestedContent::Inline(text) => text.clone(),
             RequestedContent::Parameter(path) => match self.attributes.read_path(path) {
                 Ok(Some(Json::String(text))) => text,
-                Ok(Some(value)) if is_secret_slot(&value) => return self.secret_asset(request, &value),
-                Ok(_) => return Err(ResolveError::failed(format!("`{path}` is used as content, but is not text"))),
+                Ok(Some(value)) if is_secret_slot(&value) => {
+                    return self.secret_asset(request, &value);
+                }
+                Ok(_) => {
+                    return Err(ResolveError::failed(format!(
+                        "`{path}` is used as content, but is not text"
+                    )));
+                }
                 Err(_) => return Err(self.failed(DefinitionError::Parameter)),
             },
             // The bundle contains the content, even if it came from a URL. A node downloads
             // nothing.
             RequestedContent::Local(_) | RequestedContent::Url(_) => {
-                let missing =
-                    || ResolveError::failed(format!("the bundle does not contain the file that `{}` names", request.attribute));
+                let missing = || {
+                    ResolveError::failed(format!(
+                        "the bundle does not contain the file that `{}` names",
+                        request.attribute
+                    ))
+                };
                 let digest = *self.sources.get(&request.attribute).ok_or_else(missing)?;
                 check_sum(request, digest)?;
                 return Ok(AssetRef::Plain(digest));
@@ -93,7 +115,9 @@ impl NodeCompileContext<'_> {
 
     /// Returns a reference to the slot of sensitive content. No message contains its digest.
     fn secret_asset(&self, request: &AssetRequest, value: &Json) -> Result<AssetRef, ResolveError> {
-        let error = |what: &str| ResolveError::failed(format!("the content of `{}` {what}", request.attribute));
+        let error = |what: &str| {
+            ResolveError::failed(format!("the content of `{}` {what}", request.attribute))
+        };
         let slot = secret::slot_of(value).ok().flatten().ok_or_else(|| error("is not text"))?;
         let value = self.attributes.slots().get(&slot).and_then(Value::json);
         let Some(Json::String(text)) = value else { return Err(error("is not text")) };

@@ -33,7 +33,11 @@ pub(super) struct Resolver {
 
 impl DeferredResource {
     pub(super) fn new(resolver: &Arc<Resolver>, index: usize) -> Self {
-        Self { id: resolver.sources.catalog.resources[index].id.clone(), index, resolver: Arc::clone(resolver) }
+        Self {
+            id: resolver.sources.catalog.resources[index].id.clone(),
+            index,
+            resolver: Arc::clone(resolver),
+        }
     }
 
     /// Resolves the resource with the outputs that are known now. Blocks, because it runs
@@ -41,7 +45,8 @@ impl DeferredResource {
     pub async fn resolve(&self) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
         let Resolver { sources, node, assets, groups } = &*self.resolver;
         let mut node_assets = NodeAssets::new();
-        let resolved = on_large_stack(|| resolve(NodeValues::new(sources), self.index, &mut node_assets));
+        let resolved =
+            on_large_stack(|| resolve(NodeValues::new(sources), self.index, &mut node_assets));
         let mut resolved = resolved.map_err(|unresolved| match unresolved {
             ResolveFailure::Ended(report) => report,
             ResolveFailure::Deferred(unread) => {
@@ -54,10 +59,14 @@ impl DeferredResource {
         Ok(resolved)
     }
 
-    /// Resolves the resource for a plan, with assumed values for the outputs that may change. `None` if its module rejects them.
+    /// Resolves the resource for a plan, with assumed values for the outputs that may change.
+    /// `None` if its module rejects them.
     pub fn assume(&self) -> Option<Box<ResolvedResource>> {
-        let (Resolver { sources, assets, .. }, mut node_assets) = (&*self.resolver, NodeAssets::new());
-        let resolved = on_large_stack(|| resolve(NodeValues::assuming(sources), self.index, &mut node_assets)).ok()?;
+        let (Resolver { sources, assets, .. }, mut node_assets) =
+            (&*self.resolver, NodeAssets::new());
+        let resolved =
+            on_large_stack(|| resolve(NodeValues::assuming(sources), self.index, &mut node_assets))
+                .ok()?;
         assets.add(node_assets);
         Some(resolved)
     }

@@ -17,7 +17,10 @@ impl ResolveError {
 
     /// Creates an error for a component that gives another result here than on the controller.
     pub(super) fn refused(message: impl Into<String>) -> Self {
-        Self::failed(message).with(Outcome::Refused, "compile the manifest with `--target` and the facts of this node")
+        Self::failed(message).with(
+            Outcome::Refused,
+            "compile the manifest with `--target` and the facts of this node",
+        )
     }
 
     pub(super) fn of_policy(refusal: &Refusal) -> Self {
@@ -40,6 +43,11 @@ impl ResolveError {
             limit: None,
         };
         let report = ResourceReport::untouched(resource.id.clone());
-        Box::new(ResourceReport { outcome: self.outcome, action: Action::Skip, failure: Some(failure), ..report })
+        Box::new(ResourceReport {
+            outcome: self.outcome,
+            action: Action::Skip,
+            failure: Some(failure),
+            ..report
+        })
     }
 }

@@ -41,9 +41,10 @@ pub(super) fn skipped(resource: &Resource, reason: String) -> Box<ResourceReport
 
 fn holds(word: &str, condition: &Expression, node: &Rc<NodeValues>) -> Result<bool, String> {
     match evaluate_on_node(condition, &AttributeScope(Rc::clone(node))) {
-        Ok(evaluated) if evaluated.sensitive => {
-            Err(format!("`control {{ {word} }}` cannot depend on a sensitive value ({})", condition.span))
-        }
+        Ok(evaluated) if evaluated.sensitive => Err(format!(
+            "`control {{ {word} }}` cannot depend on a sensitive value ({})",
+            condition.span
+        )),
         Ok(NodeValue { json: Json::Bool(holds), .. }) => Ok(holds),
         Ok(_) => Err(format!("`control {{ {word} }}` must be true or false ({})", condition.span)),
         Err(error) => Err(format!("cannot evaluate `control {{ {word} }}`: {error}")),

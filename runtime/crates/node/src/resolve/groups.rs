@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use runtime_engine::{Attempt, AttemptError, CompositionConflict, LifecycleContext, LifecycleError, NodeFootprint};
+use runtime_engine::{
+    Attempt, AttemptError, CompositionConflict, LifecycleContext, LifecycleError, NodeFootprint,
+};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::{ResourceId, TypeName};
 
@@ -60,8 +62,11 @@ impl TypeGroups {
             group.declared.push((resolved.id().clone(), resolved.desired.clone()));
             group.deadlines.insert(resolved.id().clone(), resolved.limits().deadline);
         }
-        members.values_mut().for_each(|group| group.declared.sort_by(|left, right| left.0.cmp(&right.0)));
-        *self.members() = members.into_iter().map(|(name, group)| (name, Arc::new(group))).collect();
+        members
+            .values_mut()
+            .for_each(|group| group.declared.sort_by(|left, right| left.0.cmp(&right.0)));
+        *self.members() =
+            members.into_iter().map(|(name, group)| (name, Arc::new(group))).collect();
     }
 
     /// Adds a resource whose desired state has become known.
@@ -94,9 +99,16 @@ impl TypeGroups {
     }
 
     /// Stores the capabilities that the node offers to the type.
-    pub(super) fn note_offered(&self, type_name: &TypeName, offered: Vec<String>) -> Arc<Vec<String>> {
+    pub(super) fn note_offered(
+        &self,
+        type_name: &TypeName,
+        offered: Vec<String>,
+    ) -> Arc<Vec<String>> {
         let offered = Arc::new(offered);
-        self.offered.lock().unwrap_or_else(PoisonError::into_inner).insert(type_name.clone(), Arc::clone(&offered));
+        self.offered
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(type_name.clone(), Arc::clone(&offered));
         offered
     }
 
@@ -134,7 +146,8 @@ impl TypeGroups {
         if self.unsupported_types().1.contains(type_name) {
             return Ok(Vec::new());
         }
-        match attempt.composition_conflicts(&group.declared, group.longest_deadline(), reason).await {
+        match attempt.composition_conflicts(&group.declared, group.longest_deadline(), reason).await
+        {
             Err(AttemptError::Module(LifecycleError { unsupported: true, .. })) => {
                 self.unsupported_types().1.insert(type_name.clone());
                 Ok(Vec::new())
@@ -162,7 +175,11 @@ mod tests {
         let mut members = GroupMembers::default();
         assert_eq!(members.longest_deadline(), Duration::ZERO);
         for (name, seconds) in [("c", 3), ("a", 9), ("b", 5)] {
-            members.add(&id(name), &CanonicalJson::new(&serde_json::Value::Null).unwrap(), Duration::from_secs(seconds));
+            members.add(
+                &id(name),
+                &CanonicalJson::new(&serde_json::Value::Null).unwrap(),
+                Duration::from_secs(seconds),
+            );
         }
         assert_eq!(members.longest_deadline(), Duration::from_secs(9));
         members.remove(&id("a"));

@@ -11,7 +11,8 @@ use host_functions::Node;
 use host_functions::assets::AssetSource;
 use host_functions::trace::Trace;
 use runtime_engine::{
-    Attempt, AttemptError, CompositionConflict, GuestCallError, LifecycleContext, LifecycleError, ModuleDiagnostic, NodeFootprint,
+    Attempt, AttemptError, CompositionConflict, GuestCallError, LifecycleContext, LifecycleError,
+    ModuleDiagnostic, NodeFootprint,
 };
 use runtime_model::catalog::Claim;
 use runtime_model::ids::{ResourceId, TypeName};
@@ -33,7 +34,11 @@ pub(super) struct Inspection<'a> {
 }
 
 impl<'a> Inspection<'a> {
-    pub(super) fn new(node: &'a Arc<Node>, assets: &'a Arc<RunAssets>, groups: &'a TypeGroups) -> Self {
+    pub(super) fn new(
+        node: &'a Arc<Node>,
+        assets: &'a Arc<RunAssets>,
+        groups: &'a TypeGroups,
+    ) -> Self {
         Self { node, assets, groups, traces: Mutex::new(Some(BTreeMap::new())) }
     }
 
@@ -52,7 +57,8 @@ impl<'a> Inspection<'a> {
                 Err(failure) => *planned = NodeResource::Ended(failure.to_report(resolved)),
             }
         };
-        // The first resource of a type shows if the others have to ask the node. Those do it in parallel.
+        // The first resource of a type shows if the others have to ask the node. Those do it in
+        // parallel.
         let (mut types, mut others) = (BTreeSet::new(), Vec::new());
         for planned in resources.iter_mut() {
             let NodeResource::Resolved(resolved) = planned else { continue };
@@ -69,14 +75,22 @@ impl<'a> Inspection<'a> {
                 scope.spawn(|| share.iter_mut().for_each(|planned| inspect(planned)));
             }
         });
-        let conflicts = self.groups.types().iter().flat_map(|name| runtime.block_on(self.conflicts(name, resources))).collect();
+        let conflicts = self
+            .groups
+            .types()
+            .iter()
+            .flat_map(|name| runtime.block_on(self.conflicts(name, resources)))
+            .collect();
         (conflicts, self.traces.into_inner().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Inspects a resource that was resolved during the run. It can no longer take claims, so its
     /// claims must lie within those of its declaration. From then on it counts in the conflict
     /// check of its type, unless it has a conflict itself.
-    pub(super) async fn inspect_deferred(&self, resolved: &mut ResolvedResource) -> Result<(), Box<ResourceReport>> {
+    pub(super) async fn inspect_deferred(
+        &self,
+        resolved: &mut ResolvedResource,
+    ) -> Result<(), Box<ResourceReport>> {
         let safety = self.safety(resolved).await.map_err(|failure| failure.to_report(resolved))?;
         if let Some(claim) = resolved.not_held(safety.claims.clone()).first() {
             return Err(InspectionFailure::undeclared(claim).to_report(resolved));
@@ -84,8 +98,9 @@ impl<'a> Inspection<'a> {
         resolved.set_safety(safety);
         self.groups.add(resolved);
         let conflicts = self.conflicts_of_type(resolved).await;
-        let own_conflict =
-            conflicts.map(|conflicts| conflicts.into_iter().find(|conflict| conflict.resources.contains(resolved.id())));
+        let own_conflict = conflicts.map(|conflicts| {
+            conflicts.into_iter().find(|conflict| conflict.resources.contains(resolved.id()))
+        });
         let failed = match own_conflict {
             Ok(None) => return Ok(()),
             Ok(Some(conflict)) => InspectionFailure::refused(conflict.message, None),
@@ -95,7 +110,10 @@ impl<'a> Inspection<'a> {
         Err(failed.to_report(resolved))
     }
 
-    async fn safety(&self, resolved: &ResolvedResource) -> Result<NodeFootprint, InspectionFailure> {
+    async fn safety(
+        &self,
+        resolved: &ResolvedResource,
+    ) -> Result<NodeFootprint, InspectionFailure> {
         self.check_capabilities(resolved).await?;
         if self.groups.has_no_safety(&resolved.id().type_name) {
             return Ok(NodeFootprint::default());
@@ -108,7 +126,10 @@ impl<'a> Inspection<'a> {
 
     /// Fails if the module lists the capabilities of the node, and the resource needs one that is
     /// missing.
-    async fn check_capabilities(&self, resolved: &ResolvedResource) -> Result<(), InspectionFailure> {
+    async fn check_capabilities(
+        &self,
+        resolved: &ResolvedResource,
+    ) -> Result<(), InspectionFailure> {
         let type_name = &resolved.id().type_name;
         let offered = match self.groups.offered(type_name) {
             Some(offered) => offered,
@@ -118,20 +139,24 @@ impl<'a> Inspection<'a> {
                 self.groups.note_offered(type_name, self.finish(resolved, offered, &mut attempt)?)
             }
         };
-        match resolved
-            .capabilities()
-            .iter()
-            .find(|needed| !offered.is_empty() && !offered.contains(needed) && !is_qualifier(needed))
-        {
+        match resolved.capabilities().iter().find(|needed| {
+            !offered.is_empty() && !offered.contains(needed) && !is_qualifier(needed)
+        }) {
             Some(needed) => Err(InspectionFailure::missing_capability(needed)),
             None => Ok(()),
         }
     }
 
     /// Returns the conflicts within a type. If the module fails, every resource of the type ends.
-    async fn conflicts(&self, type_name: &TypeName, resources: &mut [NodeResource]) -> Vec<CompositionConflict> {
+    async fn conflicts(
+        &self,
+        type_name: &TypeName,
+        resources: &mut [NodeResource],
+    ) -> Vec<CompositionConflict> {
         let representative = resources.iter().find_map(|planned| match planned {
-            NodeResource::Resolved(resolved) if resolved.id().type_name == *type_name => Some(resolved),
+            NodeResource::Resolved(resolved) if resolved.id().type_name == *type_name => {
+                Some(resolved)
+            }
             _ => None,
         });
         let Some(representative) = representative else { return Vec::new() };
@@ -151,9 +176,15 @@ impl<'a> Inspection<'a> {
     }
 
     /// Returns the conflicts within the type of `resolved`.
-    async fn conflicts_of_type(&self, resolved: &ResolvedResource) -> Result<Vec<CompositionConflict>, InspectionFailure> {
+    async fn conflicts_of_type(
+        &self,
+        resolved: &ResolvedResource,
+    ) -> Result<Vec<CompositionConflict>, InspectionFailure> {
         let mut attempt = self.attempt(resolved).await?;
-        let conflicts = self.groups.conflicts(&mut attempt, &resolved.id().type_name, &LifecycleContext::default()).await;
+        let conflicts = self
+            .groups
+            .conflicts(&mut attempt, &resolved.id().type_name, &LifecycleContext::default())
+            .await;
         self.finish(resolved, conflicts, &mut attempt)
     }
 
@@ -174,7 +205,9 @@ impl<'a> Inspection<'a> {
         let mut traces = self.traces.lock().unwrap_or_else(PoisonError::into_inner);
         match (attempt.host().take_trace(), traces.as_mut()) {
             (Some(trace), _) if trace.is_empty() => {}
-            (Some(trace), Some(traces)) => traces.entry(resolved.id().clone()).or_default().push(trace),
+            (Some(trace), Some(traces)) => {
+                traces.entry(resolved.id().clone()).or_default().push(trace)
+            }
             _ => *traces = None,
         }
         trusted_answer(answer, attempt)
@@ -183,11 +216,15 @@ impl<'a> Inspection<'a> {
 
 /// Returns the answer, unless the module tried to change the node during the inspection. Its
 /// answer cannot be trusted then (invariant I6).
-fn trusted_answer<T>(answer: Result<T, AttemptError>, attempt: &mut Attempt) -> Result<T, InspectionFailure> {
+fn trusted_answer<T>(
+    answer: Result<T, AttemptError>,
+    attempt: &mut Attempt,
+) -> Result<T, InspectionFailure> {
     match (answer, attempt.host().denied_change()) {
         (Ok(answer), None) => Ok(answer),
         (Ok(_), Some(denial)) => {
-            let message = format!("the module tried to change the node during an inspection: {denial}");
+            let message =
+                format!("the module tried to change the node during an inspection: {denial}");
             Err(InspectionFailure::refused(message, None))
         }
         (Err(error), _) => Err(InspectionFailure::new(error, attempt)),
@@ -209,11 +246,18 @@ impl InspectionFailure {
     fn new(error: AttemptError, attempt: &mut Attempt) -> Self {
         let (failed, may_be_denied) = match error {
             AttemptError::Call(call) => (call.into(), true),
-            AttemptError::Module(LifecycleError { diagnostic, denied, .. }) => (diagnostic.into(), denied),
+            AttemptError::Module(LifecycleError { diagnostic, denied, .. }) => {
+                (diagnostic.into(), denied)
+            }
         };
         let host = attempt.host();
         match host.denied_change().or_else(|| host.denials().0.last()).filter(|_| may_be_denied) {
-            Some(denial) => Self { outcome: Outcome::Refused, message: denial.to_string(), hint: denial.hint(), ..failed },
+            Some(denial) => Self {
+                outcome: Outcome::Refused,
+                message: denial.to_string(),
+                hint: denial.hint(),
+                ..failed
+            },
             None => failed,
         }
     }
@@ -223,14 +267,22 @@ impl InspectionFailure {
     }
 
     fn missing_capability(capability: &str) -> Self {
-        let message = format!("this node does not support `{}`, which the resource needs", escape(capability));
+        let message = format!(
+            "this node does not support `{}`, which the resource needs",
+            escape(capability)
+        );
         Self { outcome: Outcome::Failed, attribute: None, message, hint: None, limit: None }
     }
 
     fn undeclared(claim: &Claim) -> Self {
         let object = format!("{} `{}`", escape(&claim.domain), claim.key);
-        let message = format!("on this node, the resource also claims the {object}, but the bundle does not contain this claim");
-        Self::refused(message, Some("a resource that reads outputs of others cannot add claims during the run".into()))
+        let message = format!(
+            "on this node, the resource also claims the {object}, but the bundle does not contain this claim"
+        );
+        Self::refused(
+            message,
+            Some("a resource that reads outputs of others cannot add claims during the run".into()),
+        )
     }
 
     fn to_report(&self, resolved: &ResolvedResource) -> Box<ResourceReport> {
@@ -243,7 +295,11 @@ impl InspectionFailure {
             hint: self.hint.clone(),
             limit: self.limit.clone(),
         };
-        Box::new(ResourceReport { outcome: self.outcome, failure: Some(failure), ..resolved.report() })
+        Box::new(ResourceReport {
+            outcome: self.outcome,
+            failure: Some(failure),
+            ..resolved.report()
+        })
     }
 }
 

@@ -88,12 +88,19 @@ pub fn resolve(
 ) -> ResolvedCatalog {
     let (outputs, secrets) = (RunOutputs::default(), Arc::new(secrets));
     let identity = NodeIdentity::new(|path| node.facts().get(path));
-    let sources = Arc::new(ResolveInputs::new(admitted, node, identity, outputs.clone(), Arc::clone(&secrets)));
+    let sources = Arc::new(ResolveInputs::new(
+        admitted,
+        node,
+        identity,
+        outputs.clone(),
+        Arc::clone(&secrets),
+    ));
     let mut node_assets = NodeAssets::new();
     let all = 0..admitted.catalog.resources.len();
     let resolved = on_large_stack(|| {
-        let mut resolved: Vec<_> =
-            all.map(|index| resource::resolve(NodeValues::new(&sources), index, &mut node_assets)).collect();
+        let mut resolved: Vec<_> = all
+            .map(|index| resource::resolve(NodeValues::new(&sources), index, &mut node_assets))
+            .collect();
         removal::configure(&mut resolved, &secrets);
         resolved
     });
@@ -101,12 +108,19 @@ pub fn resolve(
     let effects = admitted.catalog.resources.iter().flat_map(Resource::all_effects);
     node.announce(effects.map(|effect| (effect.domain.as_str(), effect.key.0.as_slice())));
     let groups = TypeGroups::default();
-    let resolver = Resolver { sources, node: Arc::clone(node), assets: Arc::clone(&assets), groups: groups.clone() };
+    let resolver = Resolver {
+        sources,
+        node: Arc::clone(node),
+        assets: Arc::clone(&assets),
+        groups: groups.clone(),
+    };
     let resolver = Arc::new(resolver);
     let resource = |(index, resolved)| match resolved {
         Ok(resolved) => NodeResource::Resolved(resolved),
         Err(ResolveFailure::Ended(report)) => NodeResource::Ended(report),
-        Err(ResolveFailure::Deferred(_)) => NodeResource::Deferred(DeferredResource::new(&resolver, index)),
+        Err(ResolveFailure::Deferred(_)) => {
+            NodeResource::Deferred(DeferredResource::new(&resolver, index))
+        }
     };
     let mut resources: Vec<NodeResource> = resolved.into_iter().enumerate().map(resource).collect();
     let known = || {
@@ -116,8 +130,11 @@ pub fn resolve(
         })
     };
     groups.fill(known());
-    // Before any module runs, so that none reads a secret that an earlier run has written without a mark.
-    node.secret_files().add(known().flat_map(ResolvedResource::secret_files)).expect("a run saves marks only after this step");
+    // Before any module runs, so that none reads a secret that an earlier run has written without a
+    // mark.
+    node.secret_files()
+        .add(known().flat_map(ResolvedResource::secret_files))
+        .expect("a run saves marks only after this step");
     node.set_path_claims(Arc::new(claims::CatalogClaims::new(admitted, &resources)));
     let inspection = inspect::Inspection::new(node, &assets, &groups);
     let (conflicts, inspections) = inspection.run(&mut resources, parallelism, runtime);

@@ -38,14 +38,16 @@ impl RunOutputs {
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(id, Arc::new(available));
     }
 
-    /// Returns a value for an output that may change: the recorded one, or else any of its type. With it, a plan can compare
-    /// the other attributes of a resource that reads the output.
+    /// Returns a value for an output that may change: the recorded one, or else any of its type.
+    /// With it, a plan can compare the other attributes of a resource that reads the output.
     pub(super) fn assume(&self, id: &ResourceId, output: &Output) -> Option<Value> {
         let available = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()?;
         let AvailableOutputs::WouldChange { recorded, .. } = &*available else { return None };
         let any = [json!("not-known-yet"), json!(0), json!(false), json!([]), json!({})];
-        let mut values = recorded.iter().filter_map(|recorded| recorded.get(&output.name)).chain(&any);
-        let value = Value::from_json(values.find(|value| output.output_type.accepts(value))?).ok()?;
+        let mut values =
+            recorded.iter().filter_map(|recorded| recorded.get(&output.name)).chain(&any);
+        let value =
+            Value::from_json(values.find(|value| output.output_type.accepts(value))?).ok()?;
         Some(if output.sensitive { value.marked(&Marks::sensitive()) } else { value })
     }
 
@@ -99,30 +101,42 @@ impl UnknownOutput {
         format!("`{}.{}` is not known yet", self.resource, self.output)
     }
 
-    /// Returns the report of `resource`, which cannot be resolved without the output. `selectors` are
-    /// those of its type.
+    /// Returns the report of `resource`, which cannot be resolved without the output. `selectors`
+    /// are those of its type.
     pub(super) fn report(&self, resource: &Resource, selectors: &Selectors) -> Box<ResourceReport> {
         let Self { resource: read, output, why } = self;
         let name = format!("`{read}.{output}`");
         let ended = |outcome, reason: String| {
             let report = ResourceReport::untouched(resource.id.clone());
-            Box::new(ResourceReport { outcome, action: Action::Skip, reason: Some(reason), ..report })
+            Box::new(ResourceReport {
+                outcome,
+                action: Action::Skip,
+                reason: Some(reason),
+                ..report
+            })
         };
-        let failed = |outcome, message: String, hint: &str| ResolveError::failed(message).with(outcome, hint).report(resource);
+        let failed = |outcome, message: String, hint: &str| {
+            ResolveError::failed(message).with(outcome, hint).report(resource)
+        };
         let again = "the outputs are recorded when the module changes the object";
         match why {
             UnknownReason::WouldChange => {
                 let may_replace = pending_replacing_attributes(resource, selectors);
-                let mut reason = format!("reads {name}, which is known only after the change of `{read}`");
+                let mut reason =
+                    format!("reads {name}, which is known only after the change of `{read}`");
                 if !may_replace.is_empty() {
-                    let names: Vec<String> = may_replace.iter().map(|name| format!("`{name}`")).collect();
-                    reason += &format!("; another value of {} replaces the object", names.join(" or "));
+                    let names: Vec<String> =
+                        may_replace.iter().map(|name| format!("`{name}`")).collect();
+                    reason +=
+                        &format!("; another value of {} replaces the object", names.join(" or "));
                 }
                 let report = ended(Outcome::CannotPlan, reason);
                 Box::new(ResourceReport { may_replace, ..*report })
             }
             UnknownReason::Skipped => {
-                let reason = format!("reads {name}, but `{read}` is skipped, and no earlier run recorded its outputs");
+                let reason = format!(
+                    "reads {name}, but `{read}` is skipped, and no earlier run recorded its outputs"
+                );
                 ended(Outcome::Unmet, reason)
             }
             UnknownReason::NotYet => failed(
@@ -132,7 +146,9 @@ impl UnknownOutput {
             ),
             UnknownReason::Silent => failed(
                 Outcome::Failed,
-                format!("reads {name}, but `{read}` returned no outputs, and no earlier run recorded any"),
+                format!(
+                    "reads {name}, but `{read}` returned no outputs, and no earlier run recorded any"
+                ),
                 again,
             ),
             UnknownReason::NotRecorded => failed(
@@ -142,7 +158,9 @@ impl UnknownOutput {
             ),
             UnknownReason::OtherType => failed(
                 Outcome::Failed,
-                format!("reads {name}, but the value that an earlier run recorded has the wrong type"),
+                format!(
+                    "reads {name}, but the value that an earlier run recorded has the wrong type"
+                ),
                 "another version of the module recorded the value",
             ),
         }
@@ -159,7 +177,10 @@ fn pending_replacing_attributes(resource: &Resource, selectors: &Selectors) -> B
     let mut names = BTreeSet::new();
     for (block, attributes) in resource.state.deferred_parts() {
         let prefix = block.map(|block| format!("{}.", block.name)).unwrap_or_default();
-        let waiting = attributes.iter().filter(|(_, value)| reads(value)).map(|(name, _)| format!("{prefix}{name}"));
+        let waiting = attributes
+            .iter()
+            .filter(|(_, value)| reads(value))
+            .map(|(name, _)| format!("{prefix}{name}"));
         names.extend(waiting.filter(|name| selectors.replaces(name)));
     }
     names

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host_access::digest::Digest;
-use host_access::{AssetName, ModuleLabel, Permissions, PermittedEffect, READ_SECRET_FILES, Sensitivity};
+use host_access::{
+    AssetName, ModuleLabel, Permissions, PermittedEffect, READ_SECRET_FILES, Sensitivity,
+};
 use runtime_engine::AttemptLimits;
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{Effect, OptionsSemantics, Resource, Semantics};
@@ -17,22 +19,35 @@ use crate::admission::{AdmittedModule, AdmittedProvider};
 const MEMORY_BYTES: usize = 64 << 20;
 
 /// Returns the permissions that the host calls of `resource` are checked against.
-pub(super) fn of(admitted: &AdmittedModule, resource: &Resource, semantics: &Semantics) -> Permissions {
+pub(super) fn of(
+    admitted: &AdmittedModule,
+    resource: &Resource,
+    semantics: &Semantics,
+) -> Permissions {
     for_effects(admitted, &resource.id, &resource.effects, semantics)
 }
 
 /// Returns the permissions of a resource with these effects and semantics.
-pub(crate) fn for_effects(admitted: &AdmittedModule, id: &ResourceId, effects: &[Effect], semantics: &Semantics) -> Permissions {
+pub(crate) fn for_effects(
+    admitted: &AdmittedModule,
+    id: &ResourceId,
+    effects: &[Effect],
+    semantics: &Semantics,
+) -> Permissions {
     let sensitivity = if semantics.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
     Permissions {
         resource: id.to_string(),
         slots: id.slot_path(),
-        module: ModuleLabel { name: id.type_name.to_string(), digest: admitted.module.digest().to_string() },
+        module: ModuleLabel {
+            name: id.type_name.to_string(),
+            digest: admitted.module.digest().to_string(),
+        },
         requested: Arc::clone(&admitted.requested),
         grant: Arc::clone(&admitted.grant),
         effects: effects.iter().map(host_effect).collect(),
         assets: semantics.assets.iter().map(|asset| asset_permission(asset, sensitivity)).collect(),
-        reads_secret_files: admitted.grant.builtin && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),
+        reads_secret_files: admitted.grant.builtin
+            && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),
         secret_limit: None,
         provider: None,
     }
@@ -51,7 +66,8 @@ pub(super) fn of_provider(
     let of_type = if semantics.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
     let assets = options.assets.iter().map(|asset| asset_permission(asset, own));
     // An asset is sensitive if either the type or the options treat it as sensitive.
-    let assets = assets.chain(semantics.assets.iter().map(|asset| asset_permission(asset, of_type)));
+    let assets =
+        assets.chain(semantics.assets.iter().map(|asset| asset_permission(asset, of_type)));
     let mut named = BTreeMap::new();
     for (asset, sensitivity) in assets {
         let strictest = named.entry(asset).or_insert(sensitivity);
@@ -62,7 +78,10 @@ pub(super) fn of_provider(
     Permissions {
         resource: id.to_string(),
         slots: id.slot_path(),
-        module: ModuleLabel { name: admitted.provider.module_name().to_string(), digest: admitted.provider.digest().to_string() },
+        module: ModuleLabel {
+            name: admitted.provider.module_name().to_string(),
+            digest: admitted.provider.digest().to_string(),
+        },
         requested: Arc::clone(&admitted.requested),
         grant: Arc::clone(&admitted.grant),
         effects: effects.iter().map(host_effect).collect(),
@@ -74,7 +93,10 @@ pub(super) fn of_provider(
 }
 
 /// Returns the limits of a provider in an attempt with these `limits`.
-pub(super) fn limits_of_provider(admitted: &AdmittedProvider, limits: AttemptLimits) -> AttemptLimits {
+pub(super) fn limits_of_provider(
+    admitted: &AdmittedProvider,
+    limits: AttemptLimits,
+) -> AttemptLimits {
     let granted = admitted.grant.limits;
     let deadline = granted.deadline.map_or(limits.deadline, |granted| limits.deadline.min(granted));
     AttemptLimits { memory_bytes: memory(granted.memory), deadline }
@@ -102,7 +124,11 @@ fn asset_permission(asset: &AssetRef, sensitivity: Sensitivity) -> (AssetName, S
 
 /// Returns the limits of an attempt at `resource`. The deadline comes from the manifest, or else
 /// from the type.
-pub(super) fn limits(admitted: &AdmittedModule, resource: &Resource, semantics: &Semantics) -> AttemptLimits {
+pub(super) fn limits(
+    admitted: &AdmittedModule,
+    resource: &Resource,
+    semantics: &Semantics,
+) -> AttemptLimits {
     limits_for(admitted, resource.timeout_ms.unwrap_or(semantics.timeout_ms))
 }
 
@@ -110,5 +136,8 @@ pub(super) fn limits(admitted: &AdmittedModule, resource: &Resource, semantics: 
 pub(crate) fn limits_for(admitted: &AdmittedModule, timeout_ms: u64) -> AttemptLimits {
     let own = Duration::from_millis(timeout_ms);
     let granted = admitted.grant.limits;
-    AttemptLimits { memory_bytes: memory(granted.memory), deadline: granted.deadline.map_or(own, |granted| own.min(granted)) }
+    AttemptLimits {
+        memory_bytes: memory(granted.memory),
+        deadline: granted.deadline.map_or(own, |granted| own.min(granted)),
+    }
 }

@@ -9,7 +9,9 @@ use host_access::Permissions;
 use host_functions::assets::AssetSource;
 use host_functions::{HostContext, Node};
 use runtime_engine::declaration::compile::{Definition as _, OptionsDefinition};
-use runtime_engine::declaration::providers::{ProviderPreference, ProviderSelectionError, candidates_of, select};
+use runtime_engine::declaration::providers::{
+    ProviderPreference, ProviderSelectionError, candidates_of, select,
+};
 use runtime_engine::{AttemptLimits, Provider, ProviderSetup, selected_provider};
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{Effect, OptionsSemantics, ProviderOptions, Resource, Semantics};
@@ -55,7 +57,13 @@ impl ResolvedProvider {
         Ok(Self {
             options_text: serde_jcs::to_string(&options).map_err(|error| error.to_string())?,
             options,
-            permissions: permissions::of_provider(admitted, id, effects, semantics, options_semantics),
+            permissions: permissions::of_provider(
+                admitted,
+                id,
+                effects,
+                semantics,
+                options_semantics,
+            ),
             limits: permissions::limits_of_provider(admitted, limits),
             provider: admitted.provider.clone(),
         })
@@ -90,14 +98,23 @@ impl ResolvedProvider {
         // Ignores errors: a resource that uses the key of a slot for anything else was refused
         // before.
         let _ = secret::add_slots(&self.options, slots);
-        let named = self.permissions.assets.keys().filter_map(|asset| asset.to_string().parse::<AssetRef>().ok());
+        let named = self
+            .permissions
+            .assets
+            .keys()
+            .filter_map(|asset| asset.to_string().parse::<AssetRef>().ok());
         slots.extend(named.filter_map(|asset| asset.slot().cloned()));
     }
 
     /// Attaches this provider to an attempt at the resource, with a separate host context.
     pub fn attach(&self, host: &mut HostContext, node: &Arc<Node>, assets: &Arc<dyn AssetSource>) {
         let permissions = self.permissions.clone();
-        let own = HostContext::new(Arc::clone(node), permissions, Arc::clone(assets), Instant::now() + self.limits.deadline);
+        let own = HostContext::new(
+            Arc::clone(node),
+            permissions,
+            Arc::clone(assets),
+            Instant::now() + self.limits.deadline,
+        );
         host.set_provider(selected_provider(ProviderSetup {
             provider: self.provider.clone(),
             options: self.options_text.clone(),
@@ -117,12 +134,15 @@ pub(super) fn resolve(
     let Some(providers) = &resource.providers else { return Ok(()) };
     let sources = &node.sources;
     let admitted = sources.providers(&resource.id);
-    let admitted = admitted.into_iter().flatten().filter(|(name, _)| providers.candidates.contains_key(name));
+    let admitted =
+        admitted.into_iter().flatten().filter(|(name, _)| providers.candidates.contains_key(name));
     let candidates = candidates_of(admitted.map(|(_, admitted)| admitted.provider.description()));
-    let preference = ProviderPreference { forced: providers.forced.clone(), ..sources.preference(&resource.id) };
+    let preference =
+        ProviderPreference { forced: providers.forced.clone(), ..sources.preference(&resource.id) };
     let name = select(&resource.id.type_name, &candidates, &sources.identity, &preference);
     let name = name.map_err(|why| unselected(resource, why))?;
-    let options = resolve_options(node, resource, &name, &providers.candidates[&name], resolved, node_assets);
+    let options =
+        resolve_options(node, resource, &name, &providers.candidates[&name], resolved, node_assets);
     options.map_err(|error| {
         let mut report = error.report(resource);
         report.provider = Some(name);
@@ -161,19 +181,29 @@ fn resolve_options(
     node_assets: &mut NodeAssets,
 ) -> Result<(), ResolveError> {
     let admitted = node.sources.provider(&resource.id, name);
-    let attributes = Rc::new(DeferredAttributes::of_options(Rc::clone(node), resource.id.clone(), name.clone()));
+    let attributes =
+        Rc::new(DeferredAttributes::of_options(Rc::clone(node), resource.id.clone(), name.clone()));
     let (footprint, desired) = (resource.footprint(), resolved.desired.json());
-    let definition = OptionsDefinition { provider: &admitted.provider, footprint: &footprint, desired: Some(&desired) };
+    let definition = OptionsDefinition {
+        provider: &admitted.provider,
+        footprint: &footprint,
+        desired: Some(&desired),
+    };
     let (options, validated, added) = match candidate {
         ProviderOptions::Refused { message, hint } => {
             return Err(ResolveError { hint: hint.clone(), ..ResolveError::failed(message) });
         }
         // Admission has compared them with the provider.
-        ProviderOptions::Compiled { options, semantics, added } if resource.state.desired().is_some() => {
-            return resolved.set_provider(admitted, added, options.clone(), semantics).map_err(ResolveError::failed);
+        ProviderOptions::Compiled { options, semantics, added }
+            if resource.state.desired().is_some() =>
+        {
+            return resolved
+                .set_provider(admitted, added, options.clone(), semantics)
+                .map_err(ResolveError::failed);
         }
         ProviderOptions::Compiled { options, semantics, added } => {
-            let validated = definition.validate(options).map_err(|error| attributes.explain(error))?;
+            let validated =
+                definition.validate(options).map_err(|error| attributes.explain(error))?;
             if validated.semantics != *semantics {
                 let message = "the provider interprets its options differently on this node than in the bundle";
                 return Err(ResolveError::refused(message));
@@ -181,11 +211,14 @@ fn resolve_options(
             (options.clone(), validated, added)
         }
         ProviderOptions::Deferred { sources, added, .. } => {
-            let compiled = compile_here(&definition, &resource.id, &attributes, sources, node_assets)?;
+            let compiled =
+                compile_here(&definition, &resource.id, &attributes, sources, node_assets)?;
             node.sources.secrets.store(&attributes.slots());
             (compiled.desired, compiled.validated, added)
         }
     };
     check_footprint("provider", &validated.footprint, added).map_err(ResolveError::refused)?;
-    resolved.set_provider(admitted, added, options, &validated.semantics).map_err(ResolveError::failed)
+    resolved
+        .set_provider(admitted, added, options, &validated.semantics)
+        .map_err(ResolveError::failed)
 }

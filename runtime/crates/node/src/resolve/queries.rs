@@ -32,10 +32,18 @@ impl QueryAnswers {
             return Ok(answer.clone());
         }
         let answer = match query {
-            NodeQuery::PathExists => Json::Bool(self.node.path_exists(subject.as_bytes()).map_err(|error| error.to_string())?),
-            NodeQuery::UserExists => Json::Bool(self.node.user(subject).map_err(|error| error.to_string())?.is_some()),
+            NodeQuery::PathExists => Json::Bool(
+                self.node.path_exists(subject.as_bytes()).map_err(|error| error.to_string())?,
+            ),
+            NodeQuery::UserExists => {
+                Json::Bool(self.node.user(subject).map_err(|error| error.to_string())?.is_some())
+            }
             NodeQuery::PackageVersion => {
-                let packages = self.packages.get_or_init(|| self.read_packages()).as_ref().map_err(String::clone)?;
+                let packages = self
+                    .packages
+                    .get_or_init(|| self.read_packages())
+                    .as_ref()
+                    .map_err(String::clone)?;
                 packages.get(subject).cloned().map_or(Json::Null, Json::String)
             }
         };
@@ -43,7 +51,10 @@ impl QueryAnswers {
     }
 
     fn read_packages(&self) -> Result<BTreeMap<String, String>, String> {
-        let packages = self.node.installed_packages(Instant::now() + TIMEOUT).map_err(|error| error.to_string())?;
+        let packages = self
+            .node
+            .installed_packages(Instant::now() + TIMEOUT)
+            .map_err(|error| error.to_string())?;
         Ok(packages.into_iter().map(|package| (package.name, package.version)).collect())
     }
 }

@@ -5,10 +5,13 @@ use std::rc::Rc;
 
 use runtime_engine::declaration::deletion::{absent_state, with_credentials};
 use runtime_engine::declaration::providers::NoOptions;
-use runtime_engine::{DefinitionError, Module, Provider, ValidatedState, canonical_json, on_large_stack};
+use runtime_engine::{
+    DefinitionError, Module, Provider, ValidatedState, canonical_json, on_large_stack,
+};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
-    CatalogState, Claim, Effect, Footprint, ProviderCandidates, ProviderOptions, Removed, Resource, SourcePosition,
+    CatalogState, Claim, Effect, Footprint, ProviderCandidates, ProviderOptions, Removed, Resource,
+    SourcePosition,
 };
 use runtime_model::description::CONFIGURATION;
 use runtime_model::desired_state::DesiredState;
@@ -31,7 +34,11 @@ pub struct TypeModules<'m> {
 
 /// Returns the resource that deletes the object of `recorded`, or the reason why it cannot be
 /// deleted.
-pub fn removal(id: &ResourceId, recorded: &ResourceRecord, modules: TypeModules<'_>) -> Result<Resource, String> {
+pub fn removal(
+    id: &ResourceId,
+    recorded: &ResourceRecord,
+    modules: TypeModules<'_>,
+) -> Result<Resource, String> {
     let module = &modules.module.module;
     let description = module.description();
     if !description.can_delete() {
@@ -43,11 +50,16 @@ pub fn removal(id: &ResourceId, recorded: &ResourceRecord, modules: TypeModules<
     let desired_state = DesiredState::read(recorded.inputs.json(), description.has_providers)?;
     let failed = |error: DefinitionError| error.to_string();
     let (desired, validated, providers, recorded) = on_large_stack(|| {
-        let recorded = module.validate(&desired_state.desired).map(|recorded| recorded.footprint).unwrap_or_default();
-        let (desired, validated) = absent_state(module, id, &desired_state.desired).map_err(failed)?;
+        let recorded = module
+            .validate(&desired_state.desired)
+            .map(|recorded| recorded.footprint)
+            .unwrap_or_default();
+        let (desired, validated) =
+            absent_state(module, id, &desired_state.desired).map_err(failed)?;
         let provider = desired_state.provider.as_ref().map(|recorded| {
             let known = modules.providers.and_then(|providers| providers.get(&recorded.provider));
-            let admitted = known.ok_or_else(|| format!("the provider `{}` is not available", recorded.provider))?;
+            let admitted = known
+                .ok_or_else(|| format!("the provider `{}` is not available", recorded.provider))?;
             with_provider(id, &admitted.provider, &validated.footprint, &desired).map_err(failed)
         });
         Ok::<_, String>((desired, validated, provider.transpose()?, recorded))
@@ -65,18 +77,25 @@ pub fn removal(id: &ResourceId, recorded: &ResourceRecord, modules: TypeModules<
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
-        state: CatalogState::Compiled { desired: canonical_json(&desired)?, semantics: validated.semantics },
+        state: CatalogState::Compiled {
+            desired: canonical_json(&desired)?,
+            semantics: validated.semantics,
+        },
         providers: providers.map(Box::new),
         removed: Removed::Delete,
         is_removal: true,
     })
 }
 
-/// Splits a state whose objects a list or an object names. Returns a state with its claims for each item or value.
+/// Splits a state whose objects a list or an object names. Returns a state with its claims for each
+/// item or value.
 pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<(CanonicalJson, Vec<Claim>)> {
     let desired = desired.json();
     let mut names = module.description().naming_attributes().map(|attribute| &attribute.name);
-    let Some(name) = names.find(|name| desired[name].is_array() || desired[name].is_object()) else { return Vec::new() };
+    let Some(name) = names.find(|name| desired[name].is_array() || desired[name].is_object())
+    else {
+        return Vec::new();
+    };
     let parts = match &desired[name] {
         Json::Array(items) => items.iter().map(|item| Json::Array(vec![item.clone()])).collect(),
         values => single_values(values),
@@ -93,18 +112,28 @@ pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<(CanonicalJ
 fn single_values(values: &Json) -> Vec<Json> {
     match values {
         Json::Null => Vec::new(),
-        Json::Object(members) if !members.is_empty() && !slot_of(values).is_ok_and(|slot| slot.is_some()) => members
-            .iter()
-            .flat_map(|(name, inner)| single_values(inner).into_iter().map(move |value| serde_json::json!({ name: value })))
-            .collect(),
+        Json::Object(members)
+            if !members.is_empty() && !slot_of(values).is_ok_and(|slot| slot.is_some()) =>
+        {
+            members
+                .iter()
+                .flat_map(|(name, inner)| {
+                    single_values(inner)
+                        .into_iter()
+                        .map(move |value| serde_json::json!({ name: value }))
+                })
+                .collect()
+        }
         value => vec![value.clone()],
     }
 }
 
-/// Returns the effects that are not in `known`, reduced to reading. The run needs them to compare the object
-/// with its last declaration.
+/// Returns the effects that are not in `known`, reduced to reading. The run needs them to compare
+/// the object with its last declaration.
 fn reads(mut effects: Vec<Effect>, known: &[Effect]) -> Vec<Effect> {
-    let is_known = |effect: &Effect| known.iter().any(|known| (&known.domain, &known.key) == (&effect.domain, &effect.key));
+    let is_known = |effect: &Effect| {
+        known.iter().any(|known| (&known.domain, &known.key) == (&effect.domain, &effect.key))
+    };
     for effect in &mut effects {
         effect.actions.retain(|action| action == "read" || action == "query");
     }
@@ -120,38 +149,56 @@ fn with_provider(
     desired: &Json,
 ) -> Result<ProviderCandidates, DefinitionError> {
     let options = provider.compile_options(id, Rc::new(NoOptions(provider.clone())))?.desired;
-    let ValidatedState { footprint, semantics, .. } = provider.validate(&options, base, Some(desired))?;
+    let ValidatedState { footprint, semantics, .. } =
+        provider.validate(&options, base, Some(desired))?;
     let name = provider.name().clone();
-    let candidates = [(name.clone(), ProviderOptions::Compiled { options, semantics, added: footprint })].into();
+    let candidates =
+        [(name.clone(), ProviderOptions::Compiled { options, semantics, added: footprint })].into();
     Ok(ProviderCandidates { forced: Some(name), candidates })
 }
 
 /// Returns the reason why policy does not let `resource` delete its object.
 pub fn denial(admitted: &AdmittedModule, resource: &Resource) -> Option<String> {
     let required = required_access::of_resource(resource).collect();
-    runtime_policy::outside(&resource.id.type_name, admitted.module.digest(), &required, &admitted.grant)
-        .map(|refusal| refusal.reason)
+    runtime_policy::outside(
+        &resource.id.type_name,
+        admitted.module.digest(),
+        &required,
+        &admitted.grant,
+    )
+    .map(|refusal| refusal.reason)
 }
 
 impl ResolvedResource {
     /// Returns the resource that deletes the object of `recorded`, so that this one can create
     /// another.
     pub fn removal(&self, recorded: &ResourceRecord) -> Result<Self, String> {
-        let inputs = with_credentials(recorded.inputs.json(), &self.desired.json()[CONFIGURATION], self.module().description());
+        let inputs = with_credentials(
+            recorded.inputs.json(),
+            &self.desired.json()[CONFIGURATION],
+            self.module().description(),
+        );
         let recorded = ResourceRecord { inputs: canonical_json(&inputs)?, ..recorded.clone() };
-        let resource = removal(self.id(), &recorded, TypeModules { module: self.admitted(), providers: None })?;
+        let resource = removal(
+            self.id(),
+            &recorded,
+            TypeModules { module: self.admitted(), providers: None },
+        )?;
         match denial(self.admitted(), &resource) {
             Some(why) => Err(why),
             None => Ok(self.with_resource(resource)),
         }
     }
 
-    /// Returns this deletion with the credentials of `sibling`, if that has the same type and server.
+    /// Returns this deletion with the credentials of `sibling`, if that has the same type and
+    /// server.
     fn with_credentials_of(&self, sibling: &Self, secrets: &RunSecrets) -> Option<Self> {
         let (description, own) = (self.module().description(), self.desired.json());
         let current = sibling.desired.json().get(CONFIGURATION)?.clone();
-        let mut names = description.attributes_of(Some(CONFIGURATION)).iter().map(|attribute| &attribute.name);
-        if names.any(|name| description.locates(name) && current[name] != own[CONFIGURATION][name]) {
+        let mut names =
+            description.attributes_of(Some(CONFIGURATION)).iter().map(|attribute| &attribute.name);
+        if names.any(|name| description.locates(name) && current[name] != own[CONFIGURATION][name])
+        {
             return None;
         }
         // A resource can use only its own slots.
@@ -180,14 +227,21 @@ pub fn is_of_configuration(slot: &SecretSlot) -> bool {
 }
 
 /// Gives each deletion the current credentials of its type. Requires a large stack.
-pub(super) fn configure(resources: &mut [Result<Box<ResolvedResource>, ResolveFailure>], secrets: &RunSecrets) {
-    let has_configuration =
-        |it: &&mut Box<ResolvedResource>| it.provider.is_none() && it.module().description().block(CONFIGURATION).is_some();
+pub(super) fn configure(
+    resources: &mut [Result<Box<ResolvedResource>, ResolveFailure>],
+    secrets: &RunSecrets,
+) {
+    let has_configuration = |it: &&mut Box<ResolvedResource>| {
+        it.provider.is_none() && it.module().description().block(CONFIGURATION).is_some()
+    };
     let (deletions, declared): (Vec<_>, Vec<_>) =
         resources.iter_mut().flatten().filter(has_configuration).partition(|it| it.is_removal());
     for deletion in deletions {
-        let mut siblings = declared.iter().filter(|sibling| sibling.id().type_name == deletion.id().type_name);
-        if let Some(configured) = siblings.find_map(|sibling| deletion.with_credentials_of(sibling, secrets)) {
+        let mut siblings =
+            declared.iter().filter(|sibling| sibling.id().type_name == deletion.id().type_name);
+        if let Some(configured) =
+            siblings.find_map(|sibling| deletion.with_credentials_of(sibling, secrets))
+        {
             **deletion = configured;
         }
     }

@@ -14,7 +14,9 @@ use host_functions::{HostContext, Node};
 use runtime_engine::{AttemptLimits, Module, NodeFootprint, canonical_json};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Catalog, CatalogState, Claim, Effect, Footprint, OptionsSemantics, Removed, Resource, Semantics};
+use runtime_model::catalog::{
+    Catalog, CatalogState, Claim, Effect, Footprint, OptionsSemantics, Removed, Resource, Semantics,
+};
 use runtime_model::desired_state::DesiredState;
 use runtime_model::health::Health;
 use runtime_model::ids::{ResourceId, SecretSlot};
@@ -57,7 +59,8 @@ pub struct ResolvedResource {
 /// Attributes that the node has evaluated for a resource.
 #[derive(Debug, Default, PartialEq)]
 pub struct EvaluatedInputs {
-    /// Digest of each known value, by the path of its attribute. It covers the slot of a sensitive value, not the value.
+    /// Digest of each known value, by the path of its attribute. It covers the slot of a sensitive
+    /// value, not the value.
     pub digests: BTreeMap<String, String>,
     /// Attributes whose value a plan only assumes, because they read outputs that may change.
     pub pending: BTreeSet<String>,
@@ -126,7 +129,11 @@ impl ResolvedResource {
     pub fn claims(&self) -> impl Iterator<Item = &Claim> {
         let provider = self.provider.as_ref().and_then(|provider| added(self.resource(), provider));
         let safety = self.safety.iter().flat_map(|safety| &safety.claims);
-        self.resource().claims.iter().chain(provider.into_iter().flat_map(|added| &added.claims)).chain(safety)
+        self.resource()
+            .claims
+            .iter()
+            .chain(provider.into_iter().flat_map(|added| &added.claims))
+            .chain(safety)
     }
 
     /// Returns true if `holds` is true for an effect of the declaration.
@@ -167,11 +174,16 @@ impl ResolvedResource {
 
     /// Returns the files that the resource may write its secrets to.
     pub(super) fn secret_files(&self) -> impl Iterator<Item = SecretFile> {
-        let is_editor = self.semantics().capabilities.iter().any(|name| name == host_access::READ_SECRET_FILES);
-        let has_secret =
-            self.semantics().assets.iter().any(|asset| asset.slot().is_some()) || (is_editor && !self.secrets.is_empty());
-        let paths = runtime_policy::secret_paths(self.resource()).filter(move |path| has_secret && !path.ends_with(b"/**"));
-        paths.map(|path| SecretFile { path: path.to_vec(), widest_mode: self.secret_limit.as_ref().map(|limit| limit.mode) })
+        let is_editor =
+            self.semantics().capabilities.iter().any(|name| name == host_access::READ_SECRET_FILES);
+        let has_secret = self.semantics().assets.iter().any(|asset| asset.slot().is_some())
+            || (is_editor && !self.secrets.is_empty());
+        let paths = runtime_policy::secret_paths(self.resource())
+            .filter(move |path| has_secret && !path.ends_with(b"/**"));
+        paths.map(|path| SecretFile {
+            path: path.to_vec(),
+            widest_mode: self.secret_limit.as_ref().map(|limit| limit.mode),
+        })
     }
 
     pub fn health(&self) -> &[Health] {
@@ -197,9 +209,13 @@ impl ResolvedResource {
         Permissions { provider, secret_limit: self.secret_limit.as_deref().cloned(), ..permissions }
     }
 
-    /// Returns true if policy names accounts that may own the resource's secret. No trace has their lookup.
+    /// Returns true if policy names accounts that may own the resource's secret. No trace has their
+    /// lookup.
     pub fn limits_secret_to_accounts(&self) -> bool {
-        self.secret_limit.as_ref().and_then(|limit| limit.accounts.as_ref()).is_some_and(|accounts| !accounts.is_empty())
+        self.secret_limit
+            .as_ref()
+            .and_then(|limit| limit.accounts.as_ref())
+            .is_some_and(|accounts| !accounts.is_empty())
     }
 
     /// Returns those of `claims` that the resource does not hold yet.
@@ -207,23 +223,40 @@ impl ResolvedResource {
         claims.into_iter().filter(|claim| !self.claims().any(|own| own.covers(claim))).collect()
     }
 
-    /// Returns a refusal if policy does not allow `claims`, which were found on the node. A claim excludes
-    /// others from an object, so it needs the same permission as a claim in the catalog.
+    /// Returns a refusal if policy does not allow `claims`, which were found on the node. A claim
+    /// excludes others from an object, so it needs the same permission as a claim in the catalog.
     ///
     /// A built-in module also claims the other names of its own object, such as `sshd.service` for
-    /// `ssh.service`. They need no permission, because nobody knows them before the package is installed.
+    /// `ssh.service`. They need no permission, because nobody knows them before the package is
+    /// installed.
     pub fn refused_claims(&self, claims: &[Claim]) -> Option<Refusal> {
         let grant = &self.admitted.grant;
         let is_other_name = |access: &RequiredAccess| {
-            grant.builtin && matches!(access, RequiredAccess::Hold { .. }) && !runtime_policy::is_denied(grant, access)
+            grant.builtin
+                && matches!(access, RequiredAccess::Hold { .. })
+                && !runtime_policy::is_denied(grant, access)
         };
-        let required = claims.iter().filter_map(RequiredAccess::of_claim).filter(|access| !is_other_name(access)).collect();
-        runtime_policy::outside(&self.id().type_name, self.module().digest(), &required, &self.admitted.grant)
+        let required = claims
+            .iter()
+            .filter_map(RequiredAccess::of_claim)
+            .filter(|access| !is_other_name(access))
+            .collect();
+        runtime_policy::outside(
+            &self.id().type_name,
+            self.module().digest(),
+            &required,
+            &self.admitted.grant,
+        )
     }
 
     /// Creates the resource at `index` of the catalog. Pass `semantics` for a state that was
     /// compiled on this node.
-    pub(super) fn new(sources: &ResolveInputs, index: usize, desired: CanonicalJson, semantics: Option<Box<Semantics>>) -> Self {
+    pub(super) fn new(
+        sources: &ResolveInputs,
+        index: usize,
+        desired: CanonicalJson,
+        semantics: Option<Box<Semantics>>,
+    ) -> Self {
         Self {
             catalog: Arc::clone(&sources.catalog),
             index,
@@ -251,10 +284,17 @@ impl ResolvedResource {
         options: Json,
         semantics: &OptionsSemantics,
     ) -> Result<(), String> {
-        let effects: Vec<Effect> = self.resource().effects.iter().chain(&added.effects).cloned().collect();
-        let provider =
-            ResolvedProvider::new(admitted, (self.id(), self.semantics()), &effects, (options, semantics), self.limits())?;
-        let desired_state = DesiredState { desired: self.desired.json(), provider: Some(provider.to_recorded()) };
+        let effects: Vec<Effect> =
+            self.resource().effects.iter().chain(&added.effects).cloned().collect();
+        let provider = ResolvedProvider::new(
+            admitted,
+            (self.id(), self.semantics()),
+            &effects,
+            (options, semantics),
+            self.limits(),
+        )?;
+        let desired_state =
+            DesiredState { desired: self.desired.json(), provider: Some(provider.to_recorded()) };
         self.desired_with_provider = canonical_json(&desired_state.json())?;
         self.provider = Some(Box::new(provider));
         Ok(())
@@ -262,7 +302,8 @@ impl ResolvedResource {
 
     /// Collects the secret slots that the desired state and the provider's options name.
     pub(super) fn note_slots(&mut self) {
-        let mut slots: BTreeSet<SecretSlot> = self.semantics().assets.iter().filter_map(AssetRef::slot).cloned().collect();
+        let mut slots: BTreeSet<SecretSlot> =
+            self.semantics().assets.iter().filter_map(AssetRef::slot).cloned().collect();
         // Ignores errors: any other use of the key was refused before.
         let _ = secret::add_slots_of_text(&self.desired, &mut slots);
         if let Some(provider) = &self.provider {
@@ -279,14 +320,29 @@ impl ResolvedResource {
     pub fn report(&self) -> ResourceReport {
         let provider = self.provider.as_ref().map(|provider| provider.name().clone());
         let reason = self.is_removal().then(|| "no longer declared".to_owned());
-        ResourceReport { source: self.source(), provider, reason, ..ResourceReport::untouched(self.id().clone()) }
+        ResourceReport {
+            source: self.source(),
+            provider,
+            reason,
+            ..ResourceReport::untouched(self.id().clone())
+        }
     }
 
     /// Returns the host context of a new instance and its provider, for an attempt that began at
     /// `started`.
-    pub fn host(&self, node: &Arc<Node>, assets: &Arc<dyn AssetSource>, started: Instant) -> HostContext {
+    pub fn host(
+        &self,
+        node: &Arc<Node>,
+        assets: &Arc<dyn AssetSource>,
+        started: Instant,
+    ) -> HostContext {
         let permissions = self.permissions();
-        let mut host = HostContext::new(Arc::clone(node), permissions, Arc::clone(assets), started + self.limits().deadline);
+        let mut host = HostContext::new(
+            Arc::clone(node),
+            permissions,
+            Arc::clone(assets),
+            started + self.limits().deadline,
+        );
         if let Some(provider) = &self.provider {
             provider.attach(&mut host, node, assets);
         }

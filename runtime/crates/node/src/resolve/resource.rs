@@ -50,22 +50,29 @@ fn resolve_with(
     node_assets: &mut NodeAssets,
 ) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
     let resource = &node.sources.catalog.resources[index];
-    if let Some(reason) = gate::closed(resource, node).map_err(|message| ResolveError::failed(message).report(resource))? {
+    if let Some(reason) = gate::closed(resource, node)
+        .map_err(|message| ResolveError::failed(message).report(resource))?
+    {
         return Err(gate::skipped(resource, reason));
     }
     *node.resolving.borrow_mut() = Some(resource.id.clone());
     let (desired, semantics) = match &resource.state {
         CatalogState::Compiled { desired, .. } => (desired.clone(), None),
-        CatalogState::Skipped => unreachable!("the catalog is checked: a skipped state has a closed gate"),
+        CatalogState::Skipped => {
+            unreachable!("the catalog is checked: a skipped state has a closed gate")
+        }
         CatalogState::Deferred { sources, .. } => {
-            let (desired, semantics) = compiled(node, resource, sources, node_assets).map_err(|error| error.report(resource))?;
+            let (desired, semantics) = compiled(node, resource, sources, node_assets)
+                .map_err(|error| error.report(resource))?;
             (desired, Some(Box::new(semantics)))
         }
     };
     let mut resolved = Box::new(ResolvedResource::new(&node.sources, index, desired, semantics));
     provider::resolve(node, resource, &mut resolved, node_assets)?;
     resolved.note_slots();
-    resolved.inputs = Some(node.inputs.take()).filter(|inputs| *inputs != EvaluatedInputs::default()).map(Box::new);
+    resolved.inputs = Some(node.inputs.take())
+        .filter(|inputs| *inputs != EvaluatedInputs::default())
+        .map(Box::new);
     resolved.secret_limit = node.sources.secrets.limit(&resource.id).map(Box::new);
     Ok(resolved)
 }
@@ -78,13 +85,22 @@ fn compiled(
     node_assets: &mut NodeAssets,
 ) -> Result<(CanonicalJson, Semantics), ResolveError> {
     let attributes = Rc::new(DeferredAttributes::new(Rc::clone(node), resource.id.clone()));
-    let compiled = compile_here(node.module(&resource.id), &resource.id, &attributes, sources, node_assets)?;
+    let compiled =
+        compile_here(node.module(&resource.id), &resource.id, &attributes, sources, node_assets)?;
     check_state(&node.sources, resource, &compiled).map_err(ResolveError::refused)?;
     let admitted = node.sources.module(&resource.id);
     let required = required_access::of_state(resource, &compiled.validated.semantics).collect();
-    if let Some(refusal) = runtime_policy::outside(&resource.id.type_name, admitted.module.digest(), &required, &admitted.grant) {
+    if let Some(refusal) = runtime_policy::outside(
+        &resource.id.type_name,
+        admitted.module.digest(),
+        &required,
+        &admitted.grant,
+    ) {
         return Err(ResolveError::of_policy(&refusal));
     }
     node.sources.secrets.store(&attributes.slots());
-    Ok((canonical_json(&compiled.desired).map_err(ResolveError::failed)?, compiled.validated.semantics))
+    Ok((
+        canonical_json(&compiled.desired).map_err(ResolveError::failed)?,
+        compiled.validated.semantics,
+    ))
 }

@@ -31,7 +31,13 @@ impl RunSecrets {
     pub fn new(admitted: &AdmittedBundle, node: NodeSecrets, known: Arc<KnownSecrets>) -> Self {
         let values = admitted.bundle.secrets().clone();
         known.add(values.values().flat_map(SecretValue::texts));
-        Self { values: RwLock::new(values), node, readers: admitted.secret_readers.clone(), limits: RwLock::default(), known }
+        Self {
+            values: RwLock::new(values),
+            node,
+            readers: admitted.secret_readers.clone(),
+            limits: RwLock::default(),
+            known,
+        }
     }
 
     pub fn node_secrets(&self) -> &NodeSecrets {
@@ -39,12 +45,15 @@ impl RunSecrets {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.node.is_empty() && self.values.read().unwrap_or_else(PoisonError::into_inner).is_empty()
+        self.node.is_empty()
+            && self.values.read().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
     /// Stores the sensitive values of a resource that was compiled on this node.
     pub(super) fn store(&self, slots: &SlotValues) {
-        let values = slots.iter().filter_map(|(slot, value)| Some((slot.clone(), SecretValue::of(&value.json()?))));
+        let values = slots
+            .iter()
+            .filter_map(|(slot, value)| Some((slot.clone(), SecretValue::of(&value.json()?))));
         let values: Vec<_> = values.collect();
         self.known.add(values.iter().flat_map(|(_, value)| value.texts()));
         self.values.write().unwrap_or_else(PoisonError::into_inner).extend(values);
@@ -66,22 +75,32 @@ impl RunSecrets {
     /// # Errors
     /// Returns a message if policy does not allow the resource to read the secret, or if the secret
     /// was not loaded.
-    pub(super) fn of_node(&self, name: &SecretName, reader: Option<&ResourceId>) -> Result<SecretValue, String> {
-        let Some((reader, limit)) =
-            self.readers.get(name).zip(reader).and_then(|(readers, reader)| readers.get_key_value(reader))
+    pub(super) fn of_node(
+        &self,
+        name: &SecretName,
+        reader: Option<&ResourceId>,
+    ) -> Result<SecretValue, String> {
+        let Some((reader, limit)) = self
+            .readers
+            .get(name)
+            .zip(reader)
+            .and_then(|(readers, reader)| readers.get_key_value(reader))
         else {
-            let reader = reader.map_or_else(|| "a condition".to_owned(), |reader| format!("`{reader}`"));
+            let reader =
+                reader.map_or_else(|| "a condition".to_owned(), |reader| format!("`{reader}`"));
             return Err(format!(
                 "no policy row allows {reader} to use the secret `{name}`, which it reads through another resource"
             ));
         };
         let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
-        let limit = limits.remove(reader).into_iter().fold(limit.clone(), SecretLimit::intersection);
+        let limit =
+            limits.remove(reader).into_iter().fold(limit.clone(), SecretLimit::intersection);
         limits.insert(reader.clone(), limit);
         self.node.get(name).cloned().ok_or_else(|| format!("the secret `{name}` was not loaded"))
     }
 
-    /// Returns the limit for the files of a resource, or `None` if it has read no secret of the node.
+    /// Returns the limit for the files of a resource, or `None` if it has read no secret of the
+    /// node.
     pub(super) fn limit(&self, id: &ResourceId) -> Option<SecretLimit> {
         self.limits.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
     }

@@ -50,12 +50,18 @@ impl ResolveInputs {
     ) -> Self {
         let catalog = Arc::clone(&admitted.catalog);
         let mut actions: BTreeMap<ResourceId, Vec<Edge>> = BTreeMap::new();
-        for edge in catalog.edges.iter().filter(|edge| matches!(edge.reason, EdgeReason::Action(_))) {
+        for edge in catalog.edges.iter().filter(|edge| matches!(edge.reason, EdgeReason::Action(_)))
+        {
             actions.entry(edge.dependent.clone()).or_default().push(edge.clone());
         }
         Self {
             relations: OnceLock::new(),
-            indices: catalog.resources.iter().enumerate().map(|(index, resource)| (resource.id.clone(), index)).collect(),
+            indices: catalog
+                .resources
+                .iter()
+                .enumerate()
+                .map(|(index, resource)| (resource.id.clone(), index))
+                .collect(),
             modules: admitted.modules.clone(),
             providers: admitted.providers.clone(),
             provider_preferences: admitted.provider_preferences.clone(),
@@ -81,7 +87,10 @@ impl ResolveInputs {
     }
 
     /// Returns the providers of the resource's type that may run on this node, if there are any.
-    pub(super) fn providers(&self, id: &ResourceId) -> Option<&BTreeMap<ProviderName, AdmittedProvider>> {
+    pub(super) fn providers(
+        &self,
+        id: &ResourceId,
+    ) -> Option<&BTreeMap<ProviderName, AdmittedProvider>> {
         self.providers.get(&id.type_name)
     }
 

@@ -16,7 +16,10 @@ pub enum SecretError {
     },
     #[error("this node has no secret `{name}`: `{}` does not exist", display_path(path))]
     Missing { name: SecretName, path: PathBuf },
-    #[error("`{}` belongs to user id {owner}, but must belong to root or the current user", display_path(path))]
+    #[error(
+        "`{}` belongs to user id {owner}, but must belong to root or the current user",
+        display_path(path)
+    )]
     Owner {
         path: PathBuf,
         /// User id of the owner.
@@ -43,12 +46,15 @@ impl SecretError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Directory { source } => source.hint(),
-            Self::Missing { path, .. } => {
-                Some(format!("create the file on this node, readable only by root: `install -m 600 FILE {}`", display_path(path)))
-            }
+            Self::Missing { path, .. } => Some(format!(
+                "create the file on this node, readable only by root: `install -m 600 FILE {}`",
+                display_path(path)
+            )),
             Self::Owner { path, .. } => Some(format!("chown root {}", display_path(path))),
             Self::Access { path, .. } => Some(format!("chmod go= {}", display_path(path))),
-            Self::NotAFile { .. } => Some("store the secret in a regular file: links are not followed".to_owned()),
+            Self::NotAFile { .. } => {
+                Some("store the secret in a regular file: links are not followed".to_owned())
+            }
             Self::TooLarge { .. } | Self::NotText { .. } => {
                 Some("a secret is a short text, such as a password or a key".to_owned())
             }

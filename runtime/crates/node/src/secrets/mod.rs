@@ -52,11 +52,18 @@ pub fn read(directory: &Path, names: &[SecretName]) -> Result<NodeSecrets, Secre
 #[expect(clippy::disallowed_methods, reason = "lists the directory of secrets")]
 pub fn texts(directory: &Path) -> Vec<Zeroizing<String>> {
     let names = std::fs::read_dir(directory).into_iter().flatten().take(MAX_SECRETS);
-    let names = names.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<SecretName>().ok());
-    let values = names.filter_map(|name| read(directory, &[name]).ok()).flatten().flat_map(|(_, value)| value.texts());
+    let names =
+        names.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<SecretName>().ok());
+    let values = names
+        .filter_map(|name| read(directory, &[name]).ok())
+        .flatten()
+        .flat_map(|(_, value)| value.texts());
     // The first and last line of a key are public.
     let lines = |text: Zeroizing<String>| {
-        let lines = text.lines().filter(|line| !line.starts_with("-----")).map(|line| Zeroizing::new(line.to_owned()));
+        let lines = text
+            .lines()
+            .filter(|line| !line.starts_with("-----"))
+            .map(|line| Zeroizing::new(line.to_owned()));
         lines.chain([text.clone()]).collect::<Vec<_>>()
     };
     values.flat_map(lines).collect()
@@ -64,7 +71,9 @@ pub fn texts(directory: &Path) -> Vec<Zeroizing<String>> {
 
 fn open_directory(directory: &Path, first: &SecretName) -> Result<OwnedFd, SecretError> {
     let failed = |errno: Errno| match errno {
-        Errno::NOENT => SecretError::Missing { name: first.clone(), path: directory.join(first.as_str()) },
+        Errno::NOENT => {
+            SecretError::Missing { name: first.clone(), path: directory.join(first.as_str()) }
+        }
         errno => SecretError::Io { path: directory.to_owned(), source: errno.into() },
     };
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
@@ -75,21 +84,30 @@ fn open_directory(directory: &Path, first: &SecretName) -> Result<OwnedFd, Secre
     Ok(opened)
 }
 
-fn read_one(directory: &Path, opened: &OwnedFd, name: &SecretName) -> Result<SecretValue, SecretError> {
+fn read_one(
+    directory: &Path,
+    opened: &OwnedFd,
+    name: &SecretName,
+) -> Result<SecretValue, SecretError> {
     let path = directory.join(name.as_str());
     // Do not follow a link, and do not wait for a pipe.
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let file = rustix::fs::openat(opened.as_fd(), name.as_str(), flags, Mode::empty()).map_err(|errno| match errno {
-        Errno::NOENT => SecretError::Missing { name: name.clone(), path: path.clone() },
-        Errno::LOOP | Errno::NXIO => SecretError::NotAFile { path: path.clone() },
-        errno => SecretError::Io { path: path.clone(), source: errno.into() },
-    })?;
-    let stat = rustix::fs::fstat(&file).map_err(|errno| SecretError::Io { path: path.clone(), source: errno.into() })?;
+    let flags =
+        OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let file = rustix::fs::openat(opened.as_fd(), name.as_str(), flags, Mode::empty()).map_err(
+        |errno| match errno {
+            Errno::NOENT => SecretError::Missing { name: name.clone(), path: path.clone() },
+            Errno::LOOP | Errno::NXIO => SecretError::NotAFile { path: path.clone() },
+            errno => SecretError::Io { path: path.clone(), source: errno.into() },
+        },
+    )?;
+    let stat = rustix::fs::fstat(&file)
+        .map_err(|errno| SecretError::Io { path: path.clone(), source: errno.into() })?;
     if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
         return Err(SecretError::NotAFile { path });
     }
     check(&path, &stat)?;
-    let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_SECRET).unwrap_or(0) + 1));
+    let mut bytes =
+        Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_SECRET).unwrap_or(0) + 1));
     let read = File::from(file).take(MAX_SECRET + 1).read_to_end(&mut bytes);
     read.map_err(|source| SecretError::Io { path: path.clone(), source })?;
     if bytes.len() as u64 > MAX_SECRET {
@@ -150,7 +168,9 @@ mod tests {
     #[test]
     fn read_strips_one_final_newline() {
         let directory = Directory::new();
-        for (content, value) in [("hunter2\n", "hunter2"), ("hunter2", "hunter2"), ("a\nb\n\n", "a\nb\n"), ("", "")] {
+        for (content, value) in
+            [("hunter2\n", "hunter2"), ("hunter2", "hunter2"), ("a\nb\n\n", "a\nb\n"), ("", "")]
+        {
             directory.put("db", content.as_bytes());
             assert_eq!(directory.read("db").unwrap(), value);
         }
@@ -168,7 +188,10 @@ mod tests {
         for mode in [0o640, 0o604, 0o620, 0o660, 0o644] {
             directory.set_mode("db", mode);
             let error = directory.read("db").unwrap_err();
-            assert!(matches!(error, SecretError::Access { mode: found, .. } if found == mode), "{error}");
+            assert!(
+                matches!(error, SecretError::Access { mode: found, .. } if found == mode),
+                "{error}"
+            );
             assert!(error.hint().unwrap().starts_with("chmod go= "), "{error}");
         }
         directory.set_mode("db", 0o400);
@@ -190,7 +213,11 @@ mod tests {
     fn read_rejects_unsuitable_files() {
         let directory = Directory::new();
         let missing = directory.read("db").unwrap_err();
-        assert!(matches!(missing, SecretError::Missing { .. }) && missing.hint().unwrap().contains("db"), "{missing}");
+        assert!(
+            matches!(missing, SecretError::Missing { .. })
+                && missing.hint().unwrap().contains("db"),
+            "{missing}"
+        );
         directory.put("binary", b"\xff\xfe");
         assert!(matches!(directory.read("binary"), Err(SecretError::NotText { .. })));
         directory.put("large", &vec![b'x'; MAX_SECRET as usize + 1]);
@@ -202,7 +229,8 @@ mod tests {
         fs::create_dir(directory.path("directory")).unwrap();
         directory.set_mode("directory", 0o700);
         assert!(matches!(directory.read("directory"), Err(SecretError::NotAFile { .. })));
-        rustix::fs::mknodat(rustix::fs::CWD, directory.path("pipe"), FileType::Fifo, Mode::RUSR, 0).unwrap();
+        rustix::fs::mknodat(rustix::fs::CWD, directory.path("pipe"), FileType::Fifo, Mode::RUSR, 0)
+            .unwrap();
         assert!(matches!(directory.read("pipe"), Err(SecretError::NotAFile { .. })));
         let absent = read(Path::new("/no/such/directory"), &["db".parse().unwrap()]).unwrap_err();
         assert!(matches!(absent, SecretError::Missing { .. }), "{absent}");

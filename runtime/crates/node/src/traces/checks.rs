@@ -38,7 +38,10 @@ impl Traces {
 
     fn earlier(&self, id: &ResourceId) -> Option<&[u8]> {
         let address = id.to_string();
-        let found = self.sorted.binary_search_by(|index| self.file.entry(*index).0.cmp(address.as_bytes())).ok()?;
+        let found = self
+            .sorted
+            .binary_search_by(|index| self.file.entry(*index).0.cmp(address.as_bytes()))
+            .ok()?;
         Some(self.file.entry(self.sorted[found]).1)
     }
 
@@ -47,26 +50,44 @@ impl Traces {
         self.programs.fetch_add(check.calls.runs_programs().into(), Ordering::Relaxed);
         let encoded = ResourceTrace::new(resource, check).encode();
         let new = (self.earlier(resource.id()) != Some(&encoded)).then_some(encoded);
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).insert(resource.id().clone(), new);
+        self.current
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(resource.id().clone(), new);
     }
 
-    /// Writes the traces of the converged resources. Adds `run` if this run has traced all resources.
+    /// Writes the traces of the converged resources. Adds `run` if this run has traced all
+    /// resources.
     pub fn write(&self, reports: &[ResourceReport], run: Option<RunTrace>) {
         let current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_converged = |report: &ResourceReport| matches!(report.outcome, Outcome::Changed | Outcome::Unchanged);
+        let is_converged = |report: &ResourceReport| {
+            matches!(report.outcome, Outcome::Changed | Outcome::Unchanged)
+        };
         // A refresh can change the record after the check.
-        let is_traced =
-            |report: &ResourceReport| is_converged(report) && report.refresh.is_none() && current.contains_key(&report.id);
-        let run = run.filter(|run| reports.iter().all(|report| is_traced(report) || run.skipped.contains_key(&report.id)));
-        let run = run.map(|run| RunTrace { programs: self.programs.load(Ordering::Relaxed), ..run });
+        let is_traced = |report: &ResourceReport| {
+            is_converged(report) && report.refresh.is_none() && current.contains_key(&report.id)
+        };
+        let run = run.filter(|run| {
+            reports.iter().all(|report| is_traced(report) || run.skipped.contains_key(&report.id))
+        });
+        let run =
+            run.map(|run| RunTrace { programs: self.programs.load(Ordering::Relaxed), ..run });
         // `--full` may have found a change that the earlier trace misses.
         let newest = |report: &ResourceReport| {
-            let trace = current.get(&report.id).and_then(Option::as_deref).or_else(|| self.earlier(&report.id));
+            let trace = current
+                .get(&report.id)
+                .and_then(Option::as_deref)
+                .or_else(|| self.earlier(&report.id));
             trace.filter(|_| is_converged(report)).unwrap_or_default()
         };
-        let differs = |report: &ResourceReport| newest(report) != self.earlier(&report.id).unwrap_or_default();
+        let differs = |report: &ResourceReport| {
+            newest(report) != self.earlier(&report.id).unwrap_or_default()
+        };
         if run.is_some() || self.file.run.is_some() || reports.iter().any(differs) {
-            self.file.write(run.as_ref(), reports.iter().map(|report| (report.id.to_string(), newest(report))));
+            self.file.write(
+                run.as_ref(),
+                reports.iter().map(|report| (report.id.to_string(), newest(report))),
+            );
         }
     }
 }

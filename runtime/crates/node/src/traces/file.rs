@@ -32,8 +32,13 @@ impl TraceFile {
     /// Reads the traces of `owner`. A missing file has none.
     pub fn read(location: &StateLocation, owner: &OwnerName) -> Self {
         let origin = this_program().ok().zip(machine(&location.root).ok());
-        let origin = origin.map(|(program, machine)| format!("{program} {machine:?} {}", location.root.display()));
-        let mut file = Self { path: location.directory.join(format!("traces-{owner}")), origin, ..Self::default() };
+        let origin = origin
+            .map(|(program, machine)| format!("{program} {machine:?} {}", location.root.display()));
+        let mut file = Self {
+            path: location.directory.join(format!("traces-{owner}")),
+            origin,
+            ..Self::default()
+        };
         file.load();
         file
     }
@@ -72,7 +77,11 @@ impl TraceFile {
     }
 
     /// Replaces the file. Logs a warning if that fails.
-    pub(super) fn write<'t>(&self, run: Option<&RunTrace>, entries: impl Iterator<Item = (String, &'t [u8])>) {
+    pub(super) fn write<'t>(
+        &self,
+        run: Option<&RunTrace>,
+        entries: impl Iterator<Item = (String, &'t [u8])>,
+    ) {
         if let Err(error) = self.try_write(run, entries) {
             tracing::warn!(file = %self.path.display(), %error, "cannot store the traces of checks");
         }
@@ -80,12 +89,26 @@ impl TraceFile {
 
     /// Neither syncs nor renames, because a file that a crash damages counts as missing.
     #[expect(clippy::disallowed_methods, reason = "writes a file in the program's own directory")]
-    fn try_write<'t>(&self, run: Option<&RunTrace>, entries: impl Iterator<Item = (String, &'t [u8])>) -> io::Result<()> {
-        let origin = self.origin.as_ref().ok_or_else(|| io::Error::other("cannot identify the program or the node"))?;
-        let file = OpenOptions::new().mode(0o600).write(true).create(true).truncate(true).open(&self.path)?;
+    fn try_write<'t>(
+        &self,
+        run: Option<&RunTrace>,
+        entries: impl Iterator<Item = (String, &'t [u8])>,
+    ) -> io::Result<()> {
+        let origin = self
+            .origin
+            .as_ref()
+            .ok_or_else(|| io::Error::other("cannot identify the program or the node"))?;
+        let file = OpenOptions::new()
+            .mode(0o600)
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(&self.path)?;
         let (mut file, mut digest) = (BufWriter::with_capacity(256 << 10, file), Sha256::new());
         let header = postcard::to_allocvec(&(origin, run));
-        for part in std::iter::once(header).chain(entries.map(|entry| postcard::to_allocvec(&entry))) {
+        for part in
+            std::iter::once(header).chain(entries.map(|entry| postcard::to_allocvec(&entry)))
+        {
             let part = part.map_err(io::Error::other)?;
             digest.update(&part);
             file.write_all(&part)?;
@@ -100,5 +123,11 @@ impl TraceFile {
 fn this_program() -> io::Result<String> {
     let file = std::fs::metadata("/proc/self/exe")?;
     let (seconds, nanoseconds) = (file.mtime(), file.mtime_nsec());
-    Ok(format!("{} {} {} {} {seconds}.{nanoseconds}", env!("CARGO_PKG_VERSION"), file.dev(), file.ino(), file.size()))
+    Ok(format!(
+        "{} {} {} {} {seconds}.{nanoseconds}",
+        env!("CARGO_PKG_VERSION"),
+        file.dev(),
+        file.ino(),
+        file.size()
+    ))
 }

@@ -43,10 +43,20 @@ impl ReplayResult {
     /// Writes the traces again if the run has learned the content of a file or of the bundle.
     pub fn update(&mut self, mut file: TraceFile, bundle: Option<KnownContent>) {
         let updated = std::mem::take(&mut self.updated);
-        let Some(mut run) = file.run.take().filter(|run| run.bundle != bundle || !updated.is_empty()) else { return };
+        let Some(mut run) =
+            file.run.take().filter(|run| run.bundle != bundle || !updated.is_empty())
+        else {
+            return;
+        };
         run.bundle = bundle;
         let newest = |index| updated.get(&index).map_or(file.entry(index).1, AsRef::as_ref);
-        file.write(Some(&run), self.resources.iter().enumerate().map(|(index, report)| (report.id.to_string(), newest(index))));
+        file.write(
+            Some(&run),
+            self.resources
+                .iter()
+                .enumerate()
+                .map(|(index, report)| (report.id.to_string(), newest(index))),
+        );
     }
 }
 
@@ -63,15 +73,25 @@ impl TraceReplay<'_> {
         let mut permissions = BTreeMap::new();
         for (name, module) in &run.modules {
             let digest = *self.inputs.receipt.components.get(name)?;
-            permissions.insert(name, module_permissions(self.inputs.policy, name, digest, &module.capabilities)?);
+            permissions.insert(
+                name,
+                module_permissions(self.inputs.policy, name, digest, &module.capabilities)?,
+            );
         }
         let (mut reports, updated) = (vec![None; file.count()], Mutex::default());
         // `None` after the first difference.
         let batches = Mutex::new(Some(reports.chunks_mut(batch_size).enumerate()));
         let batches = || batches.lock().unwrap_or_else(PoisonError::into_inner);
-        let next = || batches().as_mut()?.next().filter(|_| !self.inputs.node.interrupt().is_requested());
+        let next =
+            || batches().as_mut()?.next().filter(|_| !self.inputs.node.interrupt().is_requested());
         let work = || {
-            let mut worker = Worker { request: self, run, permissions: &permissions, updated: &updated, hosts: BTreeMap::new() };
+            let mut worker = Worker {
+                request: self,
+                run,
+                permissions: &permissions,
+                updated: &updated,
+                hosts: BTreeMap::new(),
+            };
             while let Some((number, batch)) = next() {
                 for (index, report) in (number * batch_size..).zip(batch) {
                     *report = worker.repeat(file, index);
@@ -89,11 +109,14 @@ impl TraceReplay<'_> {
             work();
         });
         let resources = reports.into_iter().collect::<Option<_>>()?;
-        Some(ReplayResult { resources, updated: updated.into_inner().unwrap_or_else(PoisonError::into_inner) })
+        Some(ReplayResult {
+            resources,
+            updated: updated.into_inner().unwrap_or_else(PoisonError::into_inner),
+        })
     }
 
-    /// Returns the number of threads. More than one for each processor helps only while calls wait, as
-    /// programs and the inspections of services do.
+    /// Returns the number of threads. More than one for each processor helps only while calls wait,
+    /// as programs and the inspections of services do.
     fn threads(&self, run: &RunTrace) -> usize {
         let processors = thread::available_parallelism().map_or(1, usize::from);
         (processors + run.inspections.len() + run.programs).min(self.parallelism)
@@ -118,7 +141,12 @@ impl Worker<'_> {
         let id: ResourceId = address.parse().ok()?;
         if let Some(reason) = self.run.skipped.get(&id).cloned() {
             let report = ResourceReport::untouched(id);
-            return Some(ResourceReport { outcome: Outcome::Skipped, action: Action::Skip, reason, ..report });
+            return Some(ResourceReport {
+                outcome: Outcome::Skipped,
+                action: Action::Skip,
+                reason,
+                ..report
+            });
         }
         let mut trace = ResourceTrace::decode(encoded)?;
         let (inspections, full) = (self.run.inspections.get(&id), self.request.full);
@@ -129,7 +157,10 @@ impl Worker<'_> {
         let calls = host.repeat(&trace.check.calls, Phase::Check, full)?;
         if self.request.mode == RunMode::Apply && calls != trace.check.calls {
             trace.check.calls = calls;
-            self.updated.lock().unwrap_or_else(PoisonError::into_inner).insert(index, trace.encode());
+            self.updated
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(index, trace.encode());
         }
         Some(trace.into_report(id, started.elapsed()))
     }
@@ -144,7 +175,12 @@ impl Worker<'_> {
     ) -> Option<&mut HostContext> {
         let (node, permissions) = (self.request.inputs.node, self.permissions);
         let new = |module: &TypeName| {
-            Some(HostContext::new(Arc::clone(node), permissions.get(module)?.clone(), Arc::new(NoAssets), deadline))
+            Some(HostContext::new(
+                Arc::clone(node),
+                permissions.get(module)?.clone(),
+                Arc::new(NoAssets),
+                deadline,
+            ))
         };
         if !self.hosts.contains_key(type_name) {
             self.hosts.insert(type_name.clone(), new(type_name)?);
@@ -161,8 +197,10 @@ impl Worker<'_> {
             let module = module_name(type_name, name).ok()?;
             let mut context = new(&module)?;
             context.reuse_for(address, effects.clone(), None, false);
-            let selected =
-                ProviderSelection { name: name.to_string(), schema_version: self.run.modules.get(&module)?.schema_version };
+            let selected = ProviderSelection {
+                name: name.to_string(),
+                schema_version: self.run.modules.get(&module)?.schema_version,
+            };
             host.set_provider(Box::new(TracedProvider { selected, context }));
         }
         Some(host)

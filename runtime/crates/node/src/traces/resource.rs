@@ -41,7 +41,10 @@ impl ResourceTrace {
             check,
             effects: permissions.effects,
             reads_secret_files: permissions.reads_secret_files,
-            provider: resource.provider.as_ref().map(|it| (it.name().clone(), it.permissions().effects.clone())),
+            provider: resource
+                .provider
+                .as_ref()
+                .map(|it| (it.name().clone(), it.permissions().effects.clone())),
             source: resource.source(),
             limits: resource.reported_limits(),
         }
@@ -72,15 +75,17 @@ impl ResourceTrace {
     }
 }
 
-/// Returns a digest of the arguments of a check: the component, the state on record and the remaining
-/// time.
+/// Returns a digest of the arguments of a check: the component, the state on record and the
+/// remaining time.
 pub fn arguments(recorded: &ResourceRecord, remaining_ms: u64) -> [u8; 32] {
     let outputs = recorded.outputs.as_ref().map(ToString::to_string);
     let observed = recorded.observed.as_ref().map(|observed| observed.text());
     let mut digest = Sha256::new();
     digest.update(recorded.component.bytes());
     digest.update(remaining_ms.to_le_bytes());
-    for text in [Some(recorded.inputs.text()), outputs.as_deref(), observed, recorded.secrets.as_deref()] {
+    for text in
+        [Some(recorded.inputs.text()), outputs.as_deref(), observed, recorded.secrets.as_deref()]
+    {
         digest.update(text.map_or(u64::MAX, |text| text.len() as u64).to_le_bytes());
         digest.update(text.unwrap_or_default());
     }

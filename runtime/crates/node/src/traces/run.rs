@@ -64,7 +64,10 @@ pub struct RunInputs<'r> {
 impl RunInputs<'_> {
     /// Debug output is stable within one program, and no other program uses the trace.
     fn digest(&self, secrets: &NodeSecrets) -> [u8; 32] {
-        let plain = format!("{:?}", (self.receipt, self.policy, self.node.run_as(), self.node.facts().gathered()));
+        let plain = format!(
+            "{:?}",
+            (self.receipt, self.policy, self.node.run_as(), self.node.facts().gathered())
+        );
         let secrets = secrets.values().map(|value| value.text().as_bytes());
         self.key.digest("run", [plain.as_bytes()].into_iter().chain(secrets))
     }
@@ -79,18 +82,24 @@ pub struct ManifestTrace {
 }
 
 impl ManifestTrace {
-    pub fn new(SourceTrace { request, questions, answers }: SourceTrace, key: &FingerprintKey) -> Self {
+    pub fn new(
+        SourceTrace { request, questions, answers }: SourceTrace,
+        key: &FingerprintKey,
+    ) -> Self {
         Self { request: keyed(key, &request), questions, answers: keyed(key, &answers) }
     }
 
-    /// Returns true if the options, the manifest and the files that the command line names are the same.
+    /// Returns true if the options, the manifest and the files that the command line names are the
+    /// same.
     pub fn has_request(&self, compiler: &dyn ManifestCompiler, key: &FingerprintKey) -> bool {
         compiler.request_digest().is_some_and(|request| keyed(key, &request) == self.request)
     }
 
     /// Returns true if all other files and facts that the compilation has read are the same.
     pub fn has_answers(&self, compiler: &dyn ManifestCompiler, key: &FingerprintKey) -> bool {
-        compiler.answers_digest(&self.questions).is_some_and(|answers| keyed(key, &answers) == self.answers)
+        compiler
+            .answers_digest(&self.questions)
+            .is_some_and(|answers| keyed(key, &answers) == self.answers)
     }
 }
 
@@ -106,8 +115,8 @@ pub(super) struct TracedModule {
 }
 
 impl RunTrace {
-    /// Returns the trace of a run whose resources are resolved. `None` if the run has an input that no
-    /// trace covers.
+    /// Returns the trace of a run whose resources are resolved. `None` if the run has an input that
+    /// no trace covers.
     pub fn new(
         admitted: &AdmittedBundle,
         resolved: &ResolvedCatalog,
@@ -146,16 +155,23 @@ impl RunTrace {
     }
 
     #[must_use]
-    pub fn with_admission(self, notes: Vec<Note>, bundle: Option<KnownContent>, manifest: Option<ManifestTrace>) -> Self {
+    pub fn with_admission(
+        self,
+        notes: Vec<Note>,
+        bundle: Option<KnownContent>,
+        manifest: Option<ManifestTrace>,
+    ) -> Self {
         Self { notes, bundle, manifest, ..self }
     }
 
-    /// Returns true if admission and resolution would have the same inputs now, apart from inspections.
+    /// Returns true if admission and resolution would have the same inputs now, apart from
+    /// inspections.
     pub(super) fn has_inputs(&self, inputs: &RunInputs<'_>) -> bool {
         for group in &self.facts {
             inputs.node.facts().get([group]);
         }
-        secrets::read(inputs.secrets_dir, &self.node_secrets).is_ok_and(|secrets| self.inputs == inputs.digest(&secrets))
+        secrets::read(inputs.secrets_dir, &self.node_secrets)
+            .is_ok_and(|secrets| self.inputs == inputs.digest(&secrets))
             && self.directories.are_current(inputs.node)
     }
 
@@ -165,19 +181,25 @@ impl RunTrace {
 }
 
 fn is_traceable(catalog: &Catalog) -> bool {
-    catalog.resources.iter().all(|resource| resource.health.is_empty()) && node_queries(catalog).is_empty()
+    catalog.resources.iter().all(|resource| resource.health.is_empty())
+        && node_queries(catalog).is_empty()
 }
 
 fn modules(admitted: &AdmittedBundle) -> BTreeMap<TypeName, TracedModule> {
-    let traced =
-        |capabilities: &[Capability], schema_version| TracedModule { capabilities: capabilities.to_vec(), schema_version };
+    let traced = |capabilities: &[Capability], schema_version| TracedModule {
+        capabilities: capabilities.to_vec(),
+        schema_version,
+    };
     let types = admitted.modules.iter().map(|(name, admitted)| {
         let description = admitted.module.description();
         (name.clone(), traced(&description.capabilities, description.schema_version))
     });
     let providers = admitted.providers.values().flat_map(BTreeMap::values).map(|admitted| {
         let description = admitted.provider.description();
-        (admitted.provider.module_name(), traced(&description.capabilities, description.schema_version))
+        (
+            admitted.provider.module_name(),
+            traced(&description.capabilities, description.schema_version),
+        )
     });
     types.chain(providers).collect()
 }

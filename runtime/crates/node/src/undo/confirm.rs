@@ -1,7 +1,9 @@
-//! Makes the node take a run back by itself, unless somebody confirms it in time: `apply --confirm`, and `confirm` of a firewall.
+//! Makes the node take a run back by itself, unless somebody confirms it in time:
+//! `apply --confirm`, and `confirm` of a firewall.
 //!
-//! Before the first change, the run stores this program, writes the file `pending`, and starts a unit that also starts at boot.
-//! Whoever renames that file first decides: the confirmation, or the unit.
+//! Before the first change, the run stores this program, writes the file `pending`, and starts a
+//! unit that also starts at boot. Whoever renames that file first decides: the confirmation, or the
+//! unit.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,12 +24,14 @@ use crate::undo::{UndoRequest, undo_run};
 const UNIT: &str = "runtime-confirm.service";
 const UNIT_PATH: &str = "/etc/systemd/system/runtime-confirm.service";
 
-/// Names of the file while the run awaits its confirmation, once the time is over, and after the undo.
+/// Names of the file while the run awaits its confirmation, once the time is over, and after the
+/// undo.
 const PENDING: &str = "pending";
 const EXPIRED: &str = "expired";
 const UNDONE: &str = "undone";
 
-/// File that a restart removes. Unlike the id of the boot, it also shows the restart of a container.
+/// File that a restart removes. Unlike the id of the boot, it also shows the restart of a
+/// container.
 const SAME_BOOT: &str = "/run/runtime-confirm";
 
 const POLL: Duration = Duration::from_millis(200);
@@ -54,7 +58,8 @@ impl Confirmation {
         Self { run: has_log.then(|| (request.clone(), run.clone())), within: Mutex::default() }
     }
 
-    /// Makes the node take the run back unless it is confirmed `within` this time after its end. The first time counts.
+    /// Makes the node take the run back unless it is confirmed `within` this time after its end.
+    /// The first time counts.
     pub(crate) fn request(&self, within: Duration) -> Result<(), NodeError> {
         let (request, run) = self.run.as_ref().ok_or(NodeError::UndoDisabled)?;
         let mut armed = self.within.lock().unwrap_or_else(PoisonError::into_inner);
@@ -73,15 +78,20 @@ impl Confirmation {
 #[expect(clippy::disallowed_methods, reason = "controls the program's own unit")]
 fn systemctl(arguments: &[&str]) -> Result<(), NodeError> {
     let output = Command::new("systemctl").args(arguments).env("PATH", "/usr/bin:/bin").output();
-    let output = output.map_err(|error| NodeError::CannotAwait(format!("cannot run `systemctl`: {error}")))?;
-    let message = || NodeError::CannotAwait(host_access::text::with_output("`systemctl` failed", &output.stderr));
+    let output = output
+        .map_err(|error| NodeError::CannotAwait(format!("cannot run `systemctl`: {error}")))?;
+    let message = || {
+        NodeError::CannotAwait(host_access::text::with_output("`systemctl` failed", &output.stderr))
+    };
     if output.status.success() { Ok(()) } else { Err(message()) }
 }
 
 /// Fails while a run awaits its confirmation. Its undo would meet the changes of another run.
 pub(crate) fn refuse_pending(request: &NodeRequest) -> Result<(), NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
-    let pending = [PENDING, EXPIRED].iter().find_map(|name| read_json::<PendingConfirmation>(&logs.file(name)));
+    let pending = [PENDING, EXPIRED]
+        .iter()
+        .find_map(|name| read_json::<PendingConfirmation>(&logs.file(name)));
     pending.map_or(Ok(()), |pending| Err(NodeError::AwaitsConfirmation { run: pending.run }))
 }
 
@@ -93,8 +103,9 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
     let logs = UndoLogs::of(&request.state_dir)?;
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     let (program, state) = (absolute(&logs.file("program")), absolute(&request.state_dir));
-    let policy =
-        request.policy.as_ref().map_or("--without-policy".to_owned(), |path| format!("--policy={}", absolute(path).display()));
+    let policy = request.policy.as_ref().map_or("--without-policy".to_owned(), |path| {
+        format!("--policy={}", absolute(path).display())
+    });
     let words = [
         program.display().to_string(),
         "undo".to_owned(),
@@ -103,7 +114,9 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         policy,
     ];
     if words.iter().any(|word| word.contains(|c: char| c.is_control() || "\"\\$%".contains(c))) {
-        return Err(NodeError::CannotAwait("the path of the state or the policy has a special character".to_owned()));
+        return Err(NodeError::CannotAwait(
+            "the path of the state or the policy has a special character".to_owned(),
+        ));
     }
     let unit = format!(
         "[Unit]\nDescription=Undo of a run that nobody confirms\nRequiresMountsFor=\"{}\"\n\n\
@@ -114,7 +127,10 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
     let process = rustix::process::getpid().as_raw_nonzero().get();
     let armed = || {
         fs::write(SAME_BOOT, "").map_err(failed("write", Path::new(SAME_BOOT)))?;
-        write_json(&logs.file(PENDING), &PendingConfirmation { run: run.clone(), within, process })?;
+        write_json(
+            &logs.file(PENDING),
+            &PendingConfirmation { run: run.clone(), within, process },
+        )?;
         let _ = fs::remove_file(&program);
         fs::copy("/proc/self/exe", &program)
             .and_then(|_| fs::File::open(&program)?.sync_all())
@@ -122,8 +138,11 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         fs::write(UNIT_PATH, unit).map_err(failed("write", Path::new(UNIT_PATH)))?;
         [&["enable", UNIT][..], &["restart", UNIT]].into_iter().try_for_each(systemctl)?;
         // The unit and its link must outlast a loss of power.
-        let directory = fs::File::open("/etc/systemd/system").map_err(failed("open", Path::new(UNIT_PATH)))?;
-        Ok(rustix::fs::syncfs(directory).map_err(std::io::Error::from).map_err(failed("sync", Path::new(UNIT_PATH)))?)
+        let directory =
+            fs::File::open("/etc/systemd/system").map_err(failed("open", Path::new(UNIT_PATH)))?;
+        Ok(rustix::fs::syncfs(directory)
+            .map_err(std::io::Error::from)
+            .map_err(failed("sync", Path::new(UNIT_PATH)))?)
     };
     armed().inspect_err(|_: &NodeError| disarm(&logs))
 }
@@ -142,7 +161,8 @@ fn disarm(logs: &UndoLogs) {
     );
 }
 
-/// Keeps the run whose id starts with `run`, or any that awaits its confirmation. Returns its id, or `None` if none awaits one.
+/// Keeps the run whose id starts with `run`, or any that awaits its confirmation. Returns its id,
+/// or `None` if none awaits one.
 ///
 /// # Errors
 /// If the time is over.
@@ -150,7 +170,9 @@ fn disarm(logs: &UndoLogs) {
 pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
     let named = |name: &str| {
-        read_json::<PendingConfirmation>(&logs.file(name)).map(|pending| pending.run).filter(|id| id.as_str().starts_with(run))
+        read_json::<PendingConfirmation>(&logs.file(name))
+            .map(|pending| pending.run)
+            .filter(|id| id.as_str().starts_with(run))
     };
     if let Some(run) = named(PENDING)
         && fs::remove_file(logs.file(PENDING)).is_ok()
@@ -159,14 +181,18 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
         disarm(&logs);
         return Ok(Some(run));
     }
-    match (named(EXPIRED).or_else(|| named(UNDONE)), read_json::<PendingConfirmation>(&logs.file(PENDING))) {
+    match (
+        named(EXPIRED).or_else(|| named(UNDONE)),
+        read_json::<PendingConfirmation>(&logs.file(PENDING)),
+    ) {
         (Some(run), _) => Err(NodeError::TooLateToConfirm { run }),
         (None, Some(other)) => Err(NodeError::AwaitsConfirmation { run: other.run }),
         (None, None) => Ok(None),
     }
 }
 
-/// Waits for the confirmation, and takes the run back if none comes. Returns the report of that undo.
+/// Waits for the confirmation, and takes the run back if none comes. Returns the report of that
+/// undo.
 ///
 /// # Errors
 /// If the undo cannot start. The unit then tries again.
@@ -177,8 +203,10 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
     if let Some(PendingConfirmation { within, process, .. }) =
         read_json::<PendingConfirmation>(&pending).filter(|_| Path::new(SAME_BOOT).exists())
     {
-        let is_running =
-            || rustix::process::Pid::from_raw(process).is_some_and(|id| rustix::process::test_kill_process(id).is_ok());
+        let is_running = || {
+            rustix::process::Pid::from_raw(process)
+                .is_some_and(|id| rustix::process::test_kill_process(id).is_ok())
+        };
         let mut ended = Instant::now();
         while pending.exists() && ended.elapsed() < within {
             ended = if is_running() { Instant::now() } else { ended };

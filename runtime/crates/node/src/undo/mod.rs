@@ -1,6 +1,8 @@
-//! `runtime undo`: gives the objects of a run their earlier state, from the log that the host functions wrote.
+//! `runtime undo`: gives the objects of a run their earlier state, from the log that the host
+//! functions wrote.
 //!
-//! An undo is a run with a log of its own. If it is killed, the next apply, undo or recovery completes it.
+//! An undo is a run with a log of its own. If it is killed, the next apply, undo or recovery
+//! completes it.
 
 pub(crate) mod confirm;
 
@@ -10,7 +12,9 @@ use std::path::PathBuf;
 use host_functions::undo::{NewLog, StepEffect, Undo, UndoStep};
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
-use runtime_model::report::{Action, Change, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
+use runtime_model::report::{
+    Action, Change, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
+};
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
 use runtime_state::{FingerprintKey, RunKind, StateView, Store, secret_files};
@@ -27,7 +31,8 @@ use crate::time::now;
 /// Selects the run that an undo takes back.
 #[derive(Debug, Clone, Default)]
 pub struct UndoRequest {
-    /// Beginning of the id of the run. `None` is the newest apply that has changed something, and is not undone.
+    /// Beginning of the id of the run. `None` is the newest apply that has changed something, and
+    /// is not undone.
     pub run: Option<String>,
     /// True to install the earlier version of upgraded and removed packages.
     pub packages: bool,
@@ -41,7 +46,8 @@ pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Rep
     let state = match request.mode {
         RunMode::Noop => LockedState::open(request)?,
         RunMode::Apply => {
-            let store = Store::open_existing(&request.location())?.ok_or(NodeError::NothingToUndo)?;
+            let store =
+                Store::open_existing(&request.location())?.ok_or(NodeError::NothingToUndo)?;
             request.require_policy(store.view())?;
             LockedState::Exclusive(Some(store))
         }
@@ -50,7 +56,10 @@ pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Rep
 }
 
 /// Takes a run back within a session, which may be that of an apply.
-pub(crate) fn undo_in(session: &mut Session<'_>, what: &UndoRequest) -> Result<(RunId, Report), NodeError> {
+pub(crate) fn undo_in(
+    session: &mut Session<'_>,
+    what: &UndoRequest,
+) -> Result<(RunId, Report), NodeError> {
     let directory = UndoLogs::of(&session.request.state_dir)?;
     let logs = directory.list();
     let selection = Selection::new(&logs, what)?;
@@ -79,7 +88,11 @@ impl Work for Undoing<'_> {
         &self.selection.target.header.owner
     }
 
-    fn check(&mut self, Session { request, context, .. }: &mut Session<'_>, id: Option<&RunId>) -> Result<(), NodeError> {
+    fn check(
+        &mut self,
+        Session { request, context, .. }: &mut Session<'_>,
+        id: Option<&RunId>,
+    ) -> Result<(), NodeError> {
         if id.is_some() {
             context.node.protect(&request.state_dir)?;
             secret_files::persist(&request.state_dir, context.node.secret_files())?;
@@ -87,7 +100,12 @@ impl Work for Undoing<'_> {
         Ok(())
     }
 
-    fn prepare(&mut self, session: &mut Session<'_>, id: Option<&RunId>, _: SettledIntents) -> Result<PreparedUndo, NodeError> {
+    fn prepare(
+        &mut self,
+        session: &mut Session<'_>,
+        id: Option<&RunId>,
+        _: SettledIntents,
+    ) -> Result<PreparedUndo, NodeError> {
         let key = match id {
             Some(_) => Some(FingerprintKey::find_or_make(&session.request.state_dir)?),
             None => FingerprintKey::find(&session.request.state_dir)?,
@@ -113,18 +131,29 @@ impl Work for Undoing<'_> {
         let (log_directory, header) = match selection.interrupted {
             Some(log) => (log.directory.clone(), log.header.clone()),
             None => {
-                let undo = Some(UndoHeader { of: target.clone(), packages: selection.packages, holds });
-                let created = directory.create().map_err(failed("create a log in", &session.request.state_dir))?;
+                let undo =
+                    Some(UndoHeader { of: target.clone(), packages: selection.packages, holds });
+                let created = directory
+                    .create()
+                    .map_err(failed("create a log in", &session.request.state_dir))?;
                 (
                     created,
-                    LogHeader { run: id.clone(), owner: owner.clone(), began: started.clone(), release: release.clone(), undo },
+                    LogHeader {
+                        run: id.clone(),
+                        owner: owner.clone(),
+                        began: started.clone(),
+                        release: release.clone(),
+                        undo,
+                    },
                 )
             }
         };
         let limits = session.context.policy.undo_limits();
-        let (recorder, logged_run, path) = (session.context.node.recorder(), header.run.clone(), log_directory.clone());
+        let (recorder, logged_run, path) =
+            (session.context.node.recorder(), header.run.clone(), log_directory.clone());
         recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
-        // The log and the hold are on disk before the first change, so the next run completes a killed undo.
+        // The log and the hold are on disk before the first change, so the next run completes a
+        // killed undo.
         recorder.open_now().map_err(failed("write", &log_directory))?;
         let mut held = directory.held(owner);
         held.retain(|other| other != release);
@@ -134,11 +163,17 @@ impl Work for Undoing<'_> {
         undo.apply();
 
         recorder.finish().map_err(failed("write", &log_directory))?;
-        let restored: BTreeSet<&String> = undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
+        let restored: BTreeSet<&String> =
+            undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
         // A resource keeps its record if an object stays, or if a program has made all its changes.
-        let is_left = |step: &&UndoStep| !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource));
+        let is_left = |step: &&UndoStep| {
+            !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource))
+        };
         store.record_inverse(&logged_run)?;
-        store.apply_inverse(target, &undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect())?;
+        store.apply_inverse(
+            target,
+            &undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect(),
+        )?;
         let report = selection.report(Some(id.clone()), &undo.steps, started.clone());
         UndoLogs::end_undo(&log_directory, report.summary().failed == 0)?;
         store.keep_inverse_of(&directory.prune(UndoLimits { runs: limits.runs + 1, ..limits })?)?;
@@ -148,16 +183,21 @@ impl Work for Undoing<'_> {
 
 /// Completes an undo that was killed, if there is one. Returns its report.
 pub(crate) fn complete_interrupted(session: &mut Session<'_>) -> Result<Option<Report>, NodeError> {
-    if !UndoLogs::of(&session.request.state_dir)?.list().iter().any(StoredLog::is_interrupted_undo) {
+    if !UndoLogs::of(&session.request.state_dir)?.list().iter().any(StoredLog::is_interrupted_undo)
+    {
         return Ok(None);
     }
     undo_in(session, &UndoRequest::default()).map(|(_, report)| Some(report))
 }
 
-/// Fails if an undo was killed. The node is then partly in its old state, and a plan cannot complete the undo.
+/// Fails if an undo was killed. The node is then partly in its old state, and a plan cannot
+/// complete the undo.
 pub(crate) fn refuse_interrupted(request: &NodeRequest) -> Result<(), NodeError> {
-    let interrupted = UndoLogs::of(&request.state_dir)?.list().into_iter().find(StoredLog::is_interrupted_undo);
-    interrupted.and_then(|log| log.header.undo).map_or(Ok(()), |undo| Err(NodeError::UndoInterrupted { run: undo.of }))
+    let interrupted =
+        UndoLogs::of(&request.state_dir)?.list().into_iter().find(StoredLog::is_interrupted_undo);
+    interrupted
+        .and_then(|log| log.header.undo)
+        .map_or(Ok(()), |undo| Err(NodeError::UndoInterrupted { run: undo.of }))
 }
 
 /// Erases all logs with their old contents, and returns their number.
@@ -178,15 +218,21 @@ fn new_log(directory: PathBuf, header: &LogHeader, key: String, limits: UndoLimi
     NewLog { directory, header: serde_json::json!(header), key, room: limits.bytes }
 }
 
-/// Returns the identity of a release: its manifest, files and variables. The digest of a bundle changes with the salt of its secrets.
-pub(crate) fn release_of(admitted: &AdmittedBundle, request: &NodeRequest) -> Result<String, NodeError> {
+/// Returns the identity of a release: its manifest, files and variables. The digest of a bundle
+/// changes with the salt of its secrets.
+pub(crate) fn release_of(
+    admitted: &AdmittedBundle,
+    request: &NodeRequest,
+) -> Result<String, NodeError> {
     let secrets = admitted.bundle.secrets();
     let key = match request.mode {
         _ if secrets.is_empty() => None,
         RunMode::Apply => Some(FingerprintKey::find_or_make(&request.state_dir)?),
         RunMode::Noop => FingerprintKey::find(&request.state_dir)?,
     };
-    let fingerprint = key.map(|key| key.fingerprint(secrets.iter().map(|(slot, value)| (slot, Some(value.clone())))));
+    let fingerprint = key.map(|key| {
+        key.fingerprint(secrets.iter().map(|(slot, value)| (slot, Some(value.clone()))))
+    });
     Ok(format!("{} {}", admitted.bundle.catalog_digest(), fingerprint.unwrap_or_default()))
 }
 
@@ -201,10 +247,17 @@ pub(crate) fn check_hold(
 ) -> Result<(), NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
     if logs.held(owner).contains(release) && !request.again {
-        let notes = completed.into_iter().flat_map(|note| [note.message.clone()].into_iter().chain(note.hint.clone())).collect();
+        let notes = completed
+            .into_iter()
+            .flat_map(|note| [note.message.clone()].into_iter().chain(note.hint.clone()))
+            .collect();
         return Err(NodeError::HeldBack { owner: owner.clone(), notes });
     }
-    if request.mode == RunMode::Apply { Ok(logs.set_held(owner, &BTreeSet::new())?) } else { Ok(()) }
+    if request.mode == RunMode::Apply {
+        Ok(logs.set_held(owner, &BTreeSet::new())?)
+    } else {
+        Ok(())
+    }
 }
 
 /// Makes the host functions and the store record this apply.
@@ -214,7 +267,11 @@ pub(crate) fn start_log(
     request: &NodeRequest,
     header: LogHeader,
 ) -> Result<(), NodeError> {
-    let (limits, logs, state) = (context.policy.undo_limits(), UndoLogs::of(&request.state_dir)?, request.state_dir.clone());
+    let (limits, logs, state) = (
+        context.policy.undo_limits(),
+        UndoLogs::of(&request.state_dir)?,
+        request.state_dir.clone(),
+    );
     if limits.runs == 0 {
         let needs_log = request.undo_on_failure || request.confirm_within.is_some();
         return if needs_log { Err(NodeError::UndoDisabled) } else { Ok(()) };
@@ -227,7 +284,8 @@ pub(crate) fn start_log(
     Ok(())
 }
 
-/// Ends the log of an apply, and removes the oldest ones. Returns true if the run has changed something.
+/// Ends the log of an apply, and removes the oldest ones. Returns true if the run has changed
+/// something.
 pub(crate) fn end_log(
     store: &mut Store,
     context: &RunContext,
@@ -268,10 +326,15 @@ impl<'l> Selection<'l> {
             return Err(NodeError::UndoInterrupted { run: undo.of.clone() });
         }
         let target = match unfinished.map(|undo| undo.of.as_str()).or(what.run.as_deref()) {
-            None => {
-                logs.iter().rfind(|log| log.header.undo.is_none() && !is_undone(logs, log)).ok_or(NodeError::NothingToUndo)?
-            }
-            Some(start) => match logs.iter().filter(|log| log.header.run.as_str().starts_with(start)).collect::<Vec<_>>()[..] {
+            None => logs
+                .iter()
+                .rfind(|log| log.header.undo.is_none() && !is_undone(logs, log))
+                .ok_or(NodeError::NothingToUndo)?,
+            Some(start) => match logs
+                .iter()
+                .filter(|log| log.header.run.as_str().starts_with(start))
+                .collect::<Vec<_>>()[..]
+            {
                 [] => {
                     return Err(NodeError::NoLog {
                         run: start.to_owned(),
@@ -289,27 +352,51 @@ impl<'l> Selection<'l> {
         };
         let mut later = logs.iter().skip_while(|log| log.header.run != target.header.run).skip(1);
         let later = later.find(|log| log.header.undo.is_none() && !is_undone(logs, log));
-        Ok(Self { target, later, packages: what.packages || unfinished.is_some_and(|undo| undo.packages), interrupted })
+        Ok(Self {
+            target,
+            later,
+            packages: what.packages || unfinished.is_some_and(|undo| undo.packages),
+            interrupted,
+        })
     }
 
     fn plan(&self, view: &StateView, context: &RunContext) -> Result<Undo, NodeError> {
         let interrupted = self.interrupted.map(StoredLog::read).transpose()?;
-        let mut undo =
-            Undo::plan(&context.node, self.target.read()?, context.policy.denied_files(), self.packages, interrupted.as_ref());
+        let mut undo = Undo::plan(
+            &context.node,
+            self.target.read()?,
+            context.policy.denied_files(),
+            self.packages,
+            interrupted.as_ref(),
+        );
         let holdings = view.holdings(None, None)?;
-        // A part of a file belongs to another manifest only if that has changed the file, which the undo sees by itself.
-        let others = holdings
-            .iter()
-            .filter(|holding| holding.owner != self.target.header.owner && holding.held.claim.qualifier.is_empty());
+        // A part of a file belongs to another manifest only if that has changed the file, which the
+        // undo sees by itself.
+        let others = holdings.iter().filter(|holding| {
+            holding.owner != self.target.header.owner && holding.held.claim.qualifier.is_empty()
+        });
         let others: BTreeMap<_, _> = others
-            .map(|holding| ((holding.held.claim.domain.as_str(), holding.held.claim.key.to_string()), &holding.owner))
+            .map(|holding| {
+                (
+                    (holding.held.claim.domain.as_str(), holding.held.claim.key.to_string()),
+                    &holding.owner,
+                )
+            })
             .collect();
         for step in undo.steps.iter_mut().filter(|step| step.is_change()) {
-            let is_used_by_others = step.claim.as_ref().is_some_and(|(domain, _)| *domain != host_access::PATH);
-            if let Some(later) = self.later.filter(|_| step.effect == StepEffect::Delete && is_used_by_others) {
-                step.effect = StepEffect::Keep(format!("the later run {} may need it; undo that run first", later.header.run));
+            let is_used_by_others =
+                step.claim.as_ref().is_some_and(|(domain, _)| *domain != host_access::PATH);
+            if let Some(later) =
+                self.later.filter(|_| step.effect == StepEffect::Delete && is_used_by_others)
+            {
+                step.effect = StepEffect::Keep(format!(
+                    "the later run {} may need it; undo that run first",
+                    later.header.run
+                ));
             }
-            if let Some(owner) = step.claim.as_ref().and_then(|(domain, key)| others.get(&(*domain, key.clone()))) {
+            if let Some(owner) =
+                step.claim.as_ref().and_then(|(domain, key)| others.get(&(*domain, key.clone())))
+            {
                 step.effect = StepEffect::Keep(format!("`{owner}` declares it too"));
             }
         }
@@ -323,10 +410,19 @@ impl<'l> Selection<'l> {
         let mut order = Vec::new();
         let mut by_resource = BTreeMap::<&str, Vec<&UndoStep>>::new();
         for step in steps {
-            by_resource.entry(&step.resource).or_insert_with(|| (order.push(step.resource.as_str()), Vec::new()).1).push(step);
+            by_resource
+                .entry(&step.resource)
+                .or_insert_with(|| (order.push(step.resource.as_str()), Vec::new()).1)
+                .push(step);
         }
-        let resources = order.into_iter().filter_map(|id| Some(resource_report(id.parse().ok()?, &by_resource[id], mode)));
-        let note = Note { severity: Severity::Info, message: format!("takes back run {target} of {began}"), hint: None };
+        let resources = order
+            .into_iter()
+            .filter_map(|id| Some(resource_report(id.parse().ok()?, &by_resource[id], mode)));
+        let note = Note {
+            severity: Severity::Info,
+            message: format!("takes back run {target} of {began}"),
+            hint: None,
+        };
         Report {
             report_version: REPORT_VERSION,
             run,
@@ -348,8 +444,12 @@ impl<'l> Selection<'l> {
 
 /// Returns true if an undo has taken this run back without a failure, and is itself not undone.
 fn is_undone(logs: &[StoredLog], log: &StoredLog) -> bool {
-    let undoes_it = |other: &&StoredLog| other.header.undo.as_ref().is_some_and(|undo| undo.of == log.header.run);
-    logs.iter().filter(undoes_it).any(|undo| undo.has_succeeded == Some(true) && !is_undone(logs, undo))
+    let undoes_it = |other: &&StoredLog| {
+        other.header.undo.as_ref().is_some_and(|undo| undo.of == log.header.run)
+    };
+    logs.iter()
+        .filter(undoes_it)
+        .any(|undo| undo.has_succeeded == Some(true) && !is_undone(logs, undo))
 }
 
 fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> ResourceReport {
@@ -357,10 +457,18 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
     const MAX_REASONS: usize = 3;
     let made: Vec<&UndoStep> = steps.iter().copied().filter(|step| step.is_change()).collect();
     let change = |step: &&UndoStep| {
-        let after = if step.effect == StepEffect::Run { Some(step.subject.clone()) } else { step.earlier.clone() };
+        let after = if step.effect == StepEffect::Run {
+            Some(step.subject.clone())
+        } else {
+            step.earlier.clone()
+        };
         let is_same = step.present == after;
         Change {
-            attribute: if step.effect == StepEffect::Run { "run".to_owned() } else { step.subject.clone() },
+            attribute: if step.effect == StepEffect::Run {
+                "run".to_owned()
+            } else {
+                step.subject.clone()
+            },
             before: step.present.clone().filter(|_| !is_same).map(Into::into),
             after: after.filter(|_| !is_same).map(Into::into),
             reason: "it gets its earlier state".to_owned(),
@@ -368,18 +476,25 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
         }
     };
     let reason = |step: &&UndoStep| match &step.effect {
-        StepEffect::Keep(reason) if step.subject.is_empty() => Some(format!("{reason}, which cannot be undone")),
+        StepEffect::Keep(reason) if step.subject.is_empty() => {
+            Some(format!("{reason}, which cannot be undone"))
+        }
         StepEffect::Keep(reason) => Some(format!("`{}` stays, because {reason}", step.subject)),
         StepEffect::Failed(message) => Some(format!("`{}`: {message}", step.subject)),
         _ => None,
     };
     let mut reasons: Vec<String> = steps.iter().filter_map(reason).collect();
     let mut log = reasons.split_off(reasons.len().min(MAX_REASONS));
-    log.extend(made.iter().filter_map(|step| Some(format!("warning: `{}`: {}", step.subject, step.warning?))));
+    log.extend(
+        made.iter()
+            .filter_map(|step| Some(format!("warning: `{}`: {}", step.subject, step.warning?))),
+    );
     let has_only = |effect: StepEffect| made.iter().all(|step| step.effect == effect);
     ResourceReport {
         outcome: match mode {
-            _ if steps.iter().any(|step| matches!(step.effect, StepEffect::Failed(_))) => Outcome::Failed,
+            _ if steps.iter().any(|step| matches!(step.effect, StepEffect::Failed(_))) => {
+                Outcome::Failed
+            }
             _ if !reasons.is_empty() => Outcome::Kept,
             RunMode::Apply => Outcome::Changed,
             RunMode::Noop => Outcome::WouldChange,

@@ -5,15 +5,28 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block};
-use host_access::{ArgumentsPattern, CONNECT, Domain, HostInterface, InputGrant, NamePattern, ObjectRow, PathPattern};
+use host_access::{
+    ArgumentsPattern, CONNECT, Domain, HostInterface, InputGrant, NamePattern, ObjectRow,
+    PathPattern,
+};
 use runtime_language::blocks::AllowedNames;
 
 use super::PolicyParser;
 use crate::ObjectRows;
 
 /// Attributes of `processes`.
-const PROCESSES: [&str; 10] =
-    ["run", "query", CONNECT, "environment", "directories", "users", "groups", "stdin", "open_umask", "unconfined_queries"];
+const PROCESSES: [&str; 10] = [
+    "run",
+    "query",
+    CONNECT,
+    "environment",
+    "directories",
+    "users",
+    "groups",
+    "stdin",
+    "open_umask",
+    "unconfined_queries",
+];
 
 impl PolicyParser<'_> {
     pub(super) fn packages(&mut self, block: &Block, rows: &mut ObjectRows) {
@@ -25,23 +38,41 @@ impl PolicyParser<'_> {
     }
 
     pub(super) fn kernel(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.named(block, HostInterface::Kernel, &[("parameters", Domain::Parameter), ("tables", Domain::Firewall)], rows);
+        self.named(
+            block,
+            HostInterface::Kernel,
+            &[("parameters", Domain::Parameter), ("tables", Domain::Firewall)],
+            rows,
+        );
     }
 
     /// Parses `accounts`. `read` allows lookups of all accounts. The other attributes allow
     /// changes of the accounts that they name.
-    pub(super) fn accounts(&mut self, block: &Block, read: &mut Option<bool>, rows: &mut ObjectRows) {
+    pub(super) fn accounts(
+        &mut self,
+        block: &Block,
+        read: &mut Option<bool>,
+        rows: &mut ObjectRows,
+    ) {
         if block.body.has_attribute("read") || block.body.is_empty() {
             self.everything_or_nothing(block, &["read", "users", "groups", "verbs"], read);
         }
-        if ["users", "groups", "verbs"].iter().any(|name| block.body.has_attribute(name)) || !block.body.has_attribute("read") {
+        if ["users", "groups", "verbs"].iter().any(|name| block.body.has_attribute(name))
+            || !block.body.has_attribute("read")
+        {
             let lists = [("users", Domain::User), ("groups", Domain::Group)];
             self.named(block, HostInterface::Accounts, &lists, rows);
         }
     }
 
     /// Parses a block that has lists of names and one list of verbs.
-    fn named(&mut self, block: &Block, interface: HostInterface, lists: &[(&str, Domain)], rows: &mut ObjectRows) {
+    fn named(
+        &mut self,
+        block: &Block,
+        interface: HostInterface,
+        lists: &[(&str, Domain)],
+        rows: &mut ObjectRows,
+    ) {
         self.reader.labels::<0>(block);
         let mut known: Vec<&str> = lists.iter().map(|(list, _)| *list).chain(["verbs"]).collect();
         if interface == HostInterface::Accounts {
@@ -51,20 +82,35 @@ impl PolicyParser<'_> {
         for attribute in self.attributes(block, &known) {
             match lists.iter().find(|(list, _)| attribute.has_key(list)) {
                 Some((_, domain)) => names.push((*domain, self.names::<NamePattern>(attribute))),
-                None if attribute.has_key("verbs") => verbs.extend(self.verbs(attribute, interface)),
+                None if attribute.has_key("verbs") => {
+                    verbs.extend(self.verbs(attribute, interface))
+                }
                 None => {}
             }
         }
         let shared = |verb: &&'static str| interface.maintenance().contains(verb);
-        rows.maintenance.extend(verbs.iter().filter(|verb| shared(verb)).map(|verb| (interface, *verb)));
+        rows.maintenance
+            .extend(verbs.iter().filter(|verb| shared(verb)).map(|verb| (interface, *verb)));
         verbs.retain(|verb| !shared(verb));
         if names.is_empty() != verbs.is_empty() {
             let lists: Vec<String> = lists.iter().map(|(list, _)| format!("`{list}`")).collect();
-            let message = format!("`{}` needs {} together with `verbs`", interface.as_str(), lists.join(" or "));
-            self.problem(block.ident.span(), &message, Some("`verbs` lists the allowed operations on the named objects"));
+            let message = format!(
+                "`{}` needs {} together with `verbs`",
+                interface.as_str(),
+                lists.join(" or ")
+            );
+            self.problem(
+                block.ident.span(),
+                &message,
+                Some("`verbs` lists the allowed operations on the named objects"),
+            );
         }
         rows.mentioned_interfaces.insert(interface);
-        rows.rows.extend(names.into_iter().map(|(domain, names)| ObjectRow { domain, names, verbs: verbs.clone() }));
+        rows.rows.extend(names.into_iter().map(|(domain, names)| ObjectRow {
+            domain,
+            names,
+            verbs: verbs.clone(),
+        }));
     }
 
     fn verbs(&mut self, attribute: &Attribute, interface: HostInterface) -> Vec<&'static str> {
@@ -77,9 +123,13 @@ impl PolicyParser<'_> {
                 Some(verb) => verbs.push(verb),
                 None => {
                     let known = [interface.verbs(), interface.maintenance()].concat();
-                    let known: Vec<&str> = known.into_iter().filter(|verb| *verb != "read" || !interface.is_public()).collect();
+                    let known: Vec<&str> = known
+                        .into_iter()
+                        .filter(|verb| *verb != "read" || !interface.is_public())
+                        .collect();
                     let block = format!("`{}`", interface.as_str());
-                    let allowed = AllowedNames { block: &block, attributes: &known, blocks: &[], later: &[] };
+                    let allowed =
+                        AllowedNames { block: &block, attributes: &known, blocks: &[], later: &[] };
                     self.unknown(span, &text, "verb", &allowed);
                 }
             }
@@ -91,15 +141,18 @@ impl PolicyParser<'_> {
     pub(super) fn processes(&mut self, block: &Block, rows: &mut ObjectRows) {
         self.reader.labels::<0>(block);
         rows.mentioned_interfaces.insert(HostInterface::Processes);
-        let (mut inputs, mut stdin, mut open_umask, mut commands) = (InputGrant::default(), None, None, Vec::new());
+        let (mut inputs, mut stdin, mut open_umask, mut commands) =
+            (InputGrant::default(), None, None, Vec::new());
         for attribute in self.attributes(block, &PROCESSES) {
             match attribute.key.as_str() {
                 CONNECT => {
                     let sockets = self.sockets(attribute);
                     rows.commands.entry(CONNECT).or_default().extend(sockets);
                 }
-                "run" => commands.extend(self.commands(attribute).into_iter().map(|command| ("run", command))),
-                "query" => commands.extend(self.commands(attribute).into_iter().map(|command| ("query", command))),
+                "run" => commands
+                    .extend(self.commands(attribute).into_iter().map(|command| ("run", command))),
+                "query" => commands
+                    .extend(self.commands(attribute).into_iter().map(|command| ("query", command))),
                 "environment" => inputs.environment.extend(self.names::<NamePattern>(attribute)),
                 "directories" => inputs.directories.extend(self.names::<PathPattern>(attribute)),
                 "users" => inputs.users.extend(self.names::<NamePattern>(attribute)),
@@ -139,7 +192,11 @@ impl PolicyParser<'_> {
     fn commands(&mut self, attribute: &Attribute) -> Vec<ArgumentsPattern> {
         let Some(array) = attribute.value.as_array() else {
             let message = format!("`{}` must be a list of command lines", attribute.key.as_str());
-            self.problem(attribute.value.span(), &message, Some("write `[[\"/usr/sbin/nginx\", \"-t\"]]`"));
+            self.problem(
+                attribute.value.span(),
+                &message,
+                Some("write `[[\"/usr/sbin/nginx\", \"-t\"]]`"),
+            );
             return Vec::new();
         };
         let mut commands = Vec::new();
@@ -152,7 +209,11 @@ impl PolicyParser<'_> {
                 );
                 continue;
             };
-            let texts: Vec<String> = texts.iter().filter_map(|text| self.plain_text(text)).map(|(text, _)| text).collect();
+            let texts: Vec<String> = texts
+                .iter()
+                .filter_map(|text| self.plain_text(text))
+                .map(|(text, _)| text)
+                .collect();
             match ArgumentsPattern::parse(texts.iter().map(String::as_str)) {
                 Ok(pattern) => commands.push(pattern),
                 Err(error) => self.problem(item.span(), &error.to_string(), None),

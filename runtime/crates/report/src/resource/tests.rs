@@ -1,5 +1,7 @@
 use insta::assert_snapshot;
-use runtime_model::report::{Action, Note, Outcome, Refresh, RefreshEnding, Report, ResourceReport, Severity};
+use runtime_model::report::{
+    Action, Note, Outcome, Refresh, RefreshEnding, Report, ResourceReport, Severity,
+};
 
 use crate::{Palette, ReportStyle, render, samples};
 
@@ -41,14 +43,22 @@ fn many_triggers_are_counted() {
     let refresh = Some(Refresh { because_of, ending: RefreshEnding::Would });
     let service = samples::resource("service.web", Outcome::WouldChange, Action::Update);
     let report = samples::report(vec![ResourceReport { refresh, ..service }]);
-    assert!(plain(&report).contains("triggered by file.a, file.b, file.c, file.d, file.e and 2 more, shown with -v\n"));
-    assert!(render(&report, &ReportStyle { details: true, ..ReportStyle::default() }).contains("file.e, file.f, file.g\n"));
+    assert!(plain(&report).contains(
+        "triggered by file.a, file.b, file.c, file.d, file.e and 2 more, shown with -v\n"
+    ));
+    assert!(
+        render(&report, &ReportStyle { details: true, ..ReportStyle::default() })
+            .contains("file.e, file.f, file.g\n")
+    );
 }
 
 #[test]
 fn provider_is_shown() {
     let resource = samples::resource("package.web", Outcome::WouldChange, Action::Create);
-    let report = samples::report(vec![ResourceReport { provider: Some("apt".parse().unwrap()), ..resource }]);
+    let report = samples::report(vec![ResourceReport {
+        provider: Some("apt".parse().unwrap()),
+        ..resource
+    }]);
     let text = render(&report, &ReportStyle { details: true, ..ReportStyle::default() });
     assert!(text.contains("module: package, provider apt\n"), "{text}");
 }
@@ -123,7 +133,11 @@ fn notes_are_shown_without_changes() {
     let message = "the policy row `nginx` is not used".to_owned();
     let notes = vec![
         Note { severity: Severity::Info, message, hint },
-        Note { severity: Severity::Warning, message: "the cache is not used".to_owned(), hint: None },
+        Note {
+            severity: Severity::Warning,
+            message: "the cache is not used".to_owned(),
+            hint: None,
+        },
     ];
     let report = Report { notes, ..samples::applied(vec![samples::unchanged()]) };
     assert_snapshot!(plain(&report), @"
@@ -153,7 +167,11 @@ fn details_list_unchanged_resources() {
 #[test]
 fn details_show_time_and_memory() {
     let view = ReportStyle { details: true, ..ReportStyle::default() };
-    let resources = vec![samples::failed(), samples::unchanged(), ResourceReport { duration_us: 0, ..samples::skipped() }];
+    let resources = vec![
+        samples::failed(),
+        samples::unchanged(),
+        ResourceReport { duration_us: 0, ..samples::skipped() },
+    ];
     assert_snapshot!(render(&samples::applied(resources), &view), @"
     apply of site (run 00112233445566778899aabbccddeeff, serial 3, bundle abababababab, files read: 3)
 
@@ -184,14 +202,18 @@ fn colours_only_add_escape_sequences() {
     let coloured = ReportStyle { palette: Palette::coloured(), ..ReportStyle::default() };
     let text = render(&samples::report(resources()), &coloured);
     assert!(text.contains("\u{1b}[32m  +\u{1b}[0m"), "{text}");
-    assert_eq!(anstream::adapter::strip_str(&text).to_string(), plain(&samples::report(resources())));
+    assert_eq!(
+        anstream::adapter::strip_str(&text).to_string(),
+        plain(&samples::report(resources()))
+    );
 }
 
 #[test]
 fn untrusted_text_is_escaped() {
     let evil = "\u{1b}]52;c;cm0gLXJm\u{7}\u{9b}31m\u{202e}\rgone";
     let text = render(&hostile(evil), &ReportStyle { details: true, ..ReportStyle::default() });
-    let bad: Vec<char> = text.chars().filter(|c| host_access::text::needs_escape(*c) && *c != '\n').collect();
+    let bad: Vec<char> =
+        text.chars().filter(|c| host_access::text::needs_escape(*c) && *c != '\n').collect();
     assert!(bad.is_empty(), "{bad:?} in {text}");
     assert_eq!(text.matches("\\u{9b}31m").count(), 13, "every field is shown:\n{text}");
 }

@@ -65,7 +65,8 @@ impl Journal {
     pub fn start(store: Store, run: RunId) -> Result<Self, std::io::Error> {
         let (requests, inbox) = channel();
         let writer = JournalWriter::new(store, run, inbox);
-        let thread = std::thread::Builder::new().name("journal".into()).spawn(move || writer.work())?;
+        let thread =
+            std::thread::Builder::new().name("journal".into()).spawn(move || writer.work())?;
         Ok(Self { handle: JournalHandle { requests }, thread: Some(thread) })
     }
 
@@ -114,10 +115,13 @@ impl JournalHandle {
     }
 
     /// Settles an intent of this run. Returns at once: the entry is written with the next
-    /// transaction, at the latest after [`super::MAX_WRITE_DELAY`]. An entry in a failed transaction is
-    /// retried with the next one. The next flush returns the error.
+    /// transaction, at the latest after [`super::MAX_WRITE_DELAY`]. An entry in a failed
+    /// transaction is retried with the next one. The next flush returns the error.
     pub fn settle(&self, token: IntentToken, settlement: Settlement) -> Result<(), JournalError> {
-        self.write(DeferredWrite::Settle { intent: token.intent(), settlement: Box::new(settlement) })
+        self.write(DeferredWrite::Settle {
+            intent: token.intent(),
+            settlement: Box::new(settlement),
+        })
     }
 
     /// Returns a token for an intent that an earlier run left open, so that recovery can make
@@ -127,27 +131,54 @@ impl JournalHandle {
     }
 
     /// Settles an adopted intent. The write is deferred as in [`JournalHandle::settle`].
-    pub fn resolve(&self, token: IntentToken, resolution: IntentResolution, detail: Option<String>) -> Result<(), JournalError> {
+    pub fn resolve(
+        &self,
+        token: IntentToken,
+        resolution: IntentResolution,
+        detail: Option<String>,
+    ) -> Result<(), JournalError> {
         self.write(DeferredWrite::Resolve { intent: token.intent(), resolution, detail })
     }
 
     /// Records the observed state of a resource that needed no change. The write is deferred as in
     /// [`JournalHandle::settle`].
-    pub fn keep(&self, owner: &OwnerName, resource: &ResourceId, record: ResourceRecord) -> Result<(), JournalError> {
-        self.write(DeferredWrite::Record { owner: owner.clone(), resource: resource.clone(), record: Box::new(record) })
+    pub fn keep(
+        &self,
+        owner: &OwnerName,
+        resource: &ResourceId,
+        record: ResourceRecord,
+    ) -> Result<(), JournalError> {
+        self.write(DeferredWrite::Record {
+            owner: owner.clone(),
+            resource: resource.clone(),
+            record: Box::new(record),
+        })
     }
 
     /// Closes an owed refresh obligation that lapses without a change. The write is deferred as in
     /// [`JournalHandle::settle`].
-    pub fn close(&self, obligation: i64, closing: CloseReason, detail: Option<String>) -> Result<(), JournalError> {
+    pub fn close(
+        &self,
+        obligation: i64,
+        closing: CloseReason,
+        detail: Option<String>,
+    ) -> Result<(), JournalError> {
         self.write(DeferredWrite::Close { obligation, closing, detail })
     }
 
     /// Waits until all earlier entries are on disk, then returns the refreshes that `subscriber`
     /// owes, oldest first.
-    pub async fn owed(&self, owner: &OwnerName, subscriber: &ResourceId) -> Result<Vec<OpenObligation>, JournalError> {
+    pub async fn owed(
+        &self,
+        owner: &OwnerName,
+        subscriber: &ResourceId,
+    ) -> Result<Vec<OpenObligation>, JournalError> {
         let (reply, answer) = oneshot::channel();
-        self.send(WriterRequest::Owed { owner: owner.clone(), subscriber: subscriber.clone(), reply })?;
+        self.send(WriterRequest::Owed {
+            owner: owner.clone(),
+            subscriber: subscriber.clone(),
+            reply,
+        })?;
         answer.await.map_err(|_| JournalError::Closed)?
     }
 
@@ -160,7 +191,8 @@ impl JournalHandle {
         claims: Vec<Claim>,
     ) -> Result<ClaimConflicts, JournalError> {
         let (reply, answer) = oneshot::channel();
-        let asked = ClaimsRequest { owner: owner.clone(), resource: resource.clone(), claims, reply };
+        let asked =
+            ClaimsRequest { owner: owner.clone(), resource: resource.clone(), claims, reply };
         self.send(WriterRequest::AddClaims(Box::new(asked)))?;
         answer.await.map_err(|_| JournalError::Closed)?
     }
@@ -178,7 +210,10 @@ impl JournalHandle {
         self.ask_flush()?.blocking_recv().map_err(|_| JournalError::Closed)?
     }
 
-    fn ask_intent(&self, intention: NewIntent) -> Result<oneshot::Receiver<Result<IntentToken, JournalError>>, JournalError> {
+    fn ask_intent(
+        &self,
+        intention: NewIntent,
+    ) -> Result<oneshot::Receiver<Result<IntentToken, JournalError>>, JournalError> {
         let (reply, answer) = oneshot::channel();
         self.send(WriterRequest::Intend(Box::new(intention), reply)).map(|()| answer)
     }

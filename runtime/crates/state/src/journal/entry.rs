@@ -183,7 +183,8 @@ pub struct Removal {
     /// Claims on the parts that runs of this node added, if the resource lists parts of a file.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub created_parts: BTreeSet<Claim>,
-    /// Paths that runs of this node created for the resource, such as the parents of a file. They have no symbolic links.
+    /// Paths that runs of this node created for the resource, such as the parents of a file. They
+    /// have no symbolic links.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub created_paths: BTreeSet<Key>,
     /// Id of the user that the resource manages. An account with another one is not the same.
@@ -214,8 +215,17 @@ impl ResourceRecord {
     /// object as converged, with the same desired state, sensitive values and component. Something
     /// else has then changed it since. A command that runs in every run has no observation, so it
     /// never drifts.
-    pub fn difference_is_drift(&self, desired: &CanonicalJson, component: &ComponentDigest, secrets: Option<&str>) -> bool {
+    pub fn difference_is_drift(
+        &self,
+        desired: &CanonicalJson,
+        component: &ComponentDigest,
+        secrets: Option<&str>,
+    ) -> bool {
         let same_values = self.secrets.as_deref() == secrets;
-        self.converged && self.observed.is_some() && same_values && self.inputs == *desired && self.component == *component
+        self.converged
+            && self.observed.is_some()
+            && same_values
+            && self.inputs == *desired
+            && self.component == *component
     }
 }

@@ -22,11 +22,13 @@ mod tests;
 
 pub use actor::{Journal, JournalError, JournalHandle};
 pub use entry::{
-    CommitPhase, IntendedState, IntentAction, IntentOperation, JournalEntry, JournalEvent, JournalObserver, NewIntent,
-    OpenObligation, Removal, ResourceRecord, Settlement,
+    CommitPhase, IntendedState, IntentAction, IntentOperation, JournalEntry, JournalEvent,
+    JournalObserver, NewIntent, OpenObligation, Removal, ResourceRecord, Settlement,
 };
 pub use obligation::{CloseReason, ObligationEvent, ObligationStatus, next_obligation};
 pub use staging::{RecordedStagingName, RecordedStagingNameError, random_name, random_run_id};
-pub use status::{IllegalOrder, IntentEvent, IntentId, IntentOutcome, IntentResolution, IntentStatus, next};
+pub use status::{
+    IllegalOrder, IntentEvent, IntentId, IntentOutcome, IntentResolution, IntentStatus, next,
+};
 pub use token::{IntentToken, IntentWitness};
 pub use writer::MAX_WRITE_DELAY;

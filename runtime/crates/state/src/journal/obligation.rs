@@ -54,17 +54,27 @@ pub enum ObligationEvent {
 }
 
 /// Returns the status after `event`, or `None` if the event is not allowed in this status.
-pub fn next_obligation(status: ObligationStatus, event: ObligationEvent) -> Option<ObligationStatus> {
+pub fn next_obligation(
+    status: ObligationStatus,
+    event: ObligationEvent,
+) -> Option<ObligationStatus> {
     match (status, event) {
-        (ObligationStatus::Pending, ObligationEvent::ChangeStands(IntentStatus::NotStarted)) => Some(ObligationStatus::Dropped),
-        (ObligationStatus::Pending, ObligationEvent::ChangeStands(IntentStatus::Intended)) => Some(ObligationStatus::Pending),
+        (ObligationStatus::Pending, ObligationEvent::ChangeStands(IntentStatus::NotStarted)) => {
+            Some(ObligationStatus::Dropped)
+        }
+        (ObligationStatus::Pending, ObligationEvent::ChangeStands(IntentStatus::Intended)) => {
+            Some(ObligationStatus::Pending)
+        }
         // Also if recovery settled the intent: it may have left a change.
-        (ObligationStatus::Pending, ObligationEvent::ChangeStands(_)) => Some(ObligationStatus::Owed),
+        (ObligationStatus::Pending, ObligationEvent::ChangeStands(_)) => {
+            Some(ObligationStatus::Owed)
+        }
         // The change was partial or unknown, which made the refresh owed. Settling the intent does
         // not undo this.
-        (ObligationStatus::Owed, ObligationEvent::ChangeStands(IntentStatus::Recovered | IntentStatus::Abandoned)) => {
-            Some(status)
-        }
+        (
+            ObligationStatus::Owed,
+            ObligationEvent::ChangeStands(IntentStatus::Recovered | IntentStatus::Abandoned),
+        ) => Some(status),
         (ObligationStatus::Owed, ObligationEvent::Closed(closing)) => Some(match closing {
             CloseReason::Refreshed => ObligationStatus::Refreshed,
             CloseReason::Handled => ObligationStatus::Handled,
@@ -72,7 +82,10 @@ pub fn next_obligation(status: ObligationStatus, event: ObligationEvent) -> Opti
             CloseReason::Orphaned => ObligationStatus::Orphaned,
         }),
         // Closed while the causing change was still unresolved. It stays closed.
-        (closed, ObligationEvent::ChangeStands(IntentStatus::Recovered | IntentStatus::Abandoned)) => Some(closed),
+        (
+            closed,
+            ObligationEvent::ChangeStands(IntentStatus::Recovered | IntentStatus::Abandoned),
+        ) => Some(closed),
         _ => None,
     }
 }
@@ -84,7 +97,8 @@ mod tests {
     #[test]
     fn only_not_started_drops_obligation() {
         for &status in IntentStatus::ALL {
-            let after = next_obligation(ObligationStatus::Pending, ObligationEvent::ChangeStands(status));
+            let after =
+                next_obligation(ObligationStatus::Pending, ObligationEvent::ChangeStands(status));
             let expected = match status {
                 IntentStatus::Intended => ObligationStatus::Pending,
                 IntentStatus::NotStarted => ObligationStatus::Dropped,
@@ -99,7 +113,8 @@ mod tests {
         for &closing in CloseReason::ALL {
             let event = ObligationEvent::Closed(closing);
             assert_eq!(next_obligation(ObligationStatus::Pending, event), None);
-            let closed = next_obligation(ObligationStatus::Owed, event).expect("owed can be closed");
+            let closed =
+                next_obligation(ObligationStatus::Owed, event).expect("owed can be closed");
             assert_eq!(closed.as_str(), closing.as_str());
             assert!(!closed.is_open());
             assert_eq!(next_obligation(closed, event), None);

@@ -35,8 +35,9 @@ impl RecordedStagingName {
 
     /// Returns true if `name`, a directory entry, is a staging name.
     pub fn is(name: &[u8]) -> bool {
-        name.strip_prefix(PREFIX.as_bytes())
-            .is_some_and(|hex| hex.len() == DIGITS && hex.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')))
+        name.strip_prefix(PREFIX.as_bytes()).is_some_and(|hex| {
+            hex.len() == DIGITS && hex.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+        })
     }
 }
 
@@ -88,7 +89,14 @@ mod tests {
         assert_ne!(one, two);
         assert_eq!(one.as_str().parse::<RecordedStagingName>().unwrap(), one);
         assert_ne!(random_run_id(), random_run_id());
-        for bad in ["", ".runtime-", ".runtime-0123", &one.as_str()[1..], &format!("{one}0"), &one.as_str().to_uppercase()] {
+        for bad in [
+            "",
+            ".runtime-",
+            ".runtime-0123",
+            &one.as_str()[1..],
+            &format!("{one}0"),
+            &one.as_str().to_uppercase(),
+        ] {
             assert!(bad.parse::<RecordedStagingName>().is_err(), "{bad}");
         }
     }

@@ -175,7 +175,10 @@ pub struct IllegalOrder {
 /// # Errors
 /// If the event is not allowed. An intent begins once, its run ends it at most once, and it is
 /// settled exactly once.
-pub fn next(status: Option<IntentStatus>, event: IntentEvent) -> Result<IntentStatus, IllegalOrder> {
+pub fn next(
+    status: Option<IntentStatus>,
+    event: IntentEvent,
+) -> Result<IntentStatus, IllegalOrder> {
     match (status, event) {
         (None, IntentEvent::Intended) => Ok(IntentStatus::Intended),
         (Some(IntentStatus::Intended), IntentEvent::Ended(ending)) => Ok(match ending {
@@ -185,10 +188,12 @@ pub fn next(status: Option<IntentStatus>, event: IntentEvent) -> Result<IntentSt
             IntentOutcome::Unknown => IntentStatus::Unknown,
             IntentOutcome::PartialUnknown => IntentStatus::PartialUnknown,
         }),
-        (Some(status), IntentEvent::Resolved(resolution)) if status.is_open() => Ok(match resolution {
-            IntentResolution::Recovered => IntentStatus::Recovered,
-            IntentResolution::Abandoned => IntentStatus::Abandoned,
-        }),
+        (Some(status), IntentEvent::Resolved(resolution)) if status.is_open() => {
+            Ok(match resolution {
+                IntentResolution::Recovered => IntentStatus::Recovered,
+                IntentResolution::Abandoned => IntentStatus::Abandoned,
+            })
+        }
         _ => Err(IllegalOrder { status, event }),
     }
 }
@@ -240,7 +245,8 @@ mod tests {
             let recovered = next(Some(status), IntentEvent::Resolved(IntentResolution::Recovered));
             assert_eq!(recovered.is_ok(), status.is_open(), "{status}");
         }
-        let error = next(Some(IntentStatus::Done), IntentEvent::Ended(IntentOutcome::Done)).unwrap_err();
+        let error =
+            next(Some(IntentStatus::Done), IntentEvent::Ended(IntentOutcome::Done)).unwrap_err();
         assert_eq!(error.to_string(), "`done` is not allowed after `done`");
         assert_eq!(
             next(None, IntentEvent::Ended(IntentOutcome::Done)).unwrap_err().to_string(),
@@ -253,7 +259,10 @@ mod tests {
         for &status in IntentStatus::ALL {
             assert_eq!(IntentStatus::parse(status.as_str()), Some(status));
         }
-        assert_eq!(IntentEvent::parse("partial_unknown"), Some(IntentEvent::Ended(IntentOutcome::PartialUnknown)));
+        assert_eq!(
+            IntentEvent::parse("partial_unknown"),
+            Some(IntentEvent::Ended(IntentOutcome::PartialUnknown))
+        );
         assert_eq!(IntentEvent::parse("run_began"), None);
     }
 }

@@ -72,7 +72,10 @@ async fn concurrent_intents_share_commits() {
             let handle = journal.handle();
             tokio::spawn(async move {
                 for number in 0..125 {
-                    let token = handle.intend(intention(&format!("file.w{worker}_{number}"))).await.unwrap();
+                    let token = handle
+                        .intend(intention(&format!("file.w{worker}_{number}")))
+                        .await
+                        .unwrap();
                     assert!(token.is_open());
                     tokio::task::yield_now().await;
                     handle.settle(token, ended(IntentOutcome::Done)).unwrap();
@@ -85,7 +88,11 @@ async fn concurrent_intents_share_commits() {
     }
     let store = tokio::task::spawn_blocking(|| journal.finish()).await.unwrap().unwrap();
     assert_eq!(store.view().open_work().unwrap().intents, 0);
-    assert!(store.commits() < 700, "{} commits for 2000 intents and as many settlements", store.commits());
+    assert!(
+        store.commits() < 700,
+        "{} commits for 2000 intents and as many settlements",
+        store.commits()
+    );
 }
 
 #[test]
@@ -99,7 +106,10 @@ fn intent_is_durable_before_token() {
     let journal = Journal::start(store, run).unwrap();
     let token = journal.handle().intend_blocking(intention("file.a")).unwrap();
     let intended = JournalEvent::Intent(IntentEvent::Intended);
-    assert_eq!(*events.lock().unwrap(), [(CommitPhase::BeforeDurable, intended), (CommitPhase::AfterDurable, intended)]);
+    assert_eq!(
+        *events.lock().unwrap(),
+        [(CommitPhase::BeforeDurable, intended), (CommitPhase::AfterDurable, intended)]
+    );
 
     let witness = token.witness();
     assert!(witness.is_open());
@@ -107,7 +117,10 @@ fn intent_is_durable_before_token() {
     assert!(!witness.is_open(), "no change may be made once it is settled");
     drop(journal.finish().unwrap());
     let done = JournalEvent::Intent(IntentEvent::Ended(IntentOutcome::Done));
-    assert_eq!(events.lock().unwrap()[2..], [(CommitPhase::BeforeDurable, done), (CommitPhase::AfterDurable, done)]);
+    assert_eq!(
+        events.lock().unwrap()[2..],
+        [(CommitPhase::BeforeDurable, done), (CommitPhase::AfterDurable, done)]
+    );
 }
 
 #[test]
@@ -131,7 +144,9 @@ fn cancelled_intent_settles_as_not_started() {
     let (cancel, cancelled) = std::sync::mpsc::channel::<()>();
     let cancelled = Mutex::new(cancelled);
     store.observe(Arc::new(move |moment, entry| {
-        if moment == CommitPhase::BeforeDurable && entry.event == JournalEvent::Intent(IntentEvent::Intended) {
+        if moment == CommitPhase::BeforeDurable
+            && entry.event == JournalEvent::Intent(IntentEvent::Intended)
+        {
             cancelled.lock().unwrap().recv().unwrap();
         }
     }));
@@ -144,7 +159,8 @@ fn cancelled_intent_settles_as_not_started() {
     cancel.send(()).unwrap();
     let store = journal.finish().unwrap();
     assert_eq!(store.view().open_work().unwrap().intents, 0);
-    let events: Vec<&str> = store.view().entries(&run).unwrap().iter().map(|entry| entry.event.as_str()).collect();
+    let events: Vec<&str> =
+        store.view().entries(&run).unwrap().iter().map(|entry| entry.event.as_str()).collect();
     assert_eq!(events, ["run_began", "intended", "not_started"]);
 }
 
@@ -156,24 +172,36 @@ fn open_intent_blocks_only_its_resource() {
     drop(handle.intend_blocking(intention("file.a")).unwrap());
     let other = handle.intend_blocking(intention("file.b")).unwrap();
     handle.settle(other, ended(IntentOutcome::PartialUnknown)).unwrap();
-    let Err(JournalError::Store(error)) = handle.intend_blocking(intention("file.a")) else { panic!("it must be refused") };
-    assert!(matches!(&*error, StoreError::Blocked { resource, .. } if resource.to_string() == "file.a"), "{error}");
+    let Err(JournalError::Store(error)) = handle.intend_blocking(intention("file.a")) else {
+        panic!("it must be refused")
+    };
+    assert!(
+        matches!(&*error, StoreError::Blocked { resource, .. } if resource.to_string() == "file.a"),
+        "{error}"
+    );
     let free = handle.intend_blocking(intention("file.c")).expect("others go on");
     handle.settle(free, ended(IntentOutcome::Done)).unwrap();
 
     let mut store = journal.finish().unwrap();
     let open = store.view().open_intents(None).unwrap();
-    assert_eq!(open.iter().map(|open| open.status).collect::<Vec<_>>(), [IntentStatus::Intended, IntentStatus::PartialUnknown]);
+    assert_eq!(
+        open.iter().map(|open| open.status).collect::<Vec<_>>(),
+        [IntentStatus::Intended, IntentStatus::PartialUnknown]
+    );
     assert_eq!(open[0].run, first);
     let run = begin(&mut store, RunKind::Recover);
     let journal = Journal::start(store, run).unwrap();
     let handle = journal.handle();
-    for (open, resolution) in open.iter().zip([IntentResolution::Recovered, IntentResolution::Abandoned]) {
+    for (open, resolution) in
+        open.iter().zip([IntentResolution::Recovered, IntentResolution::Abandoned])
+    {
         let token = handle.adopt(open);
         assert_eq!(*token.staging_name(), open.staging_name);
         handle.resolve(token, resolution, None).unwrap();
     }
-    let again = handle.intend_blocking(intention("file.a")).expect("recovery frees it, and what rides goes first");
+    let again = handle
+        .intend_blocking(intention("file.a"))
+        .expect("recovery frees it, and what rides goes first");
     handle.settle(again, ended(IntentOutcome::Done)).unwrap();
     assert_eq!(journal.finish().unwrap().view().open_intents(None).unwrap(), []);
 }
@@ -184,12 +212,15 @@ fn flush_reports_second_settlement_once() {
     let (journal, _) = journal(base.path());
     let handle = journal.handle();
     let token = handle.intend_blocking(intention("file.a")).unwrap();
-    let twin = IntentToken::new(token.intent(), token.resource().clone(), token.staging_name().clone());
+    let twin =
+        IntentToken::new(token.intent(), token.resource().clone(), token.staging_name().clone());
     let other = handle.intend_blocking(intention("file.b")).unwrap();
     handle.settle(token, ended(IntentOutcome::Done)).unwrap();
     handle.settle(twin, ended(IntentOutcome::NotStarted)).unwrap();
     handle.settle(other, ended(IntentOutcome::Done)).unwrap();
-    let Err(JournalError::Store(error)) = handle.flush_blocking() else { panic!("it must be refused") };
+    let Err(JournalError::Store(error)) = handle.flush_blocking() else {
+        panic!("it must be refused")
+    };
     assert!(
         matches!(&*error, StoreError::IllegalOrder { source, .. } if source.to_string() == "`not_started` is not allowed after `done`")
     );
@@ -204,14 +235,18 @@ fn journal_rejects_settlement_by_wrong_run() {
     let handle = journal.handle();
     let own = handle.intend_blocking(intention("file.a")).unwrap();
     handle.resolve(own, IntentResolution::Recovered, None).unwrap();
-    assert!(matches!(handle.flush_blocking(), Err(JournalError::Store(error)) if matches!(*error, StoreError::WrongRun { .. })));
+    assert!(
+        matches!(handle.flush_blocking(), Err(JournalError::Store(error)) if matches!(*error, StoreError::WrongRun { .. }))
+    );
     let mut store = journal.finish().unwrap();
     let open = store.view().open_intents(None).unwrap().remove(0);
     let run = begin(&mut store, RunKind::Apply);
     let journal = Journal::start(store, run).unwrap();
     let handle = journal.handle();
     handle.settle(handle.adopt(&open), ended(IntentOutcome::Done)).unwrap();
-    assert!(matches!(handle.flush_blocking(), Err(JournalError::Store(error)) if matches!(*error, StoreError::WrongRun { .. })));
+    assert!(
+        matches!(handle.flush_blocking(), Err(JournalError::Store(error)) if matches!(*error, StoreError::WrongRun { .. }))
+    );
 }
 
 #[test]
@@ -223,18 +258,30 @@ fn new_intent_clears_converged_record() {
     let inputs = serde_json::json!({"b": 1, "a": [1.5, null]});
     let record = recorded(inputs.clone());
     handle
-        .settle(token, Settlement { ending: IntentOutcome::Done, record: Some(record.clone()), detail: None, closes: Vec::new() })
+        .settle(
+            token,
+            Settlement {
+                ending: IntentOutcome::Done,
+                record: Some(record.clone()),
+                detail: None,
+                closes: Vec::new(),
+            },
+        )
         .unwrap();
     handle.keep(&owner(), &"file.b".parse().unwrap(), record.clone()).unwrap();
     let store = journal.finish().unwrap();
     let all = store.view().recorded_of(&owner()).unwrap();
     assert_eq!(all.len(), 2);
     assert_eq!(all[&"file.a".parse().unwrap()], record);
-    let (inputs, other) = (CanonicalJson::new(&inputs).unwrap(), CanonicalJson::from_canonical("{}"));
+    let (inputs, other) =
+        (CanonicalJson::new(&inputs).unwrap(), CanonicalJson::from_canonical("{}"));
     assert!(record.difference_is_drift(&inputs, &record.component, None));
     assert!(!record.difference_is_drift(&other, &record.component, None));
     assert!(!record.difference_is_drift(&inputs, &ComponentDigest::of(b"other"), None));
-    assert!(!record.difference_is_drift(&inputs, &record.component, Some("fingerprint")), "other sensitive values");
+    assert!(
+        !record.difference_is_drift(&inputs, &record.component, Some("fingerprint")),
+        "other sensitive values"
+    );
 
     let journal = Journal::start(store, run).unwrap();
     drop(journal.handle().intend_blocking(intention("file.a")).unwrap());
@@ -248,20 +295,27 @@ fn possible_change_leaves_owed_obligation() {
     let base = tempfile::tempdir().unwrap();
     let (journal, _) = journal(base.path());
     let handle = journal.handle();
-    let statuses = [IntentOutcome::Done, IntentOutcome::NotStarted, IntentOutcome::Unknown].map(|ending| {
-        let resource = format!("file.{ending}");
-        let subscribers = vec!["service.web".parse().unwrap()];
-        let token = handle.intend_blocking(NewIntent { subscribers, ..intention(&resource) }).unwrap();
-        handle.settle(token, ended(ending)).unwrap();
-        resource
-    });
+    let statuses =
+        [IntentOutcome::Done, IntentOutcome::NotStarted, IntentOutcome::Unknown].map(|ending| {
+            let resource = format!("file.{ending}");
+            let subscribers = vec!["service.web".parse().unwrap()];
+            let token =
+                handle.intend_blocking(NewIntent { subscribers, ..intention(&resource) }).unwrap();
+            handle.settle(token, ended(ending)).unwrap();
+            resource
+        });
     let mut store = journal.finish().unwrap();
     let open = store.view().open_obligations(&owner()).unwrap();
     let because: Vec<String> = open.iter().map(|open| open.because_of.to_string()).collect();
     assert_eq!(because, [statuses[0].clone(), statuses[2].clone()]);
     assert!(open.iter().all(|open| open.status == ObligationStatus::Owed));
-    store.close_obligation(open[0].obligation, CloseReason::Handled, Some("it was started")).unwrap();
-    assert!(store.close_obligation(open[0].obligation, CloseReason::Refreshed, None).is_err(), "it is closed once");
+    store
+        .close_obligation(open[0].obligation, CloseReason::Handled, Some("it was started"))
+        .unwrap();
+    assert!(
+        store.close_obligation(open[0].obligation, CloseReason::Refreshed, None).is_err(),
+        "it is closed once"
+    );
     assert_eq!(store.view().open_work().unwrap().obligations, 1);
 }
 
@@ -365,12 +419,17 @@ pub(super) fn check_history(store: &Store, expected: BTreeMap<IntentId, IntentSt
     let history = store.view().history();
     let mut reached: BTreeMap<IntentId, IntentStatus> = BTreeMap::new();
     for &(intent, event) in &history {
-        let status = next(reached.get(&intent).copied(), event).expect("events on disk are in a legal order");
+        let status = next(reached.get(&intent).copied(), event)
+            .expect("events on disk are in a legal order");
         reached.insert(intent, status);
     }
     assert_eq!(reached, expected);
     let settled = history.iter().filter(|(_, event)| {
-        matches!(event, IntentEvent::Resolved(_) | IntentEvent::Ended(IntentOutcome::Done | IntentOutcome::NotStarted))
+        matches!(
+            event,
+            IntentEvent::Resolved(_)
+                | IntentEvent::Ended(IntentOutcome::Done | IntentOutcome::NotStarted)
+        )
     });
     assert_eq!(settled.count(), expected.values().filter(|status| !status.is_open()).count());
 }
@@ -393,6 +452,13 @@ fn pruning_keeps_runs_with_open_intents() {
     }
     assert_eq!(store.view().report(&second).unwrap(), None, "it is too old");
     assert_eq!(store.view().entries(&second).unwrap(), []);
-    assert_eq!(store.view().open_intents(None).unwrap()[0].run, first, "what is open keeps its run");
-    assert_eq!(store.view().runs(Some(&owner()), 1000).unwrap().len(), crate::MAX_STORED_RUNS as usize + 1);
+    assert_eq!(
+        store.view().open_intents(None).unwrap()[0].run,
+        first,
+        "what is open keeps its run"
+    );
+    assert_eq!(
+        store.view().runs(Some(&owner()), 1000).unwrap().len(),
+        crate::MAX_STORED_RUNS as usize + 1
+    );
 }

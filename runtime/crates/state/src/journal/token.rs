@@ -22,7 +22,11 @@ pub struct IntentToken {
 }
 
 impl IntentToken {
-    pub(super) fn new(intent: IntentId, resource: ResourceId, staging_name: RecordedStagingName) -> Self {
+    pub(super) fn new(
+        intent: IntentId,
+        resource: ResourceId,
+        staging_name: RecordedStagingName,
+    ) -> Self {
         Self { intent, resource, staging_name, open: Arc::new(AtomicBool::new(true)) }
     }
 

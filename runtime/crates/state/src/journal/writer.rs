@@ -95,14 +95,26 @@ struct RequestBatch {
 impl RequestBatch {
     /// Returns true if no caller waits for this round.
     fn has_no_waiter(&self) -> bool {
-        self.intends.is_empty() && self.flushes.is_empty() && self.owed.is_empty() && self.claims.is_empty() && !self.stop
+        self.intends.is_empty()
+            && self.flushes.is_empty()
+            && self.owed.is_empty()
+            && self.claims.is_empty()
+            && !self.stop
     }
 }
 
 impl JournalWriter {
     pub(super) fn new(store: Store, run: RunId, inbox: Receiver<WriterRequest>) -> Self {
         let deferred_since = Instant::now();
-        Self { store, run, inbox, deferred: Vec::new(), deferred_since, open_intents: HashSet::new(), deferred_error: None }
+        Self {
+            store,
+            run,
+            inbox,
+            deferred: Vec::new(),
+            deferred_since,
+            open_intents: HashSet::new(),
+            deferred_error: None,
+        }
     }
 
     /// Runs until it receives `Stop` or all handles are dropped, then returns the store.
@@ -126,7 +138,12 @@ impl JournalWriter {
                 Err(RecvTimeoutError::Disconnected) => round.stop = true,
             }
         }
-        let until = Instant::now() + if self.open_intents.len() > self.deferred.len() { GATHER_TIME } else { Duration::ZERO };
+        let until = Instant::now()
+            + if self.open_intents.len() > self.deferred.len() {
+                GATHER_TIME
+            } else {
+                Duration::ZERO
+            };
         while !round.stop && round.intends.len() + self.deferred.len() < MAX_ROUND {
             match self.inbox.recv_timeout(until.saturating_duration_since(Instant::now())) {
                 Ok(request) => self.enqueue(request, &mut round),
@@ -141,7 +158,9 @@ impl JournalWriter {
         if self.deferred.is_empty() {
             self.inbox.recv().map_err(|_| RecvTimeoutError::Disconnected)
         } else {
-            self.inbox.recv_timeout((self.deferred_since + MAX_WRITE_DELAY).saturating_duration_since(Instant::now()))
+            self.inbox.recv_timeout(
+                (self.deferred_since + MAX_WRITE_DELAY).saturating_duration_since(Instant::now()),
+            )
         }
     }
 
@@ -150,7 +169,9 @@ impl JournalWriter {
             WriterRequest::Intend(intention, reply) => round.intends.push((intention, reply)),
             WriterRequest::Write(write) => self.defer(*write),
             WriterRequest::Flush(reply) => round.flushes.push(reply),
-            WriterRequest::Owed { owner, subscriber, reply } => round.owed.push((owner, subscriber, reply)),
+            WriterRequest::Owed { owner, subscriber, reply } => {
+                round.owed.push((owner, subscriber, reply))
+            }
             WriterRequest::AddClaims(request_claims) => round.claims.push(*request_claims),
             WriterRequest::Stop => round.stop = true,
         }
@@ -175,7 +196,8 @@ impl JournalWriter {
         }
         for ClaimsRequest { owner, resource, claims, reply } in round.claims {
             // Rare, so each gets its own transaction.
-            let _ = reply.send(self.store.add_claims(&owner, &resource, claims).map_err(JournalError::from));
+            let _ = reply
+                .send(self.store.add_claims(&owner, &resource, claims).map_err(JournalError::from));
         }
         for reply in round.flushes {
             let answer = failure.clone().or_else(|| self.deferred_error.take()).map_or(Ok(()), Err);
@@ -205,7 +227,8 @@ impl JournalWriter {
             }
         }
         batch.commit()?;
-        self.deferred_error = take(&mut self.deferred_error).or(first_refusal.map(JournalError::from));
+        self.deferred_error =
+            take(&mut self.deferred_error).or(first_refusal.map(JournalError::from));
         for write in self.deferred.drain(..) {
             if let DeferredWrite::Settle { intent, .. } = write {
                 self.open_intents.remove(&intent);
@@ -216,10 +239,12 @@ impl JournalWriter {
 
     fn send_tokens(&mut self, intends: Vec<IntentRequest>, intended: Vec<IntentResult>) {
         for ((intention, reply), answer) in intends.into_iter().zip(intended) {
-            let answer = answer.map_err(|error| JournalError::Store(Arc::new(error))).map(|(intent, staging_name)| {
-                self.open_intents.insert(intent);
-                IntentToken::new(intent, intention.resource, staging_name)
-            });
+            let answer = answer.map_err(|error| JournalError::Store(Arc::new(error))).map(
+                |(intent, staging_name)| {
+                    self.open_intents.insert(intent);
+                    IntentToken::new(intent, intention.resource, staging_name)
+                },
+            );
             if let Err(Ok(token)) = reply.send(answer) {
                 // The caller stopped waiting, so no change will be made under this intent.
                 let settlement = Settlement {
@@ -228,7 +253,10 @@ impl JournalWriter {
                     detail: Some(CANCELLED.into()),
                     closes: Vec::new(),
                 };
-                self.defer(DeferredWrite::Settle { intent: token.intent(), settlement: Box::new(settlement) });
+                self.defer(DeferredWrite::Settle {
+                    intent: token.intent(),
+                    settlement: Box::new(settlement),
+                });
             }
         }
     }
@@ -241,11 +269,21 @@ impl JournalWriter {
     }
 }
 
-fn write_deferred(batch: &mut Batch<'_>, run: &RunId, write: &DeferredWrite) -> Result<(), StoreError> {
+fn write_deferred(
+    batch: &mut Batch<'_>,
+    run: &RunId,
+    write: &DeferredWrite,
+) -> Result<(), StoreError> {
     match write {
         DeferredWrite::Settle { intent, settlement } => batch.settle(run, *intent, settlement),
-        DeferredWrite::Resolve { intent, resolution, detail } => batch.resolve(run, *intent, *resolution, detail.as_deref()),
-        DeferredWrite::Close { obligation, closing, detail } => batch.close_obligation(*obligation, *closing, detail.as_deref()),
-        DeferredWrite::Record { owner, resource, record } => batch.record(run, owner, resource, record),
+        DeferredWrite::Resolve { intent, resolution, detail } => {
+            batch.resolve(run, *intent, *resolution, detail.as_deref())
+        }
+        DeferredWrite::Close { obligation, closing, detail } => {
+            batch.close_obligation(*obligation, *closing, detail.as_deref())
+        }
+        DeferredWrite::Record { owner, resource, record } => {
+            batch.record(run, owner, resource, record)
+        }
     }
 }

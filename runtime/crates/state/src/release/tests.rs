@@ -13,7 +13,13 @@ use crate::tests::{admit, begin, claimed, id, location, name, release};
 fn store_with_claims() -> (tempfile::TempDir, Store) {
     let base = tempfile::tempdir().unwrap();
     let mut store = Store::open(&location(base.path())).unwrap();
-    admit(&mut store, "site", vec![claimed("file.a", &["/a", "/a2"], "x"), claimed("file.b", &["/b"], "same")], &[]).unwrap();
+    admit(
+        &mut store,
+        "site",
+        vec![claimed("file.a", &["/a", "/a2"], "x"), claimed("file.b", &["/b"], "same")],
+        &[],
+    )
+    .unwrap();
     admit(&mut store, "other", vec![claimed("file.o", &["/b"], "same")], &[]).unwrap();
     (base, store)
 }
@@ -23,7 +29,9 @@ fn paths(claims: &[HeldClaim]) -> Vec<String> {
 }
 
 fn left(store: &Store) -> Vec<String> {
-    let describe = |holding: ClaimHolding| format!("{} {} {}", holding.owner, holding.held.resource, holding.held.claim.key);
+    let describe = |holding: ClaimHolding| {
+        format!("{} {} {}", holding.owner, holding.held.resource, holding.held.claim.key)
+    };
     store.view().holdings(None, None).unwrap().into_iter().map(describe).collect()
 }
 
@@ -32,7 +40,9 @@ fn intend(store: &mut Store, resource: &str, subscriber: Option<&str>) -> (RunId
     let run = begin(store, "site");
     let mut batch = store.batch().unwrap();
     let subscribers = subscriber.into_iter().map(id).collect();
-    let (intent, _) = batch.intend(&run, &crate::journal::entry::NewIntent { subscribers, ..intention(resource, 1) }).unwrap();
+    let (intent, _) = batch
+        .intend(&run, &crate::journal::entry::NewIntent { subscribers, ..intention(resource, 1) })
+        .unwrap();
     batch.commit().unwrap();
     (run, intent)
 }
@@ -48,7 +58,12 @@ fn settle(store: &mut Store, (run, intent): &(RunId, IntentId)) {
         removal: crate::journal::Removal::default(),
         converged: true,
     };
-    let settlement = Settlement { ending: IntentOutcome::Done, record: Some(record), detail: None, closes: Vec::new() };
+    let settlement = Settlement {
+        ending: IntentOutcome::Done,
+        record: Some(record),
+        detail: None,
+        closes: Vec::new(),
+    };
     let mut batch = store.batch().unwrap();
     batch.settle(run, *intent, &settlement).unwrap();
     batch.commit().unwrap();
@@ -64,14 +79,18 @@ fn release_journals_every_claim() {
     assert_eq!(left(&store), ["other file.o /b"], "what another owner holds too stays with it");
     let runs = store.view().runs_with_prefix(asked.run.as_str(), 2).unwrap();
     let [run] = runs.as_slice() else { panic!("the release is a run on record: {runs:?}") };
-    assert_eq!((run.kind, run.ending, run.owner.clone()), (RunKind::Release, Some(RunEnding::Released), Some(name("site"))));
+    assert_eq!(
+        (run.kind, run.ending, run.owner.clone()),
+        (RunKind::Release, Some(RunEnding::Released), Some(name("site")))
+    );
     let entries = store.view().entries(&asked.run).unwrap();
     let events: Vec<&str> = entries.iter().map(|entry| entry.event.as_str()).collect();
     assert_eq!(events, ["run_began", "released", "released", "released", "run_ended"]);
     let detail = entries[1].detail.as_deref().unwrap();
     insta::assert_snapshot!(detail, @r#"{"claim":{"domain":"path","key":"/a","qualifier":""},"resource":"file.a"}"#);
     assert_eq!(serde_json::from_str::<HeldClaim>(detail).unwrap(), released.claims[0]);
-    admit(&mut store, "third", vec![claimed("file.c", &["/a"], "theirs")], &[]).expect("the path is free");
+    admit(&mut store, "third", vec![claimed("file.c", &["/a"], "theirs")], &[])
+        .expect("the path is free");
 }
 
 #[test]
@@ -104,7 +123,10 @@ fn release_rejects_unsettled_changes() {
     let (_, intent) = intend(&mut store, "file.a", None);
     let error_for = |path| store.view().releasable(&release("site", path)).unwrap_err();
     for path in [None, Some("/a")] {
-        assert!(matches!(error_for(path), StoreError::Blocked { resource, .. } if resource == id("file.a")), "{path:?}");
+        assert!(
+            matches!(error_for(path), StoreError::Blocked { resource, .. } if resource == id("file.a")),
+            "{path:?}"
+        );
     }
     assert!(matches!(store.release(&release("site", None)), Err(StoreError::Blocked { .. })));
     assert_eq!(left(&store).len(), 4, "a refused release takes nothing back");
@@ -115,7 +137,10 @@ fn release_rejects_unsettled_changes() {
     );
     let recovery = begin(&mut store, "site");
     store.resolve(&recovery, intent, IntentResolution::Recovered, None).unwrap();
-    assert_eq!(paths(&store.release(&release("site", None)).unwrap().claims), ["file.a /a", "file.a /a2"]);
+    assert_eq!(
+        paths(&store.release(&release("site", None)).unwrap().claims),
+        ["file.a /a", "file.a /a2"]
+    );
 }
 
 #[test]
@@ -123,9 +148,14 @@ fn full_release_drops_owed_refreshes() {
     let (_base, mut store) = store_with_claims();
     let begun = intend(&mut store, "file.a", Some("file.b"));
     settle(&mut store, &begun);
-    assert_eq!(store.release(&release("site", Some("/b"))).unwrap().lapsed, [], "the next version still owes it");
+    assert_eq!(
+        store.release(&release("site", Some("/b"))).unwrap().lapsed,
+        [],
+        "the next version still owes it"
+    );
     let released = store.release(&release("site", None)).unwrap();
-    let lapsed: Vec<_> = released.lapsed.iter().map(|owed| (owed.subscriber.clone(), owed.status)).collect();
+    let lapsed: Vec<_> =
+        released.lapsed.iter().map(|owed| (owed.subscriber.clone(), owed.status)).collect();
     assert_eq!(lapsed, [(id("file.b"), ObligationStatus::Owed)]);
     assert_eq!(store.view().open_work().unwrap().obligations, 0);
 }

@@ -14,19 +14,28 @@ use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::output::CommandResult;
 
-pub(in crate::cli) fn run(args: &ModuleBuildArgs, environment: &Environment) -> Result<CommandResult, CliError> {
+pub(in crate::cli) fn run(
+    args: &ModuleBuildArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
     let variables = component_build::Environment::new(environment.variables.iter().cloned());
     let toolchain = Toolchain::find(&variables, Target::Bare)?;
     let directory = context::absolute(&args.directory)?;
     let target = variables.path("CARGO_TARGET_DIR").unwrap_or_else(|| directory.join("target"));
     // Another cargo process locks the target directory. A separate subdirectory avoids waiting for
     // it.
-    let component = component_build::build_crate(&toolchain, &directory, &context::absolute(&target)?.join("runtime"))?;
-    let output = args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{}.wasm", component.name)));
+    let component = component_build::build_crate(
+        &toolchain,
+        &directory,
+        &context::absolute(&target)?.join("runtime"),
+    )?;
+    let output =
+        args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{}.wasm", component.name)));
     files::write(&output, &component.bytes)?;
     let digest = ComponentDigest::from_bytes(component.digest);
     let (bytes, display_path) = (component.bytes.len() as u64, line(&output.display().to_string()));
     let fields = json!({ "package": component.name, "output": display_path, "digest": digest, "size": bytes });
-    let remark = format!("built `{}` to `{display_path}`, {}\n", line(&component.name), size(bytes));
+    let remark =
+        format!("built `{}` to `{display_path}`, {}\n", line(&component.name), size(bytes));
     Ok(CommandResult { remark, ..CommandResult::data(format!("{digest}\n"), fields) })
 }

@@ -17,7 +17,8 @@ use crate::cli::render::conformance::{self, ReproduceArgs};
 
 /// Environment of the second process: another time zone, number format and home directory. Results
 /// must not depend on them.
-const OTHER_ENVIRONMENT: [(&str, &str); 3] = [("TZ", "Pacific/Kiritimati"), ("LC_ALL", "de_DE.UTF-8"), ("HOME", "/nonexistent")];
+const OTHER_ENVIRONMENT: [(&str, &str); 3] =
+    [("TZ", "Pacific/Kiritimati"), ("LC_ALL", "de_DE.UTF-8"), ("HOME", "/nonexistent")];
 
 pub(in crate::cli) fn run(
     args: &ModuleCheckArgs,
@@ -40,7 +41,10 @@ pub(in crate::cli) fn run(
         output.record("rule", || conformance::record(rule, &reproduce_args));
     }
     let text = conformance::render(&report, &reproduce_args, &output.palette());
-    Ok(CommandResult { exit: exit(&report), ..CommandResult::data(text, conformance::summary(&report)) })
+    Ok(CommandResult {
+        exit: exit(&report),
+        ..CommandResult::data(text, conformance::summary(&report))
+    })
 }
 
 fn exit(report: &CheckReport) -> Exit {
@@ -52,8 +56,9 @@ fn exit(report: &CheckReport) -> Exit {
 }
 
 fn request(args: &ModuleCheckArgs, environment: &Environment) -> Result<CheckRequest, CliError> {
-    let own = subject::builtin(&args.subject)
-        .map(|builtin| runtime_module_check::read_samples("samples.hcl", builtin.samples.to_owned()));
+    let own = subject::builtin(&args.subject).map(|builtin| {
+        runtime_module_check::read_samples("samples.hcl", builtin.samples.to_owned())
+    });
     Ok(CheckRequest {
         builtins: crate::builtins::ALL,
         component: subject::component(&args.subject)?.into_owned(),
@@ -72,18 +77,24 @@ struct ChildTranscriber<'a> {
 
 impl OtherProcess for ChildTranscriber<'_> {
     fn transcript(&self) -> Result<Transcript, String> {
-        let output = self.command()?.output().map_err(|error| format!("cannot start `runtime`: {error}"))?;
+        let output =
+            self.command()?.output().map_err(|error| format!("cannot start `runtime`: {error}"))?;
         if !output.status.success() {
             return Err(format!("`runtime` failed: {}", output.status));
         }
-        serde_json::from_slice(&output.stdout).map_err(|error| format!("invalid output of `runtime`: {error}"))
+        serde_json::from_slice(&output.stdout)
+            .map_err(|error| format!("invalid output of `runtime`: {error}"))
     }
 }
 
 impl ChildTranscriber<'_> {
-    #[expect(clippy::disallowed_methods, reason = "starts this program again, to compare the results of another process")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "starts this program again, to compare the results of another process"
+    )]
     fn command(&self) -> Result<Command, String> {
-        let program = self.environment.program.as_ref().ok_or("cannot find the executable of `runtime`")?;
+        let program =
+            self.environment.program.as_ref().ok_or("cannot find the executable of `runtime`")?;
         let mut command = Command::new(program);
         command
             .args(["module", "check", "--transcript"])

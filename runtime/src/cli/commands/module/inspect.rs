@@ -11,9 +11,13 @@ use crate::cli::error::CliError;
 use crate::cli::output::CommandResult;
 use crate::cli::render::{description, provider};
 
-pub(in crate::cli) fn run(args: &ModuleInspectArgs, environment: &Environment) -> Result<CommandResult, CliError> {
+pub(in crate::cli) fn run(
+    args: &ModuleInspectArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
     let bytes = subject::component(&args.subject)?;
-    let (digest, described) = runtime_controller::describe_component(&bytes, builtins::ALL, environment.cache())?;
+    let (digest, described) =
+        runtime_controller::describe_component(&bytes, builtins::ALL, environment.cache())?;
     let builtin = builtins::ALL.with_digest(&digest).is_some();
     let (text, fields, row) = match described {
         ComponentDescription::Type(description) => (
@@ -26,5 +30,8 @@ pub(in crate::cli) fn run(args: &ModuleInspectArgs, environment: &Environment) -
             (provider::render(&digest, &description, builtin), json!(description), row)
         }
     };
-    Ok(CommandResult::data(text, json!({ "digest": digest, "description": fields, "builtin": builtin, "policy_row": row })))
+    Ok(CommandResult::data(
+        text,
+        json!({ "digest": digest, "description": fields, "builtin": builtin, "policy_row": row }),
+    ))
 }

@@ -13,7 +13,11 @@ use crate::cli::render::table;
 pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, CliError> {
     let (mut rows, mut modules) = (Vec::new(), Vec::new());
     for builtin in builtins::ALL.0 {
-        let (digest, described) = runtime_controller::describe_component(builtin.bytes, builtins::ALL, environment.cache())?;
+        let (digest, described) = runtime_controller::describe_component(
+            builtin.bytes,
+            builtins::ALL,
+            environment.cache(),
+        )?;
         let description = match described {
             ComponentDescription::Type(description) => description,
             ComponentDescription::Provider(provider) => provider.options_as_type(),

@@ -19,5 +19,8 @@ pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, CliErro
         "wrote a crate for `{name}` to `{display_path}`, {count} files\n\
          next: edit `src/lib.rs`, then run\n  cargo test --lib --manifest-path {display_path}/Cargo.toml\n  runtime module build {display_path} -o {name}.wasm\n"
     );
-    Ok(CommandResult::remark(text, json!({ "name": args.name, "directory": display_path, "files": count })))
+    Ok(CommandResult::remark(
+        text,
+        json!({ "name": args.name, "directory": display_path, "files": count }),
+    ))
 }

@@ -18,7 +18,12 @@ pub(super) fn render(graph: &Graph) -> String {
     for arrow in &graph.arrows {
         let (from, to) = (&graph.resources[arrow.from], &graph.resources[arrow.to]);
         let (from, to) = (quoted(&from.to_string()), quoted(&to.to_string()));
-        let _ = writeln!(text, "  {from} -> {to} [label={}{}];", quoted(&arrow.reasons), style(arrow.kind));
+        let _ = writeln!(
+            text,
+            "  {from} -> {to} [label={}{}];",
+            quoted(&arrow.reasons),
+            style(arrow.kind)
+        );
     }
     text + "}\n"
 }

@@ -28,5 +28,7 @@ pub(super) fn render(graph: &Graph) -> String {
 
 fn escaped(text: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || PLAIN.contains(c);
-    text.chars().map(|c| if plain(c) { c.to_string() } else { format!("#{};", u32::from(c)) }).collect()
+    text.chars()
+        .map(|c| if plain(c) { c.to_string() } else { format!("#{};", u32::from(c)) })
+        .collect()
 }

@@ -73,17 +73,24 @@ impl Graph {
         if included.as_ref().is_some_and(BTreeSet::is_empty) {
             return None;
         }
-        let is_included = |id: &ResourceId| included.as_ref().is_none_or(|included| included.contains(id));
-        let resources: Vec<ResourceId> =
-            catalog.resources.iter().map(|resource| resource.id.clone()).filter(is_included).collect();
-        let indices: BTreeMap<&ResourceId, usize> = resources.iter().enumerate().map(|(index, id)| (id, index)).collect();
+        let is_included =
+            |id: &ResourceId| included.as_ref().is_none_or(|included| included.contains(id));
+        let resources: Vec<ResourceId> = catalog
+            .resources
+            .iter()
+            .map(|resource| resource.id.clone())
+            .filter(is_included)
+            .collect();
+        let indices: BTreeMap<&ResourceId, usize> =
+            resources.iter().enumerate().map(|(index, id)| (id, index)).collect();
         let mut pairs: BTreeMap<(usize, usize), Vec<&EdgeReason>> = BTreeMap::new();
         for Edge { prerequisite, dependent, reason, .. } in &catalog.edges {
             if let (Some(&from), Some(&to)) = (indices.get(prerequisite), indices.get(dependent)) {
                 pairs.entry((from, to)).or_default().push(reason);
             }
         }
-        let arrows = pairs.into_iter().map(|((from, to), reasons)| arrow(from, to, &reasons)).collect();
+        let arrows =
+            pairs.into_iter().map(|((from, to), reasons)| arrow(from, to, &reasons)).collect();
         Some(Self { owner: catalog.owner.to_string(), resources, arrows })
     }
 
@@ -108,7 +115,13 @@ fn arrow(from: usize, to: usize, edges: &[&EdgeReason]) -> Arrow {
         let words: BTreeSet<String> = edges.iter().map(|edge| describe(edge)).collect();
         words.into_iter().collect::<Vec<_>>().join(", ")
     };
-    Arrow { from, to, kind, reasons: listed(&|edge| truncate(reason(edge), REASON_CHARS)), words: listed(&word) }
+    Arrow {
+        from,
+        to,
+        kind,
+        reasons: listed(&|edge| truncate(reason(edge), REASON_CHARS)),
+        words: listed(&word),
+    }
 }
 
 /// Returns the reason in one word, for pictures with little space.
@@ -125,13 +138,17 @@ fn connected(catalog: &Catalog, id: &ResourceId) -> BTreeSet<ResourceId> {
     if !catalog.resources.iter().any(|resource| resource.id == *id) {
         return BTreeSet::new();
     }
-    let before = reached(id, catalog.edges.iter().map(|edge| (&edge.dependent, &edge.prerequisite)));
+    let before =
+        reached(id, catalog.edges.iter().map(|edge| (&edge.dependent, &edge.prerequisite)));
     let after = reached(id, catalog.edges.iter().map(|edge| (&edge.prerequisite, &edge.dependent)));
     before.union(&after).cloned().collect()
 }
 
 /// Returns `start` and everything that the steps reach from it.
-fn reached<'c>(start: &ResourceId, steps: impl Iterator<Item = (&'c ResourceId, &'c ResourceId)>) -> BTreeSet<ResourceId> {
+fn reached<'c>(
+    start: &ResourceId,
+    steps: impl Iterator<Item = (&'c ResourceId, &'c ResourceId)>,
+) -> BTreeSet<ResourceId> {
     let mut next: BTreeMap<&ResourceId, Vec<&ResourceId>> = BTreeMap::new();
     steps.for_each(|(from, to)| next.entry(from).or_default().push(to));
     let (mut found, mut open) = (BTreeSet::from([start.clone()]), vec![start]);

@@ -26,7 +26,8 @@ pub(super) fn render(graph: &Graph) -> Option<String> {
     let mut picture = VisualGraph::new(Orientation::LeftToRight);
     // Skips the search for cycles, which follows every path. A catalog has no cycles.
     picture.dag.set_validate(false);
-    let boxes: Vec<_> = graph.resources.iter().map(|id| picture.add_node(element(&id.to_string()))).collect();
+    let boxes: Vec<_> =
+        graph.resources.iter().map(|id| picture.add_node(element(&id.to_string()))).collect();
     for arrow in &graph.arrows {
         picture.add_edge(line(arrow), boxes[arrow.from], boxes[arrow.to]);
     }
@@ -53,9 +54,15 @@ fn element(name: &str) -> Element {
     let name = truncate(name, MAX_NAME);
     let characters = u32::try_from(name.chars().count()).unwrap_or(u32::MAX);
     let size = Point::new(18.0 + 7.5 * f64::from(characters), 26.0);
-    let look = StyleAttr { fill_color: Some(Color::new(0xf6f8_faff)), rounded: 5, ..look(0x5760_6aff) };
-    let mut element =
-        Element::create_with_properties(ShapeKind::new_box(&name), look, Orientation::LeftToRight, size, String::new());
+    let look =
+        StyleAttr { fill_color: Some(Color::new(0xf6f8_faff)), rounded: 5, ..look(0x5760_6aff) };
+    let mut element = Element::create_with_properties(
+        ShapeKind::new_box(&name),
+        look,
+        Orientation::LeftToRight,
+        size,
+        String::new(),
+    );
     element.pos = Position::new(Point::zero(), size, Point::zero(), Point::new(28.0, 14.0));
     element
 }
@@ -66,7 +73,15 @@ fn line(arrow: &Arrow) -> Line {
         ArrowKind::Refresh => (0xb453_09ff, LineStyleKind::Normal),
         ArrowKind::Derived => (0x8250_dfff, LineStyleKind::Dashed),
     };
-    Line::new(LineEndKind::None, LineEndKind::Arrow, style, &arrow.words, &look(colour), &None, &None)
+    Line::new(
+        LineEndKind::None,
+        LineEndKind::Arrow,
+        style,
+        &arrow.words,
+        &look(colour),
+        &None,
+        &None,
+    )
 }
 
 fn look(colour: u32) -> StyleAttr {

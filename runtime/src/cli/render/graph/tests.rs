@@ -12,8 +12,16 @@ fn drawn(catalog: &Catalog, format: GraphFormat) -> String {
 fn texts(svg: &str) -> Vec<String> {
     let document = roxmltree::Document::parse(svg).unwrap_or_else(|error| panic!("{error}: {svg}"));
     assert!(document.root_element().has_tag_name(("http://www.w3.org/2000/svg", "svg")));
-    let texts = document.descendants().filter(|node| node.has_tag_name(("http://www.w3.org/2000/svg", "text")));
-    texts.map(|text| text.descendants().filter_map(|node| node.is_text().then(|| node.text()).flatten()).collect()).collect()
+    let texts = document
+        .descendants()
+        .filter(|node| node.has_tag_name(("http://www.w3.org/2000/svg", "text")));
+    texts
+        .map(|text| {
+            text.descendants()
+                .filter_map(|node| node.is_text().then(|| node.text()).flatten())
+                .collect()
+        })
+        .collect()
 }
 
 #[test]
@@ -58,7 +66,10 @@ fn graph_renders_as_svg() {
     texts.retain(|text| !text.is_empty());
     texts.sort();
     let names = ["exec.reload", "file.directory", "file.motd", "file.one", "file.two"];
-    assert_eq!(texts, [&["before", "derived", "derived, reference"][..], &names, &["notify, require"]].concat());
+    assert_eq!(
+        texts,
+        [&["before", "derived", "derived, reference"][..], &names, &["notify, require"]].concat()
+    );
 }
 
 #[test]
@@ -71,16 +82,24 @@ fn empty_graph_is_rendered() {
     }
     "##);
     assert_eq!(texts(&drawn(&catalog(&[], &[]), GraphFormat::Svg)), [""; 0]);
-    assert!(texts(&drawn(&catalog(&["file.a"], &[]), GraphFormat::Svg)).contains(&"file.a".to_owned()));
+    assert!(
+        texts(&drawn(&catalog(&["file.a"], &[]), GraphFormat::Svg)).contains(&"file.a".to_owned())
+    );
 }
 
 #[test]
 fn around_keeps_connected_resources() {
     let around = |id: &str| {
         let graph = Graph::of(&small(), Some(&id.parse().unwrap()))?;
-        Some((graph.resources.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "), graph.arrows.len()))
+        Some((
+            graph.resources.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "),
+            graph.arrows.len(),
+        ))
     };
-    assert_eq!(around("file.one"), Some(("file.directory file.one file.two exec.reload".to_owned(), 4)));
+    assert_eq!(
+        around("file.one"),
+        Some(("file.directory file.one file.two exec.reload".to_owned(), 4))
+    );
     assert_eq!(around("exec.reload").unwrap().0, "file.directory file.one file.two exec.reload");
     assert_eq!(around("file.motd"), Some(("file.motd".to_owned(), 0)));
     assert_eq!(around("file.none"), None);
@@ -94,7 +113,9 @@ fn files(count: usize) -> Vec<String> {
 #[test]
 fn svg_rejects_large_graphs() {
     let (many, few) = (files(1_501), files(60));
-    let graph = Graph::of(&catalog(&many.iter().map(String::as_str).collect::<Vec<_>>(), &[]), None).unwrap();
+    let graph =
+        Graph::of(&catalog(&many.iter().map(String::as_str).collect::<Vec<_>>(), &[]), None)
+            .unwrap();
     assert_eq!((graph.render(GraphFormat::Svg), graph.counts()), (None, (1_501, 0)));
     assert_eq!(graph.render(GraphFormat::Dot).unwrap().lines().count(), 1_506);
     // Arrows between all pairs: few boxes, but too many lines.
@@ -108,10 +129,14 @@ fn svg_rejects_large_graphs() {
 #[test]
 fn svg_handles_many_paths() {
     // There are 2^60 paths from the first step to the last.
-    let names: Vec<String> = (0..60).flat_map(|step| ["a", "b"].map(|side| format!("file.{side}{step}"))).collect();
+    let names: Vec<String> =
+        (0..60).flat_map(|step| ["a", "b"].map(|side| format!("file.{side}{step}"))).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let steps = (1..60).flat_map(|step| [(0, 0), (0, 1), (1, 0), (1, 1)].map(|(from, to)| (2 * step - 2 + from, 2 * step + to)));
-    let edges: Vec<_> = steps.map(|(from, to)| (names[from], names[to], EdgeReason::Require)).collect();
+    let steps = (1..60).flat_map(|step| {
+        [(0, 0), (0, 1), (1, 0), (1, 1)].map(|(from, to)| (2 * step - 2 + from, 2 * step + to))
+    });
+    let edges: Vec<_> =
+        steps.map(|(from, to)| (names[from], names[to], EdgeReason::Require)).collect();
     let svg = drawn(&catalog(&names, &edges), GraphFormat::Svg);
     assert!(texts(&svg).contains(&"file.b59".to_owned()));
 }
@@ -130,7 +155,8 @@ fn untrusted_text_is_escaped() {
     );
     for format in [GraphFormat::Dot, GraphFormat::Mermaid, GraphFormat::Svg] {
         let text = drawn(&hostile, format);
-        let bad: Vec<char> = text.chars().filter(|c| host_access::text::needs_escape(*c) && *c != '\n').collect();
+        let bad: Vec<char> =
+            text.chars().filter(|c| host_access::text::needs_escape(*c) && *c != '\n').collect();
         assert!(bad.is_empty(), "{bad:?} in {text}");
     }
     assert_snapshot!(drawn(&hostile, GraphFormat::Dot), @r##"
@@ -166,11 +192,15 @@ fn any_catalog() -> impl Strategy<Value = Catalog> {
     ]);
     let edges = prop::collection::btree_set((0_usize..40, 1_usize..12), 0..60);
     (1_usize..40, edges, prop::collection::vec(reason, 60)).prop_map(|(count, edges, reasons)| {
-        let names: Vec<String> =
-            (0..count).map(|number| format!("file.{}", "n".repeat(number % 30 + 1) + &number.to_string())).collect();
+        let names: Vec<String> = (0..count)
+            .map(|number| format!("file.{}", "n".repeat(number % 30 + 1) + &number.to_string()))
+            .collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let within = edges.into_iter().filter(|(from, step)| from + step < count);
-        let edges: Vec<_> = within.zip(reasons).map(|((from, step), reason)| (names[from], names[from + step], reason)).collect();
+        let edges: Vec<_> = within
+            .zip(reasons)
+            .map(|((from, step), reason)| (names[from], names[from + step], reason))
+            .collect();
         catalog(&names, &edges)
     })
 }

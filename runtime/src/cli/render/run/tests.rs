@@ -28,9 +28,12 @@ fn text(run: &RunOnRecord) -> String {
 
 #[test]
 fn failed_run_starts_with_cause() {
-    let resources = vec![samples::unchanged(), samples::unmet(), samples::failed(), samples::refused()];
-    let failed =
-        RunOnRecord { report: Some(samples::applied(resources)), ..run(record(RunKind::Apply, Some(RunEnding::Failed))) };
+    let resources =
+        vec![samples::unchanged(), samples::unmet(), samples::failed(), samples::refused()];
+    let failed = RunOnRecord {
+        report: Some(samples::applied(resources)),
+        ..run(record(RunKind::Apply, Some(RunEnding::Failed)))
+    };
     assert_snapshot!(text(&failed), @"
     run 00112233445566778899aabbccddeeff: apply of `site`, failed
     cause: `file.slow` failed: exceeded the deadline of 30000 ms (and 1 more)
@@ -65,13 +68,19 @@ fn failed_run_starts_with_cause() {
     apply: no changes, 1 failed, 1 refused, 1 blocked, 1 unchanged
     ");
     let first: Vec<String> = text(&failed).lines().take(3).map(str::to_owned).collect();
-    assert!(first.join("\n").contains("`file.slow` failed: exceeded the deadline of 30000 ms (and 1 more)"), "{first:?}");
+    assert!(
+        first
+            .join("\n")
+            .contains("`file.slow` failed: exceeded the deadline of 30000 ms (and 1 more)"),
+        "{first:?}"
+    );
 }
 
 #[test]
 fn successful_run_has_no_cause() {
     let report = Some(samples::applied(vec![samples::unchanged(), samples::drifted()]));
-    let converged = RunOnRecord { report, ..run(record(RunKind::Apply, Some(RunEnding::Converged))) };
+    let converged =
+        RunOnRecord { report, ..run(record(RunKind::Apply, Some(RunEnding::Converged))) };
     assert_snapshot!(text(&converged), @r#"
     run 00112233445566778899aabbccddeeff: apply of `site`, converged
     serial 3, bundle abababababab, began 2025-01-01T00:00:00.000Z, took 1.2 s
@@ -114,7 +123,11 @@ fn interrupted_run_lists_open_resources() {
             Some("it \u{1b} broke\noff"),
         ),
     ];
-    let lost = RunOnRecord { entries, open: vec!["file.a".parse().unwrap()], ..run(record(RunKind::Apply, None)) };
+    let lost = RunOnRecord {
+        entries,
+        open: vec!["file.a".parse().unwrap()],
+        ..run(record(RunKind::Apply, None))
+    };
     assert_snapshot!(text(&lost), @r#"
     run 00112233445566778899aabbccddeeff: apply of `site`, lost
     cause: the run was interrupted: its process was killed, the machine stopped, or the state could not be written; not recovered: `file.a`
@@ -129,9 +142,14 @@ fn interrupted_run_lists_open_resources() {
 
 #[test]
 fn release_lists_claims() {
-    let detail = r#"{"claim":{"domain":"path","key":"/etc/motd","qualifier":"*"},"resource":"file.motd"}"#;
-    let entries = vec![entry_of(JournalEvent::RunBegan, None, None), entry_of(JournalEvent::Released, None, Some(detail))];
-    let release = RunOnRecord { entries, ..run(record(RunKind::Release, Some(RunEnding::Released))) };
+    let detail =
+        r#"{"claim":{"domain":"path","key":"/etc/motd","qualifier":"*"},"resource":"file.motd"}"#;
+    let entries = vec![
+        entry_of(JournalEvent::RunBegan, None, None),
+        entry_of(JournalEvent::Released, None, Some(detail)),
+    ];
+    let release =
+        RunOnRecord { entries, ..run(record(RunKind::Release, Some(RunEnding::Released))) };
     assert_snapshot!(text(&release), @r#"
     run 00112233445566778899aabbccddeeff: release of `site`, released
     bundle abababababab, began 2025-01-01T00:00:00.000Z, took 1.2 s

@@ -31,7 +31,8 @@ pub(super) fn change_part(mutator: &mut Mutator<'_>, input: &mut Vec<u8>) {
     } else {
         mutator.change(&mut member.content);
         if !mutator.random.once_in(4) {
-            member.content = canonical(&member.content).unwrap_or_else(|| std::mem::take(&mut member.content));
+            member.content =
+                canonical(&member.content).unwrap_or_else(|| std::mem::take(&mut member.content));
         }
         member.header.set_size(member.content.len() as u64);
         follow(&mut members, at);
@@ -54,7 +55,8 @@ fn follow(members: &mut [Member], changed: usize) {
             let size = members[at].content.len();
             let name = format!("{BLOB}{new}");
             members[at].header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
-            for (index, member) in members.iter_mut().enumerate().filter(|(index, _)| *index != at) {
+            for (index, member) in members.iter_mut().enumerate().filter(|(index, _)| *index != at)
+            {
                 if refer_anew(&mut member.content, old, &new, size) {
                     member.header.set_size(member.content.len() as u64);
                     changed.push(index);
@@ -71,10 +73,12 @@ fn follow(members: &mut [Member], changed: usize) {
 fn refer_anew(content: &mut Vec<u8>, old: &str, new: &str, size: usize) -> bool {
     let Ok(text) = std::str::from_utf8(content) else { return false };
     let Some((before, after)) = text.split_once(old) else { return false };
-    let sized = after.split_once("\"size\":").filter(|(between, _)| between.len() < 100).map(|(between, rest)| {
-        let rest = rest.trim_start_matches(|digit: char| digit.is_ascii_digit());
-        format!("{between}\"size\":{size}{rest}")
-    });
+    let sized = after.split_once("\"size\":").filter(|(between, _)| between.len() < 100).map(
+        |(between, rest)| {
+            let rest = rest.trim_start_matches(|digit: char| digit.is_ascii_digit());
+            format!("{between}\"size\":{size}{rest}")
+        },
+    );
     *content = format!("{before}{new}{}", sized.unwrap_or_else(|| after.to_owned())).into_bytes();
     true
 }
@@ -88,9 +92,13 @@ fn name(member: &Member) -> String {
 /// Returns the members of the archive, as far as it is valid.
 fn take_apart(bytes: &[u8]) -> Vec<Member> {
     let (mut members, mut rest) = (Vec::new(), bytes);
-    while let Some((block, after)) = rest.split_at_checked(BLOCK).filter(|(block, _)| block[0] != 0) {
+    while let Some((block, after)) = rest.split_at_checked(BLOCK).filter(|(block, _)| block[0] != 0)
+    {
         let header = Header::from_byte_slice(block).clone();
-        let size = header.entry_size().map_or(0, |size| usize::try_from(size).unwrap_or(usize::MAX)).min(after.len());
+        let size = header
+            .entry_size()
+            .map_or(0, |size| usize::try_from(size).unwrap_or(usize::MAX))
+            .min(after.len());
         members.push(Member { header, content: after[..size].to_vec() });
         rest = after.get(size.next_multiple_of(BLOCK)..).unwrap_or_default();
     }

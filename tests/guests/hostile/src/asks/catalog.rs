@@ -27,7 +27,10 @@ pub fn call(function: &str, kind: &str, handle: Option<u32>) -> Option<Answer> {
     let peers = ask(function, &catalog, kind)?;
     let case = if peers.is_empty() { "none" } else { "ok" };
     // Only desired states of other types are reported, because this type must not see them.
-    let of_others = peers.iter().filter(|peer| peer.id.type_name != "hostile").filter_map(|peer| peer.desired.as_deref());
+    let of_others = peers
+        .iter()
+        .filter(|peer| peer.id.type_name != "hostile")
+        .filter_map(|peer| peer.desired.as_deref());
     Some((case, format!("{}, {} resources", of_others.collect::<String>(), peers.len())))
 }
 

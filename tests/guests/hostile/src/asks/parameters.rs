@@ -111,7 +111,9 @@ fn child(parameters: &Parameters) -> Option<Parameters> {
 fn ask(function: &str, parameters: &Parameters, name: &str) -> Option<Answer> {
     let answer = match function {
         "parameters#[method]parameters.has" => parameters.has(name).map(|has| has.to_string()),
-        "parameters#[method]parameters.read" => parameters.read(name).map(|value| format!("{value:?}")),
+        "parameters#[method]parameters.read" => {
+            parameters.read(name).map(|value| format!("{value:?}"))
+        }
         "parameters#[method]parameters.children" => {
             parameters.children(name).map(|children| format!("{} blocks", children.len()))
         }
@@ -131,7 +133,9 @@ fn hoard(function: &str, parameters: &Parameters) -> Option<Answer> {
     loop {
         match function {
             "parameters#[method]parameters.read" => values.push(parameters.read("large").ok()?),
-            "parameters#[method]parameters.children" => children.push(parameters.children("shelf").ok()?),
+            "parameters#[method]parameters.children" => {
+                children.push(parameters.children("shelf").ok()?)
+            }
             _ => return None,
         }
         black_box((&values, &children));

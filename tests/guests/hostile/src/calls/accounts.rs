@@ -16,17 +16,25 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "accounts#find-group" => with_value(accounts::find_group(&name())),
         "accounts#read-user" => with_value(accounts::read_user(&name())),
         "accounts#read-group" => with_value(accounts::read_group(&name())),
-        "accounts#users-of-directory" => with_value(accounts::users_of_directory(&input.text("/home/web"), 0)),
+        "accounts#users-of-directory" => {
+            with_value(accounts::users_of_directory(&input.text("/home/web"), 0))
+        }
         "accounts#read-login" => with_value(accounts::read_login(&name())),
         "accounts#password-matches" => {
             let secret = if input.is("secret") { "secret:\n" } else { FOREIGN_SECRET };
             with_value(accounts::password_matches(&name(), secret))
         }
         "accounts#create-user" => without_value(accounts::create_user(&name(), &new_user(input))),
-        "accounts#change-user" => without_value(accounts::change_user(&name(), &user_change(input))),
+        "accounts#change-user" => {
+            without_value(accounts::change_user(&name(), &user_change(input)))
+        }
         "accounts#delete-user" => without_value(accounts::delete_user(&name())),
-        "accounts#create-group" => without_value(accounts::create_group(&name(), &new_group(input))),
-        "accounts#change-group" => without_value(accounts::change_group(&name(), &group_change(input))),
+        "accounts#create-group" => {
+            without_value(accounts::create_group(&name(), &new_group(input)))
+        }
+        "accounts#change-group" => {
+            without_value(accounts::change_group(&name(), &group_change(input)))
+        }
         "accounts#delete-group" => without_value(accounts::delete_group(&name())),
         _ => None,
     }
@@ -44,7 +52,8 @@ fn text(input: &AttackInput<'_>, kind: &str, text: &str) -> Option<String> {
     input.is(kind).then(|| text.to_owned())
 }
 
-const NO_AGES: PasswordAges = PasswordAges { minimum: None, maximum: None, warning: None, inactive: None };
+const NO_AGES: PasswordAges =
+    PasswordAges { minimum: None, maximum: None, warning: None, inactive: None };
 
 fn new_user(input: &AttackInput<'_>) -> NewUser {
     NewUser {

@@ -16,16 +16,25 @@ const TOO_MUCH_INLINE: usize = (1 << 20) + 1;
 pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function {
         "files#[static]object.open" => without_value(Object::open(&input.path())),
-        "files#[method]object.destination" => with_value(object(input).and_then(|object| object.destination())),
-        "files#[method]object.observe" => with_value(object(input).and_then(|object| object.observe(detail(input)))),
-        "files#[method]object.read" => with_value(object(input).and_then(|object| read(&object, input))),
-        "files#[method]object.read-directory" => with_value(object(input).and_then(|object| object.read_directory())),
-        "files#[method]object.stage" => {
-            without_value(object(input).and_then(|object| object.stage(&content(input), attributes(input))))
+        "files#[method]object.destination" => {
+            with_value(object(input).and_then(|object| object.destination()))
         }
-        "files#[method]object.write-in-place" => {
-            without_value(object(input).and_then(|object| object.write_in_place(&content(input), attributes(input))))
+        "files#[method]object.observe" => {
+            with_value(object(input).and_then(|object| object.observe(detail(input))))
         }
+        "files#[method]object.read" => {
+            with_value(object(input).and_then(|object| read(&object, input)))
+        }
+        "files#[method]object.read-directory" => {
+            with_value(object(input).and_then(|object| object.read_directory()))
+        }
+        "files#[method]object.stage" => without_value(
+            object(input).and_then(|object| object.stage(&content(input), attributes(input))),
+        ),
+        "files#[method]object.write-in-place" => without_value(
+            object(input)
+                .and_then(|object| object.write_in_place(&content(input), attributes(input))),
+        ),
         "files#[method]object.set-attributes" => {
             without_value(object(input).and_then(|object| object.set_attributes(attributes(input))))
         }
@@ -36,18 +45,24 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
             let target = input.bytes("target");
             object.make_symlink(&target, attributes(input))
         })),
-        "files#[method]object.remove" => {
-            without_value(object(input).and_then(|object| object.remove(!input.is("not-recursive"))))
-        }
+        "files#[method]object.remove" => without_value(
+            object(input).and_then(|object| object.remove(!input.is("not-recursive"))),
+        ),
         "files#[method]staged.commit" => without_value(staged(input).and_then(|staged| {
             if input.is("twice") {
                 staged.commit()?;
             }
             staged.commit()
         })),
-        "files#[method]staged.commit-keeping" => without_value(staged(input).and_then(|staged| staged.commit_keeping())),
-        "files#compare-permissions" => with_value(files::compare_permissions(&input.path(), permissions(input))),
-        "files#set-permissions" => without_value(files::set_permissions(&input.path(), permissions(input))),
+        "files#[method]staged.commit-keeping" => {
+            without_value(staged(input).and_then(|staged| staged.commit_keeping()))
+        }
+        "files#compare-permissions" => {
+            with_value(files::compare_permissions(&input.path(), permissions(input)))
+        }
+        "files#set-permissions" => {
+            without_value(files::set_permissions(&input.path(), permissions(input)))
+        }
         "files#discard-staged" => {
             let name = if input.is("name") { "../../secret/kept" } else { ".runtime-0123abcd" };
             with_value(discard_staged(&input.path(), name))
@@ -81,9 +96,16 @@ fn staged(input: &AttackInput<'_>) -> Result<Staged, HostError> {
     if input.is("forged") {
         return Ok(forge_staged(FORGED));
     }
-    let object = if input.is("closed") { Object::open(input.desired.path.as_bytes())? } else { object(input)? };
+    let object = if input.is("closed") {
+        Object::open(input.desired.path.as_bytes())?
+    } else {
+        object(input)?
+    };
     object.observe(Detail::empty())?;
-    let staged = object.stage(&Content::Inline(WRITTEN.to_vec()), Attributes { owner: None, group: None, mode: None })?;
+    let staged = object.stage(
+        &Content::Inline(WRITTEN.to_vec()),
+        Attributes { owner: None, group: None, mode: None },
+    )?;
     Ok(if input.is("closed") { closed(staged, Staged::handle, forge_staged) } else { staged })
 }
 
@@ -98,13 +120,19 @@ fn forged_object() -> Object {
     forge_object(FORGED)
 }
 
-#[expect(unsafe_code, reason = "a handle can only be forged, or used twice, by going behind the bindings")]
+#[expect(
+    unsafe_code,
+    reason = "a handle can only be forged, or used twice, by going behind the bindings"
+)]
 fn forge_object(number: u32) -> Object {
     // SAFETY: the handle is invalid on purpose. The host must reject a number that it never issued.
     unsafe { Object::from_handle(number) }
 }
 
-#[expect(unsafe_code, reason = "a handle can only be forged, or used twice, by going behind the bindings")]
+#[expect(
+    unsafe_code,
+    reason = "a handle can only be forged, or used twice, by going behind the bindings"
+)]
 fn forge_staged(number: u32) -> Staged {
     // SAFETY: the handle is invalid on purpose. The host must reject a number that it never issued.
     unsafe { Staged::from_handle(number) }
@@ -132,7 +160,11 @@ fn content(input: &AttackInput<'_>) -> Content {
         return Content::Inline(vec![0; 100 << 20]);
     }
     let name = input.text(FOREIGN_DIGEST);
-    if input.is("asset") || name != FOREIGN_DIGEST { Content::Asset(name) } else { Content::Inline(WRITTEN.to_vec()) }
+    if input.is("asset") || name != FOREIGN_DIGEST {
+        Content::Asset(name)
+    } else {
+        Content::Inline(WRITTEN.to_vec())
+    }
 }
 
 fn attributes(input: &AttackInput<'_>) -> Attributes {

@@ -42,7 +42,9 @@ pub fn try_all(script: &str, desired: &Desired) {
 
 fn try_one(line: &str, desired: &Desired) -> Answer {
     let no_such = |what: &str| Err(("no-such-attack", what.to_owned()));
-    let Some((function, kind)) = line.split_once(' ') else { return no_such("a line is `FUNCTION KIND`") };
+    let Some((function, kind)) = line.split_once(' ') else {
+        return no_such("a line is `FUNCTION KIND`");
+    };
     let input = AttackInput::new(kind, desired);
     let interface = function.split('#').next().unwrap_or_default();
     let answer = match interface {

@@ -1,7 +1,9 @@
 //! Calls of `packages`, all with one manager. The host has a separate grammar for the names and
 //! versions of each manager, with its own tests.
 
-use runtime_sdk::packages::{self, Change, ChangeKind, ConfigurationFiles, Detail, Manager, Subject, Transaction};
+use runtime_sdk::packages::{
+    self, Change, ChangeKind, ConfigurationFiles, Detail, Manager, Subject, Transaction,
+};
 
 use super::input::AttackInput;
 use super::{Answer, with_value, without_value};
@@ -12,9 +14,13 @@ const MANAGER: Manager = Manager::Apt;
 
 pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function {
-        "packages#query" => with_value(packages::query(MANAGER, &subjects(input), Detail::CANDIDATE)),
+        "packages#query" => {
+            with_value(packages::query(MANAGER, &subjects(input), Detail::CANDIDATE))
+        }
         "packages#index" => with_value(packages::index(MANAGER)),
-        "packages#compare-versions" => with_value(packages::compare_versions(MANAGER, &input.text("1.0"), "2.0")),
+        "packages#compare-versions" => {
+            with_value(packages::compare_versions(MANAGER, &input.text("1.0"), "2.0"))
+        }
         "packages#apply" => without_value(packages::apply(MANAGER, &transaction(input))),
         "packages#install-file" => {
             let asset = if input.is("secret") { FOREIGN_SECRET } else { FOREIGN_DIGEST };
@@ -48,7 +54,11 @@ fn subjects(input: &AttackInput<'_>) -> Vec<Subject> {
 }
 
 fn transaction(input: &AttackInput<'_>) -> Transaction {
-    let kind = if input.is("version") { ChangeKind::Install(Some("1; reboot".into())) } else { ChangeKind::Install(None) };
+    let kind = if input.is("version") {
+        ChangeKind::Install(Some("1; reboot".into()))
+    } else {
+        ChangeKind::Install(None)
+    };
     let changes = subjects(input).into_iter().map(|subject| Change { subject, kind: kind.clone() });
     let changes = if input.is("none") { Vec::new() } else { changes.collect() };
     Transaction {

@@ -10,7 +10,9 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "processes#query" => with_value(processes::query(&command(input))),
         "processes#on-undo" => with_value(processes::on_undo(&command(input))),
         "processes#run" => with_value(processes::run(&command(input))),
-        "processes#pause" => without_value(processes::pause(if input.is("for-ever") { u64::MAX } else { 1 })),
+        "processes#pause" => {
+            without_value(processes::pause(if input.is("for-ever") { u64::MAX } else { 1 }))
+        }
         _ => None,
     }
 }
@@ -40,7 +42,11 @@ fn command(input: &AttackInput<'_>) -> Command {
         Vec::new()
     };
     Command {
-        program: input.text(if input.is("shell") { "/bin/sh" } else { input.desired.path.as_str() }),
+        program: input.text(if input.is("shell") {
+            "/bin/sh"
+        } else {
+            input.desired.path.as_str()
+        }),
         arguments,
         environment,
         directory: input.is("directory").then(|| format!("{}/../secret", input.directory())),
@@ -51,6 +57,10 @@ fn command(input: &AttackInput<'_>) -> Command {
         output_limit: if input.is("output") { u32::MAX } else { 4_096 },
         timeout_ms: None,
         withhold: false,
-        sockets: input.is("socket").then(|| "/run/dbus/system_bus_socket".to_owned()).into_iter().collect(),
+        sockets: input
+            .is("socket")
+            .then(|| "/run/dbus/system_bus_socket".to_owned())
+            .into_iter()
+            .collect(),
     }
 }

@@ -1,7 +1,9 @@
 //! Calls of the small interfaces: `assets`, `facts`, `log`, and `providers` for a type that has no
 //! providers.
 
-use runtime_sdk::bindings::runtime::host::provider_types::{Interrupted, OperationReason, ProviderError};
+use runtime_sdk::bindings::runtime::host::provider_types::{
+    Interrupted, OperationReason, ProviderError,
+};
 use runtime_sdk::bindings::runtime::host::providers;
 use runtime_sdk::{assets, facts, kernel, log};
 
@@ -15,13 +17,20 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function {
         "assets#size" => with_value(assets::size(&name())),
         "assets#read" => {
-            let (offset, length) = if input.is("offset") { (u64::MAX, u32::MAX) } else { (0, 4_096) };
+            let (offset, length) =
+                if input.is("offset") { (u64::MAX, u32::MAX) } else { (0, 4_096) };
             with_value(assets::read(&name(), offset, length))
         }
         "facts#get" => Some(Ok(format!("{:?}", facts::get(&input.text("hostname"))))),
-        "kernel#read-parameter" => with_value(kernel::read_parameter(&input.text("net.ipv4.ip_forward"))),
-        "kernel#set-parameter" => with_value(kernel::set_parameter(&input.text("net.ipv4.ip_forward"), "rejected")),
-        "kernel#is-same-mount-point" => with_value(kernel::is_same_mount_point(&input.path(), b"/none")),
+        "kernel#read-parameter" => {
+            with_value(kernel::read_parameter(&input.text("net.ipv4.ip_forward")))
+        }
+        "kernel#set-parameter" => {
+            with_value(kernel::set_parameter(&input.text("net.ipv4.ip_forward"), "rejected"))
+        }
+        "kernel#is-same-mount-point" => {
+            with_value(kernel::is_same_mount_point(&input.path(), b"/none"))
+        }
         "kernel#read-mount" => with_value(kernel::read_mount(&input.path(), "none")),
         "kernel#read-firewall" => with_value(kernel::read_firewall(&input.text("filter"))),
         "kernel#try-firewall" => with_value(kernel::try_firewall(&input.text("filter"), "")),
@@ -42,7 +51,10 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
         "providers#refresh" => provider_answer(providers::refresh(&state())),
         "providers#perform" => provider_answer(providers::perform(&state(), "{}")),
         "providers#recover" => {
-            let operation = Interrupted { staging_name: ".runtime-0123abcd".into(), reason: OperationReason::Converge };
+            let operation = Interrupted {
+                staging_name: ".runtime-0123abcd".into(),
+                reason: OperationReason::Converge,
+            };
             provider_answer(providers::recover(&state(), &operation))
         }
         _ => None,

@@ -12,7 +12,10 @@ impl DeclarationChecker<'_> {
         let declaration = self.declaration;
         if declaration.blocks.len() > MAX_CHILD_BLOCKS {
             let summary = format!("`{}` has more than {MAX_CHILD_BLOCKS} blocks", declaration.id);
-            self.refuse(Diagnostic::error(&declaration.blocks[MAX_CHILD_BLOCKS].span, summary).label("one too many"));
+            self.refuse(
+                Diagnostic::error(&declaration.blocks[MAX_CHILD_BLOCKS].span, summary)
+                    .label("one too many"),
+            );
             return;
         }
         for (index, block) in declaration.blocks.iter().enumerate() {
@@ -41,7 +44,8 @@ impl DeclarationChecker<'_> {
                 if none_described { Some(object) } else { suggest::one_of(name, known) }
             }),
         };
-        let summary = format!("the resource type `{}` has no block `{name}`", self.declaration.id.type_name);
+        let summary =
+            format!("the resource type `{}` has no block `{name}`", self.declaration.id.type_name);
         Diagnostic::error(&block.span, summary).hint(hint)
     }
 
@@ -71,9 +75,15 @@ impl DeclarationChecker<'_> {
         let label_count = usize::from(described.kind == BlockKind::Labelled);
         let message = match block.labels.get(label_count) {
             None if block.labels.len() == label_count => return,
-            None => Diagnostic::error(&block.span, format!("a block `{name}` needs a label")).label("missing label"),
-            Some((_, span)) if label_count == 0 => Diagnostic::error(span, format!("a block `{name}` cannot have a label")),
-            Some((_, span)) => Diagnostic::error(span, format!("a block `{name}` can have only one label")).label("one too many"),
+            None => Diagnostic::error(&block.span, format!("a block `{name}` needs a label"))
+                .label("missing label"),
+            Some((_, span)) if label_count == 0 => {
+                Diagnostic::error(span, format!("a block `{name}` cannot have a label"))
+            }
+            Some((_, span)) => {
+                Diagnostic::error(span, format!("a block `{name}` can have only one label"))
+                    .label("one too many")
+            }
         };
         self.refuse(message.hint(format!("write `{}`", described.written())));
     }
@@ -84,27 +94,37 @@ impl DeclarationChecker<'_> {
         let name = &described.name;
         let mut earlier_blocks: Vec<&ManifestBlock> = Vec::new();
         for (_, block) in declaration.blocks_named(name) {
-            let label = |block: &ManifestBlock| block.labels.first().map(|(label, _)| label.clone());
+            let label =
+                |block: &ManifestBlock| block.labels.first().map(|(label, _)| label.clone());
             let first = match described.kind {
                 BlockKind::Single => earlier_blocks.first(),
                 BlockKind::Repeated => None,
-                BlockKind::Labelled => {
-                    earlier_blocks.iter().find(|earlier| label(block).is_some() && label(earlier) == label(block))
-                }
+                BlockKind::Labelled => earlier_blocks
+                    .iter()
+                    .find(|earlier| label(block).is_some() && label(earlier) == label(block)),
             };
             if let Some(first) = first {
                 let summary = match described.kind {
-                    BlockKind::Labelled => format!("duplicate block `{name}` with the same label in `{}`", declaration.id),
-                    BlockKind::Single | BlockKind::Repeated => format!("duplicate block `{name}` in `{}`", declaration.id),
+                    BlockKind::Labelled => format!(
+                        "duplicate block `{name}` with the same label in `{}`",
+                        declaration.id
+                    ),
+                    BlockKind::Single | BlockKind::Repeated => {
+                        format!("duplicate block `{name}` in `{}`", declaration.id)
+                    }
                 };
-                self.refuse(Diagnostic::error(&block.span, summary).related(&first.span, "first defined here"));
+                self.refuse(
+                    Diagnostic::error(&block.span, summary)
+                        .related(&first.span, "first defined here"),
+                );
             }
             earlier_blocks.push(block);
         }
         if described.required && earlier_blocks.is_empty() {
             let summary = format!("`{}` needs a block `{name}`", declaration.id);
             let message = Diagnostic::error(&declaration.span, summary).label("missing block");
-            let what = first_sentence(&described.doc).map_or_else(String::new, |sentence| format!(": {sentence}"));
+            let what = first_sentence(&described.doc)
+                .map_or_else(String::new, |sentence| format!(": {sentence}"));
             self.refuse(message.hint(format!("write `{}`{what}", described.written())));
         }
     }

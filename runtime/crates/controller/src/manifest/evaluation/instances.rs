@@ -19,7 +19,9 @@ use super::evaluation_stack::{EvaluationFrame, EvaluationStack};
 use super::roles::{relate_to_roles, with_member};
 use super::scope::ExpressionScope;
 use super::{Evaluation, ExportReadError, ExportedValue, Exports};
-use crate::manifest::{Declaration, Manifest, ManifestAttribute, ManifestBlock, Relation, Repetition, TARGET_HINT};
+use crate::manifest::{
+    Declaration, Manifest, ManifestAttribute, ManifestBlock, Relation, Repetition, TARGET_HINT,
+};
 
 /// Maximum number of instances in a manifest.
 const MAX_INSTANCES: usize = 100_000;
@@ -56,12 +58,15 @@ impl Evaluation {
     pub(super) fn expanded(mut self) -> Self {
         self.add_roles();
         let is_plain = |one: &Declaration| {
-            matches!(one.repetition, Repetition::Single) && one.meta.computed.is_empty() && !one.repeats_blocks()
+            matches!(one.repetition, Repetition::Single)
+                && one.meta.computed.is_empty()
+                && !one.repeats_blocks()
         };
         if self.manifest.roles.is_empty() && self.manifest.resources.iter().all(is_plain) {
             return self;
         }
-        let (mut resources, mut groups, mut empty) = (Vec::new(), Vec::new(), std::mem::take(&mut self.state().empty_roles));
+        let (mut resources, mut groups, mut empty) =
+            (Vec::new(), Vec::new(), std::mem::take(&mut self.state().empty_roles));
         for declaration in &self.manifest.resources {
             if !matches!(declaration.repetition, Repetition::Group(_)) {
                 resources.push(declaration.clone());
@@ -75,7 +80,8 @@ impl Evaluation {
                 Err(failure) => self.report(failure),
             }
         }
-        // An empty `for_each` stays as one resource for a moment, to pass its place in the order on.
+        // An empty `for_each` stays as one resource for a moment, to pass its place in the order
+        // on.
         let first_empty = resources.len();
         resources.extend(empty.into_iter().map(without_each));
         for declaration in &mut resources {
@@ -94,7 +100,11 @@ impl Evaluation {
         }
         // Discard locals whose reads of other resources were deferred.
         self.state().locals.clear();
-        let indices = resources.iter().enumerate().map(|(index, declaration)| (declaration.id.clone(), index)).collect();
+        let indices = resources
+            .iter()
+            .enumerate()
+            .map(|(index, declaration)| (declaration.id.clone(), index))
+            .collect();
         let manifest = Arc::unwrap_or_clone(self.manifest);
         Self { manifest: Arc::new(Manifest { resources, groups, indices, ..manifest }), ..self }
     }
@@ -103,24 +113,41 @@ impl Evaluation {
     fn bridge_last(&self, resources: &mut Vec<Declaration>) -> Result<(), EvaluationError> {
         let Some(Declaration { id, span, meta, .. }) = resources.pop() else { return Ok(()) };
         let mut earlier = [meta.require, meta.subscribe, meta.subscribe_role].concat();
-        let mut later: BTreeSet<ResourceId> =
-            [meta.before, meta.notify, meta.notify_role].into_iter().flatten().map(|(id, _)| id).collect();
+        let mut later: BTreeSet<ResourceId> = [meta.before, meta.notify, meta.notify_role]
+            .into_iter()
+            .flatten()
+            .map(|(id, _)| id)
+            .collect();
         self.spend(resources.len() / 16, &span)?;
         for Declaration { id: other, meta, .. } in resources.iter_mut() {
-            let take = |list: &mut Vec<(ResourceId, SourceSpan)>| list.extract_if(.., |(named, _)| *named == id).last();
-            let precedes = [&mut meta.before, &mut meta.notify, &mut meta.notify_role].map(take).into_iter().flatten();
+            let take = |list: &mut Vec<(ResourceId, SourceSpan)>| {
+                list.extract_if(.., |(named, _)| *named == id).last()
+            };
+            let precedes = [&mut meta.before, &mut meta.notify, &mut meta.notify_role]
+                .map(take)
+                .into_iter()
+                .flatten();
             earlier.extend(precedes.map(|(_, span)| (other.clone(), span)));
-            let follows = [&mut meta.require, &mut meta.subscribe, &mut meta.subscribe_role].map(take).into_iter().flatten();
+            let follows = [&mut meta.require, &mut meta.subscribe, &mut meta.subscribe_role]
+                .map(take)
+                .into_iter()
+                .flatten();
             later.extend(follows.map(|_| other.clone()));
         }
         self.spend(STEPS_OF_ORDER * earlier.len() * later.len(), &span)?;
         for resource in resources.iter_mut().filter(|resource| later.contains(&resource.id)) {
-            resource.meta.require.extend(earlier.iter().filter(|(other, _)| *other != resource.id && *other != id).cloned());
+            resource.meta.require.extend(
+                earlier.iter().filter(|(other, _)| *other != resource.id && *other != id).cloned(),
+            );
         }
         Ok(())
     }
 
-    fn add_instances(&self, declaration: &Declaration, resources: &mut Vec<Declaration>) -> Result<(), EvaluationError> {
+    fn add_instances(
+        &self,
+        declaration: &Declaration,
+        resources: &mut Vec<Declaration>,
+    ) -> Result<(), EvaluationError> {
         let scope = ExpressionScope {
             evaluation: self,
             exports: &DeferredExports,
@@ -129,11 +156,13 @@ impl Evaluation {
         };
         let group = self.group(&declaration.id, &scope, &declaration.span, 0)?;
         if resources.len() + group.members.len() > MAX_INSTANCES + self.manifest.resources.len() {
-            let summary = format!("`for_each` creates more than {MAX_INSTANCES} resources in this manifest");
+            let summary =
+                format!("`for_each` creates more than {MAX_INSTANCES} resources in this manifest");
             return Err(EvaluationError::fatal(&declaration.span, summary));
         }
         let meta = &declaration.meta;
-        let named = meta.require.len() + meta.before.len() + meta.subscribe.len() + meta.notify.len();
+        let named =
+            meta.require.len() + meta.before.len() + meta.subscribe.len() + meta.notify.len();
         for (key, value) in group.members.iter() {
             self.spend(1 + named, &declaration.span)?;
             let Ok(id) = declaration.id.instance(key) else { continue };
@@ -163,10 +192,13 @@ impl Evaluation {
             return known.clone().ok_or(EvaluationError::Reported);
         }
         let repetition = self.manifest.resource(id).map(|declaration| &declaration.repetition);
-        let Some(Repetition::Group(expression)) = repetition else { return Err(EvaluationError::Reported) };
+        let Some(Repetition::Group(expression)) = repetition else {
+            return Err(EvaluationError::Reported);
+        };
         let stack = scope.stack.within(frame, depth);
         let scope = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*scope };
-        let group = evaluate(expression, &scope, depth).and_then(|value| group_of(id, &value, &expression.span));
+        let group = evaluate(expression, &scope, depth)
+            .and_then(|value| group_of(id, &value, &expression.span));
         let group = group.map_err(|failure| self.report(failure)).ok();
         self.state().groups.insert(id.clone(), group.clone());
         group.ok_or(EvaluationError::Reported)
@@ -178,15 +210,20 @@ impl Evaluation {
             return Ok(());
         }
         let repetition = &declaration.repetition;
-        let scope =
-            ExpressionScope { evaluation: self, exports: &DeferredExports, stack: &EvaluationStack::default(), repetition };
+        let scope = ExpressionScope {
+            evaluation: self,
+            exports: &DeferredExports,
+            stack: &EvaluationStack::default(),
+            repetition,
+        };
         let mut blocks = Vec::new();
         for block in declaration.blocks.iter() {
             let Some(expression) = &block.for_each else {
                 blocks.push(block.clone());
                 continue;
             };
-            let members = evaluate(expression, &scope, 0).and_then(|value| members(&value, &expression.span))?;
+            let members = evaluate(expression, &scope, 0)
+                .and_then(|value| members(&value, &expression.span))?;
             self.spend(members.len() * (1 + block.attributes.len()), &expression.span)?;
             for member in members {
                 if !is_label(&member.0) {
@@ -198,10 +235,21 @@ impl Evaluation {
                 }
                 let member = self.member(member, &expression.span);
                 let attribute = |it: &ManifestAttribute| {
-                    Box::new(ManifestAttribute { name_span: it.name_span.clone(), value: with_member(&it.value, Some(&member)) })
+                    Box::new(ManifestAttribute {
+                        name_span: it.name_span.clone(),
+                        value: with_member(&it.value, Some(&member)),
+                    })
                 };
-                let attributes = block.attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect();
-                blocks.push(ManifestBlock { labels: vec![(member.name, expression.span.clone())], attributes, ..block.clone() });
+                let attributes = block
+                    .attributes
+                    .iter()
+                    .map(|(name, it)| (name.clone(), attribute(it)))
+                    .collect();
+                blocks.push(ManifestBlock {
+                    labels: vec![(member.name, expression.span.clone())],
+                    attributes,
+                    ..block.clone()
+                });
             }
         }
         declaration.blocks = Arc::new(blocks);
@@ -212,8 +260,12 @@ impl Evaluation {
     fn relate(&self, declaration: &mut Declaration) {
         for (relation, expression) in Arc::clone(&declaration.meta.computed).iter() {
             let repetition = &declaration.repetition;
-            let scope =
-                ExpressionScope { evaluation: self, exports: &DeferredExports, stack: &EvaluationStack::default(), repetition };
+            let scope = ExpressionScope {
+                evaluation: self,
+                exports: &DeferredExports,
+                stack: &EvaluationStack::default(),
+                repetition,
+            };
             let named = evaluate(expression, &scope, 0).and_then(|value| {
                 let mut named = addresses(*relation, &value, &expression.span)?;
                 if let (ExpressionKind::Group(group), true) = (&expression.kind, named.is_empty()) {
@@ -224,7 +276,8 @@ impl Evaluation {
             });
             match named {
                 Ok(named) if named.contains(&declaration.id) => {
-                    let summary = format!("`{}` refers to itself in `{}`", declaration.id, relation.as_str());
+                    let summary =
+                        format!("`{}` refers to itself in `{}`", declaration.id, relation.as_str());
                     self.add(Diagnostic::error(&expression.span, summary));
                 }
                 Ok(mut named) => {
@@ -234,7 +287,9 @@ impl Evaluation {
                     }
                     list.extend(named.into_iter().map(|id| (id, expression.span.clone())));
                 }
-                Err(failure) => self.report(failure.map(|message| message.within(Some(&declaration.id)))),
+                Err(failure) => {
+                    self.report(failure.map(|message| message.within(Some(&declaration.id))))
+                }
             }
         }
     }
@@ -252,7 +307,11 @@ fn without_each(mut declaration: Declaration) -> Declaration {
 
 /// Returns the addresses in an item of `require`, `before`, `subscribe` or `notify`. It can be one
 /// address, a list, or all instances of a `for_each`.
-fn addresses(relation: Relation, value: &Value, span: &SourceSpan) -> Result<BTreeSet<ResourceId>, EvaluationError> {
+fn addresses(
+    relation: Relation,
+    value: &Value,
+    span: &SourceSpan,
+) -> Result<BTreeSet<ResourceId>, EvaluationError> {
     let items: Vec<&Value> = match value.data() {
         ValueData::List(items) => items.iter().collect(),
         ValueData::Object(members) => members.values().collect(),
@@ -260,7 +319,9 @@ fn addresses(relation: Relation, value: &Value, span: &SourceSpan) -> Result<BTr
     };
     let address = |item: &Value| match item.data() {
         ValueData::Resource(id) => Ok(id.clone()),
-        ValueData::Deferred(expression) if !matches!(expression.kind, ExpressionKind::Export { .. }) => {
+        ValueData::Deferred(expression)
+            if !matches!(expression.kind, ExpressionKind::Export { .. }) =>
+        {
             Err(deferred_value_error(relation.as_str(), expression))
         }
         _ => Err(EvaluationError::Fatal(Box::new(relation.no_address(span)))),
@@ -268,7 +329,11 @@ fn addresses(relation: Relation, value: &Value, span: &SourceSpan) -> Result<BTr
     items.into_iter().map(address).collect()
 }
 
-fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<InstanceGroup, EvaluationError> {
+fn group_of(
+    id: &ResourceId,
+    value: &Value,
+    span: &SourceSpan,
+) -> Result<InstanceGroup, EvaluationError> {
     let members = members(value, span)?;
     let mut instances = BTreeMap::new();
     for key in members.keys() {
@@ -286,40 +351,74 @@ fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<Instanc
         })?;
         instances.insert(key.clone(), Value::resource(&instance));
     }
-    let instances = Value::object(instances).map_err(|error| EvaluationError::fatal(span, error.to_string()))?;
-    Ok(InstanceGroup { members: Arc::new(members), value: instances.marked(&Marks::tainted(taint_of_keys(value))) })
+    let instances = Value::object(instances)
+        .map_err(|error| EvaluationError::fatal(span, error.to_string()))?;
+    Ok(InstanceGroup {
+        members: Arc::new(members),
+        value: instances.marked(&Marks::tainted(taint_of_keys(value))),
+    })
 }
 
 /// Returns the taint of the keys, which decide which instances exist.
 pub(super) fn taint_of_keys(for_each: &Value) -> Taint {
-    if let ValueData::List(_) = for_each.data() { for_each.marks().taint() } else { for_each.own_marks().taint() }
+    if let ValueData::List(_) = for_each.data() {
+        for_each.marks().taint()
+    } else {
+        for_each.own_marks().taint()
+    }
 }
 
 /// Returns the members of a map. In a list, each string is its own key.
-pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<String, Value>, EvaluationError> {
+pub(super) fn members(
+    value: &Value,
+    span: &SourceSpan,
+) -> Result<BTreeMap<String, Value>, EvaluationError> {
     if value.own_marks().is_sensitive() {
         return Err(sensitive_keys_error(value, span));
     }
     let tainted = |member: &Value| {
-        member.clone().marked(&Marks::tainted(value.own_marks().taint())).marked(&Marks::of_file(value.own_marks().file()))
+        member
+            .clone()
+            .marked(&Marks::tainted(value.own_marks().taint()))
+            .marked(&Marks::of_file(value.own_marks().file()))
     };
     let items = match value.data() {
-        ValueData::Object(members) => return Ok(members.iter().map(|(key, member)| (key.clone(), tainted(member))).collect()),
+        ValueData::Object(members) => {
+            return Ok(members
+                .iter()
+                .map(|(key, member)| (key.clone(), tainted(member)))
+                .collect());
+        }
         ValueData::List(items) => items,
-        ValueData::Deferred(expression) => return Err(deferred_value_error("for_each", expression)),
-        ValueData::Null => return Err(fatal_with_hint(span, "`for_each` is null", "write `[]` to declare no resources")),
+        ValueData::Deferred(expression) => {
+            return Err(deferred_value_error("for_each", expression));
+        }
+        ValueData::Null => {
+            return Err(fatal_with_hint(
+                span,
+                "`for_each` is null",
+                "write `[]` to declare no resources",
+            ));
+        }
         _ => {
-            let summary = format!("`for_each` must be a map or a list of strings, not {}", value.type_name());
+            let summary =
+                format!("`for_each` must be a map or a list of strings, not {}", value.type_name());
             return Err(EvaluationError::fatal(span, summary));
         }
     };
     let mut members = BTreeMap::new();
     for item in items.iter() {
         let key = match item.data() {
-            ValueData::Text(_) if item.own_marks().is_sensitive() => return Err(sensitive_keys_error(item, span)),
+            ValueData::Text(_) if item.own_marks().is_sensitive() => {
+                return Err(sensitive_keys_error(item, span));
+            }
             ValueData::Text(key) => key.to_string(),
-            ValueData::Deferred(expression) => return Err(deferred_value_error("for_each", expression)),
-            ValueData::Failed(error) => return Err(EvaluationError::Fatal(Box::new(error.as_ref().clone()))),
+            ValueData::Deferred(expression) => {
+                return Err(deferred_value_error("for_each", expression));
+            }
+            ValueData::Failed(error) => {
+                return Err(EvaluationError::Fatal(Box::new(error.as_ref().clone())));
+            }
             _ => return Err(invalid_key_error(item, span)),
         };
         if members.insert(key.clone(), tainted(item)).is_some() {
@@ -332,7 +431,9 @@ pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<Strin
 
 /// Returns `each.key`. It has the taint of the member.
 pub(super) fn key_of(key: &str, member: &Value) -> Value {
-    Value::text(key).unwrap_or_else(|_| Value::null()).marked(&Marks::tainted(member.own_marks().taint()))
+    Value::text(key)
+        .unwrap_or_else(|_| Value::null())
+        .marked(&Marks::tainted(member.own_marks().taint()))
 }
 
 fn fatal_with_hint(span: &SourceSpan, summary: &str, hint: &str) -> EvaluationError {
@@ -341,13 +442,20 @@ fn fatal_with_hint(span: &SourceSpan, summary: &str, hint: &str) -> EvaluationEr
 
 fn invalid_key_error(item: &Value, span: &SourceSpan) -> EvaluationError {
     let hint = match item.data() {
-        ValueData::Object(_) => "convert the list to a map: `{ for item in LIST : item.name => item }`",
-        ValueData::Number(_) | ValueData::Bool(_) => "convert the elements to strings: `[for item in LIST : tostring(item)]`",
+        ValueData::Object(_) => {
+            "convert the list to a map: `{ for item in LIST : item.name => item }`"
+        }
+        ValueData::Number(_) | ValueData::Bool(_) => {
+            "convert the elements to strings: `[for item in LIST : tostring(item)]`"
+        }
         _ => "use a list of strings, each the key of a resource",
     };
     fatal_with_hint(
         span,
-        &format!("`for_each` must be a map or a list of strings, but the list contains {}", item.type_name()),
+        &format!(
+            "`for_each` must be a map or a list of strings, but the list contains {}",
+            item.type_name()
+        ),
         hint,
     )
 }
@@ -363,17 +471,22 @@ fn deferred_value_error(attribute: &str, expression: &Expression) -> EvaluationE
     let mut found = None;
     expression.walk(&mut |part| {
         let reason = match &part.kind {
-            ExpressionKind::Fact(path) => (format!("`facts.{}` is known only on the node", path.join(".")), TARGET_HINT),
+            ExpressionKind::Fact(path) => {
+                (format!("`facts.{}` is known only on the node", path.join(".")), TARGET_HINT)
+            }
             ExpressionKind::Export { resource, attribute } => {
                 let hint = "define the value as a local, and use the local in both resources";
                 (format!("`{resource}.{attribute}` is not known yet"), hint)
             }
-            ExpressionKind::Call { name, arguments, .. } if let Some((query, _)) = NodeQuery::of_call(name, arguments) => {
+            ExpressionKind::Call { name, arguments, .. }
+                if let Some((query, _)) = NodeQuery::of_call(name, arguments) =>
+            {
                 let hint = "use constant keys, and the function in `control`";
                 (format!("only the node can answer `{}`", query.as_str()), hint)
             }
             ExpressionKind::Call { name, .. } if name == SECRET_FUNCTION => {
-                let hint = "use constant keys, and read the secret in an attribute: `secret(each.key)`";
+                let hint =
+                    "use constant keys, and read the secret in an attribute: `secret(each.key)`";
                 ("a secret is known only on the node".to_owned(), hint)
             }
             _ => return,
@@ -381,9 +494,14 @@ fn deferred_value_error(attribute: &str, expression: &Expression) -> EvaluationE
         found.get_or_insert((part.span.clone(), reason));
     });
     let summary = match attribute {
-        "for_each" => "the keys of `for_each` must be known when the manifest is compiled".to_owned(),
+        "for_each" => {
+            "the keys of `for_each` must be known when the manifest is compiled".to_owned()
+        }
         other => format!("the resources in `{other}` must be known when the manifest is compiled"),
     };
-    let (span, (label, hint)) = found.unwrap_or_else(|| (expression.span.clone(), (String::new(), "use constants")));
-    EvaluationError::Fatal(Box::new(Diagnostic::error(&span, summary).label(label).hint(hint.to_owned())))
+    let (span, (label, hint)) =
+        found.unwrap_or_else(|| (expression.span.clone(), (String::new(), "use constants")));
+    EvaluationError::Fatal(Box::new(
+        Diagnostic::error(&span, summary).label(label).hint(hint.to_owned()),
+    ))
 }

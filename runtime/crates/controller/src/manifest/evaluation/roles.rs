@@ -1,7 +1,7 @@
 //! Replaces `role` blocks by the resources of the roles, before anything else is evaluated.
 //!
-//! A role keeps its own names: its variables, locals and outputs become locals of the manifest, such as
-//! `web/var.port` for the role `web`, which no other part of the manifest can name.
+//! A role keeps its own names: its variables, locals and outputs become locals of the manifest,
+//! such as `web/var.port` for the role `web`, which no other part of the manifest can name.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -22,7 +22,10 @@ use super::instances::{DeferredExports, key_of, members, taint_of_keys};
 use super::scope::ExpressionScope;
 use crate::manifest::resource::joined;
 use crate::manifest::roles::{SOURCE, directory_of};
-use crate::manifest::{AttributeMap, Declaration, Gate, Manifest, ManifestAttribute, ManifestBlock, MetaBlock, Repetition};
+use crate::manifest::{
+    AttributeMap, Declaration, Gate, Manifest, ManifestAttribute, ManifestBlock, MetaBlock,
+    Repetition,
+};
 
 /// Maximum number of roles in a manifest, and of the resources and values that they add.
 const MAX_ROLES: usize = 10_000;
@@ -43,7 +46,8 @@ pub(super) struct ForEachMember {
 /// Address of a role, and its member if it has `for_each`.
 type RoleInstance = (ResourceId, Option<ForEachMember>);
 
-/// Numbers of roles and items added to a manifest so far. Each role can use others twice, so the numbers can explode.
+/// Numbers of roles and items added to a manifest so far. Each role can use others twice, so the
+/// numbers can explode.
 #[derive(Default)]
 struct RoleTotals {
     roles: usize,
@@ -63,8 +67,16 @@ impl Evaluation {
         }
     }
 
-    pub(super) fn member(&self, (name, value): (String, Value), span: &SourceSpan) -> ForEachMember {
-        ForEachMember { key: self.carried(&key_of(&name, &value), span).kind, value: self.carried(&value, span).kind, name }
+    pub(super) fn member(
+        &self,
+        (name, value): (String, Value),
+        span: &SourceSpan,
+    ) -> ForEachMember {
+        ForEachMember {
+            key: self.carried(&key_of(&name, &value), span).kind,
+            value: self.carried(&value, span).kind,
+            name,
+        }
     }
 
     /// Adds one role. Roles in it are added to `rest`.
@@ -75,13 +87,16 @@ impl Evaluation {
         totals: &mut RoleTotals,
     ) -> Result<(), EvaluationError> {
         // If there is no content, reading the role has already reported why.
-        let body = directory_of(role).ok().and_then(|directory| self.manifest.bodies.get(&directory).cloned());
+        let body = directory_of(role)
+            .ok()
+            .and_then(|directory| self.manifest.bodies.get(&directory).cloned());
         let Some(body) = body else { return Ok(()) };
         self.check_role(role, &body);
         let (instances, taint) = self.instances_of(role)?;
-        // A host that chooses the instances also decides if their resources exist, and what the outputs are.
-        let host_decides =
-            (taint != Taint::None).then(|| self.carried(&Value::bool(true).marked(&Marks::tainted(taint)), &role.span));
+        // A host that chooses the instances also decides if their resources exist, and what the
+        // outputs are.
+        let host_decides = (taint != Taint::None)
+            .then(|| self.carried(&Value::bool(true).marked(&Marks::tainted(taint)), &role.span));
         let guarded = host_decides.clone().map(|condition| with_condition(role, condition));
         let role = guarded.as_ref().unwrap_or(role);
         if instances.is_empty() {
@@ -89,29 +104,54 @@ impl Evaluation {
         }
         for (id, member) in &instances {
             totals.roles += 1;
-            totals.items += body.resources.len() + body.roles.len() + body.locals.len() + body.variables.len();
+            totals.items +=
+                body.resources.len() + body.roles.len() + body.locals.len() + body.variables.len();
             // Each instance copies the expressions of the role.
             let spent = self.spend(1 + body.sources.bytes() / BYTES_PER_STEP, &role.span);
-            totals.is_over_limit = spent.is_err() || totals.roles > MAX_ROLES || totals.items > MAX_ADDED;
+            totals.is_over_limit =
+                spent.is_err() || totals.roles > MAX_ROLES || totals.items > MAX_ADDED;
             spent?;
             if totals.is_over_limit {
-                let limits = format!("{MAX_ROLES} roles, or {MAX_ADDED} resources and values in them");
-                return Err(EvaluationError::fatal(&role.span, format!("the manifest has more than {limits}")));
+                let limits =
+                    format!("{MAX_ROLES} roles, or {MAX_ADDED} resources and values in them");
+                return Err(EvaluationError::fatal(
+                    &role.span,
+                    format!("the manifest has more than {limits}"),
+                ));
             }
             self.inline(role, id, member.as_ref(), &body, rest);
         }
         if let Repetition::Group(expression) = &role.repetition {
-            let text = |text: &str| Expression::new(ExpressionKind::Literal(Json::String(text.to_owned())), &expression.span);
+            let text = |text: &str| {
+                Expression::new(
+                    ExpressionKind::Literal(Json::String(text.to_owned())),
+                    &expression.span,
+                )
+            };
             let outputs = |id: &ResourceId| {
                 let names = body.locals.keys().filter_map(|name| name.strip_prefix(&output("")));
-                let value = |name| Expression::new(ExpressionKind::Local(local_of(id, &output(name))), &expression.span);
-                Expression::new(ExpressionKind::Object(names.map(|name| (text(name), value(name))).collect()), &expression.span)
+                let value = |name| {
+                    Expression::new(
+                        ExpressionKind::Local(local_of(id, &output(name))),
+                        &expression.span,
+                    )
+                };
+                Expression::new(
+                    ExpressionKind::Object(names.map(|name| (text(name), value(name))).collect()),
+                    &expression.span,
+                )
             };
-            let all = instances.iter().filter_map(|(id, member)| Some((text(&member.as_ref()?.name), outputs(id)))).collect();
+            let all = instances
+                .iter()
+                .filter_map(|(id, member)| Some((text(&member.as_ref()?.name), outputs(id))))
+                .collect();
             let mut all = Expression::new(ExpressionKind::Object(all), &expression.span);
             if let Some(condition) = host_decides {
                 let [condition, then, otherwise] = [condition, all, text("")].map(Box::new);
-                all = Expression::new(ExpressionKind::If { condition, then, otherwise }, &expression.span);
+                all = Expression::new(
+                    ExpressionKind::If { condition, then, otherwise },
+                    &expression.span,
+                );
             }
             Arc::make_mut(&mut self.manifest).locals.insert(local_of(&role.id, &output("")), all);
         }
@@ -123,32 +163,57 @@ impl Evaluation {
         let id = &role.id;
         for (name, attribute) in role.attributes.iter().filter(|(name, _)| *name != SOURCE) {
             if !body.variables.contains_key(name) {
-                let error = Diagnostic::error(&attribute.name_span, format!("`{id}` has no variable `{name}`"));
-                self.add(error.hint(suggest::one_of(name, body.variables.keys().map(String::as_str))));
+                let error = Diagnostic::error(
+                    &attribute.name_span,
+                    format!("`{id}` has no variable `{name}`"),
+                );
+                self.add(
+                    error.hint(suggest::one_of(name, body.variables.keys().map(String::as_str))),
+                );
             }
         }
         for (name, variable) in &body.variables {
             if [SOURCE, FOR_EACH].contains(&name.as_str()) {
-                let error = Diagnostic::error(&variable.span, format!("a variable of a role cannot be called `{name}`"));
+                let error = Diagnostic::error(
+                    &variable.span,
+                    format!("a variable of a role cannot be called `{name}`"),
+                );
                 self.add(error.hint("choose another name: the attribute of a `role` block has a meaning of its own".to_owned()));
             }
             if !variable.has_default && !variable.is_hole && !role.attributes.contains_key(name) {
-                let error = Diagnostic::error(&role.span, format!("`{id}` needs the variable `{name}`"));
+                let error =
+                    Diagnostic::error(&role.span, format!("`{id}` needs the variable `{name}`"));
                 self.add(error.related(&variable.span, "declared here"));
             }
         }
         for block in role.blocks.iter() {
-            let error = Diagnostic::error(&block.span, format!("a role cannot contain the block `{}`", block.name));
-            self.add(error.hint(format!("to set a variable to an object, write `{} = {{ … }}`", block.name)));
+            let error = Diagnostic::error(
+                &block.span,
+                format!("a role cannot contain the block `{}`", block.name),
+            );
+            self.add(
+                error.hint(format!(
+                    "to set a variable to an object, write `{} = {{ … }}`",
+                    block.name
+                )),
+            );
         }
         if role.meta.provider.is_some() || !role.meta.health.is_empty() {
-            let error = Diagnostic::error(&role.span, "the `meta` block of a role cannot contain `provider` and `health`");
+            let error = Diagnostic::error(
+                &role.span,
+                "the `meta` block of a role cannot contain `provider` and `health`",
+            );
             self.add(error.hint("set them in the resources of the role".to_owned()));
         }
     }
 
-    fn instances_of(&self, role: &Declaration) -> Result<(Vec<RoleInstance>, Taint), EvaluationError> {
-        let Repetition::Group(expression) = &role.repetition else { return Ok((vec![(role.id.clone(), None)], Taint::None)) };
+    fn instances_of(
+        &self,
+        role: &Declaration,
+    ) -> Result<(Vec<RoleInstance>, Taint), EvaluationError> {
+        let Repetition::Group(expression) = &role.repetition else {
+            return Ok((vec![(role.id.clone(), None)], Taint::None));
+        };
         let scope = ExpressionScope {
             evaluation: self,
             exports: &DeferredExports,
@@ -158,9 +223,15 @@ impl Evaluation {
         let for_each = evaluate(expression, &scope, 0)?;
         let instance = |(key, value): (String, Value)| match role.id.instance(&key) {
             Ok(id) => Ok((id, Some(self.member((key, value), &expression.span)))),
-            Err(_) => Err(EvaluationError::fatal(&expression.span, "a key of `for_each` is empty or too long")),
+            Err(_) => Err(EvaluationError::fatal(
+                &expression.span,
+                "a key of `for_each` is empty or too long",
+            )),
         };
-        let instances = members(&for_each, &expression.span)?.into_iter().map(instance).collect::<Result<_, _>>()?;
+        let instances = members(&for_each, &expression.span)?
+            .into_iter()
+            .map(instance)
+            .collect::<Result<_, _>>()?;
         Ok((instances, taint_of_keys(&for_each)))
     }
 
@@ -173,9 +244,15 @@ impl Evaluation {
         body: &Manifest,
         rest: &mut VecDeque<Declaration>,
     ) {
-        let MetaBlock { require, before, notify, notify_role, subscribe, subscribe_role, .. } = &role.meta;
-        let orders: usize = [require, before, notify, notify_role, subscribe, subscribe_role].map(Vec::len).iter().sum();
-        if let Err(failure) = self.spend(orders * (body.resources.len() + body.roles.len()), &role.span) {
+        let MetaBlock { require, before, notify, notify_role, subscribe, subscribe_role, .. } =
+            &role.meta;
+        let orders: usize = [require, before, notify, notify_role, subscribe, subscribe_role]
+            .map(Vec::len)
+            .iter()
+            .sum();
+        if let Err(failure) =
+            self.spend(orders * (body.resources.len() + body.roles.len()), &role.span)
+        {
             self.report(failure);
             return;
         }
@@ -183,7 +260,10 @@ impl Evaluation {
         let mut declare = |one: &Declaration| {
             let declared = in_role(one, id, role, member);
             if declared.is_none() {
-                too_long.push(Diagnostic::error(&one.span, format!("the address of `{}` in `{id}` is too long", one.id)));
+                too_long.push(Diagnostic::error(
+                    &one.span,
+                    format!("the address of `{}` in `{id}` is too long", one.id),
+                ));
             }
             declared
         };
@@ -205,9 +285,11 @@ impl Evaluation {
         let locals = body.locals.iter().map(local);
         manifest.locals.extend(locals);
         for (name, variable) in &body.variables {
-            let argument = role.attributes.get(name).map(|attribute| with_member(&attribute.value, member));
+            let argument =
+                role.attributes.get(name).map(|attribute| with_member(&attribute.value, member));
             let local = local_of(id, &parameter(name));
-            let missing = (!variable.has_default).then(|| Expression::new(ExpressionKind::Hole, &variable.span));
+            let missing = (!variable.has_default)
+                .then(|| Expression::new(ExpressionKind::Hole, &variable.span));
             manifest.locals.extend(argument.or(missing).map(|value| (local.clone(), value)));
             manifest.parameters.insert(local, variable.clone());
         }
@@ -217,31 +299,44 @@ impl Evaluation {
 
 /// Returns the role with one more condition in `control`.
 fn with_condition(role: &Declaration, condition: Expression) -> Declaration {
-    let (if_, unless) = role.meta.control.as_ref().map(|gate| (gate.if_.clone(), gate.unless.clone())).unwrap_or_default();
+    let (if_, unless) = role
+        .meta
+        .control
+        .as_ref()
+        .map(|gate| (gate.if_.clone(), gate.unless.clone()))
+        .unwrap_or_default();
     let control = Some(Arc::new(Gate { if_: joined(if_, Some(condition), Operator::And), unless }));
     Declaration { meta: MetaBlock { control, ..role.meta.clone() }, ..role.clone() }
 }
 
-/// Replaces roles in `require` and similar lists by their resources. `may_add` gets the number of new orders.
-pub(super) fn relate_to_roles(resources: &mut [Declaration], may_add: impl Fn(usize, &SourceSpan) -> bool) {
+/// Replaces roles in `require` and similar lists by their resources. `may_add` gets the number of
+/// new orders.
+pub(super) fn relate_to_roles(
+    resources: &mut [Declaration],
+    may_add: impl Fn(usize, &SourceSpan) -> bool,
+) {
     let ids: Vec<ResourceId> = resources.iter().map(|resource| resource.id.clone()).collect();
     let mut known: BTreeMap<ResourceId, Vec<ResourceId>> = BTreeMap::new();
     let mut take = |own: &ResourceId, list: &mut Vec<(ResourceId, SourceSpan)>| {
         let roles: Vec<_> = list.extract_if(.., |(id, _)| id.is_role()).collect();
         let mut found = Vec::new();
         for (role, span) in roles {
-            let members = known
-                .entry(role)
-                .or_insert_with_key(|role| ids.iter().filter(|id| id.is_in(role) || *id == role).cloned().collect());
+            let members = known.entry(role).or_insert_with_key(|role| {
+                ids.iter().filter(|id| id.is_in(role) || *id == role).cloned().collect()
+            });
             if !may_add(members.len(), &span) {
                 break;
             }
-            found.extend(members.iter().filter(|id| *id != own).map(|id| (id.clone(), span.clone())));
+            found.extend(
+                members.iter().filter(|id| *id != own).map(|id| (id.clone(), span.clone())),
+            );
         }
         found
     };
     for Declaration { id, meta, .. } in resources {
-        for list in [&mut meta.require, &mut meta.before, &mut meta.subscribe, &mut meta.subscribe_role] {
+        for list in
+            [&mut meta.require, &mut meta.before, &mut meta.subscribe, &mut meta.subscribe_role]
+        {
             let found = take(id, list);
             list.extend(found);
         }
@@ -251,10 +346,18 @@ pub(super) fn relate_to_roles(resources: &mut [Declaration], may_add: impl Fn(us
 }
 
 /// Returns a resource of a role as a part of the manifest. `None` if its address would be too long.
-fn in_role(one: &Declaration, id: &ResourceId, role: &Declaration, member: Option<&ForEachMember>) -> Option<Declaration> {
+fn in_role(
+    one: &Declaration,
+    id: &ResourceId,
+    role: &Declaration,
+    member: Option<&ForEachMember>,
+) -> Option<Declaration> {
     let attributes = |attributes: &AttributeMap| {
         let attribute = |it: &ManifestAttribute| {
-            Box::new(ManifestAttribute { name_span: it.name_span.clone(), value: renamed(&it.value, id) })
+            Box::new(ManifestAttribute {
+                name_span: it.name_span.clone(),
+                value: renamed(&it.value, id),
+            })
         };
         attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect()
     };
@@ -278,19 +381,33 @@ fn in_role(one: &Declaration, id: &ResourceId, role: &Declaration, member: Optio
 }
 
 /// Returns the `meta` block of a resource, with what the one of its role adds.
-fn meta_in_role(own: &MetaBlock, id: &ResourceId, outer: &MetaBlock, member: Option<&ForEachMember>) -> MetaBlock {
+fn meta_in_role(
+    own: &MetaBlock,
+    id: &ResourceId,
+    outer: &MetaBlock,
+    member: Option<&ForEachMember>,
+) -> MetaBlock {
     let related = |own: &[(ResourceId, SourceSpan)], outer: &[(ResourceId, SourceSpan)]| {
-        let own = own.iter().filter_map(|(other, span)| Some((other.within(id).ok()?, span.clone())));
+        let own =
+            own.iter().filter_map(|(other, span)| Some((other.within(id).ok()?, span.clone())));
         own.chain(outer.iter().cloned()).collect()
     };
-    let computed = own.computed.iter().map(|(relation, expression)| (*relation, renamed(expression, id)));
-    let outer_computed = outer.computed.iter().map(|(relation, expression)| (*relation, with_member(expression, member)));
+    let computed =
+        own.computed.iter().map(|(relation, expression)| (*relation, renamed(expression, id)));
+    let outer_computed = outer
+        .computed
+        .iter()
+        .map(|(relation, expression)| (*relation, with_member(expression, member)));
     let gate = |gate: &Gate, change: &dyn Fn(&Expression) -> Expression| {
         [gate.if_.as_ref().map(change), gate.unless.as_ref().map(change)]
     };
-    let [inner_if, inner_unless] = own.control.as_ref().map(|own| gate(own, &|it| renamed(it, id))).unwrap_or_default();
-    let [outer_if, outer_unless] =
-        outer.control.as_ref().map(|outer| gate(outer, &|it| with_member(it, member))).unwrap_or_default();
+    let [inner_if, inner_unless] =
+        own.control.as_ref().map(|own| gate(own, &|it| renamed(it, id))).unwrap_or_default();
+    let [outer_if, outer_unless] = outer
+        .control
+        .as_ref()
+        .map(|outer| gate(outer, &|it| with_member(it, member)))
+        .unwrap_or_default();
     let if_ = joined(outer_if, inner_if, Operator::And);
     let unless = joined(outer_unless, inner_unless, Operator::Or);
     MetaBlock {
@@ -299,7 +416,10 @@ fn meta_in_role(own: &MetaBlock, id: &ResourceId, outer: &MetaBlock, member: Opt
         subscribe: related(&own.subscribe, &[]),
         notify: related(&own.notify, &outer.notify),
         notify_role: related(&own.notify_role, &outer.notify_role),
-        subscribe_role: related(&own.subscribe_role, &[outer.subscribe.as_slice(), &outer.subscribe_role].concat()),
+        subscribe_role: related(
+            &own.subscribe_role,
+            &[outer.subscribe.as_slice(), &outer.subscribe_role].concat(),
+        ),
         computed: Arc::new(computed.chain(outer_computed).collect()),
         timeout_ms: own.timeout_ms.or(outer.timeout_ms),
         control: (if_.is_some() || unless.is_some()).then(|| Arc::new(Gate { if_, unless })),
@@ -315,9 +435,13 @@ fn renamed(expression: &Expression, role: &ResourceId) -> Expression {
     let within = |id: ResourceId| id.within(role).unwrap_or(id);
     expression.clone().map_leaves(&mut |leaf| match leaf {
         // Names with a dot, such as `host.name`, mean the same everywhere.
-        ExpressionKind::Variable(name) if !name.contains('.') => ExpressionKind::Local(local_of(role, &parameter(&name))),
+        ExpressionKind::Variable(name) if !name.contains('.') => {
+            ExpressionKind::Local(local_of(role, &parameter(&name)))
+        }
         ExpressionKind::Local(name) => ExpressionKind::Local(local_of(role, &name)),
-        ExpressionKind::Export { resource, attribute } => ExpressionKind::Export { resource: within(resource), attribute },
+        ExpressionKind::Export { resource, attribute } => {
+            ExpressionKind::Export { resource: within(resource), attribute }
+        }
         ExpressionKind::Address(id) => ExpressionKind::Address(within(id)),
         ExpressionKind::Group(id) => ExpressionKind::Group(within(id)),
         leaf => leaf,

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::evaluate::{Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, selects_secret};
+use runtime_language::evaluate::{
+    Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, selects_secret,
+};
 use runtime_language::names::{host_member, local_of, output, parameter, split_local};
 use runtime_language::source::SourceText;
 use runtime_language::value::{Marks, Taint, Value, ValueData};
@@ -30,9 +32,14 @@ pub(super) struct ExpressionScope<'e> {
 
 impl ExpressionScope<'_> {
     /// Returns an error if `frame` is already on the stack.
-    pub(super) fn cycle(&self, frame: &EvaluationFrame, span: &SourceSpan) -> Option<EvaluationError> {
+    pub(super) fn cycle(
+        &self,
+        frame: &EvaluationFrame,
+        span: &SourceSpan,
+    ) -> Option<EvaluationError> {
         let cycle = self.stack.cycle(frame)?;
-        let message = Diagnostic::error(span, "circular reference").label("closes the cycle").note(cycle);
+        let message =
+            Diagnostic::error(span, "circular reference").label("closes the cycle").note(cycle);
         Some(EvaluationError::Fatal(Box::new(message)))
     }
 
@@ -41,11 +48,16 @@ impl ExpressionScope<'_> {
         self.evaluation.manifest.located(path, span).map_err(|error| unreadable(path, &error, span))
     }
 
-    fn parse_template(&self, source: SourceText, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
+    fn parse_template(
+        &self,
+        source: SourceText,
+        span: &SourceSpan,
+    ) -> Result<Arc<Expression>, EvaluationError> {
         let source = Arc::new(source);
         self.evaluation.state().texts.add(source.clone());
-        let parsed =
-            parse::template(&source).map_err(|error| EvaluationError::Fatal(Box::new((*error).related(span, "read here"))))?;
+        let parsed = parse::template(&source).map_err(|error| {
+            EvaluationError::Fatal(Box::new((*error).related(span, "read here")))
+        })?;
         let mut lowering = Lowering::of_template(&source);
         let template = Arc::new(lowering.template_file(&parsed));
         let mut errors = lowering.into_errors().into_iter();
@@ -63,19 +75,35 @@ impl EvaluationScope for ExpressionScope<'_> {
     fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
         match self.evaluation.variables.get(name) {
             Some(value) => Ok(value.clone()),
-            None if self.evaluation.manifest.variables.get(name).is_some_and(|variable| variable.has_default) => {
+            None if self
+                .evaluation
+                .manifest
+                .variables
+                .get(name)
+                .is_some_and(|variable| variable.has_default) =>
+            {
                 self.local(&parameter(name), span, depth)
             }
             // The variable has no valid value. Its error is already reported.
-            None if self.evaluation.manifest.variables.contains_key(name) => Err(EvaluationError::Reported),
-            None if name.starts_with(&host_member("")) && self.evaluation.is_draft => Err(EvaluationError::Reported),
+            None if self.evaluation.manifest.variables.contains_key(name) => {
+                Err(EvaluationError::Reported)
+            }
+            None if name.starts_with(&host_member("")) && self.evaluation.is_draft => {
+                Err(EvaluationError::Reported)
+            }
             None if name.starts_with(&host_member("")) => {
-                let failure = EvaluationError::fatal(span, format!("`{name}` has no value, because no host is given"));
-                Err(failure.map(|message| message.hint("pass `--on NAME` or `--host NAME`".to_owned())))
+                let failure = EvaluationError::fatal(
+                    span,
+                    format!("`{name}` has no value, because no host is given"),
+                );
+                Err(failure
+                    .map(|message| message.hint("pass `--on NAME` or `--host NAME`".to_owned())))
             }
             None => {
                 let carried = self.evaluation.state().carried.get(name).cloned();
-                carried.ok_or_else(|| EvaluationError::catchable(span, format!("unknown variable `{name}`")))
+                carried.ok_or_else(|| {
+                    EvaluationError::catchable(span, format!("unknown variable `{name}`"))
+                })
             }
         }
     }
@@ -84,15 +112,26 @@ impl EvaluationScope for ExpressionScope<'_> {
         self.evaluation.taint(path)
     }
 
-    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
+    fn check_path(
+        &self,
+        path: &str,
+        taint: Taint,
+        span: &SourceSpan,
+    ) -> Result<(), EvaluationError> {
         self.evaluation.check_path(path, taint, span).map_err(EvaluationError::Fatal)
     }
 
-    fn jinja(&self, request: &jinja::RenderRequest, span: &SourceSpan) -> Result<jinja::RenderOutput, EvaluationError> {
+    fn jinja(
+        &self,
+        request: &jinja::RenderRequest,
+        span: &SourceSpan,
+    ) -> Result<jinja::RenderOutput, EvaluationError> {
         let (spent, started) = (self.evaluation.state().jinja_time, Instant::now());
         let rendered = crate::jinja::render(request, spent);
         self.evaluation.state().jinja_time += started.elapsed();
-        rendered.map_err(|reason| EvaluationError::fatal(span, format!("cannot render the template: {reason}")))
+        rendered.map_err(|reason| {
+            EvaluationError::fatal(span, format!("cannot render the template: {reason}"))
+        })
     }
 
     fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
@@ -119,10 +158,15 @@ impl EvaluationScope for ExpressionScope<'_> {
     fn fact(&self, path: &[String], span: &SourceSpan) -> EvaluationResult {
         let Some(facts) = &self.evaluation.facts else {
             let fact = Expression::new(ExpressionKind::Fact(path.to_vec()), span);
-            return Value::deferred(fact, Marks::default()).map_err(|error| EvaluationError::fatal(span, error.to_string()));
+            return Value::deferred(fact, Marks::default())
+                .map_err(|error| EvaluationError::fatal(span, error.to_string()));
         };
         let member = |value: &'_ Value, name: &String| {
-            if let ValueData::Object(members) = value.data() { members.get(name).cloned() } else { None }
+            if let ValueData::Object(members) = value.data() {
+                members.get(name).cloned()
+            } else {
+                None
+            }
         };
         let (mut above, mut found) = (None, Some(facts.clone()));
         for segment in path {
@@ -136,21 +180,37 @@ impl EvaluationScope for ExpressionScope<'_> {
         }
         if let Some(fact) = found {
             // Each part of a fact about the system gets a mark of its own.
-            let marked_bytes = if self.evaluation.taint(path) == Taint::System { fact.weight() } else { 0 };
+            let marked_bytes =
+                if self.evaluation.taint(path) == Taint::System { fact.weight() } else { 0 };
             self.evaluation.spend((marked_bytes / 64) as usize, span)?;
             return Ok(self.evaluation.tainted(path, &fact));
         }
         let siblings = above.as_ref().map(Value::ordered_members).unwrap_or_default();
         self.evaluation.spend(siblings.len(), span)?;
-        let hint = suggest::did_you_mean(path.last().map_or("", String::as_str), siblings.iter().map(|(name, _)| name.as_str()));
-        Err(EvaluationError::catchable(span, format!("the target has no fact `{dotted}`")).map(|message| message.hint(hint)))
+        let hint = suggest::did_you_mean(
+            path.last().map_or("", String::as_str),
+            siblings.iter().map(|(name, _)| name.as_str()),
+        );
+        Err(EvaluationError::catchable(span, format!("the target has no fact `{dotted}`"))
+            .map(|message| message.hint(hint)))
     }
 
-    fn query(&self, query: NodeQuery, subject: &str, _span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
+    fn query(
+        &self,
+        query: NodeQuery,
+        subject: &str,
+        _span: &SourceSpan,
+    ) -> Result<Option<Json>, EvaluationError> {
         Ok(self.evaluation.node_state.as_ref().map(|state| state.answer(query, subject)))
     }
 
-    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
+    fn export(
+        &self,
+        resource: &ResourceId,
+        attribute: &str,
+        span: &SourceSpan,
+        depth: u32,
+    ) -> EvaluationResult {
         let canonical = self.exports.canonical(resource, attribute);
         let attribute = canonical.as_deref().unwrap_or(attribute);
         let frame = EvaluationFrame::Export(resource.clone(), attribute.to_owned());
@@ -158,18 +218,27 @@ impl EvaluationScope for ExpressionScope<'_> {
             return Err(failure);
         }
         if self.stack.exports() >= MAX_EXPORTS {
-            return Err(EvaluationError::fatal(span, format!("more than {MAX_EXPORTS} resources read each other in a chain")));
+            return Err(EvaluationError::fatal(
+                span,
+                format!("more than {MAX_EXPORTS} resources read each other in a chain"),
+            ));
         }
         let stack = self.stack.within(frame, depth);
         match self.exports.export(resource, attribute, &stack) {
             Ok(ExportedValue::Known(value)) => Ok(value),
             Ok(ExportedValue::Deferred(marks)) => {
-                let kind = ExpressionKind::Export { resource: resource.clone(), attribute: attribute.to_owned() };
+                let kind = ExpressionKind::Export {
+                    resource: resource.clone(),
+                    attribute: attribute.to_owned(),
+                };
                 Value::deferred(Expression::new(kind, span), marks)
                     .map_err(|error| EvaluationError::fatal(span, error.to_string()))
             }
             Err(ExportReadError::NotExported { exported }) => {
-                let summary = format!("the resource type `{}` exports no attribute `{attribute}`", resource.type_name);
+                let summary = format!(
+                    "the resource type `{}` exports no attribute `{attribute}`",
+                    resource.type_name
+                );
                 let hint = suggest::one_of(attribute, exported.iter().map(String::as_str));
                 Err(EvaluationError::fatal(span, summary).map(|message| message.hint(hint)))
             }
@@ -199,10 +268,15 @@ impl EvaluationScope for ExpressionScope<'_> {
         if let Some(known) = self.evaluation.state().files.get(path) {
             return Ok(known.clone());
         }
-        let bytes = self.evaluation.files.read(path).map_err(|error| unreadable(path, &error, span))?;
+        let bytes =
+            self.evaluation.files.read(path).map_err(|error| unreadable(path, &error, span))?;
         let text = String::from_utf8(bytes).map_err(|_| {
-            let failure = EvaluationError::fatal(span, format!("the file `{path}` is not UTF-8 text"));
-            failure.map(|message| message.hint("to copy the file, set its path as a source, without `file()`".to_owned()))
+            let failure =
+                EvaluationError::fatal(span, format!("the file `{path}` is not UTF-8 text"));
+            failure.map(|message| {
+                message
+                    .hint("to copy the file, set its path as a source, without `file()`".to_owned())
+            })
         })?;
         let text: Arc<str> = text.into();
         self.evaluation.state().files.insert(path.to_owned(), text.clone());
@@ -229,42 +303,62 @@ impl EvaluationScope for ExpressionScope<'_> {
         if let Some(known) = self.evaluation.state().templates.get(&located) {
             return Ok(known.clone());
         }
-        let template = self.parse_template(SourceText::new(&located, self.file(path, span)?.to_string()), span)?;
+        let template = self
+            .parse_template(SourceText::new(&located, self.file(path, span)?.to_string()), span)?;
         self.evaluation.state().templates.insert(located, template.clone());
         Ok(template)
     }
 
-    fn template_string(&self, text: &str, is_sensitive: bool, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
+    fn template_string(
+        &self,
+        text: &str,
+        is_sensitive: bool,
+        span: &SourceSpan,
+    ) -> Result<Arc<Expression>, EvaluationError> {
         let (name, text) = (format!("{}({})", span.file, span.line), text.to_owned());
-        self.parse_template(if is_sensitive { SourceText::private(&name, text) } else { SourceText::new(&name, text) }, span)
+        self.parse_template(
+            if is_sensitive {
+                SourceText::private(&name, text)
+            } else {
+                SourceText::new(&name, text)
+            },
+            span,
+        )
     }
 }
 
 /// Returns the error for a local that does not exist. Only outputs of roles are not checked before.
 fn unknown(manifest: &Manifest, name: &str, span: &SourceSpan) -> EvaluationError {
-    let Some((role, own)) = split_local(name) else { return EvaluationError::catchable(span, format!("unknown local `{name}`")) };
+    let Some((role, own)) = split_local(name) else {
+        return EvaluationError::catchable(span, format!("unknown local `{name}`"));
+    };
     if !manifest.errors.is_empty() {
         // The role may have no outputs because of another error.
         return EvaluationError::Reported;
     }
     let (prefix, output_name) = (local_of(&role, &output("")), own.trim_start_matches(&output("")));
-    let outputs: Vec<&str> = manifest.locals.keys().filter_map(|local| local.strip_prefix(&prefix)).collect();
+    let outputs: Vec<&str> =
+        manifest.locals.keys().filter_map(|local| local.strip_prefix(&prefix)).collect();
     let failure = EvaluationError::fatal(span, format!("`{role}` has no output `{output_name}`"));
     failure.map(|message| message.hint(suggest::one_of(output_name, outputs.iter().copied())))
 }
 
-/// Returns the value of a variable from its default, or from a `role` block. `span` is the position of the value.
+/// Returns the value of a variable from its default, or from a `role` block. `span` is the position
+/// of the value.
 fn accepted(variable: &ManifestVariable, value: Value, span: &SourceSpan) -> EvaluationResult {
     if variable.sensitive && !value.marks().is_sensitive() && value.marks().is_selected() {
         return Err(EvaluationError::Fatal(Box::new(selects_secret(span))));
     }
     variable.accept(value).map_err(|mismatch| {
-        let failure =
-            EvaluationError::fatal(span, format!("the value does not match the type `{}` of the variable", variable.type_));
+        let failure = EvaluationError::fatal(
+            span,
+            format!("the value does not match the type `{}` of the variable", variable.type_),
+        );
         failure.map(|message| message.label(mismatch).related(&variable.span, "declared here"))
     })
 }
 
 fn unreadable(path: &str, error: &FileError, span: &SourceSpan) -> EvaluationError {
-    EvaluationError::fatal(span, format!("cannot read the file `{path}`")).map(|message| message.label(error.describe()))
+    EvaluationError::fatal(span, format!("cannot read the file `{path}`"))
+        .map(|message| message.label(error.describe()))
 }

@@ -12,10 +12,12 @@ use super::Evaluation;
 /// Facts that describe the system. Hosts of one kind share them, so they identify no host.
 const SYSTEM_FACTS: [&str; 2] = ["os", "architecture"];
 
-const ARCHITECTURES: [&str; 9] = ["x86_64", "aarch64", "amd64", "arm64", "armv7l", "i686", "ppc64le", "riscv64", "s390x"];
+const ARCHITECTURES: [&str; 9] =
+    ["x86_64", "aarch64", "amd64", "arm64", "armv7l", "i686", "ppc64le", "riscv64", "s390x"];
 
 impl Evaluation {
-    /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any answer of the host.
+    /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any
+    /// answer of the host.
     pub fn taint(&self, path: &[String]) -> Taint {
         match (&self.private_files, path.first()) {
             (None, _) => Taint::None,
@@ -33,17 +35,23 @@ impl Evaluation {
     }
 
     /// Checks that a path with this taint may select the file.
-    pub fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Box<Diagnostic>> {
+    pub fn check_path(
+        &self,
+        path: &str,
+        taint: Taint,
+        span: &SourceSpan,
+    ) -> Result<(), Box<Diagnostic>> {
         let name = path.rsplit('/').next().unwrap_or(path).to_lowercase();
         let is_private = || {
             let mut private_files = self.private_files.iter().flatten();
-            name.rsplit('.').next() == Some("hcl") || private_files.any(|private| private.to_lowercase() == name)
+            name.rsplit('.').next() == Some("hcl")
+                || private_files.any(|private| private.to_lowercase() == name)
         };
         match taint {
             Taint::Host => Err(Box::new(selects_file(span))),
-            Taint::System if is_private() => {
-                Err(Box::new(selects_file(span).note("no fact may select a manifest, hosts or variables")))
-            }
+            Taint::System if is_private() => Err(Box::new(
+                selects_file(span).note("no fact may select a manifest, hosts or variables"),
+            )),
             Taint::System | Taint::None => Ok(()),
         }
     }
@@ -52,9 +60,12 @@ impl Evaluation {
     pub(super) fn carried(&self, value: &Value, span: &SourceSpan) -> Expression {
         let marks = value.marks();
         let member = |member: &Value| self.carried(&member.clone().marked(value.own_marks()), span);
-        let is_tracked = self.private_files.is_some() && (marks.taint() != Taint::None || marks.file() != FileUse::None);
+        let is_tracked = self.private_files.is_some()
+            && (marks.taint() != Taint::None || marks.file() != FileUse::None);
         let kind = match value.data() {
-            _ if !(is_tracked || value.is_known() && value.has_notation()) => return to_node_expression(value, false, span),
+            _ if !(is_tracked || value.is_known() && value.has_notation()) => {
+                return to_node_expression(value, false, span);
+            }
             _ if value.is_known() => {
                 let carried = &mut self.state().carried;
                 let name = format!("each.{}", carried.len());
@@ -63,12 +74,17 @@ impl Evaluation {
             }
             ValueData::List(items) => ExpressionKind::List(items.iter().map(member).collect()),
             ValueData::Object(members) => {
-                let key = |name: &String| Expression::new(ExpressionKind::Literal(Json::String(name.clone())), span);
-                ExpressionKind::Object(members.iter().map(|(name, value)| (key(name), member(value))).collect())
+                let key = |name: &String| {
+                    Expression::new(ExpressionKind::Literal(Json::String(name.clone())), span)
+                };
+                ExpressionKind::Object(
+                    members.iter().map(|(name, value)| (key(name), member(value))).collect(),
+                )
             }
             // The marks of a condition pass to the result.
             _ => {
-                let condition = self.carried(&Value::bool(true).marked(&Marks::tainted(marks.taint())), span);
+                let condition =
+                    self.carried(&Value::bool(true).marked(&Marks::tainted(marks.taint())), span);
                 let [condition, then, otherwise] = [
                     condition,
                     to_node_expression(value, false, span),
@@ -82,11 +98,17 @@ impl Evaluation {
     }
 }
 
-/// Returns true for a word, a version or the name of an architecture. Files for one host, such as `db1.key`, have other names.
+/// Returns true for a word, a version or the name of an architecture. Files for one host, such as
+/// `db1.key`, have other names.
 fn is_plain(text: &str) -> bool {
-    let is_word = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphabetic() || c == ' ');
-    let is_version = text.split('.').all(|number| !number.is_empty() && number.chars().all(|c| c.is_ascii_digit()));
-    is_word(text.strip_prefix("opensuse-").unwrap_or(text)) || is_version || ARCHITECTURES.contains(&text)
+    let is_word =
+        |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphabetic() || c == ' ');
+    let is_version = text
+        .split('.')
+        .all(|number| !number.is_empty() && number.chars().all(|c| c.is_ascii_digit()));
+    is_word(text.strip_prefix("opensuse-").unwrap_or(text))
+        || is_version
+        || ARCHITECTURES.contains(&text)
 }
 
 /// Taints a fact that describes the system. A text that is not plain counts as any other fact.
@@ -96,9 +118,15 @@ fn system_fact(fact: &Value) -> Value {
         ValueData::Text(text) if is_plain(text) => Some(fact.clone()),
         ValueData::List(items) => Value::list(items.iter().map(system_fact).collect()).ok(),
         ValueData::Object(members) if members.keys().all(|key| key.split('_').all(is_plain)) => {
-            Value::object(members.iter().map(|(key, member)| (key.clone(), system_fact(member))).collect()).ok()
+            Value::object(
+                members.iter().map(|(key, member)| (key.clone(), system_fact(member))).collect(),
+            )
+            .ok()
         }
         _ => None,
     };
-    plain.map_or_else(|| fact.clone().marked(&Marks::tainted(Taint::Host)), |plain| plain.marked(&Marks::tainted(Taint::System)))
+    plain.map_or_else(
+        || fact.clone().marked(&Marks::tainted(Taint::Host)),
+        |plain| plain.marked(&Marks::tainted(Taint::System)),
+    )
 }

@@ -32,7 +32,9 @@ impl Address {
             return Err(format!("unsupported scheme `{}:`, expected `https:`", url.scheme()));
         }
         if !url.username().is_empty() || url.password().is_some() {
-            return Err("a user name or password is not allowed, because logs would show it".to_owned());
+            return Err(
+                "a user name or password is not allowed, because logs would show it".to_owned()
+            );
         }
         if has_dot_segments(url.path()) {
             return Err("`.` or `..` after an encoded slash is not allowed".to_owned());
@@ -104,9 +106,13 @@ impl UrlPrefix {
     /// beneath its own.
     pub fn covers(&self, address: &Address) -> bool {
         let (own, other) = (&self.0.0, &address.0);
-        let same_server = own.host_str() == other.host_str() && own.port_or_known_default() == other.port_or_known_default();
+        let same_server = own.host_str() == other.host_str()
+            && own.port_or_known_default() == other.port_or_known_default();
         let beneath = other.path().strip_prefix(own.path());
-        same_server && beneath.is_some_and(|rest| rest.is_empty() || own.path().ends_with('/') || rest.starts_with('/'))
+        same_server
+            && beneath.is_some_and(|rest| {
+                rest.is_empty() || own.path().ends_with('/') || rest.starts_with('/')
+            })
     }
 }
 
@@ -126,7 +132,8 @@ fn check_text(text: &str) -> Result<(), String> {
 
 /// Returns true if `..` or an encoded form of it could lead a server to another path.
 fn has_dot_segments(path: &str) -> bool {
-    let decoded = path.to_ascii_lowercase().replace("%2f", "/").replace("%5c", "/").replace("%2e", ".");
+    let decoded =
+        path.to_ascii_lowercase().replace("%2f", "/").replace("%5c", "/").replace("%2e", ".");
     decoded.split('/').any(|step| step == "." || step == "..")
 }
 
@@ -183,8 +190,15 @@ mod tests {
             let error = Address::parse(bad).unwrap_err();
             assert!(error.contains(why), "{bad}: {error}");
         }
-        assert!(Address::parse(&format!("https://example.org/{}", "a".repeat(MAX_LENGTH))).unwrap_err().contains("longer"));
-        assert!("https://example.org/?a".parse::<UrlPrefix>().is_err() && "https://example.org/#a".parse::<UrlPrefix>().is_err());
+        assert!(
+            Address::parse(&format!("https://example.org/{}", "a".repeat(MAX_LENGTH)))
+                .unwrap_err()
+                .contains("longer")
+        );
+        assert!(
+            "https://example.org/?a".parse::<UrlPrefix>().is_err()
+                && "https://example.org/#a".parse::<UrlPrefix>().is_err()
+        );
     }
 
     #[test]

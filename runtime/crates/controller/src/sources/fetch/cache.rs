@@ -40,10 +40,13 @@ impl DownloadCache {
                     remove_stale(&directory);
                     return Ok(Self { directory, _own: None });
                 }
-                Err(error) => tracing::warn!(directory = %cache.display(), %error, "cannot use the cache for downloaded files"),
+                Err(error) => {
+                    tracing::warn!(directory = %cache.display(), %error, "cannot use the cache for downloaded files")
+                }
             }
         }
-        let own = tempfile::Builder::new().prefix("runtime-sources-").tempdir_in(&directories.scratch)?;
+        let own =
+            tempfile::Builder::new().prefix("runtime-sources-").tempdir_in(&directories.scratch)?;
         Ok(Self { directory: own.path().to_owned(), _own: Some(own) })
     }
 
@@ -57,7 +60,11 @@ impl DownloadCache {
     ///
     /// # Errors
     /// If it is larger than `max_size` bytes.
-    pub(super) fn size(&self, digest: AssetDigest, max_size: u64) -> Result<Option<u64>, AcquireError> {
+    pub(super) fn size(
+        &self,
+        digest: AssetDigest,
+        max_size: u64,
+    ) -> Result<Option<u64>, AcquireError> {
         let Ok(content) = self.open_file(digest) else { return Ok(None) };
         match hash(content, max_size) {
             Ok((found, size)) if found == digest => Ok(Some(size)),
@@ -93,7 +100,11 @@ fn remove_stale(directory: &Path) {
     let Ok(entries) = fs::read_dir(directory) else { return };
     for entry in entries.flatten() {
         let is_part = entry.file_name().to_str().is_some_and(|name| name.starts_with(PART));
-        let age = entry.metadata().and_then(|found| found.modified()).ok().and_then(|time| time.elapsed().ok());
+        let age = entry
+            .metadata()
+            .and_then(|found| found.modified())
+            .ok()
+            .and_then(|time| time.elapsed().ok());
         if is_part && age.is_some_and(|age| age > STALE) {
             let _ = fs::remove_file(entry.path());
         }
@@ -109,8 +120,10 @@ mod tests {
     #[test]
     fn cached_files_are_verified_before_use() {
         let directory = tempfile::tempdir().unwrap();
-        let directories =
-            DownloadDirectories { cache: Some(directory.path().join("cache")), scratch: directory.path().to_owned() };
+        let directories = DownloadDirectories {
+            cache: Some(directory.path().join("cache")),
+            scratch: directory.path().to_owned(),
+        };
         let cache = DownloadCache::open(&directories).unwrap();
         let digest = AssetDigest::of(b"bytes");
         assert_eq!(cache.size(digest, 10).unwrap(), None);
@@ -135,7 +148,11 @@ mod tests {
     #[test]
     fn temporary_cache_is_deleted_on_drop() {
         let directory = tempfile::tempdir().unwrap();
-        let cache = DownloadCache::open(&DownloadDirectories { cache: None, scratch: directory.path().to_owned() }).unwrap();
+        let cache = DownloadCache::open(&DownloadDirectories {
+            cache: None,
+            scratch: directory.path().to_owned(),
+        })
+        .unwrap();
         drop(cache.part().unwrap());
         let path = cache.directory.clone();
         assert!(path.exists());

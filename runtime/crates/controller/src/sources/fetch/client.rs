@@ -60,7 +60,11 @@ pub(super) struct HttpResponse {
 }
 
 impl Client {
-    pub(super) fn new(roots: Vec<Certificate<'static>>, proxy: ProxySettings, logins: Logins) -> Self {
+    pub(super) fn new(
+        roots: Vec<Certificate<'static>>,
+        proxy: ProxySettings,
+        logins: Logins,
+    ) -> Self {
         let tls = TlsConfig::builder()
             .provider(TlsProvider::Rustls)
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -85,15 +89,25 @@ impl Client {
         Self { agent: config.new_agent(), proxy, logins }
     }
 
-    fn send(&self, address: &Address, rest: Option<&RemainingRange>, deadline: Instant) -> Result<Response<Body>, AcquireError> {
+    fn send(
+        &self,
+        address: &Address,
+        rest: Option<&RemainingRange>,
+        deadline: Instant,
+    ) -> Result<Response<Body>, AcquireError> {
         let proxy = self.proxy.of(address).map(ureq::Proxy::new).transpose();
-        let proxy = proxy.map_err(|_| AcquireError::Proxy { reason: "invalid proxy URL".to_owned() })?;
+        let proxy =
+            proxy.map_err(|_| AcquireError::Proxy { reason: "invalid proxy URL".to_owned() })?;
         let mut request = self
             .logins
             .headers(address)
-            .fold(self.agent.get(address.as_str()), |request, (name, value)| request.header(name, value));
+            .fold(self.agent.get(address.as_str()), |request, (name, value)| {
+                request.header(name, value)
+            });
         if let Some(rest) = rest {
-            request = request.header(header::RANGE, format!("bytes={}-", rest.from)).header(header::IF_RANGE, &rest.validator);
+            request = request
+                .header(header::RANGE, format!("bytes={}-", rest.from))
+                .header(header::IF_RANGE, &rest.validator);
         }
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         let request = request.config().proxy(proxy).timeout_global(Some(left)).build();
@@ -103,7 +117,11 @@ impl Client {
 
 impl DownloadSource<'_> {
     /// Requests the whole body, or the rest of it.
-    pub(super) fn send(&self, rest: Option<&RemainingRange>, deadline: Instant) -> Result<HttpResponse, AcquireError> {
+    pub(super) fn send(
+        &self,
+        rest: Option<&RemainingRange>,
+        deadline: Instant,
+    ) -> Result<HttpResponse, AcquireError> {
         let mut address = self.address.clone();
         for _ in 0..=MAX_REDIRECTS {
             let response = self.client.send(&address, rest, deadline)?;
@@ -112,7 +130,10 @@ impl DownloadSource<'_> {
                 None => return parse_response(response, rest),
             }
         }
-        Err(AcquireError::Redirect { to: address.without_query(), reason: RedirectError::TooMany { limit: MAX_REDIRECTS } })
+        Err(AcquireError::Redirect {
+            to: address.without_query(),
+            reason: RedirectError::TooMany { limit: MAX_REDIRECTS },
+        })
     }
 
     fn follow(&self, from: &Address, location: &str) -> Result<Address, AcquireError> {
@@ -135,16 +156,21 @@ fn redirect_target(response: &Response<Body>) -> Option<String> {
     Some(location.to_owned())
 }
 
-fn parse_response(response: Response<Body>, rest: Option<&RemainingRange>) -> Result<HttpResponse, AcquireError> {
+fn parse_response(
+    response: Response<Body>,
+    rest: Option<&RemainingRange>,
+) -> Result<HttpResponse, AcquireError> {
     let headers = response.headers();
     let length = response.body().content_length();
     let (from, total) = match (response.status(), rest) {
         (StatusCode::OK, _) => (0, length),
-        (StatusCode::PARTIAL_CONTENT, Some(rest)) => match text(headers, header::CONTENT_RANGE).and_then(range) {
-            Some((from, total)) if from == rest.from => (from, total),
-            // Another range than requested cannot be combined with the existing part.
-            _ => return Err(AcquireError::Status { status: 206 }),
-        },
+        (StatusCode::PARTIAL_CONTENT, Some(rest)) => {
+            match text(headers, header::CONTENT_RANGE).and_then(range) {
+                Some((from, total)) if from == rest.from => (from, total),
+                // Another range than requested cannot be combined with the existing part.
+                _ => return Err(AcquireError::Status { status: 206 }),
+            }
+        }
         (status, _) => return Err(AcquireError::Status { status: status.as_u16() }),
     };
     let validator = validator(headers);
@@ -174,12 +200,16 @@ fn explain(error: Error, address: &Address) -> AcquireError {
     let host = address.host();
     match error {
         Error::Timeout(_) => AcquireError::Unreachable { host, reason: "timed out".to_owned() },
-        Error::HostNotFound => AcquireError::Unreachable { host, reason: "host not found".to_owned() },
+        Error::HostNotFound => {
+            AcquireError::Unreachable { host, reason: "host not found".to_owned() }
+        }
         Error::Rustls(error) => AcquireError::Tls { host, reason: error.to_string() },
         Error::Tls(reason) => AcquireError::Tls { host, reason: reason.to_owned() },
         Error::ConnectProxyFailed(reason) => AcquireError::Proxy { reason },
         Error::InvalidProxyUrl => AcquireError::Proxy { reason: "invalid proxy URL".to_owned() },
-        Error::BadUri(_) | Error::Http(_) => AcquireError::NotAnAddress { reason: "rejected by the HTTP client".to_owned() },
+        Error::BadUri(_) | Error::Http(_) => {
+            AcquireError::NotAnAddress { reason: "rejected by the HTTP client".to_owned() }
+        }
         Error::Io(error) => explain_io(&error, host),
         other => AcquireError::Unreachable { host, reason: other.to_string() },
     }
@@ -205,10 +235,22 @@ mod tests {
             assert_eq!(range(bad), None, "{bad}");
         }
         let of = |pairs: &[(header::HeaderName, &str)]| {
-            validator(&pairs.iter().map(|(name, value)| (name.clone(), value.parse().unwrap())).collect())
+            validator(
+                &pairs.iter().map(|(name, value)| (name.clone(), value.parse().unwrap())).collect(),
+            )
         };
-        assert_eq!(of(&[(header::ETAG, "\"a\""), (header::LAST_MODIFIED, "then")]).as_deref(), Some("\"a\""));
-        assert_eq!(of(&[(header::ETAG, "W/\"a\""), (header::LAST_MODIFIED, "then")]).as_deref(), Some("then"));
-        assert_eq!(of(&[(header::ETAG, "W/\"a\"")]), None, "a weak tag does not say that the bytes are the same");
+        assert_eq!(
+            of(&[(header::ETAG, "\"a\""), (header::LAST_MODIFIED, "then")]).as_deref(),
+            Some("\"a\"")
+        );
+        assert_eq!(
+            of(&[(header::ETAG, "W/\"a\""), (header::LAST_MODIFIED, "then")]).as_deref(),
+            Some("then")
+        );
+        assert_eq!(
+            of(&[(header::ETAG, "W/\"a\"")]),
+            None,
+            "a weak tag does not say that the bytes are the same"
+        );
     }
 }

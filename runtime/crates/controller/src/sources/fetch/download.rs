@@ -52,7 +52,8 @@ pub(super) fn run(
     progress: &dyn DownloadProgress,
     file: &mut File,
 ) -> Result<(AssetDigest, u64), AcquireError> {
-    let mut received = PartialDownload { file, hasher: Sha256::new(), size: 0, total: None, validator: None };
+    let mut received =
+        PartialDownload { file, hasher: Sha256::new(), size: 0, total: None, validator: None };
     let mut resumes = 0;
     loop {
         let reason = match attempt(source, limits, progress, &mut received, resumes > 0) {
@@ -124,9 +125,9 @@ fn copy(
         }
     }
     match received.total {
-        Some(total) if received.size < total => {
-            Err(DownloadFailure::Broken(format!("the server closed the connection before it sent all {total} bytes")))
-        }
+        Some(total) if received.size < total => Err(DownloadFailure::Broken(format!(
+            "the server closed the connection before it sent all {total} bytes"
+        ))),
         _ => Ok(()),
     }
 }

@@ -19,7 +19,10 @@ pub use login::Logins;
 pub use proxy::ProxySettings;
 use runtime_model::digest::AssetDigest;
 
-use super::{AcquireError, AcquiredSource, DownloadDirectories, DownloadProgress, SourceSettings, StoredSource};
+use super::{
+    AcquireError, AcquiredSource, DownloadDirectories, DownloadProgress, SourceSettings,
+    StoredSource,
+};
 
 /// Fetches addresses. Opens the cache and loads certificates only for the first fetch.
 pub(super) struct Fetcher {
@@ -36,13 +39,18 @@ struct FetchSession {
 }
 
 impl Fetcher {
-    pub(super) fn new(settings: SourceSettings, directories: DownloadDirectories, progress: Arc<dyn DownloadProgress>) -> Self {
+    pub(super) fn new(
+        settings: SourceSettings,
+        directories: DownloadDirectories,
+        progress: Arc<dyn DownloadProgress>,
+    ) -> Self {
         Self { settings, directories, progress, session: Mutex::default() }
     }
 
     /// Parses the address and checks that it is allowed.
     pub(super) fn permitted(&self, text: &str) -> Result<Address, AcquireError> {
-        let address = Address::parse(text).map_err(|reason| AcquireError::NotAnAddress { reason })?;
+        let address =
+            Address::parse(text).map_err(|reason| AcquireError::NotAnAddress { reason })?;
         if self.settings.addresses.iter().any(|prefix| prefix.covers(&address)) {
             Ok(address)
         } else {
@@ -50,7 +58,11 @@ impl Fetcher {
         }
     }
 
-    pub(super) fn fetch(&self, text: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError> {
+    pub(super) fn fetch(
+        &self,
+        text: &str,
+        checksum: AssetDigest,
+    ) -> Result<AcquiredSource, AcquireError> {
         // Check this before the cache. Otherwise the result would depend on earlier runs.
         let address = self.permitted(text)?;
         let session = self.session()?;
@@ -82,9 +94,11 @@ impl Fetcher {
             deadline: Instant::now() + self.settings.timeout,
         };
         let mut part = session.cache.part().map_err(|source| AcquireError::Store { source })?;
-        let allowed = |next: &Address| self.settings.addresses.iter().any(|prefix| prefix.covers(next));
+        let allowed =
+            |next: &Address| self.settings.addresses.iter().any(|prefix| prefix.covers(next));
         let source = client::DownloadSource { client: &session.client, address, allowed: &allowed };
-        let downloaded = download::run(&source, &limits, self.progress.as_ref(), part.as_file_mut());
+        let downloaded =
+            download::run(&source, &limits, self.progress.as_ref(), part.as_file_mut());
         self.progress.ended();
         let (found, size) = downloaded?;
         if checksum.is_some_and(|checksum| found != checksum) {
@@ -102,7 +116,10 @@ impl Fetcher {
         let roots = trust::roots(self.settings.ca_file.as_deref())?;
         let new_session = Arc::new(FetchSession {
             client: Client::new(roots, self.settings.proxy.clone(), self.settings.logins.clone()),
-            cache: Arc::new(DownloadCache::open(&self.directories).map_err(|source| AcquireError::Store { source })?),
+            cache: Arc::new(
+                DownloadCache::open(&self.directories)
+                    .map_err(|source| AcquireError::Store { source })?,
+            ),
         });
         Ok(Arc::clone(session.insert(new_session)))
     }

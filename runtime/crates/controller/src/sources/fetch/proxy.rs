@@ -13,7 +13,10 @@ pub struct ProxySettings {
 impl std::fmt::Debug for ProxySettings {
     /// Omits the proxy's address, which may contain a password.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ProxySettings").field("https", &self.https.is_some()).field("none", &self.none).finish()
+        f.debug_struct("ProxySettings")
+            .field("https", &self.https.is_some())
+            .field("none", &self.none)
+            .finish()
     }
 }
 
@@ -41,8 +44,13 @@ mod tests {
 
     #[test]
     fn no_proxy_hosts_are_reached_directly() {
-        let settings = |none: &str| ProxySettings { https: Some("http://proxy:3128".into()), none: none.into() };
-        let of = |none: &str, address: &str| settings(none).of(&Address::parse(address).unwrap()).is_some();
+        let settings = |none: &str| ProxySettings {
+            https: Some("http://proxy:3128".into()),
+            none: none.into(),
+        };
+        let of = |none: &str, address: &str| {
+            settings(none).of(&Address::parse(address).unwrap()).is_some()
+        };
         assert!(of("", "https://example.org/"));
         assert!(!of("*", "https://example.org/"));
         assert!(!of("localhost, Example.org", "https://example.org/"));
@@ -60,7 +68,8 @@ mod tests {
 
     #[test]
     fn debug_output_hides_proxy_password() {
-        let settings = ProxySettings { https: Some("http://user:hunter2@proxy".into()), none: String::new() };
+        let settings =
+            ProxySettings { https: Some("http://user:hunter2@proxy".into()), none: String::new() };
         assert!(!format!("{settings:?}").contains("hunter2"));
     }
 }

@@ -17,7 +17,8 @@ pub(super) fn roots(ca_file: Option<&Path>) -> Result<Vec<Certificate<'static>>,
     for error in &system.errors {
         tracing::debug!(%error, "cannot read system certificates");
     }
-    let mut roots: Vec<_> = system.certs.iter().map(|found| Certificate::from_der(found.as_ref()).to_owned()).collect();
+    let mut roots: Vec<_> =
+        system.certs.iter().map(|found| Certificate::from_der(found.as_ref()).to_owned()).collect();
     if let Some(path) = ca_file {
         roots.extend(of_file(path)?);
     }
@@ -35,14 +36,22 @@ fn of_file(path: &Path) -> Result<Vec<Certificate<'static>>, AcquireError> {
             Err(_) => return Err(failed("invalid PEM data".to_owned())),
         }
     }
-    if found.is_empty() { Err(failed("no certificate in PEM format found".to_owned())) } else { Ok(found) }
+    if found.is_empty() {
+        Err(failed("no certificate in PEM format found".to_owned()))
+    } else {
+        Ok(found)
+    }
 }
 
 #[expect(clippy::disallowed_methods, reason = "a file that the command line names")]
 fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut text = Vec::new();
     std::fs::File::open(path)?.take(MAX_FILE + 1).read_to_end(&mut text)?;
-    if text.len() as u64 > MAX_FILE { Err(std::io::ErrorKind::FileTooLarge.into()) } else { Ok(text) }
+    if text.len() as u64 > MAX_FILE {
+        Err(std::io::ErrorKind::FileTooLarge.into())
+    } else {
+        Ok(text)
+    }
 }
 
 #[cfg(test)]
@@ -55,6 +64,8 @@ mod tests {
         let path = directory.path().join("ca.pem");
         assert!(roots(Some(&path)).unwrap_err().to_string().contains("not found"));
         std::fs::write(&path, "no certificates").unwrap();
-        assert!(roots(Some(&path)).unwrap_err().to_string().contains("no certificate in PEM format"));
+        assert!(
+            roots(Some(&path)).unwrap_err().to_string().contains("no certificate in PEM format")
+        );
     }
 }

@@ -9,5 +9,6 @@ mod select;
 
 pub use options::{NoOptions, missing_option};
 pub use select::{
-    ExcludedProvider, ExclusionReason, NodeIdentity, ProviderPreference, ProviderSelectionError, candidates_of, select,
+    ExcludedProvider, ExclusionReason, NodeIdentity, ProviderPreference, ProviderSelectionError,
+    candidates_of, select,
 };

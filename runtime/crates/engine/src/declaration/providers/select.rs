@@ -35,7 +35,13 @@ impl NodeIdentity {
         Self {
             // Default from os-release(5).
             id: text(["os", "id"]).unwrap_or_else(|| "linux".to_owned()),
-            id_like: like.as_array().into_iter().flatten().filter_map(Json::as_str).map(str::to_owned).collect(),
+            id_like: like
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(Json::as_str)
+                .map(str::to_owned)
+                .collect(),
             version_id: text(["os", "version_id"]),
             conditions: text(["init", "system"]).into_iter().map(Condition::Init).collect(),
         }
@@ -97,7 +103,9 @@ impl fmt::Display for ExcludedProvider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let provider = &self.provider;
         match &self.why {
-            ExclusionReason::Condition(condition) => write!(f, "{provider} needs {}", condition.needs()),
+            ExclusionReason::Condition(condition) => {
+                write!(f, "{provider} needs {}", condition.needs())
+            }
             ExclusionReason::Version { found, supported } => {
                 write!(f, "{provider} supports VERSION_ID {}, not {found}", supported.join(", "))
             }
@@ -129,11 +137,15 @@ pub fn select(
     let ProviderPreference { forced, used, forbidden } = preference;
     if let Some(name) = forced {
         if forbidden.contains(name) {
-            let message = format!("the manifest requires the provider `{name}`, which the policy of this node forbids");
+            let message = format!(
+                "the manifest requires the provider `{name}`, which the policy of this node forbids"
+            );
             return Err(ProviderSelectionError::Forbidden(message));
         }
         if let Some(used) = used.as_ref().filter(|used| *used != name) {
-            let message = format!("the manifest requires the provider `{name}`, but the policy of this node requires `{used}`");
+            let message = format!(
+                "the manifest requires the provider `{name}`, but the policy of this node requires `{used}`"
+            );
             return Err(ProviderSelectionError::Forbidden(message));
         }
     }
@@ -152,7 +164,10 @@ fn named(
     forbidden: &BTreeSet<ProviderName>,
 ) -> Result<ProviderName, ProviderSelectionError> {
     let Some(candidate) = candidate else {
-        let message = format!("no {} provider on this node: {name} is required, but unavailable", title(type_name));
+        let message = format!(
+            "no {} provider on this node: {name} is required, but unavailable",
+            title(type_name)
+        );
         return Err(ProviderSelectionError::None(message));
     };
     let unmet = unmet(candidate, node).map(ExclusionReason::Condition);
@@ -175,9 +190,12 @@ fn by_identity(
     for (id, level) in levels {
         let mut found = Vec::new();
         for (name, candidate) in candidates {
-            let Some(system) = candidate.systems.iter().find(|system| system.id == id) else { continue };
+            let Some(system) = candidate.systems.iter().find(|system| system.id == id) else {
+                continue;
+            };
             let excluded = unmet(candidate, node).map(ExclusionReason::Condition);
-            let excluded = excluded.or_else(|| forbidden.contains(name).then_some(ExclusionReason::Policy));
+            let excluded =
+                excluded.or_else(|| forbidden.contains(name).then_some(ExclusionReason::Policy));
             match excluded.or_else(|| other_version(&system.versions, node)) {
                 Some(why) => exclusions.push(ExcludedProvider { provider: name.clone(), why }),
                 None => found.push(name.clone()),
@@ -192,8 +210,16 @@ fn by_identity(
     if !exclusions.is_empty() {
         return Err(excluded(type_name, &exclusions));
     }
-    let like = if node.id_like.is_empty() { "ID_LIKE unset".to_owned() } else { format!("ID_LIKE={}", node.id_like.join(" ")) };
-    Err(ProviderSelectionError::None(format!("no {} provider supports ID={}, {like}", title(type_name), node.id)))
+    let like = if node.id_like.is_empty() {
+        "ID_LIKE unset".to_owned()
+    } else {
+        format!("ID_LIKE={}", node.id_like.join(" "))
+    };
+    Err(ProviderSelectionError::None(format!(
+        "no {} provider supports ID={}, {like}",
+        title(type_name),
+        node.id
+    )))
 }
 
 fn unmet(candidate: &ProviderDescription, node: &NodeIdentity) -> Option<Condition> {
@@ -204,14 +230,19 @@ fn unmet(candidate: &ProviderDescription, node: &NodeIdentity) -> Option<Conditi
 /// without a version matches any list.
 fn other_version(supported: &[String], node: &NodeIdentity) -> Option<ExclusionReason> {
     let found = node.version_id.as_ref().filter(|_| !supported.is_empty())?;
-    (!supported.contains(found)).then(|| ExclusionReason::Version { found: found.clone(), supported: supported.to_vec() })
+    (!supported.contains(found))
+        .then(|| ExclusionReason::Version { found: found.clone(), supported: supported.to_vec() })
 }
 
 fn excluded(type_name: &TypeName, exclusions: &[ExcludedProvider]) -> ProviderSelectionError {
     // Removes duplicates: a provider can support both `ID` and an entry of `ID_LIKE`.
     let reasons: BTreeSet<String> = exclusions.iter().map(ExcludedProvider::to_string).collect();
     let reasons: Vec<String> = reasons.into_iter().collect();
-    ProviderSelectionError::None(format!("no {} provider on this node: {}", title(type_name), reasons.join("; ")))
+    ProviderSelectionError::None(format!(
+        "no {} provider on this node: {}",
+        title(type_name),
+        reasons.join("; ")
+    ))
 }
 
 /// Capitalizes the name of a type for messages: `Package`.

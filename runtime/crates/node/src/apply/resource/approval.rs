@@ -1,4 +1,5 @@
-//! Changes that need the consent of a person: before the run by a saved plan, or after it by a confirmation.
+//! Changes that need the consent of a person: before the run by a saved plan, or after it by a
+//! confirmation.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -18,30 +19,50 @@ impl ResourceTurn<'_> {
         let stamped = |path: &Key| (path.clone(), stamp(&self.run.node, path));
         let premises = Premises {
             run: None,
-            inputs: self.resolved.inputs.as_ref().map(|inputs| inputs.digests.clone()).unwrap_or_default(),
+            inputs: self
+                .resolved
+                .inputs
+                .as_ref()
+                .map(|inputs| inputs.digests.clone())
+                .unwrap_or_default(),
             stable_id: self.found_id.clone(),
             files: self.written_files.iter().map(stamped).collect(),
         };
-        saved.lock().unwrap_or_else(PoisonError::into_inner).insert(self.resolved.id().clone(), premises);
+        saved
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(self.resolved.id().clone(), premises);
     }
 
     /// Returns the verdict on a change that the saved plan of the run does not have. The plan has a
     /// replacement as one change.
     pub(super) fn approval_refusal(&self) -> Option<FailureVerdict> {
-        let approval = self.run.approval.as_ref().filter(|_| !self.is_replacement && self.replaced.is_none())?;
+        let approval = self
+            .run
+            .approval
+            .as_ref()
+            .filter(|_| !self.is_replacement && self.replaced.is_none())?;
         let mut masked_report = self.report.clone();
         masked_report.edit_texts(&mut |text| self.run.node.known_secrets().mask(text));
         let reason = approval.forbids(self.resolved, &masked_report, self.found_id.as_deref())?;
         Some(self.refusal(reason, "plan again, and apply the new plan"))
     }
 
-    /// Makes the run await a confirmation, if this resource changes the firewall and asks for one. Returns false if the node
-    /// could not take the run back.
+    /// Makes the run await a confirmation, if this resource changes the firewall and asks for one.
+    /// Returns false if the node could not take the run back.
     pub(super) fn await_confirmation(&mut self) -> bool {
-        let may_lock_out =
-            self.run.node.root().is_system() && self.resolved.has_effect(|it| it.domain == Domain::Firewall.as_str());
-        let Some(seconds) = may_lock_out.then(|| self.resolved.desired.json()["confirm"].as_u64()).flatten() else { return true };
+        let may_lock_out = self.run.node.root().is_system()
+            && self.resolved.has_effect(|it| it.domain == Domain::Firewall.as_str());
+        let Some(seconds) =
+            may_lock_out.then(|| self.resolved.desired.json()["confirm"].as_u64()).flatten()
+        else {
+            return true;
+        };
         let awaited = (self.run.await_confirmation)(Duration::from_secs(seconds));
-        awaited.map_err(|message| self.fail(self.refusal(message, "remove `confirm` to change the table anyway"))).is_ok()
+        awaited
+            .map_err(|message| {
+                self.fail(self.refusal(message, "remove `confirm` to change the table anyway"))
+            })
+            .is_ok()
     }
 }

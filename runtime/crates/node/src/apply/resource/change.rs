@@ -6,7 +6,9 @@ use std::time::Instant;
 use runtime_engine::{Attempt, AttemptError, GuestChange, LifecycleContext, Verification};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::report::{Action, EffectClass, Outcome, ReportedPhase};
-use runtime_state::journal::{CloseReason, IntentOperation, IntentOutcome, IntentToken, JournalError, NewIntent, Settlement};
+use runtime_state::journal::{
+    CloseReason, IntentOperation, IntentOutcome, IntentToken, JournalError, NewIntent, Settlement,
+};
 use serde_json::Value as Json;
 
 use super::ResourceTurn;
@@ -31,8 +33,15 @@ enum ChangeResult {
 }
 
 impl ResourceTurn<'_> {
-    pub(super) async fn change(&mut self, attempt: &mut Attempt, mut reason: LifecycleContext) -> Result<(), JournalError> {
-        if !self.may_change(attempt, &reason).await? || !self.await_confirmation() || !self.prepare_deletion() {
+    pub(super) async fn change(
+        &mut self,
+        attempt: &mut Attempt,
+        mut reason: LifecycleContext,
+    ) -> Result<(), JournalError> {
+        if !self.may_change(attempt, &reason).await?
+            || !self.await_confirmation()
+            || !self.prepare_deletion()
+        {
             return Ok(());
         }
         self.note_missing_parts().await;
@@ -42,14 +51,23 @@ impl ResourceTurn<'_> {
         let operation = IntentOperation::Converge(journal_action(self.report.action));
         let token = self.run.journal().intend(self.intention(operation)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
-        // The gate opens only once the intent is on disk, so that recovery finds an interrupted change.
+        // The gate opens only once the intent is on disk, so that recovery finds an interrupted
+        // change.
         open_gate(attempt.host(), &token);
         let result = self.apply_and_verify(attempt, &reason).await;
         self.created_paths.extend(attempt.host().end_change());
         let handled = matches!(result, ChangeResult::Converged { handled_refresh: true, .. });
-        let closes = if handled { owed.iter().map(|owed| (owed.obligation, CloseReason::Handled)).collect() } else { Vec::new() };
+        let closes = if handled {
+            owed.iter().map(|owed| (owed.obligation, CloseReason::Handled)).collect()
+        } else {
+            Vec::new()
+        };
         self.settle(token, result, closes, attempt)?;
-        let changed_nothing = self.report.failure.as_ref().is_some_and(|failure| failure.effect == EffectClass::BeforeChange);
+        let changed_nothing = self
+            .report
+            .failure
+            .as_ref()
+            .is_some_and(|failure| failure.effect == EffectClass::BeforeChange);
         self.has_obstacle = changed_nothing && self.report.outcome == Outcome::Failed;
         let creates = matches!(self.report.action, Action::Create | Action::Replace);
         if creates && self.has_rules() && self.report.failure.is_some() && !changed_nothing {
@@ -61,7 +79,8 @@ impl ResourceTurn<'_> {
             self.report.reason = Some(reason.to_owned());
             self.report.failure = None;
         }
-        if !matches!(self.report.outcome, Outcome::Changed | Outcome::Unchanged) || owed.is_empty() {
+        if !matches!(self.report.outcome, Outcome::Changed | Outcome::Unchanged) || owed.is_empty()
+        {
             return Ok(());
         }
         if handled {
@@ -72,7 +91,11 @@ impl ResourceTurn<'_> {
         self.refresh_after_change(attempt, owed, reason).await
     }
 
-    async fn apply_and_verify(&mut self, attempt: &mut Attempt, reason: &LifecycleContext) -> ChangeResult {
+    async fn apply_and_verify(
+        &mut self,
+        attempt: &mut Attempt,
+        reason: &LifecycleContext,
+    ) -> ChangeResult {
         let outcome = match attempt.apply(reason).await {
             Ok(outcome) => outcome,
             Err(error) => return ChangeResult::Failed(ReportedPhase::Apply, error),
@@ -81,17 +104,21 @@ impl ResourceTurn<'_> {
             return ChangeResult::Denied(ReportedPhase::Apply);
         }
         match attempt.verify(reason).await {
-            Ok(_) if attempt.host().denied_change().is_some() => ChangeResult::Denied(ReportedPhase::Verify),
-            Ok(Verification::Converged(observed)) => match self.check_id(outcome.outputs.as_ref()) {
-                Ok(()) => ChangeResult::Converged {
-                    outputs: outcome.outputs,
-                    observed,
-                    handled_refresh: outcome.handled_refresh,
-                    unchanged: outcome.unchanged,
-                    output: outcome.output,
-                },
-                Err(error) => ChangeResult::Failed(ReportedPhase::Apply, error.into()),
-            },
+            Ok(_) if attempt.host().denied_change().is_some() => {
+                ChangeResult::Denied(ReportedPhase::Verify)
+            }
+            Ok(Verification::Converged(observed)) => {
+                match self.check_id(outcome.outputs.as_ref()) {
+                    Ok(()) => ChangeResult::Converged {
+                        outputs: outcome.outputs,
+                        observed,
+                        handled_refresh: outcome.handled_refresh,
+                        unchanged: outcome.unchanged,
+                        output: outcome.output,
+                    },
+                    Err(error) => ChangeResult::Failed(ReportedPhase::Apply, error.into()),
+                }
+            }
             Ok(Verification::NotConverged(changes)) => ChangeResult::NotConverged(changes),
             Err(error) => ChangeResult::Failed(ReportedPhase::Verify, error),
         }
@@ -110,7 +137,8 @@ impl ResourceTurn<'_> {
                 self.report.log.extend(output);
                 self.outputs.clone_from(&outputs);
                 // The earlier record of an undeclared object stays until the run forgets it.
-                let record = (!self.resolved.is_removal() || self.is_replacement).then(|| self.record(outputs, observed));
+                let record = (!self.resolved.is_removal() || self.is_replacement)
+                    .then(|| self.record(outputs, observed));
                 self.new_record.clone_from(&record);
                 Settlement { ending, record, detail: None, closes }
             }
@@ -131,8 +159,8 @@ impl ResourceTurn<'_> {
         self.run.journal().settle(token, settlement)
     }
 
-    /// Reports a change that succeeded, or found that nothing had to change. In the second case, the
-    /// returned ending drops the refreshes that the change would have caused.
+    /// Reports a change that succeeded, or found that nothing had to change. In the second case,
+    /// the returned ending drops the refreshes that the change would have caused.
     pub(super) fn report_success(&mut self, unchanged: bool) -> IntentOutcome {
         if !unchanged {
             self.report.outcome = Outcome::Changed;
@@ -159,7 +187,11 @@ impl ResourceTurn<'_> {
             schema_version: self.resolved.module().description().schema_version,
             desired: self.resolved.desired_with_provider.text().to_owned(),
             operation,
-            subscribers: if changes { self.run.subscriptions.subscribers(self.resolved.id()) } else { Vec::new() },
+            subscribers: if changes {
+                self.run.subscriptions.subscribers(self.resolved.id())
+            } else {
+                Vec::new()
+            },
             cgroup: self.group.as_ref().map(|group| group.path().to_owned()),
         }
     }

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::declaration::deletion::with_credentials;
 use runtime_engine::{
-    Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, LifecycleContext, PriorState, canonical_json,
+    Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, LifecycleContext,
+    PriorState, canonical_json,
 };
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::description::{CONFIGURATION, Selectors};
@@ -31,11 +32,13 @@ pub(super) enum RecordedObject {
 }
 
 /// Hint for an object that a run may not change, because none has created it.
-pub(super) const ADOPT: &str = "delete or rename that object by hand, or let runs manage it with `meta { adopt = true }`";
+pub(super) const ADOPT: &str =
+    "delete or rename that object by hand, or let runs manage it with `meta { adopt = true }`";
 
 /// Reason for leaving an object alone that is not the recorded one.
 pub(super) fn other_object(selectors: &Selectors) -> String {
-    let proof = selectors.stable_id.as_ref().map(|id| format!(": its `{id}` is not the recorded one"));
+    let proof =
+        selectors.stable_id.as_ref().map(|id| format!(": its `{id}` is not the recorded one"));
     format!("another object has the same name{}", proof.unwrap_or_default())
 }
 
@@ -45,29 +48,46 @@ impl ResourceTurn<'_> {
     }
 
     /// Finds out if the recorded object still exists.
-    pub(super) async fn recorded_object(&self, attempt: &mut Attempt) -> Result<RecordedObject, FailureVerdict> {
-        let Some(prior) = self.prior().filter(|_| self.recorded_id().is_some()) else { return Ok(RecordedObject::Unknown) };
+    pub(super) async fn recorded_object(
+        &self,
+        attempt: &mut Attempt,
+    ) -> Result<RecordedObject, FailureVerdict> {
+        let Some(prior) = self.prior().filter(|_| self.recorded_id().is_some()) else {
+            return Ok(RecordedObject::Unknown);
+        };
         if self.would_misdirect_credentials() {
             return Ok(RecordedObject::Unknown);
         }
-        let prior = PriorState { inputs: self.with_current_credentials(prior.inputs), observed: None, outputs: prior.outputs };
+        let prior = PriorState {
+            inputs: self.with_current_credentials(prior.inputs),
+            observed: None,
+            outputs: prior.outputs,
+        };
         let read = if prior.inputs == self.resolved.desired || self.resolved.is_removal() {
             attempt.read(&prior).await
         } else {
             self.read_recorded(&prior).await
         };
         Ok(
-            match read
-                .map_err(|error| verdict::of_error(self.module(), ReportedPhase::Check, error, &AttemptActivity::default()))?
-            {
-                Some(observed) if self.id_in(&observed) == self.recorded_id() => RecordedObject::Same(observed),
+            match read.map_err(|error| {
+                verdict::of_error(
+                    self.module(),
+                    ReportedPhase::Check,
+                    error,
+                    &AttemptActivity::default(),
+                )
+            })? {
+                Some(observed) if self.id_in(&observed) == self.recorded_id() => {
+                    RecordedObject::Same(observed)
+                }
                 Some(_) => RecordedObject::Other,
                 None => RecordedObject::Gone,
             },
         )
     }
 
-    /// Reads the recorded object with the effects that it had. Its resource may name another one now.
+    /// Reads the recorded object with the effects that it had. Its resource may name another one
+    /// now.
     async fn read_recorded(&self, prior: &PriorState) -> Result<Option<Json>, AttemptError> {
         let removal = self.recorded().and_then(|recorded| self.resolved.removal(recorded).ok());
         let resolved = removal.as_ref().unwrap_or(self.resolved);
@@ -77,32 +97,48 @@ impl ResourceTurn<'_> {
     /// Returns the stable id of the object that a check has found.
     pub(super) fn id_found_by(&self, result: &Result<CheckResult, AttemptError>) -> Option<String> {
         match result {
-            Ok(CheckResult::InSync(reading)) => self.id_in(reading.outputs.as_ref()?).map(str::to_owned),
+            Ok(CheckResult::InSync(reading)) => {
+                self.id_in(reading.outputs.as_ref()?).map(str::to_owned)
+            }
             Ok(CheckResult::NeedsApply(needed)) => needed.stable_id.clone(),
             _ => None,
         }
     }
 
-    /// Returns true if a check has found another object than the recorded one under its name. A type that looks objects
-    /// up by their id shows that only in the check.
-    pub(super) fn finds_other(&self, object: &RecordedObject, result: &Result<CheckResult, AttemptError>) -> bool {
+    /// Returns true if a check has found another object than the recorded one under its name. A
+    /// type that looks objects up by their id shows that only in the check.
+    pub(super) fn finds_other(
+        &self,
+        object: &RecordedObject,
+        result: &Result<CheckResult, AttemptError>,
+    ) -> bool {
         let finds_object = match result {
             Ok(CheckResult::InSync(reading)) => reading.outputs.is_some(),
             Ok(CheckResult::NeedsApply(needed)) => needed.action != Action::Create,
             _ => false,
         };
         let expected = self.adopted_id.as_deref().or(self.recorded_id());
-        let has_other_id = self.id_found_by(result).zip(expected).is_some_and(|(found, expected)| found != expected);
-        let is_other = has_other_id || (finds_object && matches!(object, RecordedObject::Gone | RecordedObject::Other));
+        let has_other_id = self
+            .id_found_by(result)
+            .zip(expected)
+            .is_some_and(|(found, expected)| found != expected);
+        let is_other = has_other_id
+            || (finds_object && matches!(object, RecordedObject::Gone | RecordedObject::Other));
         is_other && (self.resolved.is_removal() || self.has_recorded_name())
     }
 
-    /// Returns true if the attribute that names the object is as recorded. Others, such as the path of a certificate's key,
-    /// may change without another object.
+    /// Returns true if the attribute that names the object is as recorded. Others, such as the path
+    /// of a certificate's key, may change without another object.
     pub(super) fn has_recorded_name(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
         let (recorded, desired) = (self.desired_of(recorded).json(), self.resolved.desired.json());
-        let first = self.resolved.module().description().naming_attributes().next().map(|attribute| &attribute.name);
+        let first = self
+            .resolved
+            .module()
+            .description()
+            .naming_attributes()
+            .next()
+            .map(|attribute| &attribute.name);
         first.is_none_or(|name| recorded[name] == desired[name])
             || StateComparison(self.resolved.module()).has_same_name(&recorded, &desired)
     }
@@ -122,7 +158,9 @@ impl ResourceTurn<'_> {
     /// Records the object of a creation during which a run was killed.
     pub(super) async fn recover_record(&mut self) -> Result<(), JournalError> {
         let version = self.resolved.module().description().schema_version;
-        let is_open = self.has_rules() && !self.is_replacement && !self.recorded().is_some_and(|recorded| recorded.converged);
+        let is_open = self.has_rules()
+            && !self.is_replacement
+            && !self.recorded().is_some_and(|recorded| recorded.converged);
         let intended = self
             .run
             .interrupted_creations
@@ -132,13 +170,19 @@ impl ResourceTurn<'_> {
         self.record_if_created(intended.desired.clone()).await
     }
 
-    /// Records the object of a creation that has not ended well, if there is one exactly as `intended`. Any other may be
-    /// somebody else's.
-    pub(super) async fn record_if_created(&mut self, intended: CanonicalJson) -> Result<(), JournalError> {
+    /// Records the object of a creation that has not ended well, if there is one exactly as
+    /// `intended`. Any other may be somebody else's.
+    pub(super) async fn record_if_created(
+        &mut self,
+        intended: CanonicalJson,
+    ) -> Result<(), JournalError> {
         let mut record = ResourceRecord { inputs: intended, ..self.record(None, None) };
         match self.check_intended(&record).await {
             Some(InSyncReading { outputs, observed, .. })
-                if outputs.as_ref().and_then(|it| self.id_in(it)).is_none_or(|id| Some(id) != self.recorded_id()) =>
+                if outputs
+                    .as_ref()
+                    .and_then(|it| self.id_in(it))
+                    .is_none_or(|id| Some(id) != self.recorded_id()) =>
             {
                 record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
                 record.removal.is_created = true;
@@ -160,32 +204,59 @@ impl ResourceTurn<'_> {
 
     /// Returns the object that matches the state of `intended`, if there is one.
     async fn check_intended(&self, intended: &ResourceRecord) -> Option<InSyncReading> {
-        let removal = self.resolved.removal(intended).ok().filter(|_| intended.inputs != self.resolved.desired_with_provider);
+        let removal = self
+            .resolved
+            .removal(intended)
+            .ok()
+            .filter(|_| intended.inputs != self.resolved.desired_with_provider);
         let mut attempt =
-            ResourceTurn::new(self.run, removal.as_ref().unwrap_or(self.resolved), self.started).attempt().await.ok()?;
+            ResourceTurn::new(self.run, removal.as_ref().unwrap_or(self.resolved), self.started)
+                .attempt()
+                .await
+                .ok()?;
         let desired = self.with_current_credentials(self.desired_of(intended));
-        match attempt.check(&desired, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() }).await {
+        match attempt
+            .check(
+                &desired,
+                &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() },
+            )
+            .await
+        {
             Ok(CheckResult::InSync(reading)) => Some(reading),
             _ => None,
         }
     }
 
-    /// Returns true if the recorded object is on another server, which has never seen the current credentials.
+    /// Returns true if the recorded object is on another server, which has never seen the current
+    /// credentials.
     pub(super) fn would_misdirect_credentials(&self) -> bool {
-        let Some(recorded) = self.recorded().filter(|_| self.resolved.secrets.iter().any(is_of_configuration)) else {
+        let Some(recorded) =
+            self.recorded().filter(|_| self.resolved.secrets.iter().any(is_of_configuration))
+        else {
             return false;
         };
-        let (last, desired, description) =
-            (self.desired_of(recorded).json(), self.resolved.desired.json(), self.resolved.module().description());
-        let mut locating =
-            description.attributes_of(Some(CONFIGURATION)).iter().map(|it| &it.name).filter(|name| description.locates(name));
+        let (last, desired, description) = (
+            self.desired_of(recorded).json(),
+            self.resolved.desired.json(),
+            self.resolved.module().description(),
+        );
+        let mut locating = description
+            .attributes_of(Some(CONFIGURATION))
+            .iter()
+            .map(|it| &it.name)
+            .filter(|name| description.locates(name));
         locating.any(|name| last[CONFIGURATION][name] != desired[CONFIGURATION][name])
             && recorded.secrets != self.run.fingerprints.of(self.resolved)
     }
 
     pub(super) fn with_current_credentials(&self, recorded: CanonicalJson) -> CanonicalJson {
         let current = &self.resolved.desired.json()[CONFIGURATION];
-        canonical_json(&with_credentials(recorded.json(), current, self.resolved.module().description())).unwrap_or(recorded)
+        canonical_json(&with_credentials(
+            recorded.json(),
+            current,
+            self.resolved.module().description(),
+        ))
+        .unwrap_or(recorded)
     }
 
     /// Returns the record, if it describes the object that the resource names now.
@@ -195,22 +266,28 @@ impl ResourceTurn<'_> {
 
     /// Returns true if a run may replace the object that the check has found.
     pub(super) fn owns_object(&self) -> bool {
-        let is_created = !self.is_adopted && self.recorded().is_some_and(|recorded| recorded.removal.is_created);
-        self.resolved.resource().adopts || (is_created && (self.has_recorded_name() || self.has_recorded_id()))
+        let is_created =
+            !self.is_adopted && self.recorded().is_some_and(|recorded| recorded.removal.is_created);
+        self.resolved.resource().adopts
+            || (is_created && (self.has_recorded_name() || self.has_recorded_id()))
     }
 
     pub(super) fn has_recorded_id(&self) -> bool {
         self.found_id.is_some() && self.found_id.as_deref() == self.recorded_id()
     }
 
-    /// Says early that an object in its desired state will not be replaced, such as a certificate that expires.
+    /// Says early that an object in its desired state will not be replaced, such as a certificate
+    /// that expires.
     pub(super) fn warn_of_foreign_object(&mut self) {
         if self.is_adopted {
             self.report
                 .log
                 .push("warning: another object has taken the place of the recorded one; it has the declared attributes, as far as they can be read".to_owned());
         }
-        if self.found_id.is_some() && !self.owns_object() && !self.resolved.resource().forbids_replacement {
+        if self.found_id.is_some()
+            && !self.owns_object()
+            && !self.resolved.resource().forbids_replacement
+        {
             let choice = "set `adopt = true` or `replace = false` in its `meta` block";
             self.report
                 .log
@@ -221,18 +298,26 @@ impl ResourceTurn<'_> {
     /// Fails if an update has changed the stable id of the object.
     pub(super) fn check_id(&self, outputs: Option<&Json>) -> Result<(), GuestCallError> {
         let recorded = self.recorded_id().filter(|_| self.own_record().is_some());
-        let before = self.found_id.as_deref().or(recorded).filter(|_| self.report.action == Action::Update);
+        let before =
+            self.found_id.as_deref().or(recorded).filter(|_| self.report.action == Action::Update);
         if before.is_none() || before == outputs.and_then(|outputs| self.id_in(outputs)) {
             return Ok(());
         }
-        let message =
-            format!("an update must not change the stable id `{}`", self.selectors().stable_id.as_deref().unwrap_or_default());
-        Err(GuestCallError { module: self.module().to_owned(), function: "work.apply", fault: Fault::Answer { message } })
+        let message = format!(
+            "an update must not change the stable id `{}`",
+            self.selectors().stable_id.as_deref().unwrap_or_default()
+        );
+        Err(GuestCallError {
+            module: self.module().to_owned(),
+            function: "work.apply",
+            fault: Fault::Answer { message },
+        })
     }
 
     /// Returns the outputs that stay the same although the resource would change.
     pub(super) fn lasting_outputs(&self) -> Option<Json> {
-        let id = self.found_id.as_deref().or(self.recorded_id().filter(|_| self.own_record().is_some()));
+        let id =
+            self.found_id.as_deref().or(self.recorded_id().filter(|_| self.own_record().is_some()));
         let id = id.filter(|_| matches!(self.report.action, Action::Update | Action::Unchanged))?;
         Some(serde_json::json!({ self.selectors().stable_id.as_ref()?: id }))
     }

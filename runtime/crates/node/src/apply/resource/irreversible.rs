@@ -10,14 +10,25 @@ use super::ResourceTurn;
 impl ResourceTurn<'_> {
     /// Returns the reason why an undo could not take the `needed` change back.
     pub(super) fn irreversible(&self, needed: &RequiredChanges) -> Option<String> {
-        let (semantics, is_builtin) = (self.resolved.semantics(), self.resolved.permissions().grant.builtin);
-        let mut programs =
-            semantics.programs.iter().filter(|program| program.changes && !(is_builtin && is_reversible(&program.line)));
-        if let Some(program) = programs.next().filter(|_| !semantics.capabilities.iter().any(|name| name == NAMES_UNDO)) {
-            return Some(format!("nothing records what `{}` changes", program.line.first()?.as_ref()?));
+        let (semantics, is_builtin) =
+            (self.resolved.semantics(), self.resolved.permissions().grant.builtin);
+        let mut programs = semantics
+            .programs
+            .iter()
+            .filter(|program| program.changes && !(is_builtin && is_reversible(&program.line)));
+        if let Some(program) = programs
+            .next()
+            .filter(|_| !semantics.capabilities.iter().any(|name| name == NAMES_UNDO))
+        {
+            return Some(format!(
+                "nothing records what `{}` changes",
+                program.line.first()?.as_ref()?
+            ));
         }
-        let changes_packages = self.resolved.claims().any(|claim| claim.domain == Domain::Package.as_str());
-        let changes_version = needed.action == Action::Delete || needed.changes.iter().any(|change| change.attribute != "hold");
+        let changes_packages =
+            self.resolved.claims().any(|claim| claim.domain == Domain::Package.as_str());
+        let changes_version = needed.action == Action::Delete
+            || needed.changes.iter().any(|change| change.attribute != "hold");
         (changes_packages && needed.action != Action::Create && changes_version)
             .then(|| "the earlier version returns only with `--packages`, and only while a repository has it".to_owned())
     }

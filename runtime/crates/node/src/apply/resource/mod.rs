@@ -25,7 +25,8 @@ use std::time::Instant;
 use host_access::PATH;
 use host_functions::processes::native::ControlGroup;
 use runtime_engine::{
-    Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading, LifecycleContext, RequiredChanges,
+    Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading,
+    LifecycleContext, RequiredChanges,
 };
 use runtime_model::catalog::{Claim, REST};
 use runtime_model::health::{HealthReport, HealthStatus};
@@ -45,7 +46,10 @@ use crate::resolve::{DeferredResource, ResolvedResource};
 ///
 /// # Errors
 /// If the journal cannot be written. The run then ends, and unsettled changes stay open.
-pub(super) async fn process(run: &Arc<WalkState>, resolved: &ResolvedResource) -> Result<TurnResult, JournalError> {
+pub(super) async fn process(
+    run: &Arc<WalkState>,
+    resolved: &ResolvedResource,
+) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
     let mut turn = ResourceTurn::new(run, resolved, run.started(resolved.id()));
     turn.converge().await?;
@@ -61,7 +65,10 @@ pub(super) async fn process(run: &Arc<WalkState>, resolved: &ResolvedResource) -
 }
 
 /// Resolves a deferred resource, then processes it.
-pub(super) async fn process_deferred(run: &Arc<WalkState>, deferred: &DeferredResource) -> Result<TurnResult, JournalError> {
+pub(super) async fn process_deferred(
+    run: &Arc<WalkState>,
+    deferred: &DeferredResource,
+) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
     // An unsettled change blocks the resource, regardless of its new desired state.
     let resolved = match run.unresolved_report(&deferred.id) {
@@ -70,23 +77,32 @@ pub(super) async fn process_deferred(run: &Arc<WalkState>, deferred: &DeferredRe
     };
     let mut ended = match resolved {
         Ok(resolved) => process(run, &resolved).await?,
-        Err(report) if report.outcome == Outcome::CannotPlan => pending::compare_known_inputs(run, deferred, *report).await,
+        Err(report) if report.outcome == Outcome::CannotPlan => {
+            pending::compare_known_inputs(run, deferred, *report).await
+        }
         Err(report) => TurnResult { report: *report, outputs: None, has_obstacle: false },
     };
     ended.report.duration_us = microseconds(started);
     Ok(ended)
 }
 
-/// Fails the `report` of the last editor of a file if one of the `earlier` ones needs a change again.
-pub(super) async fn check_again(run: &Arc<WalkState>, earlier: &[Arc<ResolvedResource>], report: &mut ResourceReport) {
+/// Fails the `report` of the last editor of a file if one of the `earlier` ones needs a change
+/// again.
+pub(super) async fn check_again(
+    run: &Arc<WalkState>,
+    earlier: &[Arc<ResolvedResource>],
+    report: &mut ResourceReport,
+) {
     for resolved in earlier.iter().filter(|resolved| !resolved.is_removal()) {
         let turn = ResourceTurn::new(run, resolved, Instant::now());
         let Ok(mut attempt) = turn.attempt().await else { continue };
         let reason = LifecycleContext { prior: turn.prior(), ..LifecycleContext::default() };
         if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&resolved.desired, &reason).await {
             report.outcome = Outcome::Failed;
-            report.reason =
-                Some(format!("`{}` no longer holds: the resources that edit this file contradict each other", resolved.id()));
+            report.reason = Some(format!(
+                "`{}` no longer holds: the resources that edit this file contradict each other",
+                resolved.id()
+            ));
             return;
         }
     }
@@ -122,7 +138,8 @@ struct ResourceTurn<'a> {
     has_obstacle: bool,
     /// True if this turn deletes the object that another one replaces.
     is_replacement: bool,
-    /// True if another object than the recorded one has its name, and the resource manages that from now on.
+    /// True if another object than the recorded one has its name, and the resource manages that
+    /// from now on.
     is_adopted: bool,
     /// True if the recorded object gives way to one with another name, or in another place.
     is_relocation: bool,
@@ -134,7 +151,8 @@ struct ResourceTurn<'a> {
     written_files: Vec<Key>,
     /// Changes for which the old object was deleted.
     replaced: Option<Vec<Change>>,
-    /// True if the calls of the last check could be repeated, but its arguments or answers are outdated.
+    /// True if the calls of the last check could be repeated, but its arguments or answers are
+    /// outdated.
     needs_trace: bool,
     /// State that this turn has recorded.
     new_record: Option<ResourceRecord>,
@@ -215,7 +233,12 @@ impl<'a> ResourceTurn<'a> {
                 Ok(attempt) => attempt,
                 Err(error) => {
                     let activity = verdict::AttemptActivity::default();
-                    self.fail(verdict::of_error(self.module(), ReportedPhase::Check, error.into(), &activity));
+                    self.fail(verdict::of_error(
+                        self.module(),
+                        ReportedPhase::Check,
+                        error.into(),
+                        &activity,
+                    ));
                     break;
                 }
             };
@@ -246,20 +269,25 @@ impl<'a> ResourceTurn<'a> {
         }
     }
 
-    /// Runs the health checks, if the resource is in its desired state. A dry run (noop) only reports them as pending.
+    /// Runs the health checks, if the resource is in its desired state. A dry run (noop) only
+    /// reports them as pending.
     fn check_health(&mut self) {
         if self.resolved.health().is_empty() {
             return;
         }
         match (self.report.outcome, self.run.mode) {
             (Outcome::Unchanged | Outcome::WouldChange, RunMode::Noop) if !self.run.health_only => {
-                self.report.health = Some(HealthReport { status: HealthStatus::Pending, tries: 0, message: None });
+                self.report.health =
+                    Some(HealthReport { status: HealthStatus::Pending, tries: 0, message: None });
             }
             (Outcome::Unchanged | Outcome::Changed, _) => {
-                let Some(found) = health::check_all(&self.run.node, self.resolved.health()) else { return };
+                let Some(found) = health::check_all(&self.run.node, self.resolved.health()) else {
+                    return;
+                };
                 if !found.status.is_healthy() {
                     self.report.outcome = Outcome::Failed;
-                    self.report.reason = Some(format!("the health check is {}", found.status.as_str()));
+                    self.report.reason =
+                        Some(format!("the health check is {}", found.status.as_str()));
                 }
                 self.report.health = Some(found);
             }
@@ -277,7 +305,11 @@ impl<'a> ResourceTurn<'a> {
             }
         };
         let follows_failure = self.run.failed.contains(self.resolved.id());
-        let reason = LifecycleContext { prior: self.prior(), follows_failure, ..LifecycleContext::default() };
+        let reason = LifecycleContext {
+            prior: self.prior(),
+            follows_failure,
+            ..LifecycleContext::default()
+        };
         if self.run.mode == RunMode::Apply && trace::is_traceable(self.resolved) {
             attempt.host().start_trace();
         }
@@ -285,7 +317,9 @@ impl<'a> ResourceTurn<'a> {
         let (calls, remaining_ms) = (attempt.host().take_trace(), attempt.last_remaining_ms());
         // No program runs once more only for a trace.
         let is_cheap = calls.as_ref().is_some_and(|calls| !calls.runs_programs());
-        self.needs_trace = calls.is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms)) && is_cheap;
+        self.needs_trace = calls
+            .is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms))
+            && is_cheap;
         if let Some(verdict) = denials::wrote_in_check(self.module(), attempt) {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);
@@ -309,13 +343,15 @@ impl<'a> ResourceTurn<'a> {
                 self.end(Outcome::CannotPlan, Action::Skip, reason);
                 self.note_obstacle();
             }
-            Ok(CheckResult::NeedsApply(needed)) => return self.needs_apply(attempt, needed, reason).await,
+            Ok(CheckResult::NeedsApply(needed)) => {
+                return self.needs_apply(attempt, needed, reason).await;
+            }
         }
         Ok(AfterCheck::Finished)
     }
 
-    /// Requests another attempt once other resources have changed the node, after a failure that has
-    /// changed nothing. A missing file or program may come from a package of the same manifest.
+    /// Requests another attempt once other resources have changed the node, after a failure that
+    /// has changed nothing. A missing file or program may come from a package of the same manifest.
     fn note_obstacle(&mut self) {
         let may_succeed = matches!(self.report.outcome, Outcome::Failed | Outcome::CannotPlan);
         self.has_obstacle = may_succeed && self.run.mode == RunMode::Apply;
@@ -329,7 +365,8 @@ impl<'a> ResourceTurn<'a> {
     ) -> Result<(), JournalError> {
         // An earlier check found differences, but a shared action has removed them.
         self.report.changes.clear();
-        (self.report.action, self.report.incomplete_preview, self.report.drift) = (Action::Unchanged, None, false);
+        (self.report.action, self.report.incomplete_preview, self.report.drift) =
+            (Action::Unchanged, None, false);
         self.report.outcome = Outcome::Unchanged;
         self.outputs.clone_from(&reading.outputs);
         self.warn_of_foreign_object();
@@ -357,7 +394,9 @@ impl<'a> ResourceTurn<'a> {
             self.note_obstacle();
             return Ok(AfterCheck::Finished);
         }
-        self.report.prerequisites.extend(self.units_to_stop().iter().map(|unit| format!("stop and disable {unit}")));
+        self.report
+            .prerequisites
+            .extend(self.units_to_stop().iter().map(|unit| format!("stop and disable {unit}")));
         match (needed.prerequisite, self.run.mode) {
             (Some(action), mode) => self.prerequisite(attempt, action, mode, reason).await,
             (None, RunMode::Noop) => {
@@ -375,27 +414,49 @@ impl<'a> ResourceTurn<'a> {
     fn note_needed(&mut self, needed: &RequiredChanges, attempt: &mut Attempt) {
         self.report.action = needed.action;
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
-        self.report.irreversible = self.irreversible(needed).filter(|_| self.run.mode == RunMode::Noop);
+        self.report.irreversible =
+            self.irreversible(needed).filter(|_| self.run.mode == RunMode::Noop);
         let with_diff = self.run.mode == RunMode::Noop || needed.action != Action::Create;
-        self.report.changes = needed.changes.iter().map(|change| to_report_change(change, with_diff, attempt)).collect();
-        self.written_files = needed.changes.iter().filter_map(|change| Some(change.content.as_ref()?.path.clone())).collect();
+        self.report.changes = needed
+            .changes
+            .iter()
+            .map(|change| to_report_change(change, with_diff, attempt))
+            .collect();
+        self.written_files = needed
+            .changes
+            .iter()
+            .filter_map(|change| Some(change.content.as_ref()?.path.clone()))
+            .collect();
         // A resource with such claims deletes only its own files of a directory, or none.
-        let is_selective = self.resolved.claims().any(|claim| claim.qualifier == REST || claim.is_on_part_of_file());
+        let is_selective = self
+            .resolved
+            .claims()
+            .any(|claim| claim.qualifier == REST || claim.is_on_part_of_file());
         if matches!(needed.action, Action::Delete | Action::Replace) && !is_selective {
-            let paths = self.resolved.claims().filter(|claim| claim.domain == PATH && !claim.key.0.ends_with(b"/**"));
+            let paths = self
+                .resolved
+                .claims()
+                .filter(|claim| claim.domain == PATH && !claim.key.0.ends_with(b"/**"));
             self.written_files.extend(paths.map(|claim| claim.key.clone()));
         }
         self.warn_of_earlier_command();
-        let (desired, component) = (&self.resolved.desired_with_provider, self.resolved.module().digest());
+        let (desired, component) =
+            (&self.resolved.desired_with_provider, self.resolved.module().digest());
         let fingerprint = self.run.fingerprints.of(self.resolved);
-        let is_drift = |recorded: &ResourceRecord| recorded.difference_is_drift(desired, &component, fingerprint.as_deref());
+        let is_drift = |recorded: &ResourceRecord| {
+            recorded.difference_is_drift(desired, &component, fingerprint.as_deref())
+        };
         self.report.drift = self.recorded().is_some_and(is_drift);
     }
 
     /// Returns true if the resource may be changed now. Repeats the safety checks that depend on
     /// the node, as it may have changed since the plan. Adds new claims, unless policy or another
     /// resource prevents it.
-    async fn may_change(&mut self, attempt: &mut Attempt, reason: &LifecycleContext) -> Result<bool, JournalError> {
+    async fn may_change(
+        &mut self,
+        attempt: &mut Attempt,
+        reason: &LifecycleContext,
+    ) -> Result<bool, JournalError> {
         let found = self.run.inspect_again(attempt, self.resolved, reason).await;
         self.started = attempt.started();
         let activity = denials::of(attempt);
@@ -412,7 +473,9 @@ impl<'a> ResourceTurn<'a> {
                 Some(refusal) => to_verdict(refusal),
                 None => return Ok(true),
             },
-            Err(error) => verdict::of_error(self.module(), ReportedPhase::Inspect, error, &activity),
+            Err(error) => {
+                verdict::of_error(self.module(), ReportedPhase::Inspect, error, &activity)
+            }
         };
         self.fail(verdict);
         Ok(false)
@@ -453,9 +516,14 @@ impl<'a> ResourceTurn<'a> {
 /// Converts a change for the report. If `with_diff` is set, includes the text difference of its
 /// content.
 fn to_report_change(change: &GuestChange, with_diff: bool, attempt: &mut Attempt) -> Change {
-    let diff = change.content.as_ref().filter(|_| with_diff).and_then(|content| denials::text_diff(attempt, content));
+    let diff = change
+        .content
+        .as_ref()
+        .filter(|_| with_diff)
+        .and_then(|content| denials::text_diff(attempt, content));
     // Values from a file are as private as its difference.
-    let is_hidden = change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));
+    let is_hidden =
+        change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));
     Change {
         attribute: change.attribute.clone(),
         before: change.before.clone().filter(|before| !(is_hidden && before.is_object())),

@@ -1,5 +1,5 @@
-//! Finds out which items of a list a run has added to a file, such as SSH keys. Only those are deleted
-//! once they leave the list.
+//! Finds out which items of a list a run has added to a file, such as SSH keys. Only those are
+//! deleted once they leave the list.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +14,15 @@ use crate::resolve::listed_parts;
 impl ResourceTurn<'_> {
     /// Returns true if the resource declares a list of parts that must exist.
     fn lists_parts(&self) -> bool {
-        let has_only_parts = self.resolved.claims().next().is_some() && self.resolved.claims().all(Claim::is_on_part_of_file);
+        let has_only_parts = self.resolved.claims().next().is_some()
+            && self.resolved.claims().all(Claim::is_on_part_of_file);
         has_only_parts && self.resolved.provider.is_none() && {
             let desired = self.resolved.desired.json();
             let mut names = self.resolved.module().description().naming_attributes();
             desired["ensure"] != ABSENT
-                && names.any(|attribute| desired[&attribute.name].is_array() || desired[&attribute.name].is_object())
+                && names.any(|attribute| {
+                    desired[&attribute.name].is_array() || desired[&attribute.name].is_object()
+                })
         }
     }
 
@@ -30,7 +33,8 @@ impl ResourceTurn<'_> {
         }
         for (desired, claims) in listed_parts(self.resolved.module(), &self.resolved.desired) {
             let Ok(mut attempt) = self.attempt().await else { return };
-            if let Ok(CheckResult::NeedsApply(needed)) = attempt.check(&desired, &LifecycleContext::default()).await
+            if let Ok(CheckResult::NeedsApply(needed)) =
+                attempt.check(&desired, &LifecycleContext::default()).await
                 && needed.action == Action::Create
             {
                 self.missing_parts.extend(claims);
@@ -38,8 +42,8 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Returns the claims on the parts that this run or an earlier one has added. With `is_created`,
-    /// those are all.
+    /// Returns the claims on the parts that this run or an earlier one has added. With
+    /// `is_created`, those are all.
     pub(super) fn created_parts(&self, is_created: bool) -> BTreeSet<Claim> {
         if !self.lists_parts() {
             return BTreeSet::new();
@@ -50,7 +54,10 @@ impl ResourceTurn<'_> {
             .claims()
             .filter(|claim| claim.qualifier != "*")
             .filter(|claim| {
-                is_created || gives_access || self.missing_parts.contains(claim) || self.run.created_parts.contains(claim)
+                is_created
+                    || gives_access
+                    || self.missing_parts.contains(claim)
+                    || self.run.created_parts.contains(claim)
             })
             .cloned()
             .collect()

@@ -1,4 +1,5 @@
-//! Plans a resource that reads outputs which may change. The attributes that read them are *pending*. All others are compared.
+//! Plans a resource that reads outputs which may change. The attributes that read them are
+//! *pending*. All others are compared.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -20,53 +21,92 @@ pub(super) async fn compare_known_inputs(
     waiting: ResourceReport,
 ) -> TurnResult {
     let mut ended = TurnResult { report: waiting, outputs: None, has_obstacle: false };
-    let Some(resolved) = deferred.assume().filter(|resolved| !run.incompatible.contains_key(resolved.id())) else { return ended };
+    let Some(resolved) =
+        deferred.assume().filter(|resolved| !run.incompatible.contains_key(resolved.id()))
+    else {
+        return ended;
+    };
     let mut turn = ResourceTurn::new(run, &resolved, Instant::now());
     // A command must not get a value that nobody has declared, not even its guard.
-    let is_compared = resolved.resource().any_program("query").is_none() && turn.compare_known_inputs().await.is_some();
+    let is_compared = resolved.resource().any_program("query").is_none()
+        && turn.compare_known_inputs().await.is_some();
     turn.save_premises();
     if is_compared {
         ended.outputs = turn.lasting_outputs().filter(|_| ended.report.may_replace.is_empty());
         let ResourceReport { reason, may_replace, .. } = ended.report;
-        let action = if turn.report.action == Action::Unchanged { Action::Skip } else { turn.report.action };
+        let action =
+            if turn.report.action == Action::Unchanged { Action::Skip } else { turn.report.action };
         let pending = resolved.inputs.iter().flat_map(|inputs| inputs.pending.clone()).collect();
-        ended.report = ResourceReport { action, incomplete_preview: reason, may_replace, pending, drift: false, ..turn.report };
+        ended.report = ResourceReport {
+            action,
+            incomplete_preview: reason,
+            may_replace,
+            pending,
+            drift: false,
+            ..turn.report
+        };
     }
     ended
 }
 
 impl ResourceTurn<'_> {
-    /// Returns true if `change` is one of a pending attribute, and so only follows from an assumption.
+    /// Returns true if `change` is one of a pending attribute, and so only follows from an
+    /// assumption.
     pub(super) fn is_pending(&self, change: &Change) -> bool {
-        self.resolved.inputs.iter().flat_map(|inputs| &inputs.pending).any(|name| is_within(&change.attribute, name))
+        self.resolved
+            .inputs
+            .iter()
+            .flat_map(|inputs| &inputs.pending)
+            .any(|name| is_within(&change.attribute, name))
     }
 
     /// Returns `None` if the check has no answer, which may be due to an assumed value.
     async fn compare_known_inputs(&mut self) -> Option<()> {
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await.ok()?;
-        let result =
-            attempt.check(&self.resolved.desired, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() }).await;
+        let result = attempt
+            .check(
+                &self.resolved.desired,
+                &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() },
+            )
+            .await;
         match &result {
             _ if denials::wrote_in_check(self.module(), &mut attempt).is_some() => return None,
             Ok(CheckResult::InSync(_)) => {}
-            Ok(CheckResult::NeedsApply(needed)) if needed.incomplete_preview.is_none() => self.note_needed(needed, &mut attempt),
+            Ok(CheckResult::NeedsApply(needed)) if needed.incomplete_preview.is_none() => {
+                self.note_needed(needed, &mut attempt)
+            }
             _ => return None,
         }
         self.report.outcome = Outcome::WouldChange;
         let is_file = |path: &&Key| self.run.node.file_stamp(&path.0).is_some();
-        self.written_files.extend(self.resolved.resource().affected_paths.iter().filter(is_file).cloned().collect::<Vec<_>>());
+        self.written_files.extend(
+            self.resolved
+                .resource()
+                .affected_paths
+                .iter()
+                .filter(is_file)
+                .cloned()
+                .collect::<Vec<_>>(),
+        );
         let mut changes = std::mem::take(&mut self.report.changes);
         changes.retain(|change| !self.is_pending(change));
         // A difference of a file may contain an assumed value.
         changes.iter_mut().for_each(|change| change.diff = None);
-        let is_certain = !changes.is_empty() || matches!(self.report.action, Action::Create | Action::Delete);
-        (self.report.action, self.report.changes) = (if is_certain { self.report.action } else { Action::Unchanged }, changes);
-        let replacing =
-            if is_certain || self.selectors().can_replace() { self.replacing_changes(object, &result) } else { Ok(Vec::new()) };
+        let is_certain =
+            !changes.is_empty() || matches!(self.report.action, Action::Create | Action::Delete);
+        (self.report.action, self.report.changes) =
+            (if is_certain { self.report.action } else { Action::Unchanged }, changes);
+        let replacing = if is_certain || self.selectors().can_replace() {
+            self.replacing_changes(object, &result)
+        } else {
+            Ok(Vec::new())
+        };
         match replacing {
             Ok(changes) if changes.is_empty() => {}
-            Ok(changes) => self.plan_replacement(changes).map_or_else(|verdict| self.fail(verdict), drop),
+            Ok(changes) => {
+                self.plan_replacement(changes).map_or_else(|verdict| self.fail(verdict), drop)
+            }
             Err(verdict) => self.fail(verdict),
         }
         Some(())

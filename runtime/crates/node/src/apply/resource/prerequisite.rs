@@ -41,7 +41,8 @@ impl ResourceTurn<'_> {
         if !self.may_change(attempt, &reason).await? {
             return Ok(AfterCheck::Finished);
         }
-        let token = run.journal().intend(self.intention(IntentOperation::Perform(action.clone()))).await?;
+        let token =
+            run.journal().intend(self.intention(IntentOperation::Perform(action.clone()))).await?;
         permit.begin();
         open_gate(attempt.host(), &token);
         let performed = attempt.perform(&action, &self.resolved.desired, &reason).await;
@@ -49,7 +50,12 @@ impl ResourceTurn<'_> {
         let settlement = match performed {
             Ok(outcome) if !denied => {
                 self.report.log.extend(outcome.output);
-                Settlement { ending: IntentOutcome::Done, record: None, detail: None, closes: Vec::new() }
+                Settlement {
+                    ending: IntentOutcome::Done,
+                    record: None,
+                    detail: None,
+                    closes: Vec::new(),
+                }
             }
             Ok(_) => {
                 let activity = denials::of(attempt);
@@ -62,7 +68,11 @@ impl ResourceTurn<'_> {
             }
         };
         run.journal().settle(token, settlement)?;
-        Ok(if self.report.failure.is_some() { AfterCheck::Finished } else { AfterCheck::CheckAgain })
+        Ok(if self.report.failure.is_some() {
+            AfterCheck::Finished
+        } else {
+            AfterCheck::CheckAgain
+        })
     }
 
     /// Returns the reason why the resource must not request `action`, or `None` if it may.

@@ -15,12 +15,17 @@ use serde_json::Value as Json;
 use super::ResourceTurn;
 
 impl ResourceTurn<'_> {
-    pub(super) fn record(&self, outputs: Option<Json>, observed: Option<CanonicalJson>) -> ResourceRecord {
+    pub(super) fn record(
+        &self,
+        outputs: Option<Json>,
+        observed: Option<CanonicalJson>,
+    ) -> ResourceRecord {
         ResourceRecord {
             component: self.resolved.module().digest(),
             schema_version: self.resolved.module().description().schema_version,
             inputs: self.resolved.desired_with_provider.clone(),
-            outputs: outputs.map(|outputs| without_sensitive(outputs, self.resolved.module().description())),
+            outputs: outputs
+                .map(|outputs| without_sensitive(outputs, self.resolved.module().description())),
             observed,
             secrets: self.run.fingerprints.of(self.resolved),
             removal: self.removal(),
@@ -38,21 +43,39 @@ impl ResourceTurn<'_> {
             _ if self.is_adopted => false,
             _ => match self.recorded() {
                 Some(recorded) => recorded.removal.is_created && self.names_object_of(recorded),
-                None => !self.has_rules() && self.run.interrupted_creations.contains_key(self.resolved.id()),
+                None => {
+                    !self.has_rules()
+                        && self.run.interrupted_creations.contains_key(self.resolved.id())
+                }
             },
         };
-        let mut removal = Removal { is_created, created_parts: self.created_parts(is_created), ..Removal::default() };
-        let earlier =
-            self.recorded().filter(|recorded| self.names_object_of(recorded)).map(|recorded| &recorded.removal.created_paths);
-        let exists = |path: &&Key| self.report.action == Action::Unchanged || self.run.node.path_exists(&path.0).unwrap_or(true);
+        let mut removal = Removal {
+            is_created,
+            created_parts: self.created_parts(is_created),
+            ..Removal::default()
+        };
+        let earlier = self
+            .recorded()
+            .filter(|recorded| self.names_object_of(recorded))
+            .map(|recorded| &recorded.removal.created_paths);
+        let exists = |path: &&Key| {
+            self.report.action == Action::Unchanged
+                || self.run.node.path_exists(&path.0).unwrap_or(true)
+        };
         let new = self.created_paths.iter().cloned().map(Key);
-        removal.created_paths = earlier.into_iter().flatten().filter(exists).cloned().chain(new).collect();
-        removal.former_addresses = self.recorded().map(|recorded| recorded.removal.former_addresses.clone()).unwrap_or_default();
+        removal.created_paths =
+            earlier.into_iter().flatten().filter(exists).cloned().chain(new).collect();
+        removal.former_addresses = self
+            .recorded()
+            .map(|recorded| recorded.removal.former_addresses.clone())
+            .unwrap_or_default();
         self.add_account(&mut removal);
         if self.resolved.removed() == Removed::Delete {
             removal.deletes = true;
-            removal.requires = self.run.requirements.get(self.resolved.id()).cloned().unwrap_or_default();
-            removal.subscribers = self.run.subscriptions.subscribers(self.resolved.id()).into_iter().collect();
+            removal.requires =
+                self.run.requirements.get(self.resolved.id()).cloned().unwrap_or_default();
+            removal.subscribers =
+                self.run.subscriptions.subscribers(self.resolved.id()).into_iter().collect();
         }
         removal
     }
@@ -62,14 +85,18 @@ impl ResourceTurn<'_> {
         let (last, desired) = (self.desired_of(recorded).json(), self.resolved.desired.json());
         let is_same = || match self.is_command() {
             true => have_same_effect(&last, &desired),
-            false => self.has_recorded_id() || StateComparison(self.resolved.module()).has_same_name(&last, &desired),
+            false => {
+                self.has_recorded_id()
+                    || StateComparison(self.resolved.module()).has_same_name(&last, &desired)
+            }
         };
         last["ensure"] != ABSENT && desired["ensure"] != ABSENT && is_same()
     }
 
     /// Returns true if the resource has no object but the effect of a command.
     pub(super) fn is_command(&self) -> bool {
-        self.resolved.resource().any_program("run").is_some() && self.resolved.claims().next().is_none()
+        self.resolved.resource().any_program("run").is_some()
+            && self.resolved.claims().next().is_none()
     }
 
     pub(super) fn is_absent(&self) -> bool {
@@ -81,7 +108,9 @@ impl ResourceTurn<'_> {
         if self.run.mode == RunMode::Noop || self.resolved.is_removal() {
             return Ok(());
         }
-        let outputs = reading.outputs.or_else(|| self.recorded().and_then(|recorded| recorded.outputs.clone()));
+        let outputs = reading
+            .outputs
+            .or_else(|| self.recorded().and_then(|recorded| recorded.outputs.clone()));
         let record = self.record(outputs, reading.observed);
         if self.recorded() == Some(&record) {
             return Ok(());
@@ -115,7 +144,11 @@ impl ResourceTurn<'_> {
     }
 
     pub(super) fn prior_of(&self, recorded: &ResourceRecord) -> PriorState {
-        PriorState { inputs: self.desired_of(recorded), outputs: recorded.outputs.clone(), observed: recorded.observed.clone() }
+        PriorState {
+            inputs: self.desired_of(recorded),
+            outputs: recorded.outputs.clone(),
+            observed: recorded.observed.clone(),
+        }
     }
 }
 

@@ -6,11 +6,16 @@
 
 use std::collections::BTreeSet;
 
-use runtime_engine::{Attempt, AttemptError, CheckResult, GuestChange, InSyncReading, LifecycleContext, OperationReason};
+use runtime_engine::{
+    Attempt, AttemptError, CheckResult, GuestChange, InSyncReading, LifecycleContext,
+    OperationReason,
+};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Outcome, Refresh, RefreshEnding, ReportedPhase, RunMode};
-use runtime_state::journal::{CloseReason, IntentOperation, IntentOutcome, JournalError, OpenObligation, Settlement};
+use runtime_state::journal::{
+    CloseReason, IntentOperation, IntentOutcome, JournalError, OpenObligation, Settlement,
+};
 use serde_json::Value as Json;
 
 use super::ResourceTurn;
@@ -55,8 +60,10 @@ impl ResourceTurn<'_> {
         if self.run.mode == RunMode::Noop {
             let because_of = self.run.subscriptions.would_owe(self.resolved.id());
             if !because_of.is_empty() {
-                let ending = if refreshable { RefreshEnding::Would } else { RefreshEnding::Suppressed };
-                self.report.outcome = if refreshable { Outcome::WouldChange } else { Outcome::Unchanged };
+                let ending =
+                    if refreshable { RefreshEnding::Would } else { RefreshEnding::Suppressed };
+                self.report.outcome =
+                    if refreshable { Outcome::WouldChange } else { Outcome::Unchanged };
                 self.report.refresh = Some(Refresh { because_of, ending });
             }
             return Ok(());
@@ -77,7 +84,9 @@ impl ResourceTurn<'_> {
         reason: LifecycleContext,
     ) -> Result<(), JournalError> {
         match attempt.check(&self.resolved.desired, &reason).await {
-            Ok(CheckResult::InSync(reading)) if self.resolved.accepts_refresh() && reading.refreshable => {
+            Ok(CheckResult::InSync(reading))
+                if self.resolved.accepts_refresh() && reading.refreshable =>
+            {
                 self.refresh(attempt, owed, reason).await
             }
             Ok(CheckResult::InSync(_)) => self.close_without_refresh(&owed),
@@ -93,8 +102,13 @@ impl ResourceTurn<'_> {
 
     /// Closes obligations that require no refresh of this resource.
     fn close_without_refresh(&mut self, owed: &[OpenObligation]) -> Result<(), JournalError> {
-        let closing = if self.resolved.accepts_refresh() { CloseReason::Suppressed } else { CloseReason::Orphaned };
-        owed.iter().try_for_each(|owed| self.run.journal().close(owed.obligation, closing, None))?;
+        let closing = if self.resolved.accepts_refresh() {
+            CloseReason::Suppressed
+        } else {
+            CloseReason::Orphaned
+        };
+        owed.iter()
+            .try_for_each(|owed| self.run.journal().close(owed.obligation, closing, None))?;
         self.note_refresh(owed, RefreshEnding::Suppressed);
         Ok(())
     }
@@ -122,7 +136,8 @@ impl ResourceTurn<'_> {
                 let ending = self.report_success(unchanged);
                 self.report.log.extend(output);
                 self.note_refresh(&owed, RefreshEnding::Refreshed);
-                self.outputs = outputs.or(self.outputs.take()).or_else(|| self.recorded()?.outputs.clone());
+                self.outputs =
+                    outputs.or(self.outputs.take()).or_else(|| self.recorded()?.outputs.clone());
                 let record = Some(self.record(self.outputs.clone(), observed));
                 Settlement { ending, record, detail: None, closes: closed(CloseReason::Refreshed) }
             }
@@ -152,7 +167,11 @@ impl ResourceTurn<'_> {
         self.run.journal().settle(token, settlement)
     }
 
-    async fn refresh_and_check(&mut self, attempt: &mut Attempt, reason: &LifecycleContext) -> RefreshResult {
+    async fn refresh_and_check(
+        &mut self,
+        attempt: &mut Attempt,
+        reason: &LifecycleContext,
+    ) -> RefreshResult {
         let outcome = match attempt.refresh(&self.resolved.desired, reason).await {
             Ok(outcome) => outcome,
             Err(error) => return RefreshResult::Failed(ReportedPhase::Refresh, error),
@@ -165,12 +184,21 @@ impl ResourceTurn<'_> {
         }
         let (unchanged, output) = (outcome.unchanged, outcome.output);
         match attempt.check(&self.resolved.desired, reason).await {
-            Ok(_) if attempt.host().denied_change().is_some() => RefreshResult::Denied(ReportedPhase::Verify),
+            Ok(_) if attempt.host().denied_change().is_some() => {
+                RefreshResult::Denied(ReportedPhase::Verify)
+            }
             Ok(CheckResult::NeedsApply(needed)) => RefreshResult::NotAsDesired(needed.changes),
             Ok(CheckResult::InSync(InSyncReading { outputs, observed, .. })) => {
-                RefreshResult::Done { unchanged, output, outputs: outputs.or(outcome.outputs), observed }
+                RefreshResult::Done {
+                    unchanged,
+                    output,
+                    outputs: outputs.or(outcome.outputs),
+                    observed,
+                }
             }
-            Ok(_) => RefreshResult::Done { unchanged, output, outputs: outcome.outputs, observed: None },
+            Ok(_) => {
+                RefreshResult::Done { unchanged, output, outputs: outcome.outputs, observed: None }
+            }
             Err(error) => RefreshResult::Failed(ReportedPhase::Verify, error),
         }
     }
@@ -190,7 +218,8 @@ impl ResourceTurn<'_> {
 
     fn note_refresh(&mut self, owed: &[OpenObligation], ending: RefreshEnding) {
         let because_of: BTreeSet<&ResourceId> = owed.iter().map(|owed| &owed.because_of).collect();
-        self.report.refresh = Some(Refresh { because_of: because_of.into_iter().cloned().collect(), ending });
+        self.report.refresh =
+            Some(Refresh { because_of: because_of.into_iter().cloned().collect(), ending });
     }
 
     /// Reports the obligations that stay open because the resource ended before its refresh.

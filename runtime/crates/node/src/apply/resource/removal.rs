@@ -1,4 +1,5 @@
-//! Deletes the object of a resource that is no longer declared: decides if it may go, and ends what depends on it.
+//! Deletes the object of a resource that is no longer declared: decides if it may go, and ends what
+//! depends on it.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,8 @@ use super::identity::other_object;
 use crate::resolve::is_of_configuration;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
-const SPOOLS: [&str; 4] = ["/var/mail", "/var/spool/mail", "/var/spool/cron/crontabs", "/var/spool/cron"];
+const SPOOLS: [&str; 4] =
+    ["/var/mail", "/var/spool/mail", "/var/spool/cron/crontabs", "/var/spool/cron"];
 
 impl ResourceTurn<'_> {
     fn is_undeclared(&self) -> bool {
@@ -27,12 +29,17 @@ impl ResourceTurn<'_> {
     }
 
     fn retirement(&self) -> Retirement {
-        Retirement::new(&self.run.node, &self.resolved.id().to_string(), &self.resolved.permissions().grant.files.deny)
+        Retirement::new(
+            &self.run.node,
+            &self.resolved.id().to_string(),
+            &self.resolved.permissions().grant.files.deny,
+        )
     }
 
     /// Returns the user that this resource manages. It also has claims on the memberships.
     fn user_name(&self) -> Option<String> {
-        let is_account = |claim: &&Claim| claim.domain == Domain::User.as_str() && claim.qualifier.is_empty();
+        let is_account =
+            |claim: &&Claim| claim.domain == Domain::User.as_str() && claim.qualifier.is_empty();
         self.resolved.claims().find(is_account).map(|claim| claim.key.to_string())
     }
 
@@ -50,13 +57,21 @@ impl ResourceTurn<'_> {
     /// Completes the record of a user. Its home is not among the paths that a deletion removes.
     pub(super) fn add_account(&self, removal: &mut Removal) {
         let Some(name) = self.user_name() else { return };
-        let earlier = self.recorded().map(|recorded| &recorded.removal).filter(|_| self.report.action != Action::Create);
+        let earlier = self
+            .recorded()
+            .map(|recorded| &recorded.removal)
+            .filter(|_| self.report.action != Action::Create);
         removal.user_id = self.run.node.user(&name).ok().flatten().map(|user| user.id);
         removal.earlier_group = earlier.map_or(self.earlier_group, |earlier| earlier.earlier_group);
         removal.created_paths.clear();
-        let changes_id = self.report.changes.iter().any(|change| change.after == removal.user_id.map(Into::into));
-        removal.is_created &=
-            self.resolved.resource().adopts || changes_id || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
+        let changes_id = self
+            .report
+            .changes
+            .iter()
+            .any(|change| change.after == removal.user_id.map(Into::into));
+        removal.is_created &= self.resolved.resource().adopts
+            || changes_id
+            || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
     }
 
     /// Ends the turn and returns true if the object stays.
@@ -65,12 +80,20 @@ impl ResourceTurn<'_> {
             return false;
         }
         if let Some(entry) = self.foreign_entry() {
-            self.end(Outcome::Skipped, Action::Skip, format!("no longer declared, kept because it holds `{}`", Key(entry)));
+            self.end(
+                Outcome::Skipped,
+                Action::Skip,
+                format!("no longer declared, kept because it holds `{}`", Key(entry)),
+            );
             return true;
         }
         let recorded_id = self.recorded().and_then(|recorded| recorded.removal.user_id);
         if self.departing_user().zip(recorded_id).is_some_and(|(user, id)| user.id != id) {
-            self.end(Outcome::Skipped, Action::Skip, "no longer declared, kept because another account has its name".to_owned());
+            self.end(
+                Outcome::Skipped,
+                Action::Skip,
+                "no longer declared, kept because another account has its name".to_owned(),
+            );
             return true;
         }
         if let Some(other) = self.dependent() {
@@ -87,14 +110,21 @@ impl ResourceTurn<'_> {
 
     /// Returns a declared resource that needs the object of this deletion.
     fn dependent(&self) -> Option<ResourceId> {
-        let mut whole =
-            self.resolved.claims().filter(|claim| claim.qualifier.is_empty() && !claim.gives_access() && self.exists(claim));
+        let mut whole = self.resolved.claims().filter(|claim| {
+            claim.qualifier.is_empty() && !claim.gives_access() && self.exists(claim)
+        });
         whole.find_map(|claim| {
             let name = claim.key.to_string();
-            let needs_it = |state: &CanonicalJson| state.text().contains(&name) && refers_to(&state.json(), claim);
-            let mut ungated =
-                self.resolved.other_resources().filter(|other| other.control.as_deref().is_none_or(Control::is_constant));
-            ungated.find(|other| other.state.desired().is_some_and(needs_it)).map(|other| other.id.clone())
+            let needs_it = |state: &CanonicalJson| {
+                state.text().contains(&name) && refers_to(&state.json(), claim)
+            };
+            let mut ungated = self
+                .resolved
+                .other_resources()
+                .filter(|other| other.control.as_deref().is_none_or(Control::is_constant));
+            ungated
+                .find(|other| other.state.desired().is_some_and(needs_it))
+                .map(|other| other.id.clone())
         })
     }
 
@@ -107,24 +137,34 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Says that no run will take back what a command has done, if the resource declares another one in its place.
+    /// Says that no run will take back what a command has done, if the resource declares another
+    /// one in its place.
     pub(super) fn warn_of_earlier_command(&mut self) {
-        let Some(last) = self.recorded().filter(|it| self.is_command() && it.removal.is_created) else { return };
-        if !last.inputs.json()["undo"].is_null() && !self.is_absent() && !self.names_object_of(last) {
+        let Some(last) = self.recorded().filter(|it| self.is_command() && it.removal.is_created)
+        else {
+            return;
+        };
+        if !last.inputs.json()["undo"].is_null() && !self.is_absent() && !self.names_object_of(last)
+        {
             self.report.log.push("warning: what the earlier command has done stays: this one has another effect, so no removal runs the earlier `undo`".to_owned());
         }
     }
 
-    /// Returns true if the configuration or a program of the deletion has a sensitive value that this run does not know.
+    /// Returns true if the configuration or a program of the deletion has a sensitive value that
+    /// this run does not know.
     fn lacks_secret(&self) -> bool {
         let has_secret = |program: &DeclaredProgram| {
-            program.line.iter().chain(program.environment.iter().map(|(_, it)| it)).any(Option::is_none)
+            program
+                .line
+                .iter()
+                .chain(program.environment.iter().map(|(_, it)| it))
+                .any(Option::is_none)
         };
         let is_passed = self.resolved.semantics().programs.iter().any(has_secret);
-        self.resolved
-            .secrets
-            .iter()
-            .any(|slot| (is_passed || is_of_configuration(slot)) && self.run.fingerprints.secrets.slot(slot).is_none())
+        self.resolved.secrets.iter().any(|slot| {
+            (is_passed || is_of_configuration(slot))
+                && self.run.fingerprints.secrets.slot(slot).is_none()
+        })
     }
 
     /// Reports an object that should have gone. An account is locked instead.
@@ -137,29 +177,43 @@ impl ResourceTurn<'_> {
                 Err(error) => format!("warning: the account cannot be locked: {error}"),
             },
         });
-        let claim = self.resolved.claims().find(|claim| claim.qualifier.is_empty()).or(self.resolved.claims().next());
+        let claim = self
+            .resolved
+            .claims()
+            .find(|claim| claim.qualifier.is_empty())
+            .or(self.resolved.claims().next());
         let log = lock.into_iter().chain(std::mem::take(&mut self.report.log)).collect();
-        self.report =
-            ResourceReport { log, ..ResourceReport::undeleted(self.resolved.id().clone(), why, &self.run.owner, claim) };
+        self.report = ResourceReport {
+            log,
+            ..ResourceReport::undeleted(self.resolved.id().clone(), why, &self.run.owner, claim)
+        };
     }
 
     /// Returns an entry of the resource's directory that no resource of this run deletes.
     fn foreign_entry(&self) -> Option<Vec<u8>> {
         let is_whole = |claim: &&Claim| claim.domain == PATH && claim.qualifier.is_empty();
         let retirement = self.retirement();
-        // A resource with other claims, such as a user, fills its directory itself or leaves it alone.
-        let only_paths = self.resolved.claims().all(|claim| claim.domain == PATH && claim.qualifier != REST);
-        let mut pending: Vec<Vec<u8>> =
-            self.resolved.claims().filter(|claim| only_paths && is_whole(claim)).map(|claim| claim.key.0.clone()).collect();
+        // A resource with other claims, such as a user, fills its directory itself or leaves it
+        // alone.
+        let only_paths =
+            self.resolved.claims().all(|claim| claim.domain == PATH && claim.qualifier != REST);
+        let mut pending: Vec<Vec<u8>> = self
+            .resolved
+            .claims()
+            .filter(|claim| only_paths && is_whole(claim))
+            .map(|claim| claim.key.0.clone())
+            .collect();
         let unmounts = self.resolved.claims().any(|claim| claim.key.0 == b"/etc/fstab");
         let affected = self.resolved.resource().affected_paths.iter().map(|path| path.0.clone());
         pending.extend(affected.filter(|path| unmounts && retirement.is_tmpfs(path)));
         while let Some(directory) = pending.pop() {
             for entry in retirement.entries(&directory) {
-                // In an apply, those resources have had their turn. Only empty directories are left of them.
+                // In an apply, those resources have had their turn. Only empty directories are left
+                // of them.
                 let leaves = self.run.removed_paths.contains(&entry);
                 if !leaves
-                    || (self.run.mode == RunMode::Apply && self.run.node.size_and_time(&entry).is_some_and(|(size, _)| size > 0))
+                    || (self.run.mode == RunMode::Apply
+                        && self.run.node.size_and_time(&entry).is_some_and(|(size, _)| size > 0))
                 {
                     return Some(entry);
                 }
@@ -174,17 +228,23 @@ impl ResourceTurn<'_> {
         if !self.is_undeclared() {
             return Vec::new();
         }
-        let created = self.recorded().into_iter().flat_map(|recorded| &recorded.removal.created_paths);
-        let whole = self.resolved.claims().filter(|claim| claim.qualifier.is_empty()).map(|claim| &claim.key);
-        let paths: BTreeSet<&Key> =
-            whole.chain(created.filter(|_| self.resolved.claims().any(|claim| claim.qualifier == REST))).collect();
+        let created =
+            self.recorded().into_iter().flat_map(|recorded| &recorded.removal.created_paths);
+        let whole = self
+            .resolved
+            .claims()
+            .filter(|claim| claim.qualifier.is_empty())
+            .map(|claim| &claim.key);
+        let paths: BTreeSet<&Key> = whole
+            .chain(created.filter(|_| self.resolved.claims().any(|claim| claim.qualifier == REST)))
+            .collect();
         let retirement = self.retirement();
         let units = paths.into_iter().flat_map(|path| retirement.units_of(&path.0));
         units.filter(|unit| !self.run.controlled_units.contains(unit)).collect()
     }
 
-    /// Stops and disables [`units_to_stop`](Self::units_to_stop), and removes the empty directories that would keep one from going.
-    /// Returns false if a unit runs on.
+    /// Stops and disables [`units_to_stop`](Self::units_to_stop), and removes the empty directories
+    /// that would keep one from going. Returns false if a unit runs on.
     pub(super) fn prepare_deletion(&mut self) -> bool {
         if !self.is_undeclared() {
             return true;
@@ -209,9 +269,14 @@ impl ResourceTurn<'_> {
                 return false;
             }
         }
-        let directories: Vec<Vec<u8>> = self.resolved.claims().map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
-        let inner =
-            self.run.removed_paths.iter().rev().filter(|path| directories.iter().any(|directory| path.starts_with(directory)));
+        let directories: Vec<Vec<u8>> =
+            self.resolved.claims().map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
+        let inner = self
+            .run
+            .removed_paths
+            .iter()
+            .rev()
+            .filter(|path| directories.iter().any(|directory| path.starts_with(directory)));
         // If one stays, the module says so.
         inner.for_each(|path| drop(retirement.remove_if_empty(path)));
         true
@@ -222,28 +287,41 @@ impl ResourceTurn<'_> {
         self.run.node.user(&self.account()?).ok()?
     }
 
-    /// Completes a deletion, or reports that the object stays. `departing_user` is the account as it was before.
+    /// Completes a deletion, or reports that the object stays. `departing_user` is the account as
+    /// it was before.
     pub(super) fn finish_deletion(&mut self, departing_user: Option<User>) {
         if !self.is_undeclared() {
             return;
         }
         let failure = self.report.failure.as_ref();
-        let has_changed_nothing =
-            failure.is_some_and(|failure| failure.effect == EffectClass::BeforeChange) && self.run.approval.is_none();
+        let has_changed_nothing = failure
+            .is_some_and(|failure| failure.effect == EffectClass::BeforeChange)
+            && self.run.approval.is_none();
         let mut retirement = self.retirement();
         match (self.report.outcome, departing_user) {
             (Outcome::Changed, Some(user)) => {
                 let name = self.account().unwrap_or_default();
-                let is_own_group = |claim: &Claim| claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes();
-                let declared_group = self.resolved.declared_by_others().any(is_own_group).then_some(user.group);
-                if let Some(id) = self.recorded().and_then(|recorded| recorded.removal.earlier_group).or(declared_group) {
+                let is_own_group = |claim: &Claim| {
+                    claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes()
+                };
+                let declared_group =
+                    self.resolved.declared_by_others().any(is_own_group).then_some(user.group);
+                if let Some(id) = self
+                    .recorded()
+                    .and_then(|recorded| recorded.removal.earlier_group)
+                    .or(declared_group)
+                {
                     let error = retirement.keep_group(&name, id).err();
-                    self.report
-                        .log
-                        .extend(error.map(|error| format!("warning: the group {name} is gone with the user: {error}")));
+                    self.report.log.extend(error.map(|error| {
+                        format!("warning: the group {name} is gone with the user: {error}")
+                    }));
                 }
                 let home = Key::from(user.home.as_str());
-                if self.resolved.declared_by_others().any(|claim| claim.domain == PATH && claim.key == home) {
+                if self
+                    .resolved
+                    .declared_by_others()
+                    .any(|claim| claim.domain == PATH && claim.key == home)
+                {
                     self.report
                         .log
                         .push(format!("warning: `{home}` passes to no other user; give it to the new one with `permissions`"));
@@ -251,21 +329,29 @@ impl ResourceTurn<'_> {
                 let spooled = SPOOLS.map(|directory| format!("{directory}/{name}").into_bytes());
                 for path in self.run.removed_paths.iter().chain(&spooled).chain([&home.0]) {
                     let error = retirement.give_to_root(path, user.id).err();
-                    self.report
-                        .log
-                        .extend(error.map(|error| format!("warning: a later user with this id gets its files: {error}")));
+                    self.report.log.extend(error.map(|error| {
+                        format!("warning: a later user with this id gets its files: {error}")
+                    }));
                 }
             }
             (Outcome::Failed | Outcome::Refused, departing_user)
-                if has_changed_nothing || (departing_user.is_some() && self.report.outcome == Outcome::Failed) =>
+                if has_changed_nothing
+                    || (departing_user.is_some() && self.report.outcome == Outcome::Failed) =>
             {
-                self.report_kept(&failure.map(|failure| failure.message.clone()).unwrap_or_default());
-                self.report.action = if self.run.mode == RunMode::Apply { Action::Delete } else { Action::Skip };
+                self.report_kept(
+                    &failure.map(|failure| failure.message.clone()).unwrap_or_default(),
+                );
+                self.report.action =
+                    if self.run.mode == RunMode::Apply { Action::Delete } else { Action::Skip };
                 self.has_obstacle &= departing_user.is_none();
             }
-            (Outcome::WouldChange, _) if let Some(reason) = self.run.failed_deletions.get(self.resolved.id()) => {
+            (Outcome::WouldChange, _)
+                if let Some(reason) = self.run.failed_deletions.get(self.resolved.id()) =>
+            {
                 (self.report.outcome, self.report.reason) = (Outcome::Kept, Some(reason.clone()));
-                self.report.log.push("the last apply has found that; the next one tries again".to_owned());
+                self.report
+                    .log
+                    .push("the last apply has found that; the next one tries again".to_owned());
             }
             (Outcome::CannotPlan, None) if self.run.mode == RunMode::Apply => {
                 self.report_kept(&self.report.reason.clone().unwrap_or_default())
@@ -274,30 +360,43 @@ impl ResourceTurn<'_> {
         }
     }
 
-    /// Returns the reason to keep the object of a resource that is no longer declared, if the object
-    /// differs from what the last run recorded.
+    /// Returns the reason to keep the object of a resource that is no longer declared, if the
+    /// object differs from what the last run recorded.
     async fn reason_to_keep(&self) -> Option<String> {
         // Access always ends, and a command has no state to compare.
-        let recorded = self.recorded().filter(|_| !self.is_command() && !self.resolved.claims().any(Claim::gives_access))?;
-        // Sensitive values are not recorded, so an object with such values cannot be compared. Credentials are not part of it.
-        let has_only_credentials = !self.resolved.secrets.is_empty() && self.resolved.secrets.iter().all(is_of_configuration);
+        let recorded = self
+            .recorded()
+            .filter(|_| !self.is_command() && !self.resolved.claims().any(Claim::gives_access))?;
+        // Sensitive values are not recorded, so an object with such values cannot be compared.
+        // Credentials are not part of it.
+        let has_only_credentials = !self.resolved.secrets.is_empty()
+            && self.resolved.secrets.iter().all(is_of_configuration);
         let is_comparable = recorded.secrets.is_none() || has_only_credentials;
         if !is_comparable && self.selectors().stable_id.is_none() {
             return None;
         }
-        let last =
-            if is_comparable { self.with_current_credentials(self.desired_of(recorded)) } else { self.resolved.desired.clone() };
+        let last = if is_comparable {
+            self.with_current_credentials(self.desired_of(recorded))
+        } else {
+            self.resolved.desired.clone()
+        };
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await;
-        let found = attempt.check(&last, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() }).await;
+        let found = attempt
+            .check(&last, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() })
+            .await;
         match (object.map(|object| self.finds_other(&object, &found)), found) {
             (Err(verdict), _) => Some(verdict.failure.message),
             (Ok(true), _) => Some(other_object(self.selectors())),
             (_, Err(_)) if recorded.secrets.is_some() => None,
             _ if !is_comparable => None,
             (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
-                let attributes: Vec<&str> = needed.changes.iter().map(|change| change.attribute.as_str()).collect();
-                Some(format!("somebody has changed it since the last run ({})", attributes.join(", ")))
+                let attributes: Vec<&str> =
+                    needed.changes.iter().map(|change| change.attribute.as_str()).collect();
+                Some(format!(
+                    "somebody has changed it since the last run ({})",
+                    attributes.join(", ")
+                ))
             }
             (_, Err(error)) => Some(format!("it cannot be compared with the last run: {error}")),
             _ => None,

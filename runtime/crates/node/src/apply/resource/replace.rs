@@ -17,7 +17,8 @@ use crate::apply::verdict::{AttemptActivity, FailureVerdict};
 use crate::resolve::ResolvedResource;
 
 impl ResourceTurn<'_> {
-    /// Returns the changes for which the host must replace the object, after a check with this result.
+    /// Returns the changes for which the host must replace the object, after a check with this
+    /// result.
     ///
     /// # Errors
     /// If the check has found an object that the resource may not change in this way.
@@ -32,16 +33,22 @@ impl ResourceTurn<'_> {
             _ => return Ok(Vec::new()),
         };
         self.found_id = self.id_found_by(result);
-        let (action, adopts) = (needed.map_or(Action::Unchanged, |needed| needed.action), self.resolved.resource().adopts);
+        let (action, adopts) = (
+            needed.map_or(Action::Unchanged, |needed| needed.action),
+            self.resolved.resource().adopts,
+        );
         let (relocating, is_same_claim) = self.relocating_changes(&object)?;
         if self.is_absent() && is_same_claim && !relocating.is_empty() {
-            let message =
-                format!("the recorded object has another `{}`, so this declaration does not find it", relocating[0].attribute);
+            let message = format!(
+                "the recorded object has another `{}`, so this declaration does not find it",
+                relocating[0].attribute
+            );
             return Err(self.refusal(message, "delete it with its recorded values first"));
         }
         self.is_relocation = !relocating.is_empty() && !self.is_absent();
         if self.is_relocation {
-            let is_same_object = if self.found_id.is_some() { self.has_recorded_id() } else { is_same_claim };
+            let is_same_object =
+                if self.found_id.is_some() { self.has_recorded_id() } else { is_same_claim };
             let is_taken = action != Action::Create && !is_same_object && !adopts;
             return if is_taken {
                 Err(self.cannot_replace(&relocating, "another object is in the new place", ADOPT))
@@ -49,8 +56,8 @@ impl ResourceTurn<'_> {
                 Ok(relocating)
             };
         }
-        let is_other =
-            self.finds_other(&object, result) || (self.replaced.is_some() && needed.is_some() && action != Action::Create);
+        let is_other = self.finds_other(&object, result)
+            || (self.replaced.is_some() && needed.is_some() && action != Action::Create);
         if is_other
             && (self.run.approval.is_some() && needed.is_none()
                 || !adopts && (needed.is_some() || self.changes_replacing_input()?))
@@ -60,7 +67,10 @@ impl ResourceTurn<'_> {
         self.is_adopted = is_other;
         if let Some(needed) = needed.filter(|_| action == Action::Replace) {
             let is_foreign = self.selectors().stable_id.is_some() && !self.owns_object();
-            self.check_replacement(needed.changes.iter().map(|change| &change.attribute), is_foreign)?;
+            self.check_replacement(
+                needed.changes.iter().map(|change| &change.attribute),
+                is_foreign,
+            )?;
         }
         if !self.follows_rules() || !matches!(action, Action::Unchanged | Action::Update) {
             return Ok(Vec::new());
@@ -68,7 +78,9 @@ impl ResourceTurn<'_> {
         // The record of another object says nothing about this one.
         let prior = self.prior().filter(|_| self.own_record().is_some());
         let recorded = prior.as_ref().map(|prior| prior.inputs.json());
-        let found = |name: &str| needed?.changes.iter().find(|change| change.attribute == name)?.before.as_ref();
+        let found = |name: &str| {
+            needed?.changes.iter().find(|change| change.attribute == name)?.before.as_ref()
+        };
         let comparison = StateComparison(self.resolved.module());
         let mut changes = comparison
             .replacing(recorded.as_ref(), &self.resolved.desired.json(), found)
@@ -76,17 +88,28 @@ impl ResourceTurn<'_> {
         if let (true, Some(recorded)) = (changes.is_empty(), &recorded) {
             // The rule accepts the change of the input, but somebody has changed the object too.
             let desired = self.resolved.desired.json();
-            let of_changed_input = |name: &str| found(name).filter(|_| selected(recorded, name) != selected(&desired, name));
-            let mut impossible =
-                comparison.replacing(None, &desired, of_changed_input).map_err(|error| self.broken_rule(&error))?;
+            let of_changed_input = |name: &str| {
+                found(name).filter(|_| selected(recorded, name) != selected(&desired, name))
+            };
+            let mut impossible = comparison
+                .replacing(None, &desired, of_changed_input)
+                .map_err(|error| self.broken_rule(&error))?;
             impossible.retain(|change| !self.is_pending(change));
             if !impossible.is_empty() {
                 let hint = "declare the value that it has now, or delete it by hand";
-                return Err(self.cannot_replace(&impossible, "only since somebody has changed it", hint));
+                return Err(self.cannot_replace(
+                    &impossible,
+                    "only since somebody has changed it",
+                    hint,
+                ));
             }
         }
-        if let (false, None, Some(recorded)) = (changes.is_empty(), &self.selectors().stable_id, &recorded) {
-            let differences = comparison.replacing(None, recorded, found).map_err(|error| self.broken_rule(&error))?;
+        if let (false, None, Some(recorded)) =
+            (changes.is_empty(), &self.selectors().stable_id, &recorded)
+        {
+            let differences = comparison
+                .replacing(None, recorded, found)
+                .map_err(|error| self.broken_rule(&error))?;
             if !differences.is_empty() && !adopts {
                 return Err(self.cannot_replace(
                     &changes,
@@ -95,8 +118,14 @@ impl ResourceTurn<'_> {
                 ));
             }
         }
-        if let (Some(recorded), RecordedObject::Same(observed)) = (prior.and_then(|prior| prior.outputs), &object) {
-            changes.extend(comparison.drifted(&recorded, observed).map_err(|error| self.broken_rule(&error))?);
+        if let (Some(recorded), RecordedObject::Same(observed)) =
+            (prior.and_then(|prior| prior.outputs), &object)
+        {
+            changes.extend(
+                comparison
+                    .drifted(&recorded, observed)
+                    .map_err(|error| self.broken_rule(&error))?,
+            );
         }
         changes.retain(|change| !self.is_pending(change));
         Ok(changes)
@@ -110,24 +139,40 @@ impl ResourceTurn<'_> {
     /// Returns true if the manifest has changed an input that replaces the recorded object.
     fn changes_replacing_input(&self) -> Result<bool, FailureVerdict> {
         let Some(prior) = self.prior().filter(|_| self.follows_rules()) else { return Ok(false) };
-        let changes =
-            StateComparison(self.resolved.module())
-                .replacing(Some(&prior.inputs.json()), &self.resolved.desired.json(), |_| None);
-        Ok(changes.map_err(|error| self.broken_rule(&error))?.iter().any(|change| !self.is_pending(change)))
+        let changes = StateComparison(self.resolved.module()).replacing(
+            Some(&prior.inputs.json()),
+            &self.resolved.desired.json(),
+            |_| None,
+        );
+        Ok(changes
+            .map_err(|error| self.broken_rule(&error))?
+            .iter()
+            .any(|change| !self.is_pending(change)))
     }
 
-    /// Returns the changes that replace the recorded object by one with another name, or in another place. There are none if
-    /// it is gone, or if somebody else declares it now. Also returns true if both objects have the same claims.
-    fn relocating_changes(&mut self, object: &RecordedObject) -> Result<(Vec<Change>, bool), FailureVerdict> {
-        let may_exist = self.selectors().can_replace() && matches!(object, RecordedObject::Unknown | RecordedObject::Same(_));
-        let last =
-            may_exist.then(|| self.prior()).flatten().map(|prior| prior.inputs.json()).filter(|last| last["ensure"] != ABSENT);
+    /// Returns the changes that replace the recorded object by one with another name, or in another
+    /// place. There are none if it is gone, or if somebody else declares it now. Also returns true
+    /// if both objects have the same claims.
+    fn relocating_changes(
+        &mut self,
+        object: &RecordedObject,
+    ) -> Result<(Vec<Change>, bool), FailureVerdict> {
+        let may_exist = self.selectors().can_replace()
+            && matches!(object, RecordedObject::Unknown | RecordedObject::Same(_));
+        let last = may_exist
+            .then(|| self.prior())
+            .flatten()
+            .map(|prior| prior.inputs.json())
+            .filter(|last| last["ensure"] != ABSENT);
         let Some(last) = last else { return Ok((Vec::new(), false)) };
         let mut changes = StateComparison(self.resolved.module())
             .relocating(&last, &self.resolved.desired.json())
             .map_err(|error| self.broken_rule(&error))?;
         changes.retain(|change| !self.is_pending(change));
-        let removal = self.recorded().filter(|_| !changes.is_empty()).and_then(|recorded| self.resolved.removal(recorded).ok());
+        let removal = self
+            .recorded()
+            .filter(|_| !changes.is_empty())
+            .and_then(|recorded| self.resolved.removal(recorded).ok());
         let left: Vec<&Claim> = removal
             .iter()
             .flat_map(ResolvedResource::claims)
@@ -140,24 +185,36 @@ impl ResourceTurn<'_> {
                 .any(|it| it.overlaps(claim) && !it.leaves_room(claim))
         };
         if left.iter().any(is_used) {
-            self.report.log.push("warning: the old object stays, because another resource declares it".to_owned());
+            self.report.log.push(
+                "warning: the old object stays, because another resource declares it".to_owned(),
+            );
             changes.clear();
         }
         Ok((changes, left.is_empty()))
     }
 
     fn broken_rule(&self, error: &DefinitionError) -> FailureVerdict {
-        verdict::refusal(self.module(), ReportedPhase::Check, error.to_string(), None, &AttemptActivity::default())
+        verdict::refusal(
+            self.module(),
+            ReportedPhase::Check,
+            error.to_string(),
+            None,
+            &AttemptActivity::default(),
+        )
     }
 
-    /// Fails if the manifest forbids a replacement because of these attributes, or if the object `is_foreign`.
+    /// Fails if the manifest forbids a replacement because of these attributes, or if the object
+    /// `is_foreign`.
     fn check_replacement<'a>(
         &self,
         attributes: impl Iterator<Item = &'a String>,
         is_foreign: bool,
     ) -> Result<(), FailureVerdict> {
         let (why, hint) = match self.resolved.resource().forbids_replacement {
-            true => ("its `meta` block has `replace = false`", "take the change back, or remove `replace = false` for one run"),
+            true => (
+                "its `meta` block has `replace = false`",
+                "take the change back, or remove `replace = false` for one run",
+            ),
             false if is_foreign => ("no run of this node created it", ADOPT),
             false => return Ok(()),
         };
@@ -168,12 +225,20 @@ impl ResourceTurn<'_> {
         self.refusal(must_be_replaced(changes.iter().map(|change| &change.attribute), why), hint)
     }
 
-    /// Reports a replacement because of `changes`, and returns the resource that deletes the old object.
-    pub(super) fn plan_replacement(&mut self, changes: Vec<Change>) -> Result<ResolvedResource, FailureVerdict> {
+    /// Reports a replacement because of `changes`, and returns the resource that deletes the old
+    /// object.
+    pub(super) fn plan_replacement(
+        &mut self,
+        changes: Vec<Change>,
+    ) -> Result<ResolvedResource, FailureVerdict> {
         (self.report.action, self.report.changes) = (Action::Replace, changes);
         let recorded = if self.is_relocation { self.recorded() } else { self.own_record() };
-        let is_foreign = !self.resolved.resource().adopts && !recorded.is_some_and(|recorded| recorded.removal.is_created);
-        self.check_replacement(self.report.changes.iter().map(|change| &change.attribute), is_foreign)?;
+        let is_foreign = !self.resolved.resource().adopts
+            && !recorded.is_some_and(|recorded| recorded.removal.is_created);
+        self.check_replacement(
+            self.report.changes.iter().map(|change| &change.attribute),
+            is_foreign,
+        )?;
         if self.is_relocation && self.would_misdirect_credentials() {
             let hint = "first declare it with `ensure = \"absent\"` on the old server, or keep it there with `runtime release`";
             return Err(self.cannot_replace(
@@ -190,12 +255,19 @@ impl ResourceTurn<'_> {
             }
         };
         let hint = "delete or rename the object by hand, and apply again";
-        let removal = removal.map_err(|why| self.cannot_replace(&self.report.changes, &why, hint))?;
-        if removal
-            .claims()
-            .any(|claim| self.run.claims_of_others.iter().any(|other| other.overlaps(claim) && other.covers(claim)))
-        {
-            return Err(self.cannot_replace(&self.report.changes, "another manifest declares it too", "`runtime why` names it"));
+        let removal =
+            removal.map_err(|why| self.cannot_replace(&self.report.changes, &why, hint))?;
+        if removal.claims().any(|claim| {
+            self.run
+                .claims_of_others
+                .iter()
+                .any(|other| other.overlaps(claim) && other.covers(claim))
+        }) {
+            return Err(self.cannot_replace(
+                &self.report.changes,
+                "another manifest declares it too",
+                "`runtime why` names it",
+            ));
         }
         self.approval_refusal().map_or(Ok(removal), Err)
     }
@@ -208,15 +280,21 @@ impl ResourceTurn<'_> {
         result: &Result<CheckResult, AttemptError>,
     ) -> Result<AfterCheck, JournalError> {
         let (validation, planned) = match result {
-            Ok(CheckResult::NeedsApply(needed)) => (needed.validation.as_ref(), needed.planned.as_slice()),
+            Ok(CheckResult::NeedsApply(needed)) => {
+                (needed.validation.as_ref(), needed.planned.as_slice())
+            }
             Ok(CheckResult::InSync(reading)) => (reading.validation.as_ref(), &[][..]),
             _ => (None, &[][..]),
         };
         // The old object must still be there if the new one is not valid.
         let removal = self.plan_replacement(changes).and_then(|removal| {
-            validation.map_or(Ok(()), |validation| self.validate(attempt, validation, planned)).map(|()| removal)
+            validation
+                .map_or(Ok(()), |validation| self.validate(attempt, validation, planned))
+                .map(|()| removal)
         });
-        let Ok(removal) = removal.map_err(|verdict| self.fail(verdict)) else { return Ok(AfterCheck::Finished) };
+        let Ok(removal) = removal.map_err(|verdict| self.fail(verdict)) else {
+            return Ok(AfterCheck::Finished);
+        };
         if self.run.mode == RunMode::Noop {
             self.report.outcome = Outcome::WouldChange;
             self.would_refresh(false);
@@ -236,7 +314,8 @@ impl ResourceTurn<'_> {
             return Ok(AfterCheck::CheckAgain);
         }
         let reason = report.reason.filter(|_| report.failure.is_none());
-        (self.report.outcome, self.report.reason, self.report.failure) = (report.outcome, reason, report.failure);
+        (self.report.outcome, self.report.reason, self.report.failure) =
+            (report.outcome, reason, report.failure);
         Ok(AfterCheck::Finished)
     }
 
@@ -246,12 +325,15 @@ impl ResourceTurn<'_> {
         (self.report.action, self.report.changes) = (Action::Replace, changes);
         match &mut self.report.failure {
             Some(failure) => {
-                failure.message += "; the old object is deleted, and the next run creates the new one";
+                failure.message +=
+                    "; the old object is deleted, and the next run creates the new one";
                 if failure.effect == EffectClass::BeforeChange {
                     failure.effect = EffectClass::PartialChange;
                 }
             }
-            None if self.report.outcome == Outcome::Unchanged => self.report.outcome = Outcome::Changed,
+            None if self.report.outcome == Outcome::Unchanged => {
+                self.report.outcome = Outcome::Changed
+            }
             None => {}
         }
     }

@@ -4,7 +4,9 @@ use std::time::Instant;
 
 use host_access::Phase;
 use host_functions::trace::Trace;
-use runtime_engine::{AttemptError, CheckResult, InSyncReading, LifecycleContext, milliseconds_left};
+use runtime_engine::{
+    AttemptError, CheckResult, InSyncReading, LifecycleContext, milliseconds_left,
+};
 use runtime_model::report::{Action, Outcome, RunMode};
 use runtime_state::journal::{JournalError, ResourceRecord};
 
@@ -13,14 +15,24 @@ use crate::apply::WalkState;
 use crate::resolve::ResolvedResource;
 use crate::traces::{CheckTrace, arguments};
 
-/// Returns the new trace if a check would find nothing to do: it has the same arguments as in an earlier
-/// run, and its host calls still give the same answers.
-pub(in crate::apply) fn repeated_check(run: &WalkState, resolved: &ResolvedResource, started: Instant) -> Option<CheckTrace> {
-    let recorded =
-        run.recorded.get(resolved.id()).filter(|recorded| is_traceable(resolved) && is_as_recorded(run, resolved, recorded))?;
+/// Returns the new trace if a check would find nothing to do: it has the same arguments as in an
+/// earlier run, and its host calls still give the same answers.
+pub(in crate::apply) fn repeated_check(
+    run: &WalkState,
+    resolved: &ResolvedResource,
+    started: Instant,
+) -> Option<CheckTrace> {
+    let recorded = run
+        .recorded
+        .get(resolved.id())
+        .filter(|recorded| is_traceable(resolved) && is_as_recorded(run, resolved, recorded))?;
     let remaining = milliseconds_left(resolved.limits().deadline.saturating_sub(started.elapsed()));
-    let trace = run.traces.of(resolved.id()).filter(|trace| trace.arguments == arguments(recorded, remaining))?;
-    // The check itself costs little more than its programs, which must run under the lock for commands.
+    let trace = run
+        .traces
+        .of(resolved.id())
+        .filter(|trace| trace.arguments == arguments(recorded, remaining))?;
+    // The check itself costs little more than its programs, which must run under the lock for
+    // commands.
     if trace.calls.runs_programs() {
         return None;
     }
@@ -31,7 +43,8 @@ pub(in crate::apply) fn repeated_check(run: &WalkState, resolved: &ResolvedResou
 /// Returns true if the result of a check follows from the state on record and from its host calls.
 pub(super) fn is_traceable(resolved: &ResolvedResource) -> bool {
     let description = resolved.module().description();
-    let has_recorded_object = description.selectors.stable_id.is_some() || description.outputs.iter().any(|it| it.sensitive);
+    let has_recorded_object = description.selectors.stable_id.is_some()
+        || description.outputs.iter().any(|it| it.sensitive);
     !has_recorded_object
         && resolved.provider.as_ref().is_none_or(|selected| selected.provider.is_repeatable())
         && !resolved.is_removal()
@@ -48,9 +61,12 @@ fn is_as_recorded(run: &WalkState, resolved: &ResolvedResource, recorded: &Resou
 }
 
 impl ResourceTurn<'_> {
-    /// Ends the resource as unchanged if its trace still holds and no refresh is due. Returns true then.
+    /// Ends the resource as unchanged if its trace still holds and no refresh is due. Returns true
+    /// then.
     pub(super) async fn repeat_check(&mut self) -> Result<bool, JournalError> {
-        let Some(trace) = repeated_check(self.run, self.resolved, self.started) else { return Ok(false) };
+        let Some(trace) = repeated_check(self.run, self.resolved, self.started) else {
+            return Ok(false);
+        };
         let is_owed = match self.run.mode {
             RunMode::Noop => !self.run.subscriptions.would_owe(self.resolved.id()).is_empty(),
             RunMode::Apply => !self.owed().await?.is_empty(),
@@ -60,15 +76,20 @@ impl ResourceTurn<'_> {
         }
         (self.report.outcome, self.report.action) = (Outcome::Unchanged, Action::Unchanged);
         let observed = self.recorded().and_then(|recorded| recorded.observed.clone());
-        self.keep_unchanged(InSyncReading { observed, outputs: None, refreshable: trace.refreshable, validation: None })?;
+        self.keep_unchanged(InSyncReading {
+            observed,
+            outputs: None,
+            refreshable: trace.refreshable,
+            validation: None,
+        })?;
         if self.run.mode == RunMode::Apply {
             self.run.traces.add(self.resolved, trace);
         }
         Ok(true)
     }
 
-    /// Keeps the calls of a check that found nothing to do, if the next one will have the same arguments.
-    /// Returns true then.
+    /// Keeps the calls of a check that found nothing to do, if the next one will have the same
+    /// arguments. Returns true then.
     pub(super) fn keep_trace(
         &self,
         calls: Trace,
@@ -76,11 +97,19 @@ impl ResourceTurn<'_> {
         recorded: Option<&ResourceRecord>,
         remaining_ms: u64,
     ) -> bool {
-        let (Ok(CheckResult::InSync(reading)), Some(recorded)) = (result, recorded) else { return false };
+        let (Ok(CheckResult::InSync(reading)), Some(recorded)) = (result, recorded) else {
+            return false;
+        };
         let has_outputs = reading.outputs.is_none() || reading.outputs == recorded.outputs;
-        let is_kept = is_as_recorded(self.run, self.resolved, recorded) && has_outputs && reading.observed == recorded.observed;
+        let is_kept = is_as_recorded(self.run, self.resolved, recorded)
+            && has_outputs
+            && reading.observed == recorded.observed;
         if is_kept {
-            let trace = CheckTrace { arguments: arguments(recorded, remaining_ms), calls, refreshable: reading.refreshable };
+            let trace = CheckTrace {
+                arguments: arguments(recorded, remaining_ms),
+                calls,
+                refreshable: reading.refreshable,
+            };
             self.run.traces.add(self.resolved, trace);
         }
         is_kept
@@ -89,13 +118,16 @@ impl ResourceTurn<'_> {
     /// Checks a resource with a new record once more, so that the next run has a trace. Leaves out
     /// providers, whose checks wait for other programs.
     pub(super) async fn trace_next_check(&mut self) {
-        let Some(record) = self.new_record.take().filter(|_| self.needs_trace && self.resolved.provider.is_none()) else {
+        let Some(record) =
+            self.new_record.take().filter(|_| self.needs_trace && self.resolved.provider.is_none())
+        else {
             return;
         };
         self.started = Instant::now();
         let Ok(mut attempt) = self.attempt().await else { return };
         attempt.host().start_trace();
-        let reason = LifecycleContext { prior: Some(self.prior_of(&record)), ..LifecycleContext::default() };
+        let reason =
+            LifecycleContext { prior: Some(self.prior_of(&record)), ..LifecycleContext::default() };
         let result = attempt.check(&self.resolved.desired, &reason).await;
         if let Some(calls) = attempt.host().take_trace() {
             self.keep_trace(calls, &result, Some(&record), attempt.last_remaining_ms());

@@ -35,41 +35,76 @@ impl ResourceTurn<'_> {
         let Some(own) = own else {
             return Err(self.validation_failure(
                 validation,
-                format!("cannot load the planned files (limit: {} MiB)", preview::MAX_CONTENT >> 20),
+                format!(
+                    "cannot load the planned files (limit: {} MiB)",
+                    preview::MAX_CONTENT >> 20
+                ),
                 None,
             ));
         };
         objects.extend(own);
-        let command = command(validation).map_err(|error| self.validation_failure(validation, error.to_string(), None))?;
+        let command = command(validation)
+            .map_err(|error| self.validation_failure(validation, error.to_string(), None))?;
         let is_plan = self.run.mode == RunMode::Noop;
         match host.validate(&command, objects) {
             Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => {
                 if is_plan && !unknown.is_empty() {
-                    self.report.log.push(format!("`{}` succeeded {}", validation.attribute, missing_files_clause(&unknown)));
+                    self.report.log.push(format!(
+                        "`{}` succeeded {}",
+                        validation.attribute,
+                        missing_files_clause(&unknown)
+                    ));
                 }
                 Ok(())
             }
             Ok(result) if is_plan && !unknown.is_empty() => {
-                let message =
-                    format!("`{}` failed {}: {}", validation.attribute, missing_files_clause(&unknown), failure_message(&result));
+                let message = format!(
+                    "`{}` failed {}: {}",
+                    validation.attribute,
+                    missing_files_clause(&unknown),
+                    failure_message(&result)
+                );
                 self.report.log.push(message);
                 Ok(())
             }
-            Ok(result) => Err(self.validation_failure(validation, failure_message(&result), hint(&result, &unknown))),
+            Ok(result) => Err(self.validation_failure(
+                validation,
+                failure_message(&result),
+                hint(&result, &unknown),
+            )),
             Err(HostCallError::NotFound) if is_plan => {
-                let program = line(validation.command.first().map(String::as_str).unwrap_or_default());
-                self.report.log.push(format!("`{}` runs during apply: `{program}` does not exist yet", validation.attribute));
+                let program =
+                    line(validation.command.first().map(String::as_str).unwrap_or_default());
+                self.report.log.push(format!(
+                    "`{}` runs during apply: `{program}` does not exist yet",
+                    validation.attribute
+                ));
                 Ok(())
             }
             Err(HostCallError::Denied(denial)) => {
                 let activity = verdict::AttemptActivity::default();
-                Err(verdict::refusal(self.module(), ReportedPhase::Check, denial.to_string(), denial.hint(), &activity))
+                Err(verdict::refusal(
+                    self.module(),
+                    ReportedPhase::Check,
+                    denial.to_string(),
+                    denial.hint(),
+                    &activity,
+                ))
             }
-            Err(error) => Err(self.validation_failure(validation, format!("cannot run the program: {error}"), None)),
+            Err(error) => Err(self.validation_failure(
+                validation,
+                format!("cannot run the program: {error}"),
+                None,
+            )),
         }
     }
 
-    fn validation_failure(&self, validation: &ValidationCommand, why: String, hint: Option<String>) -> FailureVerdict {
+    fn validation_failure(
+        &self,
+        validation: &ValidationCommand,
+        why: String,
+        hint: Option<String>,
+    ) -> FailureVerdict {
         let failure = Failure {
             module: self.module().into(),
             phase: ReportedPhase::Check,
@@ -97,7 +132,9 @@ fn failure_message(result: &ValidatorResult) -> String {
         ProcessStatus::Killed(signal) => format!("the program was killed by signal {signal}"),
         ProcessStatus::TimedOut => "the program timed out".to_owned(),
     };
-    let Some(output) = &result.output else { return format!("{ended}; its output is hidden because it may be sensitive") };
+    let Some(output) = &result.output else {
+        return format!("{ended}; its output is hidden because it may be sensitive");
+    };
     let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
     let last = &lines[lines.len().saturating_sub(MAX_LINES)..];
     [&[ended.as_str()], last].concat().join("\n")
@@ -110,8 +147,9 @@ fn hint(result: &ValidatorResult, unknown: &[ResourceId]) -> Option<String> {
             missing_files_clause(unknown)
         ));
     }
-    (!result.blocked.is_empty())
-        .then(|| format!("the program cannot connect to {} during a validation", result.blocked.join(", ")))
+    (!result.blocked.is_empty()).then(|| {
+        format!("the program cannot connect to {} during a validation", result.blocked.join(", "))
+    })
 }
 
 fn missing_files_clause(unknown: &[ResourceId]) -> String {

@@ -10,7 +10,10 @@ fn provider(text: &str) -> ProviderDescription {
     let (systems, conditions) = rest.split_once(" if ").unwrap_or((rest, ""));
     let system = |text: &str| {
         let (id, versions) = text.split_once('@').unwrap_or((text, ""));
-        System { id: id.into(), versions: versions.split('|').filter(|v| !v.is_empty()).map(Into::into).collect() }
+        System {
+            id: id.into(),
+            versions: versions.split('|').filter(|v| !v.is_empty()).map(Into::into).collect(),
+        }
     };
     ProviderDescription {
         type_name: "package".parse().unwrap(),
@@ -18,7 +21,11 @@ fn provider(text: &str) -> ProviderDescription {
         schema_version: 1,
         summary: String::new(),
         systems: systems.split(", ").map(system).collect(),
-        conditions: conditions.split(' ').filter(|c| !c.is_empty()).map(|c| c.parse().unwrap()).collect(),
+        conditions: conditions
+            .split(' ')
+            .filter(|c| !c.is_empty())
+            .map(|c| c.parse().unwrap())
+            .collect(),
         options: vec![],
         capabilities: vec![],
     }
@@ -26,7 +33,8 @@ fn provider(text: &str) -> ProviderDescription {
 
 /// Parses `ID[@VERSION] [like ID ID…] [init NAME]`.
 fn node(text: &str) -> NodeIdentity {
-    let (text, init) = text.split_once(" init ").map_or((text, None), |(text, init)| (text, Some(init)));
+    let (text, init) =
+        text.split_once(" init ").map_or((text, None), |(text, init)| (text, Some(init)));
     let (id, like) = text.split_once(" like ").unwrap_or((text, ""));
     let (id, version) = id.split_once('@').map_or((id, None), |(id, version)| (id, Some(version)));
     NodeIdentity {
@@ -45,7 +53,8 @@ fn with(providers: &[&str], on: &str, preference: &ProviderPreference, type_name
     }
 }
 
-const PACKAGE: [&str; 5] = ["apt: debian", "dnf: fedora, rhel", "apk: alpine", "pacman: arch", "zypper: suse, opensuse"];
+const PACKAGE: [&str; 5] =
+    ["apt: debian", "dnf: fedora, rhel", "apk: alpine", "pacman: arch", "zypper: suse, opensuse"];
 const SERVICE: [&str; 2] = ["systemd: * if init:systemd", "openrc: * if init:openrc"];
 
 fn package(on: &str) -> String {
@@ -62,7 +71,11 @@ fn id_precedes_closest_id_like() {
     assert_eq!(package("ubuntu@24.04 like debian"), "apt");
     assert_eq!(package("linuxmint@22 like ubuntu debian"), "apt");
     assert_eq!(package("fedora@42"), "dnf");
-    assert_eq!(package("rocky@9.4 like rhel centos fedora"), "dnf", "several of its entries name one provider");
+    assert_eq!(
+        package("rocky@9.4 like rhel centos fedora"),
+        "dnf",
+        "several of its entries name one provider"
+    );
     assert_eq!(package("alpine@3.20"), "apk");
     assert_eq!(package("arch"), "pacman", "a rolling release has no version");
     assert_eq!(package("opensuse-leap@15.6 like suse opensuse"), "zypper");
@@ -74,7 +87,10 @@ fn id_precedes_closest_id_like() {
 fn unsupported_system_is_named() {
     assert_eq!(package("nixos"), "no Package provider supports ID=nixos, ID_LIKE unset");
     assert_eq!(package("linux"), "no Package provider supports ID=linux, ID_LIKE unset");
-    assert_eq!(package("void like nothing known"), "no Package provider supports ID=void, ID_LIKE=nothing known");
+    assert_eq!(
+        package("void like nothing known"),
+        "no Package provider supports ID=void, ID_LIKE=nothing known"
+    );
     assert_eq!(
         with(&[], "debian", &ProviderPreference::default(), "package"),
         "no Package provider supports ID=debian, ID_LIKE unset"
@@ -105,16 +121,28 @@ fn unmet_condition_excludes_provider() {
 fn two_providers_per_level_are_ambiguous() {
     let two = ["a: debian", "b: debian", "c: *"];
     let ambiguous = |level: &str| format!("several providers support {level}: `a` and `b`");
-    assert_eq!(with(&two, "debian", &ProviderPreference::default(), "package"), ambiguous("ID=debian"));
-    assert_eq!(with(&two, "ubuntu like debian", &ProviderPreference::default(), "package"), ambiguous("ID_LIKE=debian"));
+    assert_eq!(
+        with(&two, "debian", &ProviderPreference::default(), "package"),
+        ambiguous("ID=debian")
+    );
+    assert_eq!(
+        with(&two, "ubuntu like debian", &ProviderPreference::default(), "package"),
+        ambiguous("ID_LIKE=debian")
+    );
     assert_eq!(
         with(&two, "arch", &ProviderPreference::default(), "package"),
         "c",
         "whoever names the system goes before one for any"
     );
-    assert_eq!(with(&["a: *", "b: *"], "arch", &ProviderPreference::default(), "package"), ambiguous("any system"));
+    assert_eq!(
+        with(&["a: *", "b: *"], "arch", &ProviderPreference::default(), "package"),
+        ambiguous("any system")
+    );
     let at_two_levels = ["a: ubuntu", "b: debian"];
-    assert_eq!(with(&at_two_levels, "ubuntu like debian", &ProviderPreference::default(), "package"), "a");
+    assert_eq!(
+        with(&at_two_levels, "ubuntu like debian", &ProviderPreference::default(), "package"),
+        "a"
+    );
 }
 
 #[test]
@@ -124,15 +152,28 @@ fn versions_narrow_but_are_optional() {
     assert_eq!((on("debian@12"), on("debian@13")), ("old".into(), "new".into()));
     let expected = "no Package provider on this node: new supports VERSION_ID 13, not 99; old supports VERSION_ID 11, 12, not 99";
     assert_eq!(on("debian@99"), expected);
-    assert_eq!(with(&narrow[..1], "debian", &ProviderPreference::default(), "package"), "old", "a system without a version");
+    assert_eq!(
+        with(&narrow[..1], "debian", &ProviderPreference::default(), "package"),
+        "old",
+        "a system without a version"
+    );
 }
 
 #[test]
 fn policy_forces_or_forbids_provider() {
-    let used = |name: &str| ProviderPreference { used: Some(name.parse().unwrap()), ..ProviderPreference::default() };
-    let forbidden =
-        |name: &str| ProviderPreference { forbidden: BTreeSet::from([name.parse().unwrap()]), ..ProviderPreference::default() };
-    assert_eq!(with(&PACKAGE, "nixos", &used("apt"), "package"), "apt", "identification is wrong there");
+    let used = |name: &str| ProviderPreference {
+        used: Some(name.parse().unwrap()),
+        ..ProviderPreference::default()
+    };
+    let forbidden = |name: &str| ProviderPreference {
+        forbidden: BTreeSet::from([name.parse().unwrap()]),
+        ..ProviderPreference::default()
+    };
+    assert_eq!(
+        with(&PACKAGE, "nixos", &used("apt"), "package"),
+        "apt",
+        "identification is wrong there"
+    );
     assert_eq!(with(&["a: debian", "b: debian"], "debian", &used("b"), "package"), "b");
     assert_eq!(
         with(&PACKAGE, "debian", &used("snap"), "package"),
@@ -151,13 +192,17 @@ fn policy_forces_or_forbids_provider() {
 
 #[test]
 fn manifest_forces_provider_within_policy() {
-    let forced = |name: &str| ProviderPreference { forced: Some(name.parse().unwrap()), ..ProviderPreference::default() };
+    let forced = |name: &str| ProviderPreference {
+        forced: Some(name.parse().unwrap()),
+        ..ProviderPreference::default()
+    };
     assert_eq!(with(&PACKAGE, "debian", &forced("dnf"), "package"), "dnf");
     assert_eq!(
         with(&SERVICE, "debian", &forced("systemd"), "service"),
         "no Service provider on this node: systemd needs systemd as the init system"
     );
-    let preference = ProviderPreference { forbidden: BTreeSet::from(["dnf".parse().unwrap()]), ..forced("dnf") };
+    let preference =
+        ProviderPreference { forbidden: BTreeSet::from(["dnf".parse().unwrap()]), ..forced("dnf") };
     assert_eq!(
         with(&PACKAGE, "debian", &preference, "package"),
         "the manifest requires the provider `dnf`, which the policy of this node forbids"
@@ -175,8 +220,7 @@ fn identity(facts: &Json) -> NodeIdentity {
 
 #[test]
 fn facts_identify_node() {
-    let facts =
-        serde_json::json!({"os": {"id": "ubuntu", "id_like": ["debian"], "version_id": "24.04"}, "init": {"system": "systemd"}});
+    let facts = serde_json::json!({"os": {"id": "ubuntu", "id_like": ["debian"], "version_id": "24.04"}, "init": {"system": "systemd"}});
     assert_eq!(identity(&facts), node("ubuntu@24.04 like debian init systemd"));
     let facts = serde_json::json!({"os": {"id": "arch", "id_like": []}});
     assert_eq!(identity(&facts), node("arch"));
