@@ -49,7 +49,7 @@ pub struct HostContext {
     pub(crate) table: ResourceTable,
     pub(crate) log: LogBook,
     denials: Vec<Denial>,
-    more_denials: u64,
+    omitted_denials: u64,
     may_have_changed: bool,
     still_at_work: Option<String>,
     /// Number of calls that may have changed the node.
@@ -102,7 +102,7 @@ impl HostContext {
             table,
             log: LogBook::default(),
             denials: Vec::new(),
-            more_denials: 0,
+            omitted_denials: 0,
             may_have_changed: false,
             still_at_work: None,
             changes: 0,
@@ -139,7 +139,7 @@ impl HostContext {
     }
 
     /// Makes the next changes of an undo those of this resource.
-    pub(crate) fn act_for(&mut self, resource: &str) {
+    pub(crate) fn set_undo_resource(&mut self, resource: &str) {
         resource.clone_into(&mut self.permissions.resource);
     }
 
@@ -226,7 +226,7 @@ impl HostContext {
     pub(crate) fn merge_provider_log(&mut self, own: &mut HostContext) {
         self.may_have_changed |= own.may_have_changed;
         self.still_at_work = self.still_at_work.take().or(own.still_at_work.take());
-        self.more_denials += std::mem::take(&mut own.more_denials);
+        self.omitted_denials += std::mem::take(&mut own.omitted_denials);
         for denial in std::mem::take(&mut own.denials) {
             self.remember_denial(denial);
         }
@@ -290,7 +290,7 @@ impl HostContext {
     /// Removes and returns the guest's messages for the operator, oldest first. Debug messages
     /// only go to `tracing`. The size limit still counts the removed messages.
     pub fn take_log(&mut self) -> Vec<String> {
-        self.log.take()
+        self.log.take_operator_messages()
     }
 
     /// Returns true if a call that changes the node has passed all checks, so that the node may
@@ -333,7 +333,7 @@ impl HostContext {
     /// Returns the denied calls, oldest first, and the number of denials not stored. See
     /// [`MAX_DENIALS`].
     pub fn denials(&self) -> (&[Denial], u64) {
-        (&self.denials, self.more_denials)
+        (&self.denials, self.omitted_denials)
     }
 
     /// Returns the first denied call that would have changed the node. It invalidates the plan in
@@ -429,7 +429,7 @@ impl HostContext {
         if self.denials.len() < MAX_DENIALS || first_change {
             self.denials.push(denial);
         } else {
-            self.more_denials += 1;
+            self.omitted_denials += 1;
         }
     }
 

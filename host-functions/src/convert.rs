@@ -5,14 +5,14 @@ use host_access::text::truncate;
 
 use crate::bindings::runtime::host::{files, log, types};
 use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::files::{Detail, FileContent, FileKind, Observation};
 use crate::log::Level;
 
 impl types::Host for HostContext {
     fn convert_host_error(&mut self, error: HostCallError) -> wasmtime::Result<types::HostError> {
         use types::HostError;
-        let text = |text: String| truncate(text, MAX_ERROR_TEXT);
+        let text = |text: String| truncate(text, MAX_ERROR_TEXT_BYTES);
         // The paths of another module could spell a secret.
         self.last_error = (self.has_read_secret && self.permissions().grant.builtin)
             .then(|| text(error.to_string()));
@@ -72,11 +72,11 @@ impl TryFrom<files::Content> for FileContent {
             files::Content::Asset(name) => name.parse().map(FileContent::Asset).map_err(
                 |error: host_access::AssetNameError| HostCallError::invalid(error.to_string()),
             ),
-            files::Content::Inline(bytes) if bytes.len() > crate::files::MAX_INLINE => {
+            files::Content::Inline(bytes) if bytes.len() > crate::files::MAX_INLINE_BYTES => {
                 Err(HostCallError::TooLarge(format!(
                     "inline content of {} bytes exceeds the limit of {} bytes",
                     bytes.len(),
-                    crate::files::MAX_INLINE
+                    crate::files::MAX_INLINE_BYTES
                 )))
             }
             files::Content::Inline(bytes) => Ok(FileContent::Inline(bytes.into())),

@@ -9,7 +9,7 @@ use rustix::io::Errno;
 pub const MAX_HANDLES: usize = 1_000;
 
 /// Maximum size of an error text for the guest, in bytes.
-pub const MAX_ERROR_TEXT: usize = 1024;
+pub const MAX_ERROR_TEXT_BYTES: usize = 1024;
 
 /// Error of a host call. The host writes all texts, and they never contain file content.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +72,7 @@ impl HostCallError {
     /// Converts an error of the operating system. `doing` names the failed step, as in "opening
     /// `/etc/motd`".
     pub fn system(errno: Errno, doing: &str) -> Self {
-        let text = || truncate(format!("{doing}: {}", describe(errno)), MAX_ERROR_TEXT);
+        let text = || truncate(format!("{doing}: {}", describe(errno)), MAX_ERROR_TEXT_BYTES);
         match errno {
             Errno::NOENT => HostCallError::NotFound,
             Errno::EXIST => HostCallError::AlreadyExists,
@@ -95,9 +95,9 @@ impl HostCallError {
         }
     }
 
-    /// Creates an `InvalidArgument` error and truncates its text to `MAX_ERROR_TEXT`.
+    /// Creates an `InvalidArgument` error and truncates its text to `MAX_ERROR_TEXT_BYTES`.
     pub fn invalid(text: impl Into<String>) -> Self {
-        HostCallError::InvalidArgument(truncate(text.into(), MAX_ERROR_TEXT))
+        HostCallError::InvalidArgument(truncate(text.into(), MAX_ERROR_TEXT_BYTES))
     }
 }
 

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 const MASK: &str = "(sensitive)";
 
 /// Minimum length of a value to search for, in bytes. Ordinary text may contain shorter ones.
-const SHORTEST: usize = 5;
+const MIN_SECRET_BYTES: usize = 5;
 
 /// Sensitive values of a run, longest first. Its `Debug` output hides them.
 #[derive(Default)]
@@ -19,7 +19,7 @@ impl KnownSecrets {
     /// Adds values. Ignores short ones.
     pub fn add(&self, values: impl IntoIterator<Item = Zeroizing<String>>) {
         let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        known.extend(values.into_iter().filter(|value| value.trim().len() >= SHORTEST));
+        known.extend(values.into_iter().filter(|value| value.trim().len() >= MIN_SECRET_BYTES));
         known.sort_by(|left, right| right.len().cmp(&left.len()).then_with(|| left.cmp(right)));
         known.dedup();
     }
@@ -30,7 +30,7 @@ impl KnownSecrets {
     }
 
     /// Returns true if `bytes` contain a value.
-    pub fn are_in(&self, bytes: &[u8]) -> bool {
+    pub fn occur_in(&self, bytes: &[u8]) -> bool {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         known.iter().any(|value| memmem::find(bytes, value.as_bytes()).is_some())
     }
@@ -64,7 +64,7 @@ mod tests {
                 .map(|value| Zeroizing::new(value.to_owned())),
         );
         let mut text = "yes: hunter2-long or hunter2".to_owned();
-        assert!(known.are_in(text.as_bytes()) && !known.are_in(b"yes    "));
+        assert!(known.occur_in(text.as_bytes()) && !known.occur_in(b"yes    "));
         known.mask(&mut text);
         assert_eq!(text, "yes: (sensitive) or (sensitive)");
     }

@@ -212,7 +212,7 @@ impl Node {
 
     /// Returns the size of the regular file at `path`, and the time of its last write in Unix
     /// milliseconds.
-    pub fn size_and_time(&self, path: &[u8]) -> Option<(i64, i64)> {
+    pub fn file_size_and_mtime(&self, path: &[u8]) -> Option<(i64, i64)> {
         let stat = self.regular_file(path)?;
         Some((
             stat.st_size,
@@ -257,7 +257,7 @@ impl Node {
 
     /// Returns how many resources may wait for the same package transaction.
     pub fn package_waiters(&self) -> usize {
-        self.packages.declared().waiters()
+        self.packages.declared().max_waiters()
     }
 
     /// Records that a resource has finished. `is_met` is true if resources that require it may
@@ -291,7 +291,7 @@ impl Node {
         self.files_read.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 
-    pub(crate) fn note_read(&self, file: &Stat) {
+    pub(crate) fn record_file_read(&self, file: &Stat) {
         self.files_read
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

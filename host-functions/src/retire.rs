@@ -46,7 +46,7 @@ impl Retirement {
             Arc::new(NoAssets),
             Instant::now() + TIMEOUT,
         );
-        context.act_for(resource);
+        context.set_undo_resource(resource);
         Self(context)
     }
 
@@ -65,7 +65,7 @@ impl Retirement {
     /// Returns the units that systemd loses with the file at `path`: none if it has another file
     /// for them.
     pub fn units_of(&self, path: &[u8]) -> Vec<String> {
-        self.0.units_of(path)
+        self.0.units_lost_with_file(path)
     }
 
     /// Stops and disables a unit.
@@ -108,7 +108,7 @@ impl Retirement {
     }
 
     /// Creates a group again that the tools have deleted with the user of its name.
-    pub fn keep_group(&mut self, name: &str, id: u32) -> Result<(), HostCallError> {
+    pub fn recreate_group(&mut self, name: &str, id: u32) -> Result<(), HostCallError> {
         let node = Arc::clone(self.0.node());
         if node.group(name)?.is_some() {
             return Ok(());

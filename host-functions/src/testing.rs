@@ -77,7 +77,7 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
     programs.domain = "process".into();
     Permissions {
         resource: resource.into(),
-        slots: resource.into(),
+        slot_prefix: resource.into(),
         module: ModuleLabel { name: "file".into(), digest: format!("sha256:{}", "0".repeat(64)) },
         requested: vec![
             capability("read", "/**"),
@@ -331,7 +331,7 @@ pub(crate) fn attempt_on(
     assets: Arc<dyn AssetSource>,
     gate: Arc<TestGate>,
 ) -> HostContext {
-    node.audit().keep();
+    node.audit().keep_records_in_memory();
     let mut context =
         HostContext::new(node, permissions, assets, Instant::now() + Duration::from_secs(60));
     context.set_intent(gate, STAGING.parse().unwrap());

@@ -136,7 +136,7 @@ pub(crate) enum Call {
 pub(crate) struct Tracer {
     steps: Vec<TraceStep>,
     /// True between the authorization of a call and its answer.
-    is_open: bool,
+    is_awaiting_answer: bool,
     /// True if a call failed, or cannot be repeated.
     is_spoiled: bool,
     /// Content of the file that the current call observes, if it is known.
@@ -164,7 +164,8 @@ impl HostContext {
     /// Returns the calls since [`start_trace`](Self::start_trace). `None` if one of them failed,
     /// was denied, or cannot be repeated.
     pub fn take_trace(&mut self) -> Option<Trace> {
-        let Tracer { mut steps, is_open, is_spoiled, is_sensitive, .. } = self.tracer.take()?;
+        let Tracer { mut steps, is_awaiting_answer, is_spoiled, is_sensitive, .. } =
+            self.tracer.take()?;
         let is_sensitive = is_sensitive || self.permissions().conceals_content();
         if is_sensitive {
             self.node().trace_key()?;
@@ -173,7 +174,7 @@ impl HostContext {
         // A module that is not built in could put what it has read into the arguments of later
         // calls.
         let may_hold_secret = self.has_read_secret && !self.permissions().grant.builtin;
-        let is_complete = !is_open && !is_spoiled && self.denials().0.is_empty();
+        let is_complete = !is_awaiting_answer && !is_spoiled && self.denials().0.is_empty();
         (is_complete && !may_hold_secret).then_some(Trace { steps, is_sensitive })
     }
 
@@ -185,7 +186,7 @@ impl HostContext {
         self.tracer = Some(Tracer { is_sensitive: trace.is_sensitive, ..Tracer::default() });
         for step in &trace.steps {
             self.tracer.as_mut()?.content = step.content.filter(|_| !full);
-            self.call_again(&step.call, full)?;
+            self.repeat_call(&step.call, full)?;
             if self.tracer.as_ref().filter(|tracer| !tracer.is_spoiled)?.steps.last()?.answer
                 != step.answer
             {
@@ -196,7 +197,7 @@ impl HostContext {
     }
 
     /// Makes one call again. Returns `None` if it fails.
-    fn call_again(&mut self, call: &Call, full: bool) -> Option<()> {
+    fn repeat_call(&mut self, call: &Call, full: bool) -> Option<()> {
         let object = |path: &Vec<u8>| NodePath::parse(path.clone()).ok().map(FileHandle::new);
         let result = match call {
             Call::Open { path } => self.open_traced(path.clone()).map(drop),
@@ -240,7 +241,7 @@ impl HostContext {
     /// spoiled.
     pub(crate) fn trace_call(&mut self) {
         if let Some(tracer) = &mut self.tracer {
-            tracer.is_spoiled |= std::mem::replace(&mut tracer.is_open, true);
+            tracer.is_spoiled |= std::mem::replace(&mut tracer.is_awaiting_answer, true);
         }
     }
 
@@ -261,7 +262,7 @@ impl HostContext {
     /// Ends a call that need not be repeated, because its answer follows from the desired state.
     pub(crate) fn trace_constant(&mut self) {
         if let Some(tracer) = &mut self.tracer {
-            tracer.is_open = false;
+            tracer.is_awaiting_answer = false;
         }
     }
 
@@ -276,7 +277,7 @@ impl HostContext {
     pub(crate) fn trace_answer(&mut self, answer: &impl Serialize, call: impl FnOnce() -> Call) {
         let answer = self.tracer.as_ref().and_then(|_| digest(self.node().trace_key(), answer));
         let Some(tracer) = &mut self.tracer else { return };
-        tracer.is_open = false;
+        tracer.is_awaiting_answer = false;
         tracer.is_spoiled |= tracer.steps.len() == MAX_CALLS;
         if !tracer.is_spoiled {
             tracer.steps.push(TraceStep { call: call(), answer, content: tracer.content.take() });

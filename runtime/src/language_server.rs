@@ -52,10 +52,10 @@ pub fn serve(connection: &Connection, drafts: DraftChecker) -> Result<(), Connec
                 if connection.handle_shutdown(&request).map_err(|error| failed(&error))? {
                     return Ok(());
                 }
-                let response = server.answer(request);
+                let response = server.handle_request(request);
                 server.send(response);
             }
-            Message::Notification(notification) => server.note(notification),
+            Message::Notification(notification) => server.handle_notification(notification),
             Message::Response(_) => {}
         }
         // Check once for several quick changes.
@@ -94,16 +94,18 @@ impl Server<'_> {
         let _ = self.connection.sender.send(message.into());
     }
 
-    fn note(&mut self, notification: Notification) {
+    fn handle_notification(&mut self, notification: Notification) {
         let (uri, text) = match notification.method.as_str() {
             DidOpenTextDocument::METHOD => {
-                let Some(opened) = parsed::<DidOpenTextDocumentParams>(notification.params) else {
+                let Some(opened) = parse_params::<DidOpenTextDocumentParams>(notification.params)
+                else {
                     return;
                 };
                 (opened.text_document.uri, Some(opened.text_document.text))
             }
             DidChangeTextDocument::METHOD => {
-                let Some(changed) = parsed::<DidChangeTextDocumentParams>(notification.params)
+                let Some(changed) =
+                    parse_params::<DidChangeTextDocumentParams>(notification.params)
                 else {
                     return;
                 };
@@ -111,7 +113,8 @@ impl Server<'_> {
                 (changed.text_document.uri, Some(change.text))
             }
             DidCloseTextDocument::METHOD => {
-                let Some(closed) = parsed::<DidCloseTextDocumentParams>(notification.params) else {
+                let Some(closed) = parse_params::<DidCloseTextDocumentParams>(notification.params)
+                else {
                     return;
                 };
                 (closed.text_document.uri, None)
@@ -124,12 +127,12 @@ impl Server<'_> {
         }
     }
 
-    fn answer(&mut self, request: Request) -> Response {
+    fn handle_request(&mut self, request: Request) -> Response {
         let Request { id, method, params } = request;
         let answer = match method.as_str() {
-            Completion::METHOD => parsed::<CompletionParams>(params).map(|params| {
-                let found =
-                    self.at(&params.text_document_position, false).map(|(path, text, end)| {
+            Completion::METHOD => parse_params::<CompletionParams>(params).map(|params| {
+                let found = self.document_and_offset(&params.text_document_position, false).map(
+                    |(path, text, end)| {
                         let is_test = path.to_string_lossy().ends_with(".test.hcl");
                         let names = CompletionNames {
                             outline: self.documents.outline(&path),
@@ -137,11 +140,12 @@ impl Server<'_> {
                             is_test,
                         };
                         completion::items(&Cursor::at(&text[..end]), &names, &mut self.drafts)
-                    });
+                    },
+                );
                 json(found)
             }),
-            HoverRequest::METHOD => parsed::<HoverParams>(params).map(|params| {
-                let at = self.at(&params.text_document_position_params, true);
+            HoverRequest::METHOD => parse_params::<HoverParams>(params).map(|params| {
+                let at = self.document_and_offset(&params.text_document_position_params, true);
                 json(at.and_then(|(path, text, end)| {
                     let cursor = Cursor::at(&text[..end]);
                     let declared = self
@@ -153,8 +157,8 @@ impl Server<'_> {
                     hover::hover(&cursor, &text[end..], declaration, &mut self.drafts)
                 }))
             }),
-            GotoDefinition::METHOD => parsed::<GotoDefinitionParams>(params).map(|params| {
-                let at = self.at(&params.text_document_position_params, true);
+            GotoDefinition::METHOD => parse_params::<GotoDefinitionParams>(params).map(|params| {
+                let at = self.document_and_offset(&params.text_document_position_params, true);
                 let found = at.and_then(|(path, text, end)| {
                     let outline = self.documents.outline(&path);
                     let item = outline
@@ -164,11 +168,11 @@ impl Server<'_> {
                 });
                 json(found)
             }),
-            Formatting::METHOD => parsed::<DocumentFormattingParams>(params).map(|params| {
+            Formatting::METHOD => parse_params::<DocumentFormattingParams>(params).map(|params| {
                 let text =
                     path_of(&params.text_document.uri).and_then(|path| self.documents.text(&path));
                 json(text.map(|text| {
-                    vec![TextEdit { range: documents::whole(&text), new_text: format(&text) }]
+                    vec![TextEdit { range: documents::full_range(&text), new_text: format(&text) }]
                 }))
             }),
             _ => {
@@ -191,7 +195,7 @@ impl Server<'_> {
 
     /// Returns a document, and a position in it as an offset in bytes. With `whole`, that of the
     /// end of the word.
-    fn at(
+    fn document_and_offset(
         &self,
         position: &TextDocumentPositionParams,
         whole: bool,
@@ -215,7 +219,7 @@ impl Server<'_> {
     }
 }
 
-fn parsed<T: DeserializeOwned>(params: Json) -> Option<T> {
+fn parse_params<T: DeserializeOwned>(params: Json) -> Option<T> {
     serde_json::from_value(params).ok()
 }
 

@@ -30,11 +30,6 @@ resource "file" "source" {
   source = "source"
 }
 
-resource "tree" "packed" {
-  path   = "/srv/packed"
-  source = "packed"
-}
-
 resource "file" "password" {
   path    = "/srv/password"
   content = var.password
@@ -59,7 +54,7 @@ resource "cron" "job" {
 }
 "#;
 
-const ROLE: &str = "resource \"file\" \"it\" {\n  path = \"/srv/motd\"\n  content = \"one\"\n}\n";
+const ROLE: &str = "resource \"file\" \"it\" {\n  path = \"/srv/motd\"\n  content = \"one ${file(\"text\")}\"\n}\n";
 const POLICY: &str = "builtins { allow = [\"*\"] }\nsecret \"token\" {\n  owners = [\"site\"]\n  modules = [\"file\"]\n}\n";
 
 fn site() -> TestNode {
@@ -71,8 +66,8 @@ fn site() -> TestNode {
         ("site/template", "one"),
         ("site/listed/one", ""),
         ("site/source", "one"),
-        ("site/packed/one", "one"),
         ("roles/motd/main.hcl", ROLE),
+        ("roles/motd/text", "one"),
         ("policy.hcl", POLICY),
         ("secrets/token", "token-one"),
         ("root/etc/cron.d/.keep", ""),
@@ -125,10 +120,10 @@ fn every_changed_input_is_found() {
         ("site/missing", "two"),
         ("site/listed/two", ""),
         ("site/source", "two"),
-        ("site/packed/two", "two"),
         ("site/hosts.hcl", "host \"two\" {}"),
         ("roles/motd/main.hcl", &*ROLE.replace("one", "two")),
         ("roles/motd/more.hcl", &*ROLE.replace("\"it\"", "\"more\"").replace("motd", "more")),
+        ("roles/motd/text", "two"),
         ("root/etc/hostname", "db2\n"),
         ("secrets/token", "token-two"),
         ("root/srv/password", "hunter3"),
@@ -175,5 +170,17 @@ fn variables_from_pipe_are_read_once() {
         writeln!(child.stdin.take().unwrap(), "text = \"{text}\"").unwrap();
         assert!(child.wait().unwrap().success());
         assert_eq!(node.read("root/a"), text);
+    }
+}
+
+#[test]
+fn options_for_undo_are_checked_without_changes() {
+    let node = node();
+    node.write("site.hcl", "resource \"file\" \"a\" {\n  path = \"/a\"\n}\n");
+    node.write("policy.hcl", "builtins { allow = [\"*\"] }\nundo { runs = 0 }\n");
+    let apply = ["apply", "site.hcl", "--policy=policy.hcl"];
+    for option in ["--undo-on-failure", "--confirm=60s"] {
+        let _ = (node.run(&apply).success(), node.run(&apply).success());
+        let _ = node.run(&[&apply[..], &[option]].concat()).exits_with(4);
     }
 }

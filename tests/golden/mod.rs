@@ -75,8 +75,10 @@ fn evaluate(path: &Path) -> Result<Json, Diagnostics> {
     if diagnostics.has_errors() {
         return Err(diagnostics);
     }
+    let facts_read: serde_json::Map<_, _> =
+        evaluation.facts_read().into_iter().map(|(path, value)| (path.join("."), value)).collect();
     Ok(
-        json!({ "manifest": header(evaluation.manifest()), "resources": resources, "facts_read": evaluation.facts_read() }),
+        json!({ "manifest": header(evaluation.manifest()), "resources": resources, "facts_read": facts_read }),
     )
 }
 

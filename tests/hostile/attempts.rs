@@ -240,7 +240,7 @@ fn permissions(granted: GrantScope) -> Permissions {
     let paths = if granted == GrantScope::All { "/srv/x/**" } else { "/**" };
     Permissions {
         resource: "hostile.it".into(),
-        slots: "hostile.it".into(),
+        slot_prefix: "hostile.it".into(),
         module: ModuleName { name: "hostile".into(), digest: hostile().digest().to_string() },
         requested: requested().into(),
         grant: Arc::new(grant),

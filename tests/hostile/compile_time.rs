@@ -171,7 +171,7 @@ fn assert_costly(limits: CompileLimits, words: &str) {
     let component = bomb(2_000, 4_000);
     assert!(component.len() < 100_000, "it is small");
     let error = engine(limits).load(&component).unwrap_err();
-    assert!(matches!(error, EngineError::Costly { .. }), "{error:?}");
+    assert!(matches!(error, EngineError::CompileLimitExceeded { .. }), "{error:?}");
     let text = error_chain(&error);
     assert!(text.contains(words) && text.contains("check its origin"), "{text}");
 }

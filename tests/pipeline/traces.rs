@@ -192,8 +192,8 @@ fn settle(node: &InProcessNode) {
 fn loads_catalog(node: &InProcessNode) -> bool {
     struct Started(AtomicBool);
     impl RunObserver for Started {
-        fn begun(&self, _: usize) {}
-        fn resource(&self, _: &ResourceReport) {}
+        fn run_started(&self, _: usize) {}
+        fn resource_finished(&self, _: &ResourceReport) {}
         fn started(&self, _: &ResourceId) {
             self.0.store(true, Ordering::SeqCst);
         }

@@ -80,3 +80,19 @@ resource "setting" "sshd" {
         node.machine.shell(&undo);
     }
 }
+
+#[test]
+fn value_that_becomes_sensitive_leaves_the_traces() {
+    let node = ServiceTestMachine::without_init();
+    for (is_sensitive, count) in [(false, "1\n"), (true, "0\n")] {
+        let _ = node.manifest("apply", &format!(
+            "variable \"word\" {{\n  default = \"hunter2\"\n  sensitive = {is_sensitive}\n}}\n\
+             resource \"exec\" \"a\" {{\n  command = [\"/bin/true\"]\n  unless = [\"/usr/bin/test\", \"-n\", var.word]\n}}\n"
+        )).success();
+        let _ = node.run(&["apply", "/root/site/site.hcl"]).success();
+        assert_eq!(
+            node.machine.shell("grep -l hunter2 /var/lib/runtime/traces-site | wc -l"),
+            count
+        );
+    }
+}

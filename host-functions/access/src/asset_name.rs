@@ -8,10 +8,10 @@ use serde::Serialize;
 use crate::digest::{Digest, DigestError};
 
 /// Prefix of the name of a sensitive asset.
-const SECRET: &str = "secret:";
+const SECRET_PREFIX: &str = "secret:";
 
 /// Maximum length of a slot, in bytes.
-const MAX_SLOT: usize = 512;
+const MAX_SLOT_BYTES: usize = 512;
 
 /// Name of an asset. A slot is a position in a catalog and reveals nothing about the value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -30,7 +30,7 @@ pub enum AssetNameError {
     Digest(#[from] DigestError),
     /// The text has the `secret:` prefix, but the slot is malformed.
     #[error(
-        "invalid slot: expected 1 to {MAX_SLOT} letters, digits, `_`, `-`, `.`, `:`, `/` or `#`"
+        "invalid slot: expected 1 to {MAX_SLOT_BYTES} letters, digits, `_`, `-`, `.`, `:`, `/` or `#`"
     )]
     Slot,
 }
@@ -39,9 +39,11 @@ impl FromStr for AssetName {
     type Err = AssetNameError;
 
     fn from_str(text: &str) -> Result<Self, AssetNameError> {
-        let Some(slot) = text.strip_prefix(SECRET) else { return Ok(Self::Plain(text.parse()?)) };
+        let Some(slot) = text.strip_prefix(SECRET_PREFIX) else {
+            return Ok(Self::Plain(text.parse()?));
+        };
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:/#".contains(&byte);
-        match !slot.is_empty() && slot.len() <= MAX_SLOT && slot.bytes().all(plain) {
+        match !slot.is_empty() && slot.len() <= MAX_SLOT_BYTES && slot.bytes().all(plain) {
             true => Ok(Self::Secret(slot.to_owned())),
             false => Err(AssetNameError::Slot),
         }
@@ -52,7 +54,7 @@ impl fmt::Display for AssetName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Plain(digest) => digest.fmt(f),
-            Self::Secret(slot) => write!(f, "{SECRET}{slot}"),
+            Self::Secret(slot) => write!(f, "{SECRET_PREFIX}{slot}"),
         }
     }
 }

@@ -104,11 +104,11 @@ impl AuditTrail {
     }
 
     /// Keeps all further records in memory, without a limit. For tests.
-    pub fn keep(&self) {
+    pub fn keep_records_in_memory(&self) {
         self.records.get_or_init(Mutex::default);
     }
 
-    /// Returns the records since [`keep`](Self::keep), oldest first.
+    /// Returns the records since [`Self::keep_records_in_memory`], oldest first.
     pub fn records(&self) -> Vec<AuditRecord> {
         self.records
             .get()

@@ -9,7 +9,7 @@ use super::asset_name::AssetName;
 use super::denial::{Denial, DenialRule};
 use super::effects::PermittedEffect;
 use super::grant::CapabilityRequest;
-use super::objects::policy::{permit, permit_command, permit_granted, permit_maintenance};
+use super::objects::policy::{permit, permit_command, permit_maintenance, permit_without_effects};
 use super::objects::{Domain, HostInterface};
 use super::paths;
 use super::permissions::{AuthorizationContext, Sensitivity};
@@ -29,9 +29,12 @@ pub fn authorize(
     resolved: Option<&[u8]>,
 ) -> Result<(), Box<Denial>> {
     let permitted = || {
-        request.permissions.iter().try_for_each(|permission| check(context, permission, resolved))
+        request
+            .permissions
+            .iter()
+            .try_for_each(|permission| check_permission(context, permission, resolved))
     };
-    let allowed = by_phase(context, request).and_then(|()| permitted());
+    let allowed = check_phase(context, request).and_then(|()| permitted());
     allowed.map_err(|rule| Box::new(Denial::new(context.permissions, request, rule)))
 }
 
@@ -39,11 +42,17 @@ impl AuthorizationContext<'_> {
     /// Returns true if the resource has every permission of `request`. Ignores the phase and the
     /// intent.
     pub fn permits(&self, request: &AccessRequest) -> bool {
-        request.permissions.iter().all(|permission| check(self, permission, None).is_ok())
+        request
+            .permissions
+            .iter()
+            .all(|permission| check_permission(self, permission, None).is_ok())
     }
 }
 
-fn by_phase(context: &AuthorizationContext<'_>, request: &AccessRequest) -> Result<(), DenialRule> {
+fn check_phase(
+    context: &AuthorizationContext<'_>,
+    request: &AccessRequest,
+) -> Result<(), DenialRule> {
     let operation = request.operation;
     if !context.phase.allows(operation) {
         return Err(DenialRule::Phase { phase: context.phase, operation });
@@ -54,7 +63,7 @@ fn by_phase(context: &AuthorizationContext<'_>, request: &AccessRequest) -> Resu
     Ok(())
 }
 
-fn check(
+fn check_permission(
     context: &AuthorizationContext<'_>,
     permission: &Permission,
     resolved: Option<&[u8]>,
@@ -70,20 +79,21 @@ fn check(
         }
         Permission::Attributes(attributes) => paths::check_attributes(context, attributes),
         Permission::Content => {
-            when(!permissions.conceals_content(), || DenialRule::SensitiveContent)
+            allow_if(!permissions.conceals_content(), || DenialRule::SensitiveContent)
         }
         Permission::Staged { name } => {
-            when(context.staging_name == Some(name.as_str()), || DenialRule::StagingName)
+            allow_if(context.staging_name == Some(name.as_str()), || DenialRule::StagingName)
         }
         Permission::Asset { name, usage } => check_asset(context, name, *usage),
         Permission::Secret { slot } => {
-            let is_own =
-                slot.split_once('/').is_some_and(|(resource, _)| resource == permissions.slots);
-            when(is_own, || DenialRule::ForeignSecret)
+            let is_own = slot
+                .split_once('/')
+                .is_some_and(|(resource, _)| resource == permissions.slot_prefix);
+            allow_if(is_own, || DenialRule::ForeignSecret)
         }
         Permission::Object { domain, verb, name } => permit(context, *domain, verb, name),
         Permission::ImpliedObject { domain, verb, name } => {
-            permit_granted(context, *domain, verb, name)
+            permit_without_effects(context, *domain, verb, name)
         }
         Permission::PackageVersion { verb, name, version } => {
             check_version(context, verb, name, version.as_deref())
@@ -95,12 +105,12 @@ fn check(
         Permission::SharedAction { interface, verb } => {
             permit_maintenance(context, *interface, verb)
         }
-        Permission::Accounts => lookup(
+        Permission::Accounts => check_public_lookup(
             permissions.requested.contains(&CapabilityRequest::Accounts),
             permissions.grant.accounts,
             "accounts",
         ),
-        Permission::Facts => lookup(
+        Permission::Facts => check_public_lookup(
             permissions.requested.contains(&CapabilityRequest::Facts),
             permissions.grant.facts,
             "facts",
@@ -116,21 +126,25 @@ fn check(
                     }
                 )
             };
-            lookup(permissions.requested.iter().any(reads_packages), true, "packages")
+            check_public_lookup(permissions.requested.iter().any(reads_packages), true, "packages")
         }
-        Permission::Provider => when(permissions.provider.is_some(), || DenialRule::NoProvider),
+        Permission::Provider => allow_if(permissions.provider.is_some(), || DenialRule::NoProvider),
     }
 }
 
-fn when(is_allowed: bool, rule: impl FnOnce() -> DenialRule) -> Result<(), DenialRule> {
+fn allow_if(is_allowed: bool, rule: impl FnOnce() -> DenialRule) -> Result<(), DenialRule> {
     if is_allowed { Ok(()) } else { Err(rule()) }
 }
 
 /// Checks a read of data that every process on the node can read. The module must still request
 /// it.
-fn lookup(is_asked: bool, is_granted: bool, interface: &'static str) -> Result<(), DenialRule> {
-    when(is_asked, || DenialRule::NotAsked { right: format!("{interface}.read") })?;
-    when(is_granted, || DenialRule::InterfaceNotGranted { interface })
+fn check_public_lookup(
+    is_asked: bool,
+    is_granted: bool,
+    interface: &'static str,
+) -> Result<(), DenialRule> {
+    allow_if(is_asked, || DenialRule::NotAsked { right: format!("{interface}.read") })?;
+    allow_if(is_granted, || DenialRule::InterfaceNotGranted { interface })
 }
 
 fn check_asset(
@@ -159,5 +173,5 @@ fn check_version(
             effect.qualifier.as_deref().is_none_or(|qualifier| version == Some(qualifier));
         effect.permits_object(Domain::Package, verb, name) && has_version
     };
-    when(context.permissions.effects.iter().any(permits), || DenialRule::PackageVersion)
+    allow_if(context.permissions.effects.iter().any(permits), || DenialRule::PackageVersion)
 }

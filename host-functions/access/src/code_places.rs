@@ -10,12 +10,12 @@ use super::path_pattern::PathPattern;
 
 /// Directories for data. Only beneath these does a pattern with wildcards grant writing without
 /// `code`.
-const DATA_PLACES: [&str; 9] =
+const DATA_DIRECTORIES: [&str; 9] =
     ["/data", "/media", "/mnt", "/srv", "/tmp", "/var/backups", "/var/log", "/var/tmp", "/var/www"];
 
 /// Places that are known to run code, so that even an exact path needs `code`. With a final `/**`,
 /// the directory itself is one too.
-const CODE_PLACES: [&str; 62] = [
+const CODE_PATHS: [&str; 62] = [
     "/bin/**",
     "/boot/**",
     "/etc/*.d/**",
@@ -80,9 +80,9 @@ const CODE_PLACES: [&str; 62] = [
     "/var/spool/cron/**",
 ];
 
-static PATTERNS: LazyLock<Vec<PathPattern>> = LazyLock::new(|| {
-    let tops = CODE_PLACES.iter().filter_map(|text| text.strip_suffix("/**"));
-    CODE_PLACES
+static CODE_PATH_PATTERNS: LazyLock<Vec<PathPattern>> = LazyLock::new(|| {
+    let tops = CODE_PATHS.iter().filter_map(|text| text.strip_suffix("/**"));
+    CODE_PATHS
         .into_iter()
         .chain(tops)
         .map(|text| PathPattern::parse(text).expect("a valid pattern"))
@@ -92,7 +92,7 @@ static PATTERNS: LazyLock<Vec<PathPattern>> = LazyLock::new(|| {
 /// Returns true if the patterns in `write` need the flag `code` to grant a change of `path`. With
 /// `beneath`, the change covers everything beneath it.
 pub fn needs_code(write: &[PathPattern], path: &[u8], beneath: bool) -> bool {
-    if DATA_PLACES
+    if DATA_DIRECTORIES
         .iter()
         .any(|place| place.as_bytes() == path || is_beneath(path, place.as_bytes()))
     {
@@ -100,7 +100,7 @@ pub fn needs_code(write: &[PathPattern], path: &[u8], beneath: bool) -> bool {
     }
     let is_named =
         !beneath && write.iter().any(|pattern| pattern.is_exact() && pattern.matches(path));
-    !is_named || PATTERNS.iter().any(|pattern| pattern.matches(path))
+    !is_named || CODE_PATH_PATTERNS.iter().any(|pattern| pattern.matches(path))
 }
 
 #[cfg(test)]

@@ -172,29 +172,29 @@ impl Denial {
 
     /// Returns the denial of `request` by `rule`.
     pub fn new(permissions: &Permissions, request: &AccessRequest, rule: DenialRule) -> Self {
-        let row =
-            row(permissions, &rule).filter(|_| !would_write_what_runs(&permissions.grant, &rule));
+        let row = suggested_policy_row(permissions, &rule)
+            .filter(|_| !would_allow_running_writable_program(&permissions.grant, &rule));
         let (call, subject) = (request.function.to_owned(), request.subject.clone());
         Self { call, subject, changes: request.operation.changes(), rule, row }
     }
 }
 
 /// Returns the policy row that would lift `rule`, if there is one.
-fn row(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
+fn suggested_policy_row(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
     let setting = match rule {
         DenialRule::NotGranted { access, path, beneath } => {
-            let path = literal(path)?;
+            let path = as_policy_literal(path)?;
             let beneath = if *beneath { format!(", \"{path}/**\"") } else { String::new() };
             format!("files {{ {} = [\"{path}\"{beneath}] }}", access.as_str())
         }
         DenialRule::SecretFile { path } => {
-            format!("files {{ secrets = [\"{}\"] }}", literal(path)?)
+            format!("files {{ secrets = [\"{}\"] }}", as_policy_literal(path)?)
         }
         DenialRule::PrivilegeFlag { flag, .. } => format!("files {{ {flag} = true }}"),
         DenialRule::ObjectNotGranted { domain, verb, name } => object_row(*domain, verb, name)?,
         DenialRule::CommandNotGranted { verb, arguments, inputs, .. } => {
             let argument = |argument: &Option<String>| match argument {
-                Some(text) => literal(text.as_bytes()).map(|text| format!("\"{text}\"")),
+                Some(text) => as_policy_literal(text.as_bytes()).map(|text| format!("\"{text}\"")),
                 None => Some("\"*\"".to_owned()),
             };
             let arguments = arguments.iter().map(argument).collect::<Option<Vec<_>>>()?.join(", ");
@@ -225,7 +225,7 @@ fn input_lines(inputs: &ProgramInputs) -> Option<String> {
     if !inputs.environment.is_empty() {
         let quoted = |variable: &EnvironmentVariable| {
             let pattern = variable.pattern();
-            literal(pattern.replace('*', "").as_bytes()).map(|_| format!("\"{pattern}\""))
+            as_policy_literal(pattern.replace('*', "").as_bytes()).map(|_| format!("\"{pattern}\""))
         };
         let variables = inputs.environment.iter().map(quoted).collect::<Option<Vec<_>>>()?;
         lines += &format!("    environment = [{}]\n", variables.join(", "));
@@ -238,7 +238,7 @@ fn input_lines(inputs: &ProgramInputs) -> Option<String> {
     for (name, values) in lists.into_iter().filter(|(_, values)| !values.is_empty()) {
         let quoted = values
             .iter()
-            .map(|value| literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
+            .map(|value| as_policy_literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
         lines += &format!("    {name} = [{}]\n", quoted.collect::<Option<Vec<_>>>()?.join(", "));
     }
     Some(inputs.flags().fold(lines, |lines, flag| format!("{lines}    {flag} = true\n")))
@@ -246,7 +246,7 @@ fn input_lines(inputs: &ProgramInputs) -> Option<String> {
 
 /// Returns true if lifting `rule` would let a module run a program that it can write. Policy files
 /// cannot grant that combination.
-fn would_write_what_runs(grant: &Grant, rule: &DenialRule) -> bool {
+fn would_allow_running_writable_program(grant: &Grant, rule: &DenialRule) -> bool {
     let is_written = |program: &str| grant.files.may_write(program.as_bytes(), false);
     let is_run = |path: &[u8]| {
         let mut programs = files_run(&grant.objects.commands);
@@ -273,7 +273,7 @@ fn would_write_what_runs(grant: &Grant, rule: &DenialRule) -> bool {
 
 /// Returns the policy setting that grants `verb` on the object `name`.
 fn object_row(domain: Domain, verb: &str, name: &str) -> Option<String> {
-    let name = literal(name.as_bytes())?;
+    let name = as_policy_literal(name.as_bytes())?;
     let list = match domain {
         Domain::Package => "names",
         Domain::Unit => "units",
@@ -291,7 +291,7 @@ fn object_row(domain: Domain, verb: &str, name: &str) -> Option<String> {
 }
 
 /// Returns `path` if it can be written in a policy file as is, without special characters.
-fn literal(path: &[u8]) -> Option<&str> {
+fn as_policy_literal(path: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(path).ok()?;
     let special = |c: char| c.is_control() || matches!(c, '"' | '\\' | '*' | '$' | '%');
     (!text.contains(special)).then_some(text)

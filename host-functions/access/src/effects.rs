@@ -42,19 +42,19 @@ impl PermittedEffect {
 
     /// Returns true if the effect allows this access to `path`.
     pub fn permits(&self, access: Access, path: &[u8]) -> bool {
-        self.is_for(access) && self.has(path)
+        self.allows_access(access) && self.covers_path(path)
     }
 
     /// Returns true if the effect allows making a plain directory at `path`, where nothing exists
     /// yet.
-    pub fn permits_making(&self, path: &[u8]) -> bool {
-        self.makes_directories() && self.has(path)
+    pub fn permits_make_directory(&self, path: &[u8]) -> bool {
+        self.makes_directories() && self.covers_path(path)
     }
 
     /// Returns true if the effect allows this access to everything beneath the directory `path`.
     pub fn permits_beneath(&self, access: Access, path: &[u8]) -> bool {
-        self.is_for(access)
-            && self.tree().is_some_and(|tree| tree == path || is_beneath(path, tree))
+        self.allows_access(access)
+            && self.tree_root().is_some_and(|tree| tree == path || is_beneath(path, tree))
     }
 
     /// Returns true if the effect allows `verb` on the object `name`. Every effect on an object
@@ -69,8 +69,8 @@ impl PermittedEffect {
     /// Returns the path that the effect allows to change or make. `None` for read-only effects and
     /// for trees.
     pub fn written_path(&self) -> Option<&[u8]> {
-        let writes = self.is_for(Access::Write) || self.makes_directories();
-        (writes && self.tree().is_none()).then_some(&self.key[..])
+        let writes = self.allows_access(Access::Write) || self.makes_directories();
+        (writes && self.tree_root().is_none()).then_some(&self.key[..])
     }
 
     /// Returns what `effects` allow in `/home/USER`, moved to the real `home`, if one of them asks
@@ -103,20 +103,20 @@ impl PermittedEffect {
         }
     }
 
-    fn has(&self, path: &[u8]) -> bool {
-        self.key == path || self.tree().is_some_and(|tree| is_beneath(path, tree))
+    fn covers_path(&self, path: &[u8]) -> bool {
+        self.key == path || self.tree_root().is_some_and(|tree| is_beneath(path, tree))
     }
 
     fn makes_directories(&self) -> bool {
         self.domain == PATH && self.actions.iter().any(|action| action == MAKE_DIRECTORY)
     }
 
-    fn is_for(&self, access: Access) -> bool {
+    fn allows_access(&self, access: Access) -> bool {
         self.domain == PATH && self.actions.iter().any(|action| action == access.as_str())
     }
 
     /// Returns the directory if the key covers everything beneath one.
-    fn tree(&self) -> Option<&[u8]> {
+    fn tree_root(&self) -> Option<&[u8]> {
         let directory = self.key.strip_suffix(b"/**")?;
         Some(if directory.is_empty() { b"/" } else { directory })
     }
@@ -152,14 +152,16 @@ mod tests {
     #[test]
     fn make_directory_grants_no_write() {
         let parent = effect("/srv", &["read", MAKE_DIRECTORY]);
-        assert!(parent.permits_making(b"/srv") && parent.permits(Access::Read, b"/srv"));
-        assert!(!parent.permits(Access::Write, b"/srv") && !parent.permits_making(b"/srv/a"));
+        assert!(parent.permits_make_directory(b"/srv") && parent.permits(Access::Read, b"/srv"));
+        assert!(
+            !parent.permits(Access::Write, b"/srv") && !parent.permits_make_directory(b"/srv/a")
+        );
         assert_eq!(
             (parent.claim(), parent.written_path()),
             (None, Some(&b"/srv"[..])),
             "something may be staged beside it"
         );
-        assert!(!effect("/srv", &["read", "write"]).permits_making(b"/srv"));
+        assert!(!effect("/srv", &["read", "write"]).permits_make_directory(b"/srv"));
     }
 
     #[test]

@@ -17,12 +17,12 @@ pub const FILE_FLAGS: [&str; 3] = ["chown", "links", "setuid"];
 pub const READ_SECRET_FILES: &str = "files.secrets";
 
 /// Capability of a resource that names the command which takes its change back.
-pub const NAMES_UNDO: &str = "processes.undo";
+pub const UNDO_COMMAND_CAPABILITY: &str = "processes.undo";
 
 /// Returns true if a capability of a resource only qualifies another one, so that its module need
 /// not request it.
 pub fn is_qualifier(capability: &str) -> bool {
-    [READ_SECRET_FILES, NAMES_UNDO].contains(&capability)
+    [READ_SECRET_FILES, UNDO_COMMAND_CAPABILITY].contains(&capability)
         || capability.strip_prefix("files.").is_some_and(|flag| FILE_FLAGS.contains(&flag))
 }
 

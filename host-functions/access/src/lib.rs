@@ -35,16 +35,16 @@ pub use effects::{MAKE_DIRECTORY, PATH, PATH_ACTIONS, PermittedEffect};
 pub use gate::{ClosedGate, IntentGate};
 pub use grant::{
     Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, GrantedLimits,
-    NAMES_UNDO, READ_SECRET_FILES, is_qualifier,
+    READ_SECRET_FILES, UNDO_COMMAND_CAPABILITY, is_qualifier,
 };
 pub use objects::{
     ANY, ArgumentsPattern, CONNECT, Domain, EnvironmentVariable, HostInterface, InputGrant, JOIN,
     MAX_ARGUMENTS, NamePattern, NamePatternError, ObjectGrant, ObjectRow, ProgramInputs, files_run,
     is_exclusive, is_read_only,
 };
-pub use path::{MAX_NAME, MAX_PATH, NodePath, is_beneath, join, split};
+pub use path::{MAX_NAME, MAX_PATH_BYTES, NodePath, is_beneath, join, split};
 pub use path_pattern::{PathPattern, PatternError};
-pub use paths::{NEVER, PathOperation};
+pub use paths::{KERNEL_DIRECTORIES, PathOperation};
 pub use permissions::{AuthorizationContext, ModuleLabel, Permissions, SecretLimit, Sensitivity};
 pub use phase::{Operation, Phase};
 pub use request::{AccessRequest, AssetUse, Attributes, Permission};

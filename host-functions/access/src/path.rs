@@ -5,7 +5,7 @@ use std::fmt;
 use crate::text::escape_bytes;
 
 /// Maximum length of a path, in bytes: `PATH_MAX` of Linux.
-pub const MAX_PATH: usize = 4096;
+pub const MAX_PATH_BYTES: usize = 4096;
 
 /// Maximum length of a file name on Linux, in bytes.
 pub const MAX_NAME: usize = 255;
@@ -26,8 +26,8 @@ impl TryFrom<Vec<u8>> for NodePath {
 /// Error for an invalid path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
-    /// The path is longer than [`MAX_PATH`].
-    #[error("a path of {0} bytes exceeds the limit of {MAX_PATH} bytes")]
+    /// The path is longer than [`MAX_PATH_BYTES`].
+    #[error("a path of {0} bytes exceeds the limit of {MAX_PATH_BYTES} bytes")]
     TooLong(usize),
     /// A name in the path is longer than [`MAX_NAME`].
     #[error("a file name in the path exceeds the limit of {MAX_NAME} bytes")]
@@ -48,7 +48,7 @@ impl NodePath {
     /// # Errors
     /// Fails if the path is too long, relative, or not normalized.
     pub fn parse(bytes: Vec<u8>) -> Result<Self, PathError> {
-        if bytes.len() > MAX_PATH {
+        if bytes.len() > MAX_PATH_BYTES {
             return Err(PathError::TooLong(bytes.len()));
         }
         let invalid = |problem| Err(PathError::Invalid { path: escape_bytes(&bytes), problem });
@@ -107,7 +107,7 @@ pub fn is_beneath(path: &[u8], directory: &[u8]) -> bool {
 
 /// Returns true if `..` follows a name in `target`. If that name is a symbolic link, its target
 /// decides where the path leads.
-pub fn climbs_from_name(target: &[u8]) -> bool {
+pub fn has_dot_dot_after_name(target: &[u8]) -> bool {
     let mut parts = target.split(|byte| *byte == b'/').filter(|part| !matches!(*part, b"" | b"."));
     parts.any(|part| part != b"..") && parts.any(|part| part == b"..")
 }
@@ -157,17 +157,17 @@ mod tests {
         }
         let long = format!("/{}", "x".repeat(MAX_NAME + 1));
         assert!(matches!(NodePath::parse(long.into()), Err(PathError::LongName)));
-        let longer = "/x".repeat(MAX_PATH);
+        let longer = "/x".repeat(MAX_PATH_BYTES);
         assert!(matches!(NodePath::parse(longer.into()), Err(PathError::TooLong(_))));
     }
 
     #[test]
     fn climbing_from_name_is_detected() {
         for target in ["p/..", "../a/../b", "/a/./.."] {
-            assert!(climbs_from_name(target.as_bytes()), "{target}");
+            assert!(has_dot_dot_after_name(target.as_bytes()), "{target}");
         }
         for target in ["a/b", "../../a", "/a", "..", "./..a"] {
-            assert!(!climbs_from_name(target.as_bytes()), "{target}");
+            assert!(!has_dot_dot_after_name(target.as_bytes()), "{target}");
         }
     }
 

@@ -12,7 +12,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// Maximum length of a pattern, in bytes: that of a path on Linux.
-pub const MAX_PATTERN: usize = 4096;
+pub const MAX_PATTERN_BYTES: usize = 4096;
 
 /// Stands for the wildcard `*` in a parsed part. No name contains this byte.
 const WILDCARD: u8 = 0;
@@ -33,7 +33,7 @@ pub enum PatternError {
     #[error("a path pattern must not contain control characters")]
     Control,
     /// The pattern is longer than any path.
-    #[error("a path pattern must not exceed {MAX_PATTERN} bytes")]
+    #[error("a path pattern must not exceed {MAX_PATTERN_BYTES} bytes")]
     TooLong,
 }
 
@@ -60,7 +60,7 @@ impl PathPattern {
     /// # Errors
     /// Fails if the pattern is not absolute, or has a part that can never match.
     pub fn parse(text: &str) -> Result<Self, PatternError> {
-        if text.len() > MAX_PATTERN {
+        if text.len() > MAX_PATTERN_BYTES {
             return Err(PatternError::TooLong);
         }
         if text.chars().any(char::is_control) {
@@ -103,21 +103,22 @@ impl PathPattern {
 
     /// Returns true if `path` matches. It must be absolute and normalized.
     pub fn matches(&self, path: &[u8]) -> bool {
-        self.reach(path).is_some_and(|reached| reached[self.parts.len()])
+        self.matching_prefixes(path).is_some_and(|reached| reached[self.parts.len()])
     }
 
     /// Returns true if everything beneath the directory `path` matches.
     pub fn covers_beneath(&self, path: &[u8]) -> bool {
         let Some((PatternSegment::Beneath, before)) = self.parts.split_last() else { return false };
         // `path` lies in the tree if the parts before `**` match it or one of its parents.
-        self.reach(path).is_some_and(|reached| reached[before.len()] || reached[self.parts.len()])
+        self.matching_prefixes(path)
+            .is_some_and(|reached| reached[before.len()] || reached[self.parts.len()])
     }
 
     /// Returns true if something beneath the directory `path` may match.
     pub fn touches_beneath(&self, path: &[u8]) -> bool {
         // Any state before the last has parts left to match. `Beneath` accepts any number of
         // further parts.
-        self.reach(path).is_some_and(|reached| {
+        self.matching_prefixes(path).is_some_and(|reached| {
             reached[..self.parts.len()].contains(&true)
                 || (reached[self.parts.len()]
                     && matches!(self.parts.last(), Some(PatternSegment::Beneath)))
@@ -142,7 +143,7 @@ impl PathPattern {
 
     /// Finds the prefixes of the pattern that match the whole of `path`. `reached[i]` is true if
     /// the first `i` parts do. `None` for a relative path.
-    fn reach(&self, path: &[u8]) -> Option<Vec<bool>> {
+    fn matching_prefixes(&self, path: &[u8]) -> Option<Vec<bool>> {
         let rest = path.strip_prefix(b"/")?;
         let mut reached = vec![false; self.parts.len() + 1];
         reached[0] = true;
@@ -320,7 +321,7 @@ mod tests {
             assert_eq!(PathPattern::parse(text), Err(error), "{text:?}");
         }
         assert_eq!(
-            PathPattern::parse(&format!("/{}", "a".repeat(MAX_PATTERN))),
+            PathPattern::parse(&format!("/{}", "a".repeat(MAX_PATTERN_BYTES))),
             Err(PatternError::TooLong)
         );
     }

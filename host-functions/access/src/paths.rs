@@ -4,18 +4,18 @@ use super::code_places::needs_code;
 use super::denial::DenialRule;
 use super::effects::PermittedEffect;
 use super::grant::{Access, CapabilityRequest};
-use super::path::{climbs_from_name, is_beneath, lexical_target, split};
+use super::path::{has_dot_dot_after_name, is_beneath, lexical_target, split};
 use super::path_pattern::PathPattern;
 use super::permissions::AuthorizationContext;
 use super::request::Attributes;
 
 /// Directories that no policy can grant. File calls in them would reach processes, the kernel and
 /// devices.
-pub const NEVER: [&[u8]; 3] = [b"/proc", b"/sys", b"/dev"];
+pub const KERNEL_DIRECTORIES: [&[u8]; 3] = [b"/proc", b"/sys", b"/dev"];
 
-/// Returns true if `path` is one of [`NEVER`], or lies beneath it.
+/// Returns true if `path` is one of [`KERNEL_DIRECTORIES`], or lies beneath it.
 pub fn is_kernel_path(path: &[u8]) -> bool {
-    NEVER.iter().any(|never| *never == path || is_beneath(path, never))
+    KERNEL_DIRECTORIES.iter().any(|never| *never == path || is_beneath(path, never))
 }
 
 /// Set-user-ID, set-group-ID and sticky bits.
@@ -127,7 +127,7 @@ pub(super) fn check_link(
     let directory = split(path).map_or(&b"/"[..], |(directory, _)| directory);
     let is_within =
         || check_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok();
-    if context.permissions.grant.files.links || (!climbs_from_name(target) && is_within()) {
+    if context.permissions.grant.files.links || (!has_dot_dot_after_name(target) && is_within()) {
         return Ok(());
     }
     Err(DenialRule::PrivilegeFlag {
@@ -143,7 +143,9 @@ fn check_effects(
 ) -> Result<(), DenialRule> {
     let access = operation.access();
     let permits = |effect: &PermittedEffect| match operation {
-        PathOperation::MakeDirectory => effect.permits(access, path) || effect.permits_making(path),
+        PathOperation::MakeDirectory => {
+            effect.permits(access, path) || effect.permits_make_directory(path)
+        }
         _ => effect.permits(access, path),
     };
     let effects = &context.permissions.effects;
@@ -168,7 +170,7 @@ fn check_requested(
         }
         _ => None,
     });
-    if covered(patterns, path, beneath) {
+    if is_covered(patterns, path, beneath) {
         Ok(())
     } else {
         Err(DenialRule::NotAsked { right: format!("files.{}", access.as_str()) })
@@ -192,7 +194,7 @@ fn check_grant(
     if let Some(pattern) = denied {
         return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
     }
-    if !covered(files.patterns(access), path, beneath) {
+    if !is_covered(files.patterns(access), path, beneath) {
         return Err(DenialRule::NotGranted { access, path: path.to_vec(), beneath });
     }
     if access == Access::Write && !files.code && needs_code(&files.write, path, beneath) {
@@ -206,7 +208,7 @@ fn check_grant(
 
 /// Returns true if a pattern matches `path` and, with `beneath`, a pattern covers everything
 /// beneath it.
-fn covered<'p>(
+fn is_covered<'p>(
     patterns: impl IntoIterator<Item = &'p PathPattern>,
     path: &[u8],
     beneath: bool,

@@ -14,7 +14,7 @@ pub struct Permissions {
     /// Address of the resource, such as `file.motd`. Used in messages.
     pub resource: String,
     /// Beginning of the names of its secret slots, before the first `/`.
-    pub slots: String,
+    pub slot_prefix: String,
     /// Component that makes the host calls.
     pub module: ModuleLabel,
     /// Capabilities that the module requests in `describe`.

@@ -10,7 +10,7 @@ use super::phase::Operation;
 use crate::text::{escape, truncate};
 
 /// Maximum length of a request's subject, in bytes.
-const MAX_SUBJECT: usize = 512;
+const MAX_SUBJECT_BYTES: usize = 512;
 
 /// Host call of a guest. [`authorize`](super::authorize()) decides on it, and the audit trail
 /// records it.
@@ -149,7 +149,7 @@ pub struct Attributes {
 impl AccessRequest {
     /// Creates a request that needs no permissions yet. `subject` is escaped and truncated.
     pub fn new(function: &'static str, operation: Operation, subject: impl fmt::Display) -> Self {
-        let subject = truncate(escape(&subject.to_string()), MAX_SUBJECT);
+        let subject = truncate(escape(&subject.to_string()), MAX_SUBJECT_BYTES);
         Self { function, operation, subject, permissions: Vec::new() }
     }
 

@@ -1,5 +1,5 @@
-//! Makes text from guests and from the node safe to print. The result cannot move the cursor, hide
-//! text or start a new line.
+//! Makes text from guests and from the node safe to print. Escaped text cannot move the cursor,
+//! hide text or start a new line.
 
 use std::error::Error;
 
@@ -49,7 +49,7 @@ pub fn truncate(text: impl AsRef<str>, limit: usize) -> String {
 }
 
 /// Maximum size of a program's output in a message, in bytes.
-const MAX_OUTPUT: usize = 800;
+const MAX_QUOTED_OUTPUT_BYTES: usize = 800;
 
 /// Adds the last lines of a program's output to `message`, escaped and without blank ones. A single
 /// line stays on the line of the message.
@@ -57,7 +57,7 @@ pub fn with_output(message: &str, output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
     let lines: Vec<String> =
         text.lines().map(str::trim_end).filter(|line| !line.is_empty()).map(escape).collect();
-    let mut room = MAX_OUTPUT;
+    let mut room = MAX_QUOTED_OUTPUT_BYTES;
     let fits = |line: &&String| {
         room = room.saturating_sub(line.len() + 1);
         room > 0
@@ -65,7 +65,7 @@ pub fn with_output(message: &str, output: &[u8]) -> String {
     let line_count = lines.iter().rev().take_while(fits).count().max(1).min(lines.len());
     match &lines[lines.len() - line_count..] {
         [] => message.to_owned(),
-        [line] => format!("{message}: {}", truncate(line.trim_start(), MAX_OUTPUT)),
+        [line] => format!("{message}: {}", truncate(line.trim_start(), MAX_QUOTED_OUTPUT_BYTES)),
         lines => format!("{message}:\n{}", lines.join("\n")),
     }
 }
@@ -85,9 +85,12 @@ mod tests {
         let failed = |output: &str| with_output("it failed", output.as_bytes());
         assert_eq!(failed(" \n\n"), "it failed");
         assert_eq!(failed("\n  no \x1b[1mspace\r\n"), "it failed: no \\u{1b}[1mspace");
-        let long = "x".repeat(MAX_OUTPUT - 10);
+        let long = "x".repeat(MAX_QUOTED_OUTPUT_BYTES - 10);
         assert_eq!(failed(&format!("{long}\nsecond\n\n  third\n")), "it failed:\nsecond\n  third");
-        assert_eq!(failed(&format!("first\n{long}{long}")).len(), "it failed: ".len() + MAX_OUTPUT);
+        assert_eq!(
+            failed(&format!("first\n{long}{long}")).len(),
+            "it failed: ".len() + MAX_QUOTED_OUTPUT_BYTES
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::name::{UserField, check_field, check_group, check_id, check_name};
 use crate::error::HostCallError;
 
 /// Maximum number of groups or members in one list.
-const MAX_LIST: usize = 1_000;
+const MAX_LIST_ENTRIES: usize = 1_000;
 
 /// User to create, like `new-user` in the WIT.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -63,7 +63,7 @@ pub struct GroupChange {
 
 impl NewUser {
     /// Returns the groups that the user joins, as names or ids. Each needs a permission.
-    pub fn joined(&self) -> impl Iterator<Item = &str> {
+    pub fn joined_groups(&self) -> impl Iterator<Item = &str> {
         self.group.iter().chain(&self.groups).map(String::as_str)
     }
 
@@ -86,8 +86,8 @@ impl NewUser {
 }
 
 impl UserChange {
-    /// Returns the groups that the user joins, like [`NewUser::joined`].
-    pub fn joined(&self) -> impl Iterator<Item = &str> {
+    /// Returns the groups that the user joins, like [`NewUser::joined_groups`].
+    pub fn joined_groups(&self) -> impl Iterator<Item = &str> {
         self.group.iter().chain(&self.join).map(String::as_str)
     }
 
@@ -137,9 +137,9 @@ fn check_account(
 }
 
 fn check_names(names: &[String]) -> Result<(), HostCallError> {
-    if names.len() > MAX_LIST {
+    if names.len() > MAX_LIST_ENTRIES {
         return Err(HostCallError::TooLarge(format!(
-            "a list of {} accounts exceeds the limit of {MAX_LIST}",
+            "a list of {} accounts exceeds the limit of {MAX_LIST_ENTRIES}",
             names.len()
         )));
     }

@@ -91,7 +91,7 @@ impl Login {
         // The tools write an empty field or -1 for a day or an age that is not set.
         let number = |index: usize| fields.get(index).and_then(|field| field.parse().ok());
         let password = fields.get(1).copied().unwrap_or_default();
-        let hash = unlocked(password);
+        let hash = strip_lock_marks(password);
         let kind = match hash {
             "" if password.is_empty() => Password::Empty,
             hash if is_hash(hash) => Password::Hash,
@@ -110,7 +110,7 @@ impl Login {
 }
 
 /// Removes the lock marks (`!`) from a password field.
-pub(super) fn unlocked(password: &str) -> &str {
+pub(super) fn strip_lock_marks(password: &str) -> &str {
     password.trim_start_matches('!')
 }
 

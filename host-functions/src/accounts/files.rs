@@ -13,7 +13,7 @@ use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Maximum size of an account file, in bytes.
-const MAX_FILE: u64 = 16 * 1024 * 1024;
+const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
 
 const PASSWD: &[u8] = b"/etc/passwd";
 const GROUP: &[u8] = b"/etc/group";
@@ -28,13 +28,13 @@ pub(super) fn find(
     name: &str,
 ) -> Result<Option<u32>, HostCallError> {
     let content = read(root, if kind == AccountKind::User { PASSWD } else { GROUP })?;
-    Ok(line_of(&content, name).and_then(|fields| number(fields.get(2)?)))
+    Ok(fields_of_account(&content, name).and_then(|fields| parse_id(fields.get(2)?)))
 }
 
 /// Returns the user called `name`.
 pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, HostCallError> {
     let passwd = read(root, PASSWD)?;
-    let Some((id, group, fields)) = line_of(&passwd, name).and_then(user_fields) else {
+    let Some((id, group, fields)) = fields_of_account(&passwd, name).and_then(user_fields) else {
         return Ok(None);
     };
     let content = read(root, GROUP)?;
@@ -89,9 +89,9 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallEr
     let shadow = Zeroizing::new(read(root, GROUP_SHADOW).unwrap_or_default());
     let lists: Vec<&[u8]> = lines
         .map(|(.., members)| members)
-        .chain(line_of(&shadow, name).and_then(|fields| fields.get(3).copied()))
+        .chain(fields_of_account(&shadow, name).and_then(|fields| fields.get(3).copied()))
         .collect();
-    let (members, mut hidden_members) = (names(members), names(&lists.join(&b',')));
+    let (members, mut hidden_members) = (parse_names(members), parse_names(&lists.join(&b',')));
     hidden_members.retain(|name| members.binary_search(name).is_err());
     Ok(Some(Group { id, members, hidden_members, local: true }))
 }
@@ -119,22 +119,22 @@ pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, Host
 /// Returns the login settings of the user called `name`. Without an entry in `/etc/shadow`, uses
 /// the password field of `/etc/passwd`.
 pub(super) fn login(root: &Root, name: &str) -> Result<Option<Login>, HostCallError> {
-    with_password(root, name, Login::of_fields)
+    with_shadow_fields(root, name, Login::of_fields)
 }
 
 /// Calls `inspect` with the fields of `/etc/shadow` for the user called `name`. Returns `None` if
 /// the user does not exist. Wipes the fields from memory afterwards.
-pub(super) fn with_password<T>(
+pub(super) fn with_shadow_fields<T>(
     root: &Root,
     name: &str,
     inspect: impl FnOnce(&[&str]) -> T,
 ) -> Result<Option<T>, HostCallError> {
     let passwd = Zeroizing::new(read(root, PASSWD)?);
-    let Some(fields) = line_of(&passwd, name).filter(|fields| fields.len() >= 7) else {
+    let Some(fields) = fields_of_account(&passwd, name).filter(|fields| fields.len() >= 7) else {
         return Ok(None);
     };
     let shadow = Zeroizing::new(read(root, SHADOW)?);
-    let fields = line_of(&shadow, name).unwrap_or_else(|| fields[..2].to_vec());
+    let fields = fields_of_account(&shadow, name).unwrap_or_else(|| fields[..2].to_vec());
     // A value that is not UTF-8 is neither a hash nor a number.
     let fields: Vec<&str> =
         fields.into_iter().map(|field| std::str::from_utf8(field).unwrap_or("*")).collect();
@@ -142,11 +142,11 @@ pub(super) fn with_password<T>(
 }
 
 pub(super) fn read(root: &Root, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
-    Ok(root.read_file(path, MAX_FILE)?.unwrap_or_default())
+    Ok(root.read_file(path, MAX_FILE_BYTES)?.unwrap_or_default())
 }
 
 /// Returns the fields of the first line for `name`.
-fn line_of<'c>(content: &'c [u8], name: &str) -> Option<Vec<&'c [u8]>> {
+fn fields_of_account<'c>(content: &'c [u8], name: &str) -> Option<Vec<&'c [u8]>> {
     let mut lines = content.split(|byte| *byte == b'\n');
     let is_about = |line: &&[u8]| {
         line.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.first() == Some(&b':'))
@@ -156,18 +156,18 @@ fn line_of<'c>(content: &'c [u8], name: &str) -> Option<Vec<&'c [u8]>> {
 
 /// Parses user ID and primary group ID from the fields of a user's line. Returns the fields too.
 fn user_fields(fields: Vec<&[u8]>) -> Option<(u32, u32, Vec<&[u8]>)> {
-    let (id, group) = (number(fields.get(2)?)?, number(fields.get(3)?)?);
+    let (id, group) = (parse_id(fields.get(2)?)?, parse_id(fields.get(3)?)?);
     Some((id, group, fields))
 }
 
 /// Parses name, ID and members from a line of the group file.
 fn group_fields(line: &[u8]) -> Option<(&[u8], u32, &[u8])> {
     let mut fields = line.split(|byte| *byte == b':');
-    let (name, _password, id) = (fields.next()?, fields.next()?, number(fields.next()?)?);
+    let (name, _password, id) = (fields.next()?, fields.next()?, parse_id(fields.next()?)?);
     Some((name, id, fields.next().unwrap_or_default()))
 }
 
-fn names(list: &[u8]) -> Vec<String> {
+fn parse_names(list: &[u8]) -> Vec<String> {
     let mut names: Vec<String> =
         list.split(|byte| *byte == b',').filter(|name| !name.is_empty()).map(text).collect();
     names.sort_unstable();
@@ -175,7 +175,7 @@ fn names(list: &[u8]) -> Vec<String> {
     names
 }
 
-fn number(bytes: &[u8]) -> Option<u32> {
+fn parse_id(bytes: &[u8]) -> Option<u32> {
     std::str::from_utf8(bytes).ok()?.parse().ok()
 }
 

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
 use super::entry::{Group, Login, PasswordAges, User};
 use super::name::check_name;
-use super::{AccountKind, MAX_ACCOUNT_NAME, check_lookup, manage, requests};
+use super::{AccountKind, MAX_ACCOUNT_NAME_BYTES, check_lookup, manage, requests};
 use crate::bindings::runtime::host::accounts;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -17,7 +17,7 @@ use crate::trace::Call;
 
 /// ID of the root user and root group. No call creates or removes an account with this ID, or
 /// changes an ID from or to it.
-const SUPERUSER: u32 = 0;
+const SUPERUSER_ID: u32 = 0;
 
 impl accounts::Host for HostContext {
     fn find_user(&mut self, name: String) -> Result<Option<u32>, HostCallError> {
@@ -52,9 +52,12 @@ impl accounts::Host for HostContext {
 
     fn password_matches(&mut self, name: String, secret: String) -> Result<bool, HostCallError> {
         let secret = parse_secret(secret)?;
-        self.authorize(&requests::password_matches(&truncate(&name, MAX_ACCOUNT_NAME), &secret))?;
+        self.authorize(&requests::password_matches(
+            &truncate(&name, MAX_ACCOUNT_NAME_BYTES),
+            &secret,
+        ))?;
         check_lookup(&name)?;
-        let hash = self.hash(&secret)?;
+        let hash = self.password_hash(&secret)?;
         manage::password_matches(self.node().root(), &name, &hash)
     }
 
@@ -62,7 +65,7 @@ impl accounts::Host for HostContext {
         let mut user = NewUser::try_from(user)?;
         check_name(&name)?;
         user.check()?;
-        let ids = self.groups_with_ids(user.joined())?;
+        let ids = self.groups_with_ids(user.joined_groups())?;
         let mut request = requests::create_user(&name, &user).needs_all(ids);
         self.authorize(&request)?;
         if user.group.is_none()
@@ -74,11 +77,11 @@ impl accounts::Host for HostContext {
         }
         self.refuse_superuser(&request, user.id)?;
         if let (true, Some(home)) = (user.make_home, &user.home) {
-            self.allow_new_directory(&NodePath::parse(home.as_bytes().to_vec())?, user.id)?;
+            self.authorize_new_directory(&NodePath::parse(home.as_bytes().to_vec())?, user.id)?;
         }
-        let hash = user.password.as_ref().map(|secret| self.hash(secret)).transpose()?;
+        let hash = user.password.as_ref().map(|secret| self.password_hash(secret)).transpose()?;
         self.record_user(&name)?;
-        self.changing(|context| {
+        self.with_change_mark(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().create_user(node.root(), &name, &user, hash.as_ref(), deadline)
         })?;
@@ -94,16 +97,16 @@ impl accounts::Host for HostContext {
         let change = UserChange::try_from(change)?;
         check_name(&name)?;
         change.check()?;
-        let ids = self.groups_with_ids(change.joined())?;
+        let ids = self.groups_with_ids(change.joined_groups())?;
         let request = requests::change_user(&name, &change).needs_all(ids);
         self.authorize(&request)?;
         self.refuse_superuser(&request, change.id)?;
         if change.id.is_some() {
             self.refuse_superusers_account(&request, AccountKind::User, &name)?;
         }
-        let hash = change.password.as_ref().map(|secret| self.hash(secret)).transpose()?;
+        let hash = change.password.as_ref().map(|secret| self.password_hash(secret)).transpose()?;
         self.record_user(&name)?;
-        self.changing(|context| {
+        self.with_change_mark(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().change_user(node.root(), &name, &change, hash.as_ref(), deadline)
         })
@@ -115,7 +118,7 @@ impl accounts::Host for HostContext {
         self.authorize(&request)?;
         self.refuse_superusers_account(&request, AccountKind::User, &name)?;
         self.record_user(&name)?;
-        self.changing(|context| {
+        self.with_change_mark(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().delete_user(node.root(), &name, deadline)
         })
@@ -134,7 +137,7 @@ impl accounts::Host for HostContext {
         self.authorize(&request)?;
         self.refuse_superuser(&request, group.id)?;
         self.record_group(&name, &group.members)?;
-        self.changing(|context| {
+        self.with_change_mark(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().create_group(node.root(), &name, &group, deadline)
         })
@@ -156,7 +159,7 @@ impl accounts::Host for HostContext {
             self.refuse_superusers_account(&request, AccountKind::Group, &name)?;
         }
         self.record_group(&name, change.members.as_deref().unwrap_or_default())?;
-        self.changing(|context| {
+        self.with_change_mark(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().change_group(node.root(), &name, &change, deadline)
         })
@@ -168,7 +171,7 @@ impl accounts::Host for HostContext {
         self.authorize(&request)?;
         self.refuse_superusers_account(&request, AccountKind::Group, &name)?;
         self.record_group(&name, &[])?;
-        self.changing(|context| {
+        self.with_change_mark(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().delete_group(node.root(), &name, deadline)
         })
@@ -182,7 +185,7 @@ impl HostContext {
         kind: AccountKind,
         name: &str,
     ) -> Result<Option<u32>, HostCallError> {
-        let display_name = truncate(name, MAX_ACCOUNT_NAME);
+        let display_name = truncate(name, MAX_ACCOUNT_NAME_BYTES);
         self.authorize(&if kind == AccountKind::User {
             requests::find_user(&display_name)
         } else {
@@ -201,7 +204,7 @@ impl HostContext {
     }
 
     pub(crate) fn user_traced(&mut self, name: &str) -> Result<Option<User>, HostCallError> {
-        self.authorize(&requests::read_user(&truncate(name, MAX_ACCOUNT_NAME)))?;
+        self.authorize(&requests::read_user(&truncate(name, MAX_ACCOUNT_NAME_BYTES)))?;
         let user = self.node().accounts().user(self.node().root(), name)?;
         self.trace_answer(&user, || Call::ReadUser { name: name.to_owned() });
         if let Some(user) = &user {
@@ -211,14 +214,14 @@ impl HostContext {
     }
 
     pub(crate) fn group_traced(&mut self, name: &str) -> Result<Option<Group>, HostCallError> {
-        self.authorize(&requests::read_group(&truncate(name, MAX_ACCOUNT_NAME)))?;
+        self.authorize(&requests::read_group(&truncate(name, MAX_ACCOUNT_NAME_BYTES)))?;
         let group = self.node().accounts().group(self.node().root(), name)?;
         self.trace_answer(&group, || Call::ReadGroup { name: name.to_owned() });
         Ok(group)
     }
 
     pub(crate) fn login_traced(&mut self, name: &str) -> Result<Option<Login>, HostCallError> {
-        self.authorize(&requests::read_login(&truncate(name, MAX_ACCOUNT_NAME)))?;
+        self.authorize(&requests::read_login(&truncate(name, MAX_ACCOUNT_NAME_BYTES)))?;
         let login = self.node().accounts().login(self.node().root(), name)?;
         self.trace_debug(&login, || Call::ReadLogin { name: name.to_owned() });
         Ok(login)
@@ -228,7 +231,7 @@ impl HostContext {
 impl HostContext {
     /// Makes a change and marks the node as possibly changed. Removes the mark if the call was
     /// refused before a tool changed anything.
-    fn changing(
+    fn with_change_mark(
         &mut self,
         change: impl FnOnce(&Self) -> Result<(), HostCallError>,
     ) -> Result<(), HostCallError> {
@@ -259,7 +262,7 @@ impl HostContext {
 
     /// Returns the value of a secret after checking that it is a password hash. Authorisation has
     /// already found it among the resource's assets.
-    fn hash(&self, secret: &AssetName) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
+    fn password_hash(&self, secret: &AssetName) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
         let AssetName::Secret(slot) = secret else {
             return Err(HostCallError::invalid(
                 "a password must be a sensitive asset, written as `secret:SLOT`",
@@ -280,7 +283,7 @@ impl HostContext {
         id: Option<u32>,
     ) -> Result<(), HostCallError> {
         match id {
-            Some(SUPERUSER) => Err(self.deny(
+            Some(SUPERUSER_ID) => Err(self.deny(
                 request,
                 DenialRule::Protected { what: "an account with the id 0".to_owned() },
             )),
@@ -297,7 +300,7 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         let found = self.node().accounts().find(self.node().root(), kind, name)?;
         match found {
-            Some(SUPERUSER) => Err(self.deny(
+            Some(SUPERUSER_ID) => Err(self.deny(
                 request,
                 DenialRule::Protected { what: "the account with the id 0".to_owned() },
             )),

@@ -19,8 +19,8 @@ pub(super) fn password_matches(
     name: &str,
     hash: &[u8],
 ) -> Result<bool, HostCallError> {
-    let same = files::with_password(root, name, |fields| {
-        let own = entry::unlocked(fields.get(1).copied().unwrap_or_default()).as_bytes();
+    let same = files::with_shadow_fields(root, name, |fields| {
+        let own = entry::strip_lock_marks(fields.get(1).copied().unwrap_or_default()).as_bytes();
         // Compares all bytes, so that the time does not depend on the number of matching ones. The
         // result itself is no secret from the caller.
         own.len() == hash.len()
@@ -51,7 +51,7 @@ impl Accounts {
         if self.user(root, name)?.is_some() {
             return Err(HostCallError::AlreadyExists);
         }
-        self.check_groups(root, user.joined())?;
+        self.check_groups(root, user.joined_groups())?;
         tools::perform(root, &AccountChange::CreateUser { name, user }, hash, deadline)
     }
 
@@ -69,7 +69,7 @@ impl Accounts {
         let (Some(now), Some(login)) = (files::user(root, name)?, files::login(root, name)?) else {
             return Err(HostCallError::NotFound);
         };
-        self.check_groups(root, change.joined())?;
+        self.check_groups(root, change.joined_groups())?;
         tools::perform(
             root,
             &AccountChange::ChangeUser { name, change, now: &now, login },

@@ -6,7 +6,7 @@ use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Maximum size of an account file, in bytes.
-const MAX_FILE: u64 = 16 * 1024 * 1024;
+const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Group IDs of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,9 +24,9 @@ impl Accounts {
         root: &Root,
         user: u32,
     ) -> Result<Option<Memberships>, HostCallError> {
-        let passwd = root.read_file(b"/etc/passwd", MAX_FILE)?.unwrap_or_default();
-        let group = root.read_file(b"/etc/group", MAX_FILE)?.unwrap_or_default();
-        let local = of_files(&passwd, &group, user);
+        let passwd = root.read_file(b"/etc/passwd", MAX_FILE_BYTES)?.unwrap_or_default();
+        let group = root.read_file(b"/etc/group", MAX_FILE_BYTES)?.unwrap_or_default();
+        let local = parse_memberships(&passwd, &group, user);
         let AccountSource::System = self.source else { return Ok(local) };
         let Some(name) = system::user_with_id(root, user)? else { return Ok(None) };
         // `id` prints the primary group first.
@@ -36,27 +36,27 @@ impl Accounts {
 }
 
 /// Finds the groups in the content of `/etc/passwd` and `/etc/group`. Ignores malformed lines.
-fn of_files(passwd: &[u8], group: &[u8], user: u32) -> Option<Memberships> {
+fn parse_memberships(passwd: &[u8], group: &[u8], user: u32) -> Option<Memberships> {
     let lines = |content: &'_ [u8]| -> Vec<Vec<Vec<u8>>> {
         let fields = |line: &[u8]| line.split(|byte| *byte == b':').map(<[u8]>::to_vec).collect();
         content.split(|byte| *byte == b'\n').map(fields).collect()
     };
     let account = lines(passwd)
         .into_iter()
-        .find(|fields| fields.get(2).and_then(|id| number(id)) == Some(user))?;
-    let (name, primary) = (account.first()?, number(account.get(3)?)?);
+        .find(|fields| fields.get(2).and_then(|id| parse_id(id)) == Some(user))?;
+    let (name, primary) = (account.first()?, parse_id(account.get(3)?)?);
     let lists_user = |members: &[u8]| {
         members.split(|byte| *byte == b',').any(|member| member == name.as_slice())
     };
     let further = lines(group)
         .into_iter()
         .filter(|fields| fields.get(3).is_some_and(|members| lists_user(members)))
-        .filter_map(|fields| number(fields.get(2)?))
+        .filter_map(|fields| parse_id(fields.get(2)?))
         .filter(|id| *id != primary);
     Some(Memberships { group: primary, groups: std::iter::once(primary).chain(further).collect() })
 }
 
-fn number(text: &[u8]) -> Option<u32> {
+fn parse_id(text: &[u8]) -> Option<u32> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
@@ -68,7 +68,8 @@ mod tests {
     fn files_give_primary_and_supplementary_groups() {
         let passwd = b"root:x:0:0::/root:/bin/sh\nbroken:x\nweb:x:33:33::/:\n";
         let group = b"root:x:0:\nadm:x:4:bob,web\nwww:x:33:web\nwebmasters:x:9:webmaster\n";
-        let of = |user| of_files(passwd, group, user).map(|found| (found.group, found.groups));
+        let of =
+            |user| parse_memberships(passwd, group, user).map(|found| (found.group, found.groups));
         assert_eq!(of(33), Some((33, vec![33, 4])));
         assert_eq!(of(0), Some((0, vec![0])));
         assert_eq!(of(7), None);

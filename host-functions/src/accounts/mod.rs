@@ -38,10 +38,10 @@ use crate::node::Node;
 use crate::tree::root::Root;
 
 /// Maximum length of a user or group name in a look-up, in bytes.
-pub const MAX_ACCOUNT_NAME: usize = 255;
+pub const MAX_ACCOUNT_NAME_BYTES: usize = 255;
 
 /// Maximum number of users returned for one directory.
-const MAX_USERS: usize = 100;
+const MAX_USERS_PER_DIRECTORY: usize = 100;
 
 /// Source of accounts on a node, and the lock for changing them.
 #[derive(Debug)]
@@ -135,7 +135,7 @@ impl Accounts {
         }
         names.sort_unstable();
         names.dedup();
-        names.truncate(MAX_USERS);
+        names.truncate(MAX_USERS_PER_DIRECTORY);
         Ok(names)
     }
 
@@ -175,10 +175,10 @@ impl Node {
 
 /// Rejects a name that no account can have.
 fn check_lookup(name: &str) -> Result<(), HostCallError> {
-    if name.is_empty() || name.len() > MAX_ACCOUNT_NAME || name.contains(['\0', ':', '\n']) {
+    if name.is_empty() || name.len() > MAX_ACCOUNT_NAME_BYTES || name.contains(['\0', ':', '\n']) {
         let display_name: String = truncate(name, 80);
         return Err(HostCallError::invalid(format!(
-            "invalid account name `{}`: expected 1 to {MAX_ACCOUNT_NAME} bytes without NUL, `:` or newline",
+            "invalid account name `{}`: expected 1 to {MAX_ACCOUNT_NAME_BYTES} bytes without NUL, `:` or newline",
             escape(&display_name)
         )));
     }

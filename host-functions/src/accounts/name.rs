@@ -6,10 +6,10 @@ use host_access::text::{escape, truncate};
 use crate::error::HostCallError;
 
 /// Maximum length of the name of an account to create or change, in bytes.
-pub const MAX_NAME: usize = 32;
+pub const MAX_NAME_BYTES: usize = 32;
 
 /// Maximum length of a comment, home directory or shell, in bytes.
-pub const MAX_FIELD: usize = 255;
+pub const MAX_FIELD_BYTES: usize = 255;
 
 /// Largest user or group ID. In system calls, the next number means "do not change".
 pub const MAX_ID: u32 = u32::MAX - 1;
@@ -30,13 +30,13 @@ pub(crate) fn check_name(name: &str) -> Result<(), HostCallError> {
     let stem = name.strip_suffix('$').unwrap_or(name);
     let begins = stem.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
     let rest = stem.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte));
-    if begins && rest && name.len() <= MAX_NAME {
+    if begins && rest && name.len() <= MAX_NAME_BYTES {
         return Ok(());
     }
     let display_name: String = truncate(name, 80);
     Err(HostCallError::invalid(format!(
         "invalid user or group name `{}`: expected a letter or `_`, then letters, digits, `_`, `.` or `-`, optionally `$` at the end, \
-         and at most {MAX_NAME} bytes",
+         and at most {MAX_NAME_BYTES} bytes",
         escape(&display_name)
     )))
 }
@@ -74,8 +74,8 @@ pub(crate) fn check_field(field: UserField, text: &str) -> Result<(), HostCallEr
     let refuse = |what: &str| {
         Err(HostCallError::invalid(format!("the {} of a user {what}", field.as_str())))
     };
-    if text.len() > MAX_FIELD {
-        return refuse(&format!("must not exceed {MAX_FIELD} bytes"));
+    if text.len() > MAX_FIELD_BYTES {
+        return refuse(&format!("must not exceed {MAX_FIELD_BYTES} bytes"));
     }
     if text.contains(|c: char| c == ':' || c.is_control()) {
         return refuse("must not contain `:` or control characters");
@@ -107,7 +107,7 @@ mod tests {
         for good in ["root", "_apt", "systemd-network", "web.2", "HOST$", "a"] {
             check_name(good).unwrap();
         }
-        let long = "a".repeat(MAX_NAME + 1);
+        let long = "a".repeat(MAX_NAME_BYTES + 1);
         for bad in [
             "", "-r", "--help", "a:b", "a\nb", "a b", "0", "1a", "a,b", "a$b", "$", ".", ".a", "ä",
             "a/b", "a\0", &long,
@@ -138,7 +138,7 @@ mod tests {
             (UserField::Home, ""),
             (UserField::Home, "/var/../etc"),
             (UserField::Shell, "/bin/sh:x"),
-            (UserField::Shell, &format!("/{}", "a".repeat(MAX_FIELD))),
+            (UserField::Shell, &format!("/{}", "a".repeat(MAX_FIELD_BYTES))),
         ] {
             assert!(check_field(field, bad).is_err(), "{bad:?}");
         }

@@ -42,7 +42,7 @@ pub(crate) fn read_login(name: &str) -> AccessRequest {
 pub(crate) fn password_matches(name: &str, secret: &AssetName) -> AccessRequest {
     AccessRequest::new("accounts.password-matches", Operation::Content, name)
         .needs_object(Domain::User, "read", name)
-        .needs(password(secret))
+        .needs(password_permission(secret))
 }
 
 pub(crate) fn create_user(name: &str, user: &NewUser) -> AccessRequest {
@@ -51,17 +51,17 @@ pub(crate) fn create_user(name: &str, user: &NewUser) -> AccessRequest {
         true => {
             Permission::ImpliedObject { domain: Domain::Group, verb: JOIN, name: group.to_owned() }
         }
-        false => join(group),
+        false => join_permission(group),
     };
     change("accounts.create-user", Domain::User, "create", name)
-        .needs_all(user.joined().map(join))
-        .needs_all(user.password.as_ref().map(password))
+        .needs_all(user.joined_groups().map(join))
+        .needs_all(user.password.as_ref().map(password_permission))
 }
 
 pub(crate) fn change_user(name: &str, user: &UserChange) -> AccessRequest {
     change("accounts.change-user", Domain::User, "modify", name)
-        .needs_all(user.joined().map(join))
-        .needs_all(user.password.as_ref().map(password))
+        .needs_all(user.joined_groups().map(join_permission))
+        .needs_all(user.password.as_ref().map(password_permission))
 }
 
 pub(crate) fn delete_user(name: &str) -> AccessRequest {
@@ -88,10 +88,10 @@ fn change(function: &'static str, domain: Domain, verb: &'static str, name: &str
     AccessRequest::new(function, Operation::Change, name).needs_object(domain, verb, name)
 }
 
-fn join(group: &str) -> Permission {
+fn join_permission(group: &str) -> Permission {
     Permission::Object { domain: Domain::Group, verb: JOIN, name: group.to_owned() }
 }
 
-fn password(secret: &AssetName) -> Permission {
+fn password_permission(secret: &AssetName) -> Permission {
     Permission::Asset { name: secret.clone(), usage: AssetUse::Write }
 }

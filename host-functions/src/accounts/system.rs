@@ -12,10 +12,10 @@ use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Maximum duration of one look-up.
-const DEADLINE: Duration = Duration::from_secs(30);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum size of `/etc/nsswitch.conf`, in bytes.
-const MAX_CONFIGURATION: u64 = 64 * 1024;
+const MAX_NSSWITCH_BYTES: u64 = 64 * 1024;
 
 /// Returns the ID of the account called `name`.
 pub(super) fn find(
@@ -25,7 +25,7 @@ pub(super) fn find(
 ) -> Result<Option<u32>, HostCallError> {
     match files::find(root, kind, name)? {
         Some(id) => Ok(Some(id)),
-        None => Ok(named(root, kind, name)?.and_then(|fields| number(&fields, 2))),
+        None => Ok(entry_by_name(root, kind, name)?.and_then(|fields| numeric_field(&fields, 2))),
     }
 }
 
@@ -34,7 +34,9 @@ pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, HostCallErro
     let local = files::user(root, name)?;
     let found = match local {
         Some(user) => Some(user),
-        None => named(root, AccountKind::User, name)?.and_then(|fields| directory_user(&fields)),
+        None => {
+            entry_by_name(root, AccountKind::User, name)?.and_then(|fields| directory_user(&fields))
+        }
     };
     let Some(mut user) = found else { return Ok(None) };
     if user.group_name.is_none() {
@@ -58,12 +60,17 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallEr
     if let Some(group) = files::group(root, name)? {
         return Ok(Some(group));
     }
-    Ok(named(root, AccountKind::Group, name)?.and_then(|fields| {
+    Ok(entry_by_name(root, AccountKind::Group, name)?.and_then(|fields| {
         let mut members: Vec<String> =
             fields.get(3)?.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
         members.sort_unstable();
         members.dedup();
-        Some(Group { id: number(&fields, 2)?, members, hidden_members: Vec::new(), local: false })
+        Some(Group {
+            id: numeric_field(&fields, 2)?,
+            members,
+            hidden_members: Vec::new(),
+            local: false,
+        })
     }))
 }
 
@@ -93,10 +100,13 @@ pub(super) fn groups(
     local: bool,
 ) -> Result<Option<Vec<u32>>, HostCallError> {
     // systemd adds no groups to a user of `/etc/passwd`.
-    if local && !directories(root, AccountKind::Group)?.iter().any(|source| source != "systemd") {
+    if local
+        && !directory_services(root, AccountKind::Group)?.iter().any(|source| source != "systemd")
+    {
         return Ok(None);
     }
-    let Some(finished) = tools::query(root, "id", &["-G", name], Instant::now() + DEADLINE)? else {
+    let Some(finished) = tools::query(root, "id", &["-G", name], Instant::now() + LOOKUP_TIMEOUT)?
+    else {
         return Ok(None);
     };
     let ids = finished.split_whitespace().filter_map(|id| id.parse().ok()).collect::<Vec<u32>>();
@@ -106,8 +116,8 @@ pub(super) fn groups(
 fn directory_user(fields: &[String]) -> Option<User> {
     let field = |index: usize| fields.get(index).cloned().unwrap_or_default();
     Some(User {
-        id: number(fields, 2)?,
-        group: number(fields, 3)?,
+        id: numeric_field(fields, 2)?,
+        group: numeric_field(fields, 3)?,
         group_name: None,
         groups: Vec::new(),
         directory_groups: Vec::new(),
@@ -119,7 +129,11 @@ fn directory_user(fields: &[String]) -> Option<User> {
 }
 
 /// Returns the fields of the account called `name` from a directory service.
-fn named(root: &Root, kind: AccountKind, name: &str) -> Result<Option<Vec<String>>, HostCallError> {
+fn entry_by_name(
+    root: &Root,
+    kind: AccountKind,
+    name: &str,
+) -> Result<Option<Vec<String>>, HostCallError> {
     // `getent` takes a number for an ID, and a `-` for an option.
     if name.starts_with('-') || name.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(None);
@@ -129,10 +143,11 @@ fn named(root: &Root, kind: AccountKind, name: &str) -> Result<Option<Vec<String
 
 /// Returns the fields of the account with this name or ID from a directory service.
 fn entry(root: &Root, kind: AccountKind, key: &str) -> Result<Option<Vec<String>>, HostCallError> {
-    if directories(root, kind)?.is_empty() {
+    if directory_services(root, kind)?.is_empty() {
         return Ok(None);
     }
-    let line = tools::query(root, "getent", &[database(kind), key], Instant::now() + DEADLINE)?;
+    let line =
+        tools::query(root, "getent", &[database(kind), key], Instant::now() + LOOKUP_TIMEOUT)?;
     Ok(line.and_then(|text| Some(text.lines().next()?.split(':').map(str::to_owned).collect())))
 }
 
@@ -144,9 +159,9 @@ fn database(kind: AccountKind) -> &'static str {
 }
 
 /// Returns the directory services that `/etc/nsswitch.conf` names for users or groups.
-fn directories(root: &Root, kind: AccountKind) -> Result<Vec<String>, HostCallError> {
+fn directory_services(root: &Root, kind: AccountKind) -> Result<Vec<String>, HostCallError> {
     let configuration =
-        root.read_file(b"/etc/nsswitch.conf", MAX_CONFIGURATION)?.unwrap_or_default();
+        root.read_file(b"/etc/nsswitch.conf", MAX_NSSWITCH_BYTES)?.unwrap_or_default();
     Ok(sources(&String::from_utf8_lossy(&configuration), database(kind)))
 }
 
@@ -160,7 +175,7 @@ fn sources(configuration: &str, database: &str) -> Vec<String> {
     others.filter(|word| !matches!(*word, "files" | "compat")).map(str::to_owned).collect()
 }
 
-fn number(fields: &[String], index: usize) -> Option<u32> {
+fn numeric_field(fields: &[String], index: usize) -> Option<u32> {
     fields.get(index)?.parse().ok()
 }
 

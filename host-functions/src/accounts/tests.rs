@@ -76,7 +76,7 @@ fn change() -> accounts::UserChange {
 #[test]
 fn find_rejects_invalid_names() {
     let root = Root::open(std::path::Path::new("/")).unwrap();
-    for bad in ["", "a:b", "a\0", "a\nb", &"x".repeat(MAX_ACCOUNT_NAME + 1)] {
+    for bad in ["", "a:b", "a\0", "a\nb", &"x".repeat(MAX_ACCOUNT_NAME_BYTES + 1)] {
         assert!(
             matches!(
                 Accounts::of(&root).find(&root, AccountKind::User, bad),

@@ -51,7 +51,7 @@ fn members(line: &EntryFields) -> Vec<String> {
 
 /// Returns the id of a process of this user.
 #[expect(clippy::disallowed_methods, reason = "lists the kernel's processes")]
-fn process_of(user: u32) -> Option<u32> {
+fn find_process_of_user(user: u32) -> Option<u32> {
     let mut processes = std::fs::read_dir("/proc")
         .ok()?
         .flatten()
@@ -253,7 +253,7 @@ impl HostContext {
             });
         }
         if self.node().root().is_system()
-            && let Some(process) = id.parse().ok().and_then(process_of)
+            && let Some(process) = id.parse().ok().and_then(find_process_of_user)
         {
             return Err(HostCallError::Busy(format!(
                 "process {process} runs as this user; end it, and run the undo again"

@@ -13,7 +13,7 @@ use super::{Archive, Comparison, Observation};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::files::object::FileKind;
-use crate::files::{CHUNK, is_reliable};
+use crate::files::{CHUNK_BYTES, is_reliable};
 
 /// Files whose content is that of the archive, with their metadata from before they were read.
 type SameFiles = BTreeMap<String, Stat>;
@@ -40,17 +40,17 @@ impl HostContext {
         let (_, directory) = self.open_archive_directory(request, path)?;
         let mut listing = Listing::new(archive.strip, &archive.include);
         if let Some(directory) = &directory {
-            listing.follow(
-                directory
-                    .inner_links(self.node().root(), |name| recorded.contains(&(name, false)))?,
-            );
+            listing.follow(directory.links_to_subdirectories(self.node().root(), |name| {
+                recorded.contains(&(name, false))
+            })?);
         }
-        let (mut same, mut buffers) = (SameFiles::new(), [vec![0; CHUNK], vec![0; CHUNK]]);
+        let (mut same, mut buffers) =
+            (SameFiles::new(), [vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]]);
         self.read_archive(archive, &mut |entry| {
             let added = listing.add(&entry.name, &entry.kind, entry.mode)?;
             if let (Some((name, ListedMember::File { .. })), Some(directory)) = (added, &directory)
                 && let Some(stat) =
-                    same_content(directory, &name, &mut entry.content, &mut buffers)?
+                    stat_if_same_content(directory, &name, &mut entry.content, &mut buffers)?
             {
                 same.insert(name, stat);
             }
@@ -64,12 +64,12 @@ impl HostContext {
             let full = wit_name(name, member.is_directory());
             let stat =
                 directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
-            let is_left = self.is_left_to_other(path, name);
-            fingerprint.add(&full, same.get(name).or(stat.as_ref()), is_left);
+            let is_managed_elsewhere = self.is_managed_by_other_resource(path, name);
+            fingerprint.add(&full, same.get(name).or(stat.as_ref()), is_managed_elsewhere);
             match (stat, &directory) {
-                (Some(_), _) if is_left => {}
+                (Some(_), _) if is_managed_elsewhere => {}
                 (Some(stat), Some(directory)) => {
-                    refuse_other_kind(directory, name, member, &stat, &recorded)?;
+                    reject_kind_mismatch(directory, name, member, &stat, &recorded)?;
                     let is_own = recorded.contains(&(name.as_str(), member.is_directory()));
                     let [owner, group, mode] =
                         self.declared_by_others(path, name).unwrap_or_default();
@@ -78,7 +78,7 @@ impl HostContext {
                         group: archive.group.filter(|_| !group),
                         mode: !mode,
                     };
-                    if differs(directory, name, member, &stat, compared, &same, is_own)? {
+                    if member_differs(directory, name, member, &stat, compared, &same, is_own)? {
                         comparison.changed.push(full.clone());
                     }
                 }
@@ -92,8 +92,8 @@ impl HostContext {
         for (name, is_directory) in recorded {
             if let Some(directory) = &directory
                 && is_obsolete(name, is_directory)
-                && !self.is_left_to_other(path, name)
-                && has(directory, name, is_directory)?
+                && !self.is_managed_by_other_resource(path, name)
+                && has_member(directory, name, is_directory)?
             {
                 comparison.obsolete.push(wit_name(name, is_directory));
             }
@@ -117,9 +117,10 @@ impl HostContext {
             self.check_deadline()?;
             let stat =
                 directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
-            let (full, is_left) = (wit_name(name, is_directory), self.is_left_to_other(path, name));
-            fingerprint.add(&full, stat.as_ref(), is_left);
-            if is_left
+            let (full, is_managed_elsewhere) =
+                (wit_name(name, is_directory), self.is_managed_by_other_resource(path, name));
+            fingerprint.add(&full, stat.as_ref(), is_managed_elsewhere);
+            if is_managed_elsewhere
                 || self.is_in_other_tree(path, name)
                 || stat.is_none_or(|stat| is_directory != is_kind(&stat, FileKind::Directory))
             {
@@ -143,7 +144,11 @@ impl HostContext {
 }
 
 /// Returns true if an object of the recorded type is at `name`.
-fn has(directory: &OpenDirectory, name: &str, is_directory: bool) -> Result<bool, HostCallError> {
+fn has_member(
+    directory: &OpenDirectory,
+    name: &str,
+    is_directory: bool,
+) -> Result<bool, HostCallError> {
     Ok(directory
         .stat(name)?
         .is_some_and(|stat| is_kind(&stat, FileKind::Directory) == is_directory))
@@ -154,7 +159,7 @@ fn is_kind(stat: &Stat, kind: FileKind) -> bool {
 }
 
 /// Compares a file with its content in the archive. Returns its metadata if they are the same.
-fn same_content(
+fn stat_if_same_content(
     directory: &OpenDirectory,
     name: &str,
     content: &mut MemberContent<'_>,
@@ -165,7 +170,7 @@ fn same_content(
         let count = content.fill(expected)?;
         // One more byte shows whether the file ends here too.
         let limit = if count < expected.len() { count + 1 } else { count };
-        if read(&file, &mut found[..limit])
+        if fill_buffer(&file, &mut found[..limit])
             .map_err(|errno| directory.failed("reading", name, errno))?
             != count
             || found[..count] != expected[..count]
@@ -179,7 +184,7 @@ fn same_content(
 }
 
 /// Reads until the buffer is full or the file ends.
-fn read(file: &rustix::fd::OwnedFd, buffer: &mut [u8]) -> Result<usize, Errno> {
+fn fill_buffer(file: &rustix::fd::OwnedFd, buffer: &mut [u8]) -> Result<usize, Errno> {
     let mut filled = 0;
     while filled < buffer.len() {
         match rustix::io::read(file, &mut buffer[filled..]) {
@@ -194,7 +199,7 @@ fn read(file: &rustix::fd::OwnedFd, buffer: &mut [u8]) -> Result<usize, Errno> {
 
 /// Fails if a directory is where the archive has something else, or the other way round. Only
 /// members that earlier runs have created may be replaced like that.
-fn refuse_other_kind(
+fn reject_kind_mismatch(
     directory: &OpenDirectory,
     name: &str,
     member: &ListedMember,
@@ -214,7 +219,7 @@ fn refuse_other_kind(
     )))
 }
 
-fn differs(
+fn member_differs(
     directory: &OpenDirectory,
     name: &str,
     member: &ListedMember,

@@ -21,12 +21,12 @@ use crate::tree::ObjectHolder;
 use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
 use crate::tree::root::Root;
 
-const WITHIN: ResolveFlags = ResolveFlags::BENEATH
+const CONFINED_RESOLVE_FLAGS: ResolveFlags = ResolveFlags::BENEATH
     .union(ResolveFlags::NO_SYMLINKS)
     .union(ResolveFlags::NO_MAGICLINKS)
     .union(ResolveFlags::NO_XDEV);
 
-const OPEN_DIRECTORY: OFlags =
+const OPEN_DIRECTORY_FLAGS: OFlags =
     OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 /// Open directory. Names in it are relative, and empty for the directory itself.
@@ -59,7 +59,7 @@ impl HostContext {
 
     /// Returns true if another resource of the run manages this member. It is then left to that
     /// resource.
-    pub(crate) fn is_left_to_other(&self, path: &NodePath, name: &str) -> bool {
+    pub(crate) fn is_managed_by_other_resource(&self, path: &NodePath, name: &str) -> bool {
         self.other_holder(path, name).is_some_and(|holder| !holder.path.ends_with(b"/**"))
     }
 
@@ -98,7 +98,12 @@ impl OpenDirectory {
     /// Opens the directory at a resolved path, or returns `None` if nothing exists there.
     pub(crate) fn open(resolved: &ResolvedPath) -> Result<Option<Self>, HostCallError> {
         let display_path = resolved.display_path.clone();
-        match rustix::fs::openat(&resolved.parent, &resolved.name, OPEN_DIRECTORY, Mode::empty()) {
+        match rustix::fs::openat(
+            &resolved.parent,
+            &resolved.name,
+            OPEN_DIRECTORY_FLAGS,
+            Mode::empty(),
+        ) {
             Ok(fd) => Ok(Some(Self { fd, display_path })),
             Err(Errno::NOENT) => Ok(None),
             Err(Errno::NOTDIR | Errno::LOOP) => {
@@ -111,7 +116,7 @@ impl OpenDirectory {
     /// Returns the links at the top that lead to a subdirectory, with their targets, such as `man`
     /// in `/usr/local`. Leaves out those of the resource itself, and all if another user could have
     /// made them.
-    pub(crate) fn inner_links(
+    pub(crate) fn links_to_subdirectories(
         &self,
         root: &Root,
         is_own: impl Fn(&str) -> bool,
@@ -196,12 +201,18 @@ impl OpenDirectory {
 
     /// Opens a directory in it, or returns `None` if it does not exist.
     pub(crate) fn subdirectory(&self, name: &str) -> Result<Option<OwnedFd>, HostCallError> {
-        self.open_member(name, OPEN_DIRECTORY)
+        self.open_member(name, OPEN_DIRECTORY_FLAGS)
     }
 
     fn open_member(&self, name: &str, flags: OFlags) -> Result<Option<OwnedFd>, HostCallError> {
         let path = if name.is_empty() { "." } else { name };
-        match rustix::fs::openat2(&self.fd, path, flags | OFlags::CLOEXEC, Mode::empty(), WITHIN) {
+        match rustix::fs::openat2(
+            &self.fd,
+            path,
+            flags | OFlags::CLOEXEC,
+            Mode::empty(),
+            CONFINED_RESOLVE_FLAGS,
+        ) {
             Ok(fd) => Ok(Some(fd)),
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NXIO) => Ok(None),
             Err(Errno::XDEV) => Err(HostCallError::UnsafePath(format!(
@@ -212,8 +223,8 @@ impl OpenDirectory {
         }
     }
 
-    /// Removes a member of the expected type. Returns false if another object is there, or a
-    /// directory that is not empty.
+    /// Removes a member of the expected type. Returns false if nothing or another object is there,
+    /// or a directory that is mounted or not empty.
     pub(crate) fn remove(&self, name: &str, is_directory: bool) -> Result<bool, HostCallError> {
         let Some((parent, last)) = self.parent(name)? else { return Ok(false) };
         let flags = if is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
@@ -257,9 +268,9 @@ pub(crate) struct MembersFingerprint(Sha256);
 impl MembersFingerprint {
     /// Adds a member. Only the existence counts for one that is left to another resource. The times
     /// and size of a directory change with the files of others in it.
-    pub(crate) fn add(&mut self, name: &str, stat: Option<&Stat>, is_left: bool) {
+    pub(crate) fn add(&mut self, name: &str, stat: Option<&Stat>, is_managed_elsewhere: bool) {
         let exists = stat.is_some();
-        let state = stat.filter(|_| !is_left).map(|stat| {
+        let state = stat.filter(|_| !is_managed_elsewhere).map(|stat| {
             let times = (stat.st_mtime, stat.st_mtime_nsec, stat.st_ctime, stat.st_ctime_nsec);
             let own = (!FileKind::of(stat).is_ok_and(|kind| kind == FileKind::Directory))
                 .then_some((stat.st_ino, stat.st_size, times));

@@ -30,12 +30,12 @@ pub(super) struct ArchiveEntry<'e> {
 pub(super) struct MemberContent<'e> {
     reader: &'e mut dyn Read,
     meter: &'e Meter,
-    read: u64,
+    bytes_read: u64,
 }
 
 impl<'e> MemberContent<'e> {
     pub(super) fn new(reader: &'e mut dyn Read, meter: &'e Meter) -> Self {
-        Self { reader, meter, read: 0 }
+        Self { reader, meter, bytes_read: 0 }
     }
 
     /// Fills `buffer` as far as the content goes, and returns the number of bytes.
@@ -46,10 +46,10 @@ impl<'e> MemberContent<'e> {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(self.meter.failed(error)),
+                Err(error) => return Err(self.meter.read_error(error)),
             }
         }
-        self.read += filled as u64;
+        self.bytes_read += filled as u64;
         Ok(filled)
     }
 
@@ -57,7 +57,7 @@ impl<'e> MemberContent<'e> {
     /// content.
     pub(super) fn finish(mut self, buffer: &mut [u8]) -> Result<u64, HostCallError> {
         while self.fill(buffer)? == buffer.len() {}
-        Ok(self.read)
+        Ok(self.bytes_read)
     }
 }
 

@@ -14,13 +14,13 @@ use super::meter::{Meter, MeteredReader};
 use super::{tar, zip};
 use crate::assets::AssetSource;
 use crate::error::HostCallError;
-use crate::files::CHUNK;
+use crate::files::CHUNK_BYTES;
 
 /// Number of bytes that show the format: a header of tar.
-const HEAD: usize = 512;
+const DETECTION_BYTES: usize = 512;
 
 /// Maximum memory for decompressing xz, in KiB. `xz -9` needs 65 MiB.
-const MAX_XZ_MEMORY: u32 = 128 << 10;
+const MAX_XZ_MEMORY_KIB: u32 = 128 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ArchiveFormat {
@@ -34,7 +34,7 @@ enum ArchiveFormat {
 
 impl ArchiveFormat {
     /// Returns the format of a file that starts with `head`.
-    fn of(head: &[u8]) -> Option<Self> {
+    fn detect(head: &[u8]) -> Option<Self> {
         match head {
             [0x1f, 0x8b, ..] => Some(Self::Gzip),
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
@@ -60,10 +60,10 @@ pub(super) fn read(
     };
     let mut asset = assets.open(digest).map_err(unreadable)?;
     let mut head = Vec::new();
-    asset.by_ref().take(HEAD as u64).read_to_end(&mut head).map_err(unreadable)?;
-    let format = ArchiveFormat::of(&head)
+    asset.by_ref().take(DETECTION_BYTES as u64).read_to_end(&mut head).map_err(unreadable)?;
+    let format = ArchiveFormat::detect(&head)
         .ok_or_else(|| HostCallError::invalid("the file is neither a tar nor a zip archive"))?;
-    let mut source = BufReader::with_capacity(CHUNK, Cursor::new(head).chain(asset));
+    let mut source = BufReader::with_capacity(CHUNK_BYTES, Cursor::new(head).chain(asset));
     match format {
         ArchiveFormat::Zip => return zip::read(assets, digest, meter, visit),
         ArchiveFormat::Tar => {
@@ -80,7 +80,7 @@ pub(super) fn read(
             visit,
         )?,
         ArchiveFormat::Xz => {
-            let reader = XzReader::new_mem_limit(&mut source, true, MAX_XZ_MEMORY);
+            let reader = XzReader::new_mem_limit(&mut source, true, MAX_XZ_MEMORY_KIB);
             tar::read(MeteredReader { reader, meter }, meter, visit)?;
         }
         ArchiveFormat::Zstd => tar::read(

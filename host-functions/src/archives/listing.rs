@@ -16,23 +16,23 @@ use crate::tree::staging::STAGING_PREFIX;
 pub(super) const MAX_MEMBERS: usize = 100_000;
 
 /// Maximum size of all names, in bytes. The node records them after each run.
-pub(super) const MAX_NAMES: usize = 3 << 20;
+pub(super) const MAX_TOTAL_NAME_BYTES: usize = 3 << 20;
 
 /// Maximum length of one name, in bytes. It leaves room for the path of the directory.
-const MAX_NAME: usize = 3_000;
+const MAX_NAME_BYTES: usize = 3_000;
 
 /// Maximum length of a part of a name, in bytes.
-const MAX_PART: usize = 255;
+const MAX_NAME_PART_BYTES: usize = 255;
 
 /// Permissions that members can have: write access only for the owner, and no set-id bits.
-const MODE: u32 = 0o755;
+const ALLOWED_MODE_BITS: u32 = 0o755;
 
 /// Name of the directory itself, in lists of members.
-pub(super) const TOP: &str = "./";
+pub(super) const TOP_DIRECTORY_NAME: &str = "./";
 
 /// Returns the error for an archive with too many members or too long names.
 pub(super) fn too_many_members() -> HostCallError {
-    let names = MAX_NAMES >> 20;
+    let names = MAX_TOTAL_NAME_BYTES >> 20;
     HostCallError::TooLarge(format!(
         "the archive has more than {MAX_MEMBERS} members, or names of more than {names} MiB"
     ))
@@ -92,7 +92,7 @@ impl Listing {
     }
 
     /// Returns the name of a member behind the link that it starts with, or else `name`.
-    fn behind_link(&self, name: String, is_directory: bool) -> String {
+    fn resolve_leading_link(&self, name: String, is_directory: bool) -> String {
         let (first, rest) = name.split_at(name.find('/').unwrap_or(name.len()));
         self.links
             .get(first)
@@ -114,19 +114,30 @@ impl Listing {
         else {
             return Ok(None);
         };
-        let own = self.behind_link(own, *kind == EntryKind::Directory);
+        let own = self.resolve_leading_link(own, *kind == EntryKind::Directory);
         let member = match kind {
-            EntryKind::File => ListedMember::File { mode: mode & MODE },
+            EntryKind::File => ListedMember::File { mode: mode & ALLOWED_MODE_BITS },
             // The owner must always be able to enter it.
-            EntryKind::Directory => ListedMember::Directory { mode: mode & MODE | 0o700 },
+            EntryKind::Directory => {
+                ListedMember::Directory { mode: mode & ALLOWED_MODE_BITS | 0o700 }
+            }
             EntryKind::Symlink(target) => {
                 ListedMember::Symlink { target: link_target(&own, name, target)? }
             }
             EntryKind::HardLink(target) => match self.name(target)? {
-                Some(file) => ListedMember::HardLink { file: self.behind_link(file, false) },
-                None => return Err(leaves(name, "is a link to a member that is not unpacked")),
+                Some(file) => {
+                    ListedMember::HardLink { file: self.resolve_leading_link(file, false) }
+                }
+                None => {
+                    return Err(path_escape_error(
+                        name,
+                        "is a link to a member that is not unpacked",
+                    ));
+                }
             },
-            EntryKind::Special => return Err(leaves(name, "is a device, pipe or socket")),
+            EntryKind::Special => {
+                return Err(path_escape_error(name, "is a device, pipe or socket"));
+            }
         };
         self.insert(own.clone(), member.clone())?;
         Ok(Some((own, member)))
@@ -135,7 +146,7 @@ impl Listing {
     /// Returns all members with their parent directories, after the last one was added.
     pub(super) fn finish(mut self) -> Result<BTreeMap<String, ListedMember>, HostCallError> {
         let is_missing = |name: &&String| {
-            let places = [(*name).clone(), self.behind_link((*name).clone(), true)];
+            let places = [(*name).clone(), self.resolve_leading_link((*name).clone(), true)];
             !self.members.keys().any(|member| places.iter().any(|place| is_within(member, place)))
         };
         if let Some(name) = self.include.iter().find(is_missing) {
@@ -157,7 +168,7 @@ impl Listing {
                 None => self.insert(parent, ListedMember::Directory { mode: DIRECTORY_MODE })?,
                 Some(ListedMember::Directory { .. }) => {}
                 Some(_) => {
-                    return Err(leaves(
+                    return Err(path_escape_error(
                         parent.as_bytes(),
                         "is a directory and something else in the archive",
                     ));
@@ -168,7 +179,7 @@ impl Listing {
             if let ListedMember::HardLink { file } = member
                 && !matches!(self.members.get(file), Some(ListedMember::File { .. }))
             {
-                return Err(leaves(
+                return Err(path_escape_error(
                     name.as_bytes(),
                     "is a link to something that is no file of the archive",
                 ));
@@ -179,7 +190,7 @@ impl Listing {
 
     fn insert(&mut self, name: String, member: ListedMember) -> Result<(), HostCallError> {
         self.names += name.len() + 1;
-        if self.members.len() >= MAX_MEMBERS || self.names > MAX_NAMES {
+        if self.members.len() >= MAX_MEMBERS || self.names > MAX_TOTAL_NAME_BYTES {
             return Err(too_many_members());
         }
         // Only a directory may be listed again, with another mode.
@@ -200,7 +211,7 @@ impl Listing {
 
     /// Returns the name in the directory, or `None` if the member is left out.
     fn name(&self, name: &[u8]) -> Result<Option<String>, HostCallError> {
-        let parts = parts(name)?;
+        let parts = split_member_name(name)?;
         let Some(parts) = parts.get(self.strip..) else { return Ok(None) };
         let name = parts.join("/");
         let is_included = self.include.is_empty()
@@ -215,26 +226,26 @@ fn is_within(name: &str, directory: &str) -> bool {
 }
 
 /// Splits a name into its parts. Fails if they are not all names of files in the directory.
-fn parts(name: &[u8]) -> Result<Vec<&str>, HostCallError> {
+fn split_member_name(name: &[u8]) -> Result<Vec<&str>, HostCallError> {
     let text = std::str::from_utf8(name);
     let text = text.map_err(|_| {
         HostCallError::invalid(format!("the name `{}` is not UTF-8 text", escape_bytes(name)))
     })?;
     if text.starts_with('/') {
-        return Err(leaves(name, "is an absolute path"));
+        return Err(path_escape_error(name, "is an absolute path"));
     }
     let parts: Vec<&str> = text.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
     if parts.contains(&"..") {
-        return Err(leaves(name, "leads out of the directory"));
+        return Err(path_escape_error(name, "leads out of the directory"));
     }
     if text.chars().any(char::is_control)
-        || parts.iter().any(|part| part.len() > MAX_PART)
-        || text.len() > MAX_NAME
+        || parts.iter().any(|part| part.len() > MAX_NAME_PART_BYTES)
+        || text.len() > MAX_NAME_BYTES
     {
-        return Err(leaves(name, "is too long, or contains a control character"));
+        return Err(path_escape_error(name, "is too long, or contains a control character"));
     }
     if parts.iter().any(|part| part.starts_with(STAGING_PREFIX)) {
-        return Err(leaves(name, "is a name for staged files"));
+        return Err(path_escape_error(name, "is a name for staged files"));
     }
     Ok(parts)
 }
@@ -244,13 +255,13 @@ fn parts(name: &[u8]) -> Result<Vec<&str>, HostCallError> {
 /// `..` is allowed only at the start, where it leads up from a real directory. After a name, it
 /// could lead up from wherever another link points.
 fn link_target(own: &str, name: &[u8], target: &[u8]) -> Result<String, HostCallError> {
-    let escapes = || leaves(name, "is a link out of the directory");
+    let escapes = || path_escape_error(name, "is a link out of the directory");
     let text = std::str::from_utf8(target).map_err(|_| escapes())?;
     let parts: Vec<&str> = text.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
     let up = parts.iter().take_while(|part| **part == "..").count();
     let is_inside = up <= own.matches('/').count() && !parts[up..].contains(&"..");
     if text.is_empty()
-        || text.len() > MAX_NAME
+        || text.len() > MAX_NAME_BYTES
         || text.starts_with('/')
         || text.contains('\0')
         || !is_inside
@@ -260,7 +271,7 @@ fn link_target(own: &str, name: &[u8], target: &[u8]) -> Result<String, HostCall
     Ok(text.to_owned())
 }
 
-fn leaves(name: &[u8], why: &str) -> HostCallError {
+fn path_escape_error(name: &[u8], why: &str) -> HostCallError {
     let name = host_access::text::truncate(escape_bytes(name), 200);
     HostCallError::UnsafePath(format!("the archive is unsafe: `{name}` {why}"))
 }
@@ -268,7 +279,7 @@ fn leaves(name: &[u8], why: &str) -> HostCallError {
 /// Returns a name as the WIT shows it.
 pub(super) fn wit_name(name: &str, is_directory: bool) -> String {
     match (name, is_directory) {
-        ("", _) => TOP.to_owned(),
+        ("", _) => TOP_DIRECTORY_NAME.to_owned(),
         (name, true) => format!("{name}/"),
         (name, false) => name.to_owned(),
     }
@@ -277,12 +288,12 @@ pub(super) fn wit_name(name: &str, is_directory: bool) -> String {
 /// Checks the name of a member that the guest passes. Returns it without the final `/`, and true
 /// for a directory.
 pub(super) fn parse(name: &str) -> Result<(&str, bool), HostCallError> {
-    if name == TOP {
+    if name == TOP_DIRECTORY_NAME {
         return Ok(("", true));
     }
     let (plain, is_directory) = name.strip_suffix('/').map_or((name, false), |plain| (plain, true));
-    let is_normal =
-        parts(plain.as_bytes()).is_ok_and(|parts| !parts.is_empty() && parts.join("/") == plain);
+    let is_normal = split_member_name(plain.as_bytes())
+        .is_ok_and(|parts| !parts.is_empty() && parts.join("/") == plain);
     if is_normal {
         Ok((plain, is_directory))
     } else {

@@ -11,80 +11,83 @@ use crate::context::check_deadline;
 use crate::error::HostCallError;
 
 /// Maximum size of the whole content, in bytes.
-const MAX_CONTENT: u64 = 64 << 30;
+const MAX_CONTENT_BYTES: u64 = 64 << 30;
 
 /// Content that every archive may have, regardless of its own size.
-const FREE_CONTENT: u64 = 256 << 20;
+const BASE_CONTENT_BYTES: u64 = 256 << 20;
 
 /// Maximum content for each byte of the archive beyond that. Real archives stay far below.
-const MAX_RATIO: u64 = 200;
+const MAX_COMPRESSION_RATIO: u64 = 200;
 
 /// Maximum size of the headers of one member, in bytes.
-const MAX_HEADERS: u64 = 1 << 20;
+const MAX_HEADER_BYTES: u64 = 1 << 20;
 
 /// Counts what is read from an archive, and stops at a limit.
 pub(super) struct Meter {
     deadline: Instant,
-    left: Cell<u64>,
+    remaining_bytes: Cell<u64>,
     /// Bytes left for the headers of the next member. `None` while content is read.
-    headers: Cell<Option<u64>>,
+    remaining_header_bytes: Cell<Option<u64>>,
     /// Reason why a read was stopped. Decoders only pass on the message of an error.
-    stopped: RefCell<Option<HostCallError>>,
+    stop_reason: RefCell<Option<HostCallError>>,
 }
 
 impl Meter {
     /// Creates the limits for an archive of `size` bytes.
     pub(super) fn new(size: u64, deadline: Instant) -> Self {
-        let left = size.saturating_mul(MAX_RATIO).saturating_add(FREE_CONTENT).min(MAX_CONTENT);
+        let remaining_bytes = size
+            .saturating_mul(MAX_COMPRESSION_RATIO)
+            .saturating_add(BASE_CONTENT_BYTES)
+            .min(MAX_CONTENT_BYTES);
         Self {
             deadline,
-            left: Cell::new(left),
-            headers: Cell::new(None),
-            stopped: RefCell::default(),
+            remaining_bytes: Cell::new(remaining_bytes),
+            remaining_header_bytes: Cell::new(None),
+            stop_reason: RefCell::default(),
         }
     }
 
     /// Starts to read the headers of a member. Decoders keep them in memory.
     pub(super) fn begin_headers(&self) {
-        self.headers.set(Some(MAX_HEADERS));
+        self.remaining_header_bytes.set(Some(MAX_HEADER_BYTES));
     }
 
     /// Returns the number of bytes since `begin_headers`.
     pub(super) fn header_bytes(&self) -> u64 {
-        MAX_HEADERS - self.headers.get().unwrap_or(MAX_HEADERS)
+        MAX_HEADER_BYTES - self.remaining_header_bytes.get().unwrap_or(MAX_HEADER_BYTES)
     }
 
     /// Starts to read content.
     pub(super) fn begin_content(&self) {
-        self.headers.set(None);
+        self.remaining_header_bytes.set(None);
     }
 
     /// Converts an error from reading the archive.
-    pub(super) fn failed(&self, error: impl std::fmt::Display) -> HostCallError {
+    pub(super) fn read_error(&self, error: impl std::fmt::Display) -> HostCallError {
         let damaged = || {
             HostCallError::invalid(format!(
                 "the archive is damaged or truncated: {}",
                 escape(&error.to_string())
             ))
         };
-        self.stopped.take().unwrap_or_else(damaged)
+        self.stop_reason.take().unwrap_or_else(damaged)
     }
 
     fn count(&self, bytes: usize) -> Result<(), HostCallError> {
         check_deadline(self.deadline)?;
         let bytes = bytes as u64;
         let too_large = |what: &str| HostCallError::TooLarge(format!("the archive has {what}"));
-        let left = self
-            .left
+        let remaining_bytes = self
+            .remaining_bytes
             .get()
             .checked_sub(bytes)
             .ok_or_else(|| too_large("too much content for its size"))?;
-        self.left.set(left);
-        if let Some(headers) = self.headers.get() {
+        self.remaining_bytes.set(remaining_bytes);
+        if let Some(headers) = self.remaining_header_bytes.get() {
             let headers = headers
                 .checked_sub(bytes)
                 .ok_or_else(|| too_large("headers of more than 1 MiB for one member"))?;
-            self.headers.set(Some(headers));
+            self.remaining_header_bytes.set(Some(headers));
         }
         Ok(())
     }
@@ -101,7 +104,7 @@ impl<R: Read> Read for MeteredReader<'_, R> {
         let count = self.reader.read(buffer)?;
         self.meter.count(count).map_err(|error| {
             let text = error.to_string();
-            *self.meter.stopped.borrow_mut() = Some(error);
+            *self.meter.stop_reason.borrow_mut() = Some(error);
             io::Error::other(text)
         })?;
         Ok(count)

@@ -7,36 +7,36 @@ use host_access::{
 use super::Archive;
 
 pub(crate) fn compare(path: &NodePath, archive: &Archive) -> AccessRequest {
-    about("archives.compare", Operation::Content, path, PathOperation::ReadDirectory)
-        .needs(asset(archive))
+    path_request("archives.compare", Operation::Content, path, PathOperation::ReadDirectory)
+        .needs(asset_permission(archive))
 }
 
 pub(crate) fn observe(path: &NodePath) -> AccessRequest {
-    about("archives.observe", Operation::Content, path, PathOperation::ReadDirectory)
+    path_request("archives.observe", Operation::Content, path, PathOperation::ReadDirectory)
 }
 
 pub(crate) fn unpack(path: &NodePath, archive: &Archive) -> AccessRequest {
     let attributes = Attributes { owner: archive.owner, group: archive.group, mode: None };
-    about("archives.unpack", Operation::Change, path, PathOperation::RemoveTree)
+    path_request("archives.unpack", Operation::Change, path, PathOperation::RemoveTree)
         .needs(Permission::Attributes(attributes))
-        .needs(asset(archive))
+        .needs(asset_permission(archive))
 }
 
 pub(crate) fn remove(path: &NodePath) -> AccessRequest {
-    about("archives.remove", Operation::Change, path, PathOperation::RemoveTree)
+    path_request("archives.remove", Operation::Change, path, PathOperation::RemoveTree)
 }
 
 pub(crate) fn discard_staged(path: &NodePath, staging_name: &str) -> AccessRequest {
-    about("archives.discard-staged", Operation::Cleanup, path, PathOperation::RemoveTree)
+    path_request("archives.discard-staged", Operation::Cleanup, path, PathOperation::RemoveTree)
         .needs(Permission::Staged { name: staging_name.to_owned() })
 }
 
 /// The names in an archive are shown to the guest, so a sensitive one is refused.
-fn asset(archive: &Archive) -> Permission {
+fn asset_permission(archive: &Archive) -> Permission {
     Permission::Asset { name: archive.asset.clone(), usage: AssetUse::Read }
 }
 
-fn about(
+fn path_request(
     function: &'static str,
     kind: Operation,
     path: &NodePath,

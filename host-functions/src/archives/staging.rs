@@ -9,21 +9,21 @@ use rustix::io::Errno;
 
 use super::directory::OpenDirectory;
 use super::entry::MemberContent;
-use super::listing::{TOP, parse};
+use super::listing::{TOP_DIRECTORY_NAME, parse};
 use crate::error::HostCallError;
 use crate::files::resolved_path::ResolvedPath;
 
 /// Name of the file that lists the members which did not exist before.
-const CREATED: &str = "created";
+const CREATED_LIST_NAME: &str = "created";
 
 /// Name of that file while it is written.
-const NEW_LIST: &str = "created.new";
+const PARTIAL_LIST_NAME: &str = "created.new";
 
 /// Name of a link before it is moved to its place.
-const LINK: &str = "link";
+const STAGED_LINK_NAME: &str = "link";
 
 /// Maximum size of the list, in bytes.
-const MAX_LIST: u64 = 8 << 20;
+const MAX_LIST_BYTES: u64 = 8 << 20;
 
 /// Owner, group and mode of a new object. `None` is the user of this process.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +31,7 @@ pub(super) struct Ownership {
     pub(super) owner: Option<u32>,
     pub(super) group: Option<u32>,
     /// True in the directory of another user, whose access list the object must not keep.
-    pub(super) clears_lists: bool,
+    pub(super) clears_access_lists: bool,
 }
 
 impl Ownership {
@@ -43,7 +43,7 @@ impl Ownership {
     pub(super) fn set(self, fd: BorrowedFd<'_>, mode: u32) -> Result<(), Errno> {
         let (owner, group) = self.ids();
         rustix::fs::fchown(fd, owner, group)?;
-        if self.clears_lists {
+        if self.clears_access_lists {
             crate::files::takeover::remove_named_entries(fd)?;
         }
         rustix::fs::fchmod(fd, Mode::from_raw_mode(mode))
@@ -69,7 +69,7 @@ impl StagingDirectory {
     }
 
     /// Opens the directory that an earlier operation has left, or returns `None` if there is none.
-    pub(super) fn left(
+    pub(super) fn open_leftover(
         directory: &OpenDirectory,
         name: &str,
         run_as: u32,
@@ -97,7 +97,7 @@ impl StagingDirectory {
         self.files += 1;
         let failed = |errno| HostCallError::system(errno, "writing a staged file");
         let file = self.new_file(&name).map_err(failed)?;
-        let mut buffer = vec![0; crate::files::CHUNK];
+        let mut buffer = vec![0; crate::files::CHUNK_BYTES];
         loop {
             let count = content.fill(&mut buffer)?;
             write_all(&file, &buffer[..count]).map_err(failed)?;
@@ -113,10 +113,10 @@ impl StagingDirectory {
     /// whole.
     pub(super) fn record_created(&self, members: &[String]) -> Result<(), HostCallError> {
         let text: String = members.iter().flat_map(|member| [member, "\n"]).collect();
-        let written = self.new_file(NEW_LIST).and_then(|file| {
+        let written = self.new_file(PARTIAL_LIST_NAME).and_then(|file| {
             write_all(&file, text.as_bytes())?;
             rustix::fs::fsync(&file)?;
-            rustix::fs::renameat(&self.fd, NEW_LIST, &self.fd, CREATED)
+            rustix::fs::renameat(&self.fd, PARTIAL_LIST_NAME, &self.fd, CREATED_LIST_NAME)
         });
         written.map_err(|errno| HostCallError::system(errno, "writing the list of new files"))
     }
@@ -145,10 +145,10 @@ impl StagingDirectory {
         parent: BorrowedFd<'_>,
         name: &str,
     ) -> Result<(), Errno> {
-        rustix::fs::symlinkat(target, &self.fd, LINK)?;
+        rustix::fs::symlinkat(target, &self.fd, STAGED_LINK_NAME)?;
         let (owner, group) = ownership.ids();
-        rustix::fs::chownat(&self.fd, LINK, owner, group, AtFlags::SYMLINK_NOFOLLOW)?;
-        self.put(LINK, parent, name)
+        rustix::fs::chownat(&self.fd, STAGED_LINK_NAME, owner, group, AtFlags::SYMLINK_NOFOLLOW)?;
+        self.put(STAGED_LINK_NAME, parent, name)
     }
 
     /// Creates another name of `file` in `directory`, and moves it to its place.
@@ -158,10 +158,10 @@ impl StagingDirectory {
         parent: BorrowedFd<'_>,
         name: &str,
     ) -> Result<(), Errno> {
-        rustix::fs::linkat(directory, file, &self.fd, LINK, AtFlags::empty())?;
-        self.put(LINK, parent, name)?;
+        rustix::fs::linkat(directory, file, &self.fd, STAGED_LINK_NAME, AtFlags::empty())?;
+        self.put(STAGED_LINK_NAME, parent, name)?;
         // A rename onto another name of the same file does nothing.
-        match rustix::fs::unlinkat(&self.fd, LINK, AtFlags::empty()) {
+        match rustix::fs::unlinkat(&self.fd, STAGED_LINK_NAME, AtFlags::empty()) {
             Err(Errno::NOENT) | Ok(()) => Ok(()),
             Err(errno) => Err(errno),
         }
@@ -187,23 +187,28 @@ impl StagingDirectory {
         directory: &OpenDirectory,
         resolved: &ResolvedPath,
     ) -> Result<(), HostCallError> {
-        let created =
-            self.created().map_err(|errno| directory.failed("reading", &self.name, errno))?;
-        remove_members(directory, created.lines().filter(|name| *name != TOP))?;
+        let created = self
+            .read_created_list()
+            .map_err(|errno| directory.failed("reading", &self.name, errno))?;
+        remove_members(directory, created.lines().filter(|name| *name != TOP_DIRECTORY_NAME))?;
         self.remove(directory)?;
-        if created.lines().any(|name| name == TOP) { remove_top(resolved) } else { Ok(()) }
+        if created.lines().any(|name| name == TOP_DIRECTORY_NAME) {
+            remove_top(resolved)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the list of new members. Empty if the operation has not got that far.
-    fn created(&self) -> Result<String, Errno> {
+    fn read_created_list(&self) -> Result<String, Errno> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let file = match rustix::fs::openat(&self.fd, CREATED, flags, Mode::empty()) {
+        let file = match rustix::fs::openat(&self.fd, CREATED_LIST_NAME, flags, Mode::empty()) {
             Ok(file) => std::fs::File::from(file),
             Err(Errno::NOENT) => return Ok(String::new()),
             Err(errno) => return Err(errno),
         };
         let mut text = String::new();
-        file.take(MAX_LIST)
+        file.take(MAX_LIST_BYTES)
             .read_to_string(&mut text)
             .map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))?;
         Ok(text)

@@ -7,10 +7,10 @@ use tar::{Archive, EntryType, Header};
 use super::entry::{ArchiveEntry, EntryKind, MemberContent, MemberVisitor};
 use super::meter::{Meter, MeteredReader};
 use crate::error::HostCallError;
-use crate::files::CHUNK;
+use crate::files::CHUNK_BYTES;
 
 /// Size of a header, in bytes.
-const BLOCK: u64 = 512;
+const HEADER_BYTES: u64 = 512;
 
 /// Returns true if `head` is the first header of a tar archive.
 pub(super) fn is_header(head: &[u8]) -> bool {
@@ -32,29 +32,30 @@ pub(super) fn read<R: Read>(
     visit: MemberVisitor<'_>,
 ) -> Result<(), HostCallError> {
     let mut archive = Archive::new(stream);
-    let mut buffer = vec![0; CHUNK];
-    let mut entries = archive.entries().map_err(|error| meter.failed(error))?;
+    let mut buffer = vec![0; CHUNK_BYTES];
+    let mut entries = archive.entries().map_err(|error| meter.read_error(error))?;
     loop {
         meter.begin_headers();
         let Some(entry) = entries.next() else { break };
-        let mut entry = entry.map_err(|error| meter.failed(error))?;
+        let mut entry = entry.map_err(|error| meter.read_error(error))?;
         meter.begin_content();
         let Some(kind) = kind_of(&entry) else { continue };
         let (name, size) = (entry.path_bytes().into_owned(), entry.size());
-        let mode = entry.header().mode().map_err(|error| meter.failed(error))?;
+        let mode = entry.header().mode().map_err(|error| meter.read_error(error))?;
         let mut member =
             ArchiveEntry { name, kind, mode, content: MemberContent::new(&mut entry, meter) };
         visit(&mut member)?;
         if member.content.finish(&mut buffer)? != size {
-            return Err(meter.failed("it ends within a member"));
+            return Err(meter.read_error("it ends within a member"));
         }
     }
     // An archive ends with a block of zeros, which was read in search of another header.
-    if meter.header_bytes() < BLOCK {
-        return Err(meter.failed("its end is missing"));
+    if meter.header_bytes() < HEADER_BYTES {
+        return Err(meter.read_error("its end is missing"));
     }
     meter.begin_content();
-    io::copy(&mut archive.into_inner(), &mut io::sink()).map_err(|error| meter.failed(error))?;
+    io::copy(&mut archive.into_inner(), &mut io::sink())
+        .map_err(|error| meter.read_error(error))?;
     Ok(())
 }
 

@@ -14,7 +14,7 @@ use super::{Archive, DIRECTORY_MODE};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::files::resolved_path::ResolvedPath;
-use crate::files::takeover::inherits_from_other;
+use crate::files::takeover::inherits_foreign_access_list;
 use crate::undo::Extent;
 
 /// Archive whose files are complete in the staging directory.
@@ -40,7 +40,7 @@ impl HostContext {
             .collect::<Result<BTreeSet<_>, HostCallError>>()?;
         obsolete.iter().try_for_each(|name| parse(name).map(drop))?;
         let changed_before = self.may_have_changed();
-        let resolved = self.locate(request, path)?.needed()?;
+        let resolved = self.locate(request, path)?.require_parent()?;
         self.record_path(path.as_bytes(), Extent::Attributes)
             .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let (directory, is_new) = open_or_create(&resolved, archive)?;
@@ -93,7 +93,7 @@ impl HostContext {
         members.iter().try_for_each(|name| parse(name).map(drop))?;
         let (resolved, directory) = self.open_archive_directory(request, path)?;
         let (Some(resolved), Some(directory)) = (resolved, directory) else { return Ok(()) };
-        let is_top = |name: &&String| name.as_str() == super::listing::TOP;
+        let is_top = |name: &&String| name.as_str() == super::listing::TOP_DIRECTORY_NAME;
         let innermost_first: BTreeSet<&String> = members.iter().collect();
         self.record_members(path, innermost_first.into_iter().rev())?;
         remove_members(
@@ -131,7 +131,7 @@ impl HostContext {
         let run_as = self.node().run_as().0;
         let (resolved, directory) = self.open_archive_directory(request, path)?;
         let (Some(resolved), Some(directory)) = (resolved, directory) else { return Ok(()) };
-        match StagingDirectory::left(&directory, name, run_as)? {
+        match StagingDirectory::open_leftover(&directory, name, run_as)? {
             Some(staging) => staging.undo(&directory, &resolved),
             None => Ok(()),
         }
@@ -151,10 +151,9 @@ impl HostContext {
         staging.record_created(top.as_slice())?;
         let (mut listing, mut files) =
             (Listing::new(archive.strip, &archive.include), BTreeMap::new());
-        listing.follow(
-            directory
-                .inner_links(self.node().root(), |name| obsolete.iter().any(|own| own == name))?,
-        );
+        listing.follow(directory.links_to_subdirectories(self.node().root(), |name| {
+            obsolete.iter().any(|own| own == name)
+        })?);
         self.read_archive(archive, &mut |entry| {
             if let Some((name, ListedMember::File { mode })) =
                 listing.add(&entry.name, &entry.kind, entry.mode)?
@@ -229,7 +228,7 @@ fn open_or_create(
     let ownership = Ownership {
         owner: archive.owner,
         group: archive.group,
-        clears_lists: inherits_from_other(&resolved.parent, archive.owner),
+        clears_access_lists: inherits_foreign_access_list(&resolved.parent, archive.owner),
     };
     ownership.set(directory.fd(), DIRECTORY_MODE).map_err(failed)?;
     Ok((directory, true))
@@ -246,7 +245,7 @@ fn ownership(
     Ok(Ownership {
         owner,
         group: archive.group.or(stat.map(|stat| stat.st_gid)),
-        clears_lists: inherits_from_other(directory.fd(), owner),
+        clears_access_lists: inherits_foreign_access_list(directory.fd(), owner),
     })
 }
 

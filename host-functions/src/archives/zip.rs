@@ -12,18 +12,18 @@ use rawzip::{
 };
 
 use super::entry::{ArchiveEntry, EntryKind, MemberContent, MemberVisitor};
-use super::listing::{MAX_MEMBERS, MAX_NAMES, too_many_members};
+use super::listing::{MAX_MEMBERS, MAX_TOTAL_NAME_BYTES, too_many_members};
 use super::meter::{Meter, MeteredReader};
 use crate::assets::AssetSource;
 use crate::error::HostCallError;
-use crate::files::CHUNK;
+use crate::files::CHUNK_BYTES;
 
 /// Maximum length of the target of a link, in bytes.
-const MAX_TARGET: usize = 4095;
+const MAX_LINK_TARGET_BYTES: usize = 4095;
 
 /// Number of blocks at the end of the asset that stay in memory. The directory of most archives
 /// fits.
-const LAST_BLOCKS: usize = 8;
+const CACHED_TAIL_BLOCKS: usize = 8;
 
 /// Member as the directory of the archive lists it.
 struct ZipMember {
@@ -32,7 +32,7 @@ struct ZipMember {
     kind: EntryKind,
     method: CompressionMethod,
     offset: u64,
-    at: ZipArchiveEntryWayfinder,
+    wayfinder: ZipArchiveEntryWayfinder,
 }
 
 /// Passes each member of the archive to `visit`, in the order of their content.
@@ -42,18 +42,18 @@ pub(super) fn read(
     meter: &Meter,
     visit: MemberVisitor<'_>,
 ) -> Result<(), HostCallError> {
-    let source = BlockReader::open(assets, digest).map_err(|error| meter.failed(error))?;
+    let source = BlockReader::open(assets, digest).map_err(|error| meter.read_error(error))?;
     let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
     let archive = ZipLocator::new().locate_in_reader(&source, &mut buffer, source.size);
-    let archive = archive.map_err(|(_, error)| meter.failed(error))?;
-    let mut chunk = vec![0; CHUNK];
+    let archive = archive.map_err(|(_, error)| meter.read_error(error))?;
+    let mut chunk = vec![0; CHUNK_BYTES];
     let mut end = 0;
     for member in members(&archive, &mut buffer, meter)? {
-        let ZipMember { name, mode, mut kind, method, at, .. } = member;
-        let entry = archive.get_entry(at).map_err(|error| meter.failed(error))?;
+        let ZipMember { name, mode, mut kind, method, wayfinder, .. } = member;
+        let entry = archive.get_entry(wayfinder).map_err(|error| meter.read_error(error))?;
         let range = entry.compressed_data_range();
         if range.0 < end {
-            return Err(meter.failed("several members share their content"));
+            return Err(meter.read_error("several members share their content"));
         }
         end = range.1;
         let decoder: Box<dyn Read + '_> = match method {
@@ -68,7 +68,7 @@ pub(super) fn read(
         let mut reader = entry.verifying_reader(MeteredReader { reader: decoder, meter });
         let mut content = MemberContent::new(&mut reader, meter);
         if let EntryKind::Symlink(target) = &mut kind {
-            let mut bytes = vec![0; MAX_TARGET + 1];
+            let mut bytes = vec![0; MAX_LINK_TARGET_BYTES + 1];
             let length = content.fill(&mut bytes)?;
             bytes.truncate(length);
             *target = bytes;
@@ -77,7 +77,7 @@ pub(super) fn read(
         visit(&mut member)?;
         member.content.finish(&mut chunk)?;
     }
-    source.finish().map_err(|error| meter.failed(error))
+    source.finish().map_err(|error| meter.read_error(error))
 }
 
 /// Returns the members, in the order of their content.
@@ -88,9 +88,9 @@ fn members(
 ) -> Result<Vec<ZipMember>, HostCallError> {
     let (mut members, mut names) = (Vec::new(), 0);
     let mut entries = archive.entries(buffer);
-    while let Some(entry) = entries.next_entry().map_err(|error| meter.failed(error))? {
+    while let Some(entry) = entries.next_entry().map_err(|error| meter.read_error(error))? {
         names += entry.file_path().len();
-        if members.len() == MAX_MEMBERS || names > MAX_NAMES {
+        if members.len() == MAX_MEMBERS || names > MAX_TOTAL_NAME_BYTES {
             return Err(too_many_members());
         }
         if entry.flags().is_encrypted() {
@@ -109,12 +109,12 @@ fn members(
             () if mode.is_symlink() => EntryKind::Symlink(Vec::new()),
             () => EntryKind::File,
         };
-        let (method, offset, at) =
+        let (method, offset, wayfinder) =
             (entry.compression_method(), entry.local_header_offset(), entry.wayfinder());
-        members.push(ZipMember { name, mode: mode.permissions(), kind, method, offset, at });
+        members.push(ZipMember { name, mode: mode.permissions(), kind, method, offset, wayfinder });
     }
     if members.len() as u64 != archive.entries_hint() {
-        return Err(meter.failed("its directory is incomplete"));
+        return Err(meter.read_error("its directory is incomplete"));
     }
     members.sort_by_key(|member| member.offset);
     Ok(members)
@@ -148,7 +148,7 @@ impl AssetCursor {
             Vec::new()
         };
         block.clear();
-        self.reader.by_ref().take(CHUNK as u64).read_to_end(&mut block)?;
+        self.reader.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut block)?;
         let is_block = !block.is_empty();
         if is_block {
             self.recent.push_back((self.next, block));
@@ -163,10 +163,11 @@ impl<'a> BlockReader<'a> {
     fn open(assets: &'a dyn AssetSource, digest: &'a Digest) -> io::Result<Self> {
         let mut current =
             AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
-        while current.advance(LAST_BLOCKS)? {}
+        while current.advance(CACHED_TAIL_BLOCKS)? {}
         let last = current.recent;
-        let size =
-            last.back().map_or(0, |(number, block)| number * CHUNK as u64 + block.len() as u64);
+        let size = last
+            .back()
+            .map_or(0, |(number, block)| number * CHUNK_BYTES as u64 + block.len() as u64);
         let current =
             AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
         Ok(Self { assets, digest, size, last, current: RefCell::new(current) })
@@ -183,7 +184,7 @@ impl ReaderAt for BlockReader<'_> {
         if offset >= self.size {
             return Ok(0);
         }
-        let (number, start) = (offset / CHUNK as u64, (offset % CHUNK as u64) as usize);
+        let (number, start) = (offset / CHUNK_BYTES as u64, (offset % CHUNK_BYTES as u64) as usize);
         let copy = |blocks: &VecDeque<(u64, Vec<u8>)>, buffer: &mut [u8]| {
             let (_, block) = blocks.iter().find(|(found, _)| *found == number)?;
             let bytes = block.get(start..)?;

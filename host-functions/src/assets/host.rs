@@ -9,14 +9,14 @@ use super::requests;
 use crate::bindings::runtime::host::assets;
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::files::{CHUNK, MAX_READ};
+use crate::files::{CHUNK_BYTES, MAX_READ_BYTES};
 
 impl assets::Host for HostContext {
     fn size(&mut self, name: String) -> Result<u64, HostCallError> {
         let asset = parse(&name)?;
         self.authorize(&requests::size(&asset))?;
-        let digest = plain(&asset)?;
-        self.assets().size(&digest).ok_or_else(|| missing(&digest))
+        let digest = plain_digest(&asset)?;
+        self.assets().size(&digest).ok_or_else(|| missing_asset_error(&digest))
     }
 
     fn read(&mut self, name: String, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
@@ -25,18 +25,21 @@ impl assets::Host for HostContext {
             return self.read_own_secret(slot, offset, length);
         }
         self.authorize(&requests::read(&asset))?;
-        let digest = plain(&asset)?;
+        let digest = plain_digest(&asset)?;
         let failed = |error: io::Error| {
             HostCallError::Other(format!("reading asset {digest}: {}", error.kind()))
         };
-        let size = self.assets().size(&digest).ok_or_else(|| missing(&digest))?;
+        let size = self.assets().size(&digest).ok_or_else(|| missing_asset_error(&digest))?;
         if offset >= size {
             return Ok(Vec::new());
         }
         let mut content = self.assets().open(&digest).map_err(failed)?;
         self.skip(&mut content, offset).map_err(|error| error.unwrap_or_else(failed))?;
         let mut bytes = Vec::new();
-        content.take(u64::from(length.min(MAX_READ))).read_to_end(&mut bytes).map_err(failed)?;
+        content
+            .take(u64::from(length.min(MAX_READ_BYTES)))
+            .read_to_end(&mut bytes)
+            .map_err(failed)?;
         self.trace_constant();
         Ok(bytes)
     }
@@ -86,8 +89,9 @@ impl HostContext {
         let mut left = bytes;
         while left > 0 {
             self.check_deadline().map_err(SkipError::Call)?;
-            let skipped = io::copy(&mut content.take(left.min(CHUNK as u64)), &mut io::sink())
-                .map_err(SkipError::Read)?;
+            let skipped =
+                io::copy(&mut content.take(left.min(CHUNK_BYTES as u64)), &mut io::sink())
+                    .map_err(SkipError::Read)?;
             if skipped == 0 {
                 break;
             }
@@ -103,7 +107,7 @@ fn parse(name: &str) -> Result<AssetName, HostCallError> {
 
 /// Returns the digest of an asset that is not sensitive. Authorisation has already refused
 /// sensitive ones.
-fn plain(asset: &AssetName) -> Result<Digest, HostCallError> {
+fn plain_digest(asset: &AssetName) -> Result<Digest, HostCallError> {
     match asset {
         AssetName::Plain(digest) => Ok(*digest),
         AssetName::Secret(_) => {
@@ -112,6 +116,6 @@ fn plain(asset: &AssetName) -> Result<Digest, HostCallError> {
     }
 }
 
-fn missing(digest: &Digest) -> HostCallError {
+fn missing_asset_error(digest: &Digest) -> HostCallError {
     HostCallError::Other(format!("asset {digest} is listed but not in the bundle"))
 }

@@ -3,11 +3,11 @@
 use host_access::{AccessRequest, AssetName, AssetUse, Operation, Permission};
 
 pub(crate) fn size(name: &AssetName) -> AccessRequest {
-    about("assets.size", name, AssetUse::Size)
+    asset_request("assets.size", name, AssetUse::Size)
 }
 
 pub(crate) fn read(name: &AssetName) -> AccessRequest {
-    about("assets.read", name, AssetUse::Read)
+    asset_request("assets.read", name, AssetUse::Read)
 }
 
 pub(crate) fn read_secret(slot: &str) -> AccessRequest {
@@ -15,7 +15,7 @@ pub(crate) fn read_secret(slot: &str) -> AccessRequest {
         .needs(Permission::Secret { slot: slot.to_owned() })
 }
 
-fn about(function: &'static str, name: &AssetName, usage: AssetUse) -> AccessRequest {
+fn asset_request(function: &'static str, name: &AssetName, usage: AssetUse) -> AccessRequest {
     AccessRequest::new(function, Operation::Content, name)
         .needs(Permission::Asset { name: name.clone(), usage })
 }

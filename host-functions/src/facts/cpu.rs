@@ -7,10 +7,10 @@ use super::machine;
 use crate::tree::root::Root;
 
 /// Maximum size read from `/proc/cpuinfo`, in bytes. A thousand processors need less.
-const MAX: u64 = 8 * 1024 * 1024;
+const MAX_CPUINFO_BYTES: u64 = 8 * 1024 * 1024;
 
 pub(super) fn gather(_root: &Root) -> Option<Json> {
-    machine::read("/proc/cpuinfo", MAX).map(|content| parse(&content))
+    machine::read("/proc/cpuinfo", MAX_CPUINFO_BYTES).map(|content| parse(&content))
 }
 
 fn parse(content: &str) -> Json {

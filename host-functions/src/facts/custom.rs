@@ -16,7 +16,7 @@ use rustix::fd::OwnedFd;
 use rustix::fs::{Dir, FileType, Mode, OFlags};
 use serde_json::{Map, Value as Json};
 
-use super::MAX_FILE;
+use super::MAX_FILE_BYTES;
 use super::program::{self, FactFileError};
 use crate::error::HostCallError;
 use crate::processes::native::{RunError, Runner};
@@ -25,7 +25,7 @@ use crate::tree::resolve::PathTarget;
 use crate::tree::root::Root;
 
 /// Directory of custom facts on the node.
-pub const DIRECTORY: &str = "/etc/runtime/facts.d";
+pub const CUSTOM_FACTS_DIRECTORY: &str = "/etc/runtime/facts.d";
 
 /// Maximum number of files in the directory.
 const MAX_FILES: usize = 200;
@@ -40,7 +40,7 @@ const MAX_INTEGER: u64 = 1 << 53;
 #[derive(Debug, thiserror::Error)]
 pub enum CustomError {
     /// The directory cannot be read.
-    #[error("cannot read the directory of custom facts `{DIRECTORY}`")]
+    #[error("cannot read the directory of custom facts `{CUSTOM_FACTS_DIRECTORY}`")]
     Directory(#[source] HostCallError),
     /// A file cannot be read.
     #[error("cannot read the custom fact `{path}`")]
@@ -73,16 +73,19 @@ pub enum CustomError {
 /// Gathers the custom facts of the node, by name. Runs programs one after the other.
 pub(super) fn gather(root: &Root, runner: &Runner) -> Result<Map<String, Json>, CustomError> {
     let mut facts = Map::new();
-    let until = Instant::now() + program::ALL_TIME;
-    for name in names(root).map_err(CustomError::Directory)? {
-        let path = format!("{DIRECTORY}/{}", escape_bytes(&name));
+    let until = Instant::now() + program::TOTAL_TIMEOUT;
+    for name in fact_file_names(root).map_err(CustomError::Directory)? {
+        let path = format!("{CUSTOM_FACTS_DIRECTORY}/{}", escape_bytes(&name));
         let invalid = |what: String| CustomError::Invalid { path: path.clone(), what };
         let (fact, format) = fact_name(&name).map_err(invalid)?;
-        let file = open(root, &name).map_err(|error| error.at(&path))?;
+        let file = open(root, &name).map_err(|error| error.with_path(&path))?;
         let content = match format {
-            FactFormat::Json | FactFormat::Yaml => read(file).map_err(|error| error.at(&path))?,
+            FactFormat::Json | FactFormat::Yaml => {
+                read(file).map_err(|error| error.with_path(&path))?
+            }
             FactFormat::Printed if file.mode.intersects(Mode::XUSR | Mode::XGRP | Mode::XOTH) => {
-                program::run(root, runner, &file.path, until).map_err(|error| error.at(&path))?
+                program::run(root, runner, &file.path, until)
+                    .map_err(|error| error.with_path(&path))?
             }
             FactFormat::Printed => {
                 let what = "expected an executable file, or a name that ends in `.json`, `.yaml` or `.yml`: run `chmod +x`, rename the file, or move it out of the directory";
@@ -112,16 +115,19 @@ enum FactFormat {
 
 /// Returns the sorted names in the directory, or an empty list if it does not exist. Skips hidden
 /// files, such as those of editors.
-fn names(root: &Root) -> Result<Vec<Vec<u8>>, HostCallError> {
+fn fact_file_names(root: &Root) -> Result<Vec<Vec<u8>>, HostCallError> {
     let doing = "listing its files";
-    let opened =
-        match resolve::open(root, DIRECTORY.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {
-            PathTarget::Opened { fd, .. } => fd,
-            PathTarget::Missing { .. } => return Ok(Vec::new()),
-            PathTarget::NotDirectory { .. } => {
-                return Err(HostCallError::WrongKind("not a directory".to_owned()));
-            }
-        };
+    let opened = match resolve::open(
+        root,
+        CUSTOM_FACTS_DIRECTORY.as_bytes(),
+        OFlags::RDONLY | OFlags::DIRECTORY,
+    )? {
+        PathTarget::Opened { fd, .. } => fd,
+        PathTarget::Missing { .. } => return Ok(Vec::new()),
+        PathTarget::NotDirectory { .. } => {
+            return Err(HostCallError::WrongKind("not a directory".to_owned()));
+        }
+    };
     let mut names = Vec::new();
     for entry in Dir::new(opened).map_err(|errno| HostCallError::system(errno, doing))? {
         let entry = entry.map_err(|errno| HostCallError::system(errno, doing))?;
@@ -158,7 +164,7 @@ fn fact_name(file: &[u8]) -> Result<(&str, FactFormat), String> {
 }
 
 impl FactFileError {
-    fn at(self, path: &str) -> CustomError {
+    fn with_path(self, path: &str) -> CustomError {
         let path = path.to_owned();
         match self {
             FactFileError::Call(source) => CustomError::Read { path, source },
@@ -177,7 +183,7 @@ struct TrustedFile {
 }
 
 fn open(root: &Root, name: &[u8]) -> Result<TrustedFile, FactFileError> {
-    let path = [DIRECTORY.as_bytes(), b"/", name].concat();
+    let path = [CUSTOM_FACTS_DIRECTORY.as_bytes(), b"/", name].concat();
     let target = resolve::open(root, &path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)
         .map_err(FactFileError::Call)?;
     let PathTarget::Opened { fd, path } = target else {
@@ -201,14 +207,14 @@ fn open(root: &Root, name: &[u8]) -> Result<TrustedFile, FactFileError> {
 fn read(file: TrustedFile) -> Result<Vec<u8>, FactFileError> {
     let mut content = Vec::new();
     let read = io::Read::read_to_end(
-        &mut io::Read::take(std::fs::File::from(file.fd), MAX_FILE + 1),
+        &mut io::Read::take(std::fs::File::from(file.fd), MAX_FILE_BYTES + 1),
         &mut content,
     );
     read.map_err(|error| FactFileError::Call(HostCallError::Other(error.kind().to_string())))?;
-    match content.len() as u64 > MAX_FILE {
-        true => {
-            Err(FactFileError::Invalid(format!("the file exceeds the limit of {MAX_FILE} bytes")))
-        }
+    match content.len() as u64 > MAX_FILE_BYTES {
+        true => Err(FactFileError::Invalid(format!(
+            "the file exceeds the limit of {MAX_FILE_BYTES} bytes"
+        ))),
         false => Ok(content),
     }
 }
@@ -322,7 +328,7 @@ mod tests {
         assert!(refusal("a.b.sh", "").contains("invalid name"));
         assert!(refusal("A.json", "1").contains("invalid name"));
         assert!(
-            refusal("a.json", &format!("\"{}\"", "x".repeat(MAX_FILE as usize)))
+            refusal("a.json", &format!("\"{}\"", "x".repeat(MAX_FILE_BYTES as usize)))
                 .contains("limit of 65536 bytes")
         );
         assert!(refusal("a.json", "9007199254740993").contains("beyond 2^53"));

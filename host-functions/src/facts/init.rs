@@ -9,7 +9,7 @@ use crate::tree::resolve::PathTarget;
 use crate::tree::root::Root;
 
 /// Paths that exist while an init system runs. sd_booted(3) checks the first one.
-const TRACES: [(&str, &str); 4] = [
+const INIT_MARKER_PATHS: [(&str, &str); 4] = [
     ("/run/systemd/system", "systemd"),
     ("/run/openrc/softlevel", "openrc"),
     ("/run/s6/services", "s6"),
@@ -18,7 +18,7 @@ const TRACES: [(&str, &str); 4] = [
 
 /// Names of process 1 that identify an init system. Containers often run another program as
 /// process 1.
-const PROCESSES: [(&str, &str); 5] = [
+const INIT_PROCESS_NAMES: [(&str, &str); 5] = [
     ("runit", "runit"),
     ("dinit", "dinit"),
     ("s6-svscan", "s6"),
@@ -27,15 +27,16 @@ const PROCESSES: [(&str, &str); 5] = [
 ];
 
 pub(super) fn gather(root: &Root) -> Option<Json> {
-    Some(json!({ "system": system(root) }))
+    Some(json!({ "system": detect_init_system(root) }))
 }
 
 /// Returns the init system that runs in the root.
-fn system(root: &Root) -> Option<&'static str> {
-    let traced = TRACES.iter().find(|(path, _)| exists(root, path)).map(|(_, system)| *system);
+fn detect_init_system(root: &Root) -> Option<&'static str> {
+    let traced =
+        INIT_MARKER_PATHS.iter().find(|(path, _)| exists(root, path)).map(|(_, system)| *system);
     traced.or_else(|| {
         let first = root.is_system().then(|| machine::read("/proc/1/comm", 64)).flatten()?;
-        PROCESSES.iter().find(|(name, _)| *name == first.trim()).map(|(_, system)| *system)
+        INIT_PROCESS_NAMES.iter().find(|(name, _)| *name == first.trim()).map(|(_, system)| *system)
     })
 }
 
@@ -61,7 +62,7 @@ mod tests {
             ("run/x", None),
         ] {
             let (_directory, root) = root_with(&[(file, "")]);
-            assert_eq!(system(&root), expected, "{file}");
+            assert_eq!(detect_init_system(&root), expected, "{file}");
         }
     }
 }

@@ -7,7 +7,7 @@ use super::machine;
 use crate::tree::root::Root;
 
 pub(super) fn gather(_root: &Root) -> Option<Json> {
-    machine::read("/proc/meminfo", super::MAX_FILE).map(|content| parse(&content))
+    machine::read("/proc/meminfo", super::MAX_FILE_BYTES).map(|content| parse(&content))
 }
 
 fn parse(content: &str) -> Json {

@@ -26,7 +26,7 @@ mod virtualization;
 
 use std::sync::{Arc, OnceLock};
 
-pub use custom::{CustomError, DIRECTORY as CUSTOM_DIRECTORY};
+pub use custom::{CUSTOM_FACTS_DIRECTORY as CUSTOM_DIRECTORY, CustomError};
 use host_access::text::escape;
 use serde_json::{Map, Value as Json, json};
 
@@ -35,7 +35,7 @@ use crate::processes::native::Runner;
 use crate::tree::root::Root;
 
 /// Maximum size of a fact file, in bytes.
-const MAX_FILE: u64 = 64 * 1024;
+const MAX_FILE_BYTES: u64 = 64 * 1024;
 
 /// Error of gathering facts.
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +59,7 @@ pub enum FactsError {
 type FactGroup = (&'static str, fn(&Root) -> Option<Json>);
 
 /// All groups, sorted by name.
-const GROUPS: [FactGroup; 8] = [
+const FACT_GROUPS: [FactGroup; 8] = [
     ("cpu", cpu::gather),
     ("fqdn", name::fqdn),
     ("init", init::gather),
@@ -79,8 +79,8 @@ pub struct Facts {
     groups: Option<(Arc<Root>, GroupCache)>,
 }
 
-/// Cached value of each group, in the order of `GROUPS`.
-type GroupCache = [OnceLock<Option<Json>>; GROUPS.len()];
+/// Cached value of each group, in the order of `FACT_GROUPS`.
+type GroupCache = [OnceLock<Option<Json>>; FACT_GROUPS.len()];
 
 impl Facts {
     /// Gathers the facts of the node with this root. `runner` runs the programs that print custom
@@ -121,7 +121,7 @@ impl Facts {
     /// Gathers all facts and returns them as one JSON object.
     pub fn all(&self) -> Json {
         let mut all = self.known.clone();
-        for (name, _) in GROUPS {
+        for (name, _) in FACT_GROUPS {
             all.extend(self.group(name).map(|group| (name.to_owned(), group.clone())));
         }
         all.into()
@@ -130,7 +130,7 @@ impl Facts {
     /// Returns the facts that are known so far, by the first part of their path. A group that the
     /// node lacks is null.
     pub fn gathered(&self) -> Map<String, Json> {
-        let groups = self.groups.iter().flat_map(|(_, cache)| GROUPS.iter().zip(cache));
+        let groups = self.groups.iter().flat_map(|(_, cache)| FACT_GROUPS.iter().zip(cache));
         let groups = groups.filter_map(|((name, _), cache)| {
             Some(((*name).to_owned(), cache.get()?.clone().unwrap_or_default()))
         });
@@ -140,15 +140,16 @@ impl Facts {
     fn group(&self, name: &str) -> Option<&Json> {
         let lazy = || {
             let (root, cache) = self.groups.as_ref()?;
-            let index = GROUPS.iter().position(|(group, _)| *group == name)?;
-            cache[index].get_or_init(|| GROUPS[index].1(root)).as_ref()
+            let index = FACT_GROUPS.iter().position(|(group, _)| *group == name)?;
+            cache[index].get_or_init(|| FACT_GROUPS[index].1(root)).as_ref()
         };
         self.known.get(name).or_else(lazy)
     }
 }
 
 fn read(root: &Root, path: &'static str) -> Result<Option<Vec<u8>>, FactsError> {
-    root.read_file(path.as_bytes(), MAX_FILE).map_err(|source| FactsError::Read { path, source })
+    root.read_file(path.as_bytes(), MAX_FILE_BYTES)
+        .map_err(|source| FactsError::Read { path, source })
 }
 
 fn text(bytes: &[u8]) -> Json {
@@ -183,10 +184,10 @@ pub(crate) mod tests {
         assert!(facts.get(["cpu", "count"]).unwrap().as_u64().unwrap() >= 1);
         assert_eq!(cached_groups(&facts), 1);
         let all = facts.all();
-        assert_eq!(cached_groups(&facts), GROUPS.len());
+        assert_eq!(cached_groups(&facts), FACT_GROUPS.len());
         assert_eq!(all["cpu"]["count"], facts.get(["cpu", "count"]).unwrap());
         assert_eq!(facts.get([""; 0]), Some(all));
-        assert!(GROUPS.is_sorted_by_key(|(name, _)| *name));
+        assert!(FACT_GROUPS.is_sorted_by_key(|(name, _)| *name));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use super::machine;
 use crate::tree::root::Root;
 
 /// Maximum size read from the kernel's list of mounts, in bytes.
-const MAX: u64 = 4 * 1024 * 1024;
+const MAX_MOUNTINFO_BYTES: u64 = 4 * 1024 * 1024;
 
 pub(super) fn gather(root: &Root) -> Option<Json> {
     if !root.is_system() {
@@ -46,16 +46,16 @@ impl Mount {
 
 /// Returns the visible file systems of the running system, by mount point.
 pub(crate) fn read() -> Option<BTreeMap<Vec<u8>, Mount>> {
-    Some(parse(&machine::read("/proc/self/mountinfo", MAX)?))
+    Some(parse(&machine::read("/proc/self/mountinfo", MAX_MOUNTINFO_BYTES)?))
 }
 
 /// Returns the visible mounts: of several on one path, only the last.
 fn parse(content: &str) -> BTreeMap<Vec<u8>, Mount> {
-    content.lines().filter_map(mount).collect()
+    content.lines().filter_map(parse_mount).collect()
 }
 
 /// Parses a line of proc_pid_mountinfo(5).
-fn mount(line: &str) -> Option<(Vec<u8>, Mount)> {
+fn parse_mount(line: &str) -> Option<(Vec<u8>, Mount)> {
     let (before, after) = line.split_once(" - ")?;
     let mut before = before.split(' ').skip(4);
     let (path, options) = (before.next()?, before.next()?);

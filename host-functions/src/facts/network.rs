@@ -13,7 +13,7 @@ use super::machine;
 use crate::tree::root::Root;
 
 /// Maximum size read from the routing table, in bytes.
-const MAX_ROUTES: u64 = 1024 * 1024;
+const MAX_ROUTE_TABLE_BYTES: u64 = 1024 * 1024;
 
 pub(super) fn gather(root: &Root) -> Option<Json> {
     if !root.is_system() {
@@ -25,7 +25,7 @@ pub(super) fn gather(root: &Root) -> Option<Json> {
     }
     let interfaces: BTreeMap<String, Json> =
         interfaces.into_iter().map(|(name, interface)| (name, interface.json())).collect();
-    let routes = machine::read("/proc/net/route", MAX_ROUTES).unwrap_or_default();
+    let routes = machine::read("/proc/net/route", MAX_ROUTE_TABLE_BYTES).unwrap_or_default();
     Some(json!({ "interfaces": interfaces, "default": default_route(&routes) }))
 }
 
@@ -49,9 +49,9 @@ impl Interface {
                 .filter(|mac| mac.iter().any(|byte| *byte != 0))
                 .map(|mac| mac.map(|byte| format!("{byte:02x}")).join(":"));
         } else if let Some(ipv4) = address.as_sockaddr_in() {
-            self.ipv4.push(with_prefix(&ipv4.ip().to_string(), found.netmask.as_ref()));
+            self.ipv4.push(cidr_notation(&ipv4.ip().to_string(), found.netmask.as_ref()));
         } else if let Some(ipv6) = address.as_sockaddr_in6() {
-            self.ipv6.push(with_prefix(&ipv6.ip().to_string(), found.netmask.as_ref()));
+            self.ipv6.push(cidr_notation(&ipv6.ip().to_string(), found.netmask.as_ref()));
         }
     }
 
@@ -63,7 +63,7 @@ impl Interface {
 }
 
 /// Formats an address with its prefix length: `10.0.0.2/24`.
-fn with_prefix(address: &str, mask: Option<&SockaddrStorage>) -> String {
+fn cidr_notation(address: &str, mask: Option<&SockaddrStorage>) -> String {
     let bits = mask.and_then(|mask| {
         let ipv4 = mask.as_sockaddr_in().map(|mask| mask.ip().to_bits().count_ones());
         ipv4.or_else(|| mask.as_sockaddr_in6().map(|mask| mask.ip().to_bits().count_ones()))

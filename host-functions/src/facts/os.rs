@@ -8,7 +8,7 @@ use super::{FactsError, os_release, read};
 use crate::tree::root::Root;
 
 /// Fields that become facts unchanged.
-const FIELDS: [(&str, &str); 5] = [
+const COPIED_OS_RELEASE_FIELDS: [(&str, &str); 5] = [
     ("ID", "id"),
     ("VERSION_ID", "version_id"),
     ("VERSION_CODENAME", "codename"),
@@ -23,7 +23,7 @@ pub(super) fn gather(root: &Root) -> Result<Json, FactsError> {
     };
     let fields = os_release::parse(&String::from_utf8_lossy(&content.unwrap_or_default()));
     let mut os = Map::new();
-    for (key, name) in FIELDS {
+    for (key, name) in COPIED_OS_RELEASE_FIELDS {
         os.extend(
             fields
                 .get(key)
@@ -47,7 +47,7 @@ pub(super) fn gather(root: &Root) -> Result<Json, FactsError> {
 mod tests {
     use std::os::unix::fs::symlink;
 
-    use super::super::MAX_FILE;
+    use super::super::MAX_FILE_BYTES;
     use super::super::tests::root_with;
     use super::*;
 
@@ -78,8 +78,11 @@ mod tests {
         let (directory, root) = root_with(&[("etc/os-release/x", "")]);
         assert!(matches!(gather(&root), Err(FactsError::Read { path: "/etc/os-release", .. })));
         std::fs::remove_dir_all(directory.path().join("etc/os-release")).unwrap();
-        std::fs::write(directory.path().join("etc/os-release"), vec![b'#'; MAX_FILE as usize + 1])
-            .unwrap();
+        std::fs::write(
+            directory.path().join("etc/os-release"),
+            vec![b'#'; MAX_FILE_BYTES as usize + 1],
+        )
+        .unwrap();
         assert!(matches!(gather(&root), Err(FactsError::Read { .. })), "too large");
     }
 

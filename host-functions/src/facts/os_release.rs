@@ -19,10 +19,10 @@ const FAMILIES: [(&str, &str); 9] = [
 /// Parses the assignments of the file. The last assignment of a name wins, as in a shell. Other
 /// lines are ignored.
 pub(super) fn parse(content: &str) -> BTreeMap<String, String> {
-    content.lines().filter_map(assignment).collect()
+    content.lines().filter_map(parse_assignment).collect()
 }
 
-fn assignment(line: &str) -> Option<(String, String)> {
+fn parse_assignment(line: &str) -> Option<(String, String)> {
     let (key, value) = line.trim().split_once('=')?;
     let named = !key.is_empty()
         && key

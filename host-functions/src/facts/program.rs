@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use host_access::split;
 
-use super::MAX_FILE;
+use super::MAX_FILE_BYTES;
 use crate::error::HostCallError;
 use crate::processes::native::{ProcessStatus, RunError, Runner};
 use crate::processes::own::run_query;
@@ -17,10 +17,10 @@ use crate::tree::resolve::PathTarget;
 use crate::tree::root::Root;
 
 /// Time limit of one program.
-const TIME: Duration = Duration::from_secs(5);
+const PROGRAM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time limit of all programs together.
-pub(super) const ALL_TIME: Duration = Duration::from_secs(30);
+pub(super) const TOTAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Error of reading a fact file or running its program.
 pub(super) enum FactFileError {
@@ -47,12 +47,12 @@ pub(super) fn run(
                 .to_owned(),
         );
     }
-    let time = TIME.min(until.saturating_duration_since(Instant::now()));
+    let time = PROGRAM_TIMEOUT.min(until.saturating_duration_since(Instant::now()));
     let program = String::from_utf8_lossy(path).into_owned();
     let mut report = run_query(root, runner, program, time).map_err(FactFileError::Run)?;
     match report.ended {
-        ProcessStatus::Exited(0) if report.cut || report.stdout.len() as u64 > MAX_FILE => {
-            invalid(format!("the output exceeds the limit of {MAX_FILE} bytes"))
+        ProcessStatus::Exited(0) if report.cut || report.stdout.len() as u64 > MAX_FILE_BYTES => {
+            invalid(format!("the output exceeds the limit of {MAX_FILE_BYTES} bytes"))
         }
         ProcessStatus::Exited(0) => Ok(std::mem::take(&mut *report.stdout)),
         ProcessStatus::Exited(code) => invalid(format!("the program exited with code {code}")),
@@ -61,8 +61,8 @@ pub(super) fn run(
         }
         ProcessStatus::TimedOut => invalid(format!(
             "the program timed out: the limit is {} s for each program, and {} s for all together",
-            TIME.as_secs(),
-            ALL_TIME.as_secs()
+            PROGRAM_TIMEOUT.as_secs(),
+            TOTAL_TIMEOUT.as_secs()
         )),
     }
 }

@@ -9,7 +9,7 @@ use super::machine;
 use crate::tree::root::Root;
 
 /// Firmware fields that name the maker of the machine.
-const DMI: [&str; 4] = ["product_name", "sys_vendor", "board_vendor", "bios_vendor"];
+const DMI_VENDOR_FIELDS: [&str; 4] = ["product_name", "sys_vendor", "board_vendor", "bios_vendor"];
 
 /// Texts that identify a hypervisor in these fields. The first match wins.
 const HYPERVISORS: [(&str, &str); 16] = [
@@ -60,16 +60,17 @@ fn container(root: &Root) -> Option<String> {
 }
 
 fn hypervisor() -> Option<String> {
-    let firmware =
-        DMI.iter().filter_map(|name| machine::read(&format!("/sys/class/dmi/id/{name}"), 256));
-    let by_firmware = firmware.into_iter().find_map(|maker| maker_of(&maker));
+    let firmware = DMI_VENDOR_FIELDS
+        .iter()
+        .filter_map(|name| machine::read(&format!("/sys/class/dmi/id/{name}"), 256));
+    let by_firmware = firmware.into_iter().find_map(|maker| hypervisor_named_in(&maker));
     by_firmware.map(str::to_owned).or_else(|| {
         let sysfs_type = machine::read("/sys/hypervisor/type", 64).map(|name| escape(name.trim()));
         sysfs_type.filter(|name| !name.is_empty())
     })
 }
 
-fn maker_of(text: &str) -> Option<&'static str> {
+fn hypervisor_named_in(text: &str) -> Option<&'static str> {
     HYPERVISORS.iter().find(|(maker, _)| text.contains(maker)).map(|(_, name)| *name)
 }
 
@@ -89,7 +90,7 @@ mod tests {
             ("Google Compute Engine\n", Some("google")),
             ("ThinkPad\n", None),
         ] {
-            assert_eq!(maker_of(text), expected, "{text}");
+            assert_eq!(hypervisor_named_in(text), expected, "{text}");
         }
     }
 

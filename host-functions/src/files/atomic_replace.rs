@@ -18,7 +18,7 @@ use crate::tree::identity::{FileIdentity, StatFingerprint};
 
 /// Maximum number of attempts to undo an exchange while another process keeps replacing the
 /// target.
-const MAX_PUT_BACK: u32 = 100;
+const MAX_REVERT_ATTEMPTS: u32 = 100;
 
 /// Object created next to its target, under the staging name. Dropping it removes the object if it
 /// is neither in place nor replaced by another process.
@@ -55,7 +55,7 @@ impl StagedObject {
         let opened = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty());
         let object =
             opened.map_err(|errno| resolved.failed("opening the staged file next to", errno))?;
-        if !staging.is(&object) {
+        if !staging.is_same_object(&object) {
             return Err(HostCallError::Changed(format!(
                 "another process replaced the staged file next to `{}`",
                 resolved.display_path
@@ -66,7 +66,7 @@ impl StagedObject {
     }
 
     /// Returns true if `object` refers to the staged object.
-    pub(super) fn is(&self, object: impl AsFd) -> bool {
+    pub(super) fn is_same_object(&self, object: impl AsFd) -> bool {
         FileIdentity::of_fd(object).is_ok_and(|identity| identity == self.identity)
     }
 
@@ -96,10 +96,10 @@ impl StagedObject {
         let now = self.resolved.stat()?;
         observed.expect(now.as_ref(), MatchLevel::State, &self.resolved.display_path)?;
         match observed {
-            LastObservation::There(observed) => self.exchange(observed),
-            LastObservation::Nothing | LastObservation::Never => {
+            LastObservation::Present(observed) => self.exchange(observed),
+            LastObservation::Absent | LastObservation::Never => {
                 self.create().map_err(|error| match error {
-                    HostCallError::AlreadyExists => appeared(&self.resolved),
+                    HostCallError::AlreadyExists => appeared_error(&self.resolved),
                     error => error,
                 })
             }
@@ -111,7 +111,7 @@ impl StagedObject {
         let resolved = &self.resolved;
         match rename(resolved, &self.name, &resolved.name, RenameFlags::EXCHANGE) {
             Ok(()) => {}
-            Err(Errno::NOENT) => return Err(changed(resolved)),
+            Err(Errno::NOENT) => return Err(changed_error(resolved)),
             Err(errno) if is_unsupported(errno) => {
                 rename(resolved, &self.name, &resolved.name, RenameFlags::empty())
                     .map_err(|errno| resolved.failed("renaming the staged file to", errno))?;
@@ -121,9 +121,9 @@ impl StagedObject {
             Err(errno) => return Err(resolved.failed("renaming the staged file to", errno)),
         }
         let displaced = self.staged_fingerprint()?;
-        if !observed.same_but_renamed(&displaced) {
-            self.put_back(displaced)?;
-            return Err(changed(&self.resolved));
+        if !observed.equals_ignoring_change_time(&displaced) {
+            self.revert_exchange(displaced)?;
+            return Err(changed_error(&self.resolved));
         }
         self.in_place = true;
         remove_name(resolved, &self.name)?;
@@ -132,10 +132,13 @@ impl StagedObject {
 
     /// Undoes an exchange that returned `staged_fingerprint` instead of the observed object.
     /// Another process may keep replacing the target at the same time. Its last version stays.
-    fn put_back(&self, mut staged_fingerprint: StatFingerprint) -> Result<(), HostCallError> {
+    fn revert_exchange(
+        &self,
+        mut staged_fingerprint: StatFingerprint,
+    ) -> Result<(), HostCallError> {
         let resolved = &self.resolved;
         let mut placed: Option<StatFingerprint> = None;
-        for _ in 0..MAX_PUT_BACK {
+        for _ in 0..MAX_REVERT_ATTEMPTS {
             match rename(resolved, &self.name, &resolved.name, RenameFlags::EXCHANGE) {
                 Ok(()) => {}
                 // The target was removed in the meantime, so its name is free.
@@ -149,7 +152,7 @@ impl StagedObject {
             match placed {
                 // The staged object came back, so nobody touched the target since the exchange.
                 None if out.identity == self.identity => return resolved.sync_directory(),
-                Some(placed) if placed.same_but_renamed(&out) => {
+                Some(placed) if placed.equals_ignoring_change_time(&out) => {
                     remove_name(resolved, &self.name)?;
                     return resolved.sync_directory();
                 }
@@ -167,7 +170,7 @@ impl StagedObject {
     /// Returns the state of the object under the staging name.
     fn staged_fingerprint(&self) -> Result<StatFingerprint, HostCallError> {
         let stat = self.resolved.stat_name(&self.name)?;
-        stat.map(|stat| StatFingerprint::of(&stat)).ok_or_else(|| changed(&self.resolved))
+        stat.map(|stat| StatFingerprint::of(&stat)).ok_or_else(|| changed_error(&self.resolved))
     }
 }
 
@@ -203,7 +206,7 @@ impl Drop for StagedObject {
 
 /// Removes the object at `resolved`, which must not be a directory. The object is renamed first
 /// and compared with `observed`. If it differs, it is put back.
-pub(super) fn take_out(
+pub(super) fn remove_if_unchanged(
     resolved: &ResolvedPath,
     staging: &str,
     observed: LastObservation,
@@ -211,15 +214,15 @@ pub(super) fn take_out(
     let name = staging.as_bytes();
     rename(resolved, &resolved.name, name, RenameFlags::NOREPLACE).map_err(
         |errno| match errno {
-            Errno::NOENT => changed(resolved),
-            Errno::EXIST => occupied(resolved),
+            Errno::NOENT => changed_error(resolved),
+            Errno::EXIST => staging_name_taken_error(resolved),
             _ => resolved.failed("removing", errno),
         },
     )?;
     let displaced = resolved.stat_name(name)?.map(|stat| StatFingerprint::of(&stat));
     let same = match (observed, displaced) {
-        (LastObservation::There(observed), Some(displaced)) => {
-            observed.same_but_renamed(&displaced)
+        (LastObservation::Present(observed), Some(displaced)) => {
+            observed.equals_ignoring_change_time(&displaced)
         }
         _ => false,
     };
@@ -231,7 +234,7 @@ pub(super) fn take_out(
             Err(errno) => return Err(restore_failed(resolved, name, errno)),
         }
         resolved.sync_directory()?;
-        return Err(changed(resolved));
+        return Err(changed_error(resolved));
     }
     remove_name(resolved, name)?;
     resolved.sync_directory()
@@ -272,18 +275,18 @@ fn is_unsupported(errno: Errno) -> bool {
 }
 
 /// Returns the error for a staging name that is already in use.
-pub(super) fn occupied(resolved: &ResolvedPath) -> HostCallError {
+pub(super) fn staging_name_taken_error(resolved: &ResolvedPath) -> HostCallError {
     HostCallError::Busy(format!(
         "a staged file for `{}` already exists: commit or drop it first",
         resolved.display_path
     ))
 }
 
-fn changed(resolved: &ResolvedPath) -> HostCallError {
+fn changed_error(resolved: &ResolvedPath) -> HostCallError {
     HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path))
 }
 
-fn appeared(resolved: &ResolvedPath) -> HostCallError {
+fn appeared_error(resolved: &ResolvedPath) -> HostCallError {
     HostCallError::Changed(format!("`{}` was created since it was observed", resolved.display_path))
 }
 
@@ -375,7 +378,7 @@ mod tests {
             // The staged file is replaced or removed before the exchange is undone.
             fs::remove_file(directory.join("f")).unwrap();
             now.inspect(|text| fs::write(directory.join("f"), text).unwrap());
-            staging.put_back(staging.staged_fingerprint().unwrap()).unwrap();
+            staging.revert_exchange(staging.staged_fingerprint().unwrap()).unwrap();
             drop(staging);
             assert_eq!(content(directory), only(expected));
         }
@@ -386,14 +389,17 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         fs::write(directory.join("f"), "old").unwrap();
-        let old = LastObservation::There(fingerprint(directory, "f"));
+        let old = LastObservation::Present(fingerprint(directory, "f"));
         fs::write(directory.join("f"), "theirs").unwrap();
-        assert_error!(take_out(&resolved(directory), STAGING, old), HostCallError::Changed(_));
+        assert_error!(
+            remove_if_unchanged(&resolved(directory), STAGING, old),
+            HostCallError::Changed(_)
+        );
         assert_eq!(content(directory), only("theirs"));
-        take_out(
+        remove_if_unchanged(
             &resolved(directory),
             STAGING,
-            LastObservation::There(fingerprint(directory, "f")),
+            LastObservation::Present(fingerprint(directory, "f")),
         )
         .unwrap();
         assert!(content(directory).is_empty());

@@ -17,7 +17,7 @@ use crate::tree::identity::{FileIdentity, StatFingerprint};
 use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
 use crate::undo::Extent;
 
-const STICKY: u32 = 0o1000;
+const STICKY_BIT: u32 = 0o1000;
 
 /// Fails for invalid values.
 pub(crate) fn check_attributes(attributes: Attributes) -> Result<(), HostCallError> {
@@ -36,7 +36,7 @@ pub(crate) fn check_attributes(attributes: Attributes) -> Result<(), HostCallErr
 
 /// Fills missing values from `stat`. A file that gets another owner or group loses its set-ID bits,
 /// or else the program of its old owner would run with the rights of the new one.
-pub(super) fn filled_from(attributes: Attributes, stat: &Stat) -> Attributes {
+pub(super) fn with_defaults_from_stat(attributes: Attributes, stat: &Stat) -> Attributes {
     let loses_bits =
         ownership(stat, attributes).is_some() && !FileType::from_raw_mode(stat.st_mode).is_dir();
     let mode_mask = if loses_bits { 0o7777 & !SET_ID_BITS } else { 0o7777 };
@@ -67,16 +67,16 @@ impl HostContext {
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
         if kind != FileKind::Symlink {
-            self.allow_mode(request, filled_from(desired, &stat).mode)?;
-            self.allow_secret_readers(request, filled_from(desired, &stat))?;
+            self.authorize_mode(request, with_defaults_from_stat(desired, &stat).mode)?;
+            self.authorize_secret_readers(request, with_defaults_from_stat(desired, &stat))?;
         }
         if kind == FileKind::File && ownership(&stat, desired).is_some() {
-            self.allow_capabilities(request, &resolved, handle.as_fd())?;
+            self.authorize_capabilities(request, &resolved, handle.as_fd())?;
         }
         self.refuse_hard_links(&resolved, kind, &stat)?;
-        self.allow_exposing(request, &resolved, &stat, desired)?;
+        self.authorize_secret_exposure(request, &resolved, &stat, desired)?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Attributes)?;
-        let set = set_on_handle(&resolved, handle.as_fd(), &stat, desired);
+        let set = set_attributes_on_handle(&resolved, handle.as_fd(), &stat, desired);
         if set.is_err()
             && rustix::fs::fstat(&handle)
                 .is_ok_and(|now| StatFingerprint::of(&now) == StatFingerprint::of(&stat))
@@ -95,7 +95,7 @@ impl HostContext {
     /// Fails if policy does not allow the mode that the object would have after the change. Set-ID
     /// bits need the `setuid` flag, because the module could otherwise choose what runs with those
     /// rights.
-    pub(super) fn allow_mode(
+    pub(super) fn authorize_mode(
         &mut self,
         request: &AccessRequest,
         mode: Option<u32>,
@@ -116,14 +116,14 @@ impl HostContext {
 
     /// Fails if the file has capabilities and the module lacks the `setuid` flag. The module could
     /// otherwise choose the owner or content of a privileged program.
-    pub(super) fn allow_capabilities(
+    pub(super) fn authorize_capabilities(
         &mut self,
         request: &AccessRequest,
         resolved: &ResolvedPath,
         handle: BorrowedFd<'_>,
     ) -> Result<(), HostCallError> {
         if self.permissions().grant.files.setuid
-            || !ExtendedAttributes::of(resolved, handle)?.raises_rights()
+            || !ExtendedAttributes::of(resolved, handle)?.has_capabilities()
         {
             return Ok(());
         }
@@ -173,7 +173,7 @@ impl HostContext {
             // In a sticky directory, nobody can move a directory of root.
             let is_fixed = below.is_some()
                 && is_trusted_owner(root, stat.st_uid)
-                && stat.st_mode & STICKY != 0;
+                && stat.st_mode & STICKY_BIT != 0;
             if !(is_fixed || is_trusted_directory(root, &stat))
                 || Label::TakenOver.read(resolved, &name).is_some()
             {
@@ -195,7 +195,7 @@ impl HostContext {
 }
 
 /// Sets the attributes of the object behind `handle` and flushes them to disk.
-fn set_on_handle(
+fn set_attributes_on_handle(
     resolved: &ResolvedPath,
     handle: BorrowedFd<'_>,
     stat: &Stat,
@@ -205,12 +205,12 @@ fn set_on_handle(
     match (kind, reopen(resolved, kind, stat)?) {
         (FileKind::Symlink, _) => chown_handle(resolved, handle, stat, desired),
         (_, Some(open)) => {
-            set_on_open(resolved, open.as_fd(), desired)?;
+            set_attributes_on_fd(resolved, open.as_fd(), desired)?;
             rustix::fs::fsync(&open).map_err(|errno| resolved.failed("syncing", errno))
         }
         (_, None) => {
             chown_handle(resolved, handle, stat, desired)?;
-            chmod_handle(resolved, handle, filled_from(desired, stat).mode)?;
+            chmod_handle(resolved, handle, with_defaults_from_stat(desired, stat).mode)?;
             resolved.sync_file_system()
         }
     }
@@ -255,7 +255,7 @@ fn reopen(
 
 /// Sets the attributes of an open object. The owner comes first, because changing it clears set-ID
 /// bits and capabilities.
-pub(super) fn set_on_open(
+pub(super) fn set_attributes_on_fd(
     resolved: &ResolvedPath,
     open: BorrowedFd<'_>,
     desired: Attributes,
@@ -269,8 +269,9 @@ pub(super) fn set_on_open(
         clear_access_lists(resolved, open)?;
     }
     let after = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
-    if let Some(mode) =
-        filled_from(desired, &before).mode.filter(|mode| *mode != after.st_mode & 0o7777)
+    if let Some(mode) = with_defaults_from_stat(desired, &before)
+        .mode
+        .filter(|mode| *mode != after.st_mode & 0o7777)
     {
         rustix::fs::fchmod(open, Mode::from_raw_mode(mode))
             .map_err(|errno| resolved.failed("changing the mode of", errno))?;

@@ -17,7 +17,7 @@ use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
 
 use super::atomic_replace::{remove_name, rename};
-use super::attributes::set_on_open;
+use super::attributes::set_attributes_on_fd;
 use super::copy::copy_file;
 use super::extended::CAPABILITY;
 use super::object::{LastObservation, MatchLevel, SET_ID_BITS};
@@ -37,11 +37,11 @@ impl HostContext {
         request: &AccessRequest,
         staged: &mut Staged,
     ) -> Result<(), HostCallError> {
-        let resolved = self.ready_to_commit(request, staged)?;
+        let resolved = self.check_commit_target(request, staged)?;
         let backup = self.link_backup(resolved, staged)?;
         let replaced = staged.replace(backup.as_ref().map(|backup| backup.observed));
         match backup {
-            Some(backup) if staged.is_in_place() => replaced.and(backup.number()),
+            Some(backup) if staged.is_in_place() => replaced.and(backup.assign_number()),
             _ => replaced,
         }
     }
@@ -57,22 +57,22 @@ impl HostContext {
             tracing::info!(path = %resolved.display_path, "no backup is kept, because the file may contain a sensitive value");
             return Ok(None);
         }
-        let LastObservation::There(observed) = staged.last_observation() else { return Ok(None) };
+        let LastObservation::Present(observed) = staged.last_observation() else { return Ok(None) };
         if observed.kind != FileType::RegularFile {
             return Ok(None);
         }
-        let count = self.allow_backups(&staged.path, &resolved)?;
-        settle(&resolved, count)?;
+        let count = self.authorize_backups(&staged.path, &resolved)?;
+        finish_pending_backup(&resolved, count)?;
         PendingBackup::new(resolved, count, observed).map(Some)
     }
 
     fn may_hold_secret(&mut self, resolved: &ResolvedPath, stat: &Stat) -> bool {
-        self.permissions().conceals_content() || self.secret_file(resolved, stat).is_some()
+        self.permissions().conceals_content() || self.find_secret_mark(resolved, stat).is_some()
     }
 
     /// Copies the file at `resolved`, which is about to be written in place. Does nothing if the
     /// effects name no backups, or if the file may hold a sensitive value.
-    pub(super) fn keep_copy(
+    pub(super) fn copy_to_backup(
         &mut self,
         path: &NodePath,
         resolved: &ResolvedPath,
@@ -83,8 +83,8 @@ impl HostContext {
         {
             return Ok(());
         }
-        let count = self.allow_backups(path, resolved)?;
-        settle(resolved, count)?;
+        let count = self.authorize_backups(path, resolved)?;
+        finish_pending_backup(resolved, count)?;
         let parent = resolved.parent.clone();
         let second = ResolvedPath {
             parent,
@@ -96,16 +96,16 @@ impl HostContext {
         let mode = stat.st_mode & 0o777;
         let attributes =
             Attributes { owner: Some(stat.st_uid), group: Some(stat.st_gid), mode: Some(mode) };
-        set_on_open(resolved, copy.as_fd(), attributes)?;
+        set_attributes_on_fd(resolved, copy.as_fd(), attributes)?;
         rustix::fs::fsync(&copy)
             .map_err(|errno| resolved.failed("syncing the backup of", errno))?;
         staging.create()?;
-        number(resolved, count)
+        rotate_backups(resolved, count)
     }
 
     /// Completes a backup that an interrupted run left without a number. Returns true if there was
     /// one.
-    pub(super) fn settle_backup(
+    pub(super) fn finish_interrupted_backup(
         &mut self,
         path: &NodePath,
         resolved: &ResolvedPath,
@@ -114,13 +114,13 @@ impl HostContext {
         if none || resolved.stat_name(&backup_name(&resolved.name, 0))?.is_none() {
             return Ok(false);
         }
-        let count = self.allow_backups(path, resolved)?;
-        settle(resolved, count)
+        let count = self.authorize_backups(path, resolved)?;
+        finish_pending_backup(resolved, count)
     }
 
     /// Checks access to each backup name, which must be free or a regular file. Returns the number
     /// of backups to keep.
-    fn allow_backups(
+    fn authorize_backups(
         &mut self,
         path: &NodePath,
         resolved: &ResolvedPath,
@@ -133,7 +133,7 @@ impl HostContext {
         for number in 0..=count {
             let path = NodePath::parse(backup_name(path.as_bytes(), number))?;
             let request = requests::commit(&path);
-            let backup = self.locate(&request, &path)?.needed()?;
+            let backup = self.locate(&request, &path)?.require_parent()?;
             self.record_resolved(path.as_bytes(), &backup, Extent::Whole)?;
             if directory(&backup)? != directory(resolved)? {
                 return Err(HostCallError::Changed(format!(
@@ -172,7 +172,7 @@ impl PendingBackup {
         count: u32,
         observed: StatFingerprint,
     ) -> Result<Self, HostCallError> {
-        LastObservation::There(observed).expect(
+        LastObservation::Present(observed).expect(
             resolved.stat()?.as_ref(),
             MatchLevel::State,
             &resolved.display_path,
@@ -195,7 +195,7 @@ impl PendingBackup {
         let stat = resolved.stat_name(&second)?.ok_or_else(|| changed(&resolved))?;
         let backup =
             Self { resolved, count, observed: StatFingerprint::of(&stat), replaced: false };
-        if observed.same_but_renamed(&backup.observed) {
+        if observed.equals_ignoring_change_time(&backup.observed) {
             Ok(backup)
         } else {
             Err(changed(&backup.resolved))
@@ -203,9 +203,9 @@ impl PendingBackup {
     }
 
     /// Gives the backup its number, after the file was replaced.
-    fn number(mut self) -> Result<(), HostCallError> {
+    fn assign_number(mut self) -> Result<(), HostCallError> {
         self.replaced = true;
-        number(&self.resolved, self.count).map_err(|error| {
+        rotate_backups(&self.resolved, self.count).map_err(|error| {
             let display_path = &self.resolved.display_path;
             HostCallError::Other(format!(
                 "`{display_path}` was replaced, but its backup is still named `{display_path}.~0~`: {error}"
@@ -229,24 +229,24 @@ impl Drop for PendingBackup {
 
 /// Completes the backup under the name `NAME.~0~`. If it is still the current file, the extra name
 /// is removed. Otherwise it was replaced and gets its number. Returns true if the name existed.
-fn settle(resolved: &ResolvedPath, count: u32) -> Result<bool, HostCallError> {
+fn finish_pending_backup(resolved: &ResolvedPath, count: u32) -> Result<bool, HostCallError> {
     let second = backup_name(&resolved.name, 0);
     let Some(stat) = resolved.stat_name(&second)? else { return Ok(false) };
     if resolved.stat()?.is_some_and(|now| FileIdentity::of(&now) == FileIdentity::of(&stat)) {
         remove_name(resolved, &second)?;
         resolved.sync_directory()?;
     } else {
-        number(resolved, count)?;
+        rotate_backups(resolved, count)?;
     }
     Ok(true)
 }
 
 /// Moves existing backups up by one, as far as the first free number, and gives number 1 to
 /// `NAME.~0~`.
-fn number(resolved: &ResolvedPath, count: u32) -> Result<(), HostCallError> {
+fn rotate_backups(resolved: &ResolvedPath, count: u32) -> Result<(), HostCallError> {
     let name = |number| backup_name(&resolved.name, number);
     let failed = |errno| resolved.failed("renaming the backups of", errno);
-    take_rights(resolved, &name(0))?;
+    strip_privileges(resolved, &name(0))?;
     let mut free = count;
     for number in 1..count {
         if resolved.stat_name(&name(number))?.is_none() {
@@ -268,7 +268,7 @@ fn number(resolved: &ResolvedPath, count: u32) -> Result<(), HostCallError> {
 /// Removes set-ID bits and capabilities from a backup, so that an outdated program no longer runs
 /// with them. A file with other hard links keeps them, because it is still in use under those
 /// names.
-fn take_rights(resolved: &ResolvedPath, name: &[u8]) -> Result<(), HostCallError> {
+fn strip_privileges(resolved: &ResolvedPath, name: &[u8]) -> Result<(), HostCallError> {
     let failed =
         |errno| resolved.failed("removing set-id bits and capabilities from the backup of", errno);
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;

@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::observe::open_file;
 use super::resolved_path::ResolvedPath;
-use super::{CHUNK, FileContent, MIN_CHUNK};
+use super::{CHUNK_BYTES, FileContent, MIN_CHUNK_BYTES};
 use crate::assets::AssetSource;
 use crate::context::check_deadline;
 use crate::error::HostCallError;
@@ -40,7 +40,7 @@ pub(super) fn each_chunk(
         take(chunk)
     };
     match content {
-        FileContent::Inline(bytes) => bytes.chunks(CHUNK).try_for_each(take),
+        FileContent::Inline(bytes) => bytes.chunks(CHUNK_BYTES).try_for_each(take),
         FileContent::Asset(AssetName::Plain(digest)) => {
             each_chunk_of_asset(digest, assets, &mut take)
         }
@@ -48,7 +48,7 @@ pub(super) fn each_chunk(
             let bytes = assets.secret(slot).ok_or_else(|| {
                 HostCallError::Other(format!("the asset `{asset}` has no text value"))
             })?;
-            bytes.chunks(CHUNK).try_for_each(take)
+            bytes.chunks(CHUNK_BYTES).try_for_each(take)
         }
     }
 }
@@ -63,15 +63,15 @@ fn each_chunk_of_asset(
     };
     let mut source = assets.open(digest).map_err(failed)?;
     let mut hash = Sha256::new();
-    let mut buffer = vec![0; MIN_CHUNK];
+    let mut buffer = vec![0; MIN_CHUNK_BYTES];
     loop {
         match source.read(&mut buffer) {
             Ok(0) => break,
             Ok(count) => {
                 hash.update(&buffer[..count]);
                 take(&buffer[..count])?;
-                if count == MIN_CHUNK {
-                    buffer.resize(CHUNK, 0);
+                if count == MIN_CHUNK_BYTES {
+                    buffer.resize(CHUNK_BYTES, 0);
                 }
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -96,7 +96,7 @@ pub(super) fn copy_file(
     let changed =
         || HostCallError::Changed(format!("another process replaced `{}`", resolved.display_path));
     let file = open_file(resolved, stat)?.ok_or_else(changed)?;
-    let mut buffer = vec![0; CHUNK];
+    let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         check_deadline(deadline)?;
         match rustix::io::read(&file, &mut buffer) {

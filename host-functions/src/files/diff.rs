@@ -13,25 +13,25 @@ use similar::TextDiff as LineDiff;
 use wasmtime::component::Resource;
 
 use super::secret_files::has_private_key;
-use super::{FileContent, FileHandle, MAX_READ, requests};
+use super::{FileContent, FileHandle, MAX_READ_BYTES, requests};
 use crate::bindings::runtime::host::assets;
 use crate::bindings::runtime::host::files::{Detail as WitDetail, HostObject, Kind as WitKind};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 
 /// Maximum size of each side of a text difference, in bytes.
-pub const MAX_SIDE: u64 = MAX_READ as u64;
+pub const MAX_SIDE_BYTES: u64 = MAX_READ_BYTES as u64;
 
 /// Maximum length of a difference, in bytes. Longer ones are truncated, with a note.
-pub const MAX_DIFF: usize = 64 * 1024;
+pub const MAX_DIFF_BYTES: usize = 64 * 1024;
 
 /// Number of unchanged lines shown around each change. A file that not everybody can read may have
 /// a password in them.
-const CONTEXT: usize = 3;
+const CONTEXT_LINES: usize = 3;
 
 /// Maximum time to search for a minimal difference. After that, the difference is still correct,
 /// but may be longer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Change of a file's content, formatted for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,52 +78,60 @@ fn difference(
     };
     // The current content may be sensitive too, not only the new one.
     if is_sensitive || permissions.conceals_content() || holds_secret(context, path)? {
-        return Ok(concealed());
+        return Ok(concealed_diff());
     }
     let after_size = match content {
         FileContent::Asset(asset) => assets::Host::size(context, asset.to_string())?,
         FileContent::Inline(bytes) => bytes.len() as u64,
     };
     let object = context.open(path.to_vec())?;
-    let before = before(context, &object);
+    let before = read_current_object(context, &object);
     context.table.delete(object)?;
     let (before_size, before, context_lines) = match before? {
         CurrentObject::File { size, content, is_public } => {
-            (size, content, if is_public { CONTEXT } else { 0 })
+            (size, content, if is_public { CONTEXT_LINES } else { 0 })
         }
         CurrentObject::Other(kind) => {
             return Ok(TextDiff::Summary(format!("{kind} → file, {after_size} bytes")));
         }
     };
     let after = match content {
-        _ if after_size > MAX_SIDE => None,
+        _ if after_size > MAX_SIDE_BYTES => None,
         FileContent::Asset(asset) => {
-            Some(assets::Host::read(context, asset.to_string(), 0, MAX_READ)?)
+            Some(assets::Host::read(context, asset.to_string(), 0, MAX_READ_BYTES)?)
         }
         FileContent::Inline(bytes) => Some(bytes.to_vec()),
     };
     if before.iter().chain(&after).any(|content| has_private_key(content)) {
-        return Ok(concealed());
+        return Ok(concealed_diff());
     }
     Ok(match (before.as_deref().and_then(as_text), after.as_deref().and_then(as_text)) {
         (Some(before), Some(after)) => {
-            TextDiff::Unified(unified(before, after, context_lines, context.deadline()))
+            TextDiff::Unified(format_unified_diff(before, after, context_lines, context.deadline()))
         }
         _ => {
-            let what =
-                if before_size > MAX_SIDE || after_size > MAX_SIDE { "large" } else { "binary" };
+            let what = if before_size > MAX_SIDE_BYTES || after_size > MAX_SIDE_BYTES {
+                "large"
+            } else {
+                "binary"
+            };
             TextDiff::Summary(format!("{what}, {before_size} → {after_size} bytes"))
         }
     })
 }
 
 /// Returns the difference of two contents, if both are texts and it is short.
-pub(super) fn of_texts(before: &[u8], after: &[u8]) -> Option<String> {
-    let diff = unified(as_text(before)?, as_text(after)?, CONTEXT, Instant::now() + PATIENCE);
-    Some(diff).filter(|diff| !diff.is_empty() && diff.len() <= MAX_DIFF)
+pub(super) fn diff_texts(before: &[u8], after: &[u8]) -> Option<String> {
+    let diff = format_unified_diff(
+        as_text(before)?,
+        as_text(after)?,
+        CONTEXT_LINES,
+        Instant::now() + DIFF_TIMEOUT,
+    );
+    Some(diff).filter(|diff| !diff.is_empty() && diff.len() <= MAX_DIFF_BYTES)
 }
 
-fn concealed() -> TextDiff {
+fn concealed_diff() -> TextDiff {
     TextDiff::Summary("sensitive, not shown".to_owned())
 }
 
@@ -144,7 +152,7 @@ enum CurrentObject {
     Other(&'static str),
 }
 
-fn before(
+fn read_current_object(
     context: &mut HostContext,
     object: &Resource<FileHandle>,
 ) -> Result<CurrentObject, HostCallError> {
@@ -154,11 +162,11 @@ fn before(
     };
     let is_public = observation.mode & 0o004 != 0;
     match observation.kind {
-        WitKind::File if observation.size > MAX_SIDE => {
+        WitKind::File if observation.size > MAX_SIDE_BYTES => {
             Ok(CurrentObject::File { size: observation.size, content: None, is_public })
         }
         WitKind::File => {
-            let content = HostObject::read(context, handle(), 0, MAX_READ)?;
+            let content = HostObject::read(context, handle(), 0, MAX_READ_BYTES)?;
             Ok(CurrentObject::File {
                 size: content.len() as u64,
                 content: Some(content),
@@ -176,15 +184,20 @@ fn as_text(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'))
 }
 
-fn unified(before: &str, after: &str, context_lines: usize, deadline: Instant) -> String {
-    let until = deadline.min(Instant::now() + PATIENCE);
+fn format_unified_diff(
+    before: &str,
+    after: &str,
+    context_lines: usize,
+    deadline: Instant,
+) -> String {
+    let until = deadline.min(Instant::now() + DIFF_TIMEOUT);
     let difference = LineDiff::configure().deadline(until).diff_lines(before, after);
     let text = difference.unified_diff().context_radius(context_lines).to_string();
     escape_diff(&text)
 }
 
 /// Escapes misleading characters, except newlines and tabs. Truncates the difference to
-/// [`MAX_DIFF`].
+/// [`MAX_DIFF_BYTES`].
 fn escape_diff(text: &str) -> String {
     let mut out = String::new();
     let mut lines = text.split_inclusive('\n');
@@ -197,7 +210,7 @@ fn escape_diff(text: &str) -> String {
                 c => out.push(c),
             }
         }
-        if out.len() > MAX_DIFF {
+        if out.len() > MAX_DIFF_BYTES {
             out.truncate(start);
             out.push_str(&format!("… {} more lines\n", lines.count() + 1));
             break;

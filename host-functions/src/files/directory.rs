@@ -6,13 +6,13 @@ use rustix::fd::AsFd as _;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
-use super::atomic_replace::{StagedObject, occupied};
-use super::attributes::set_on_open;
+use super::atomic_replace::{StagedObject, staging_name_taken_error};
+use super::attributes::set_attributes_on_fd;
 use super::new_mode::mode_of_new;
 use super::object::FileHandle;
 use super::requests;
 use super::resolved_path::ResolvedPath;
-use super::takeover::{clear_access_lists, inherits_from_other};
+use super::takeover::{clear_access_lists, inherits_foreign_access_list};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::resolve;
@@ -28,7 +28,7 @@ impl HostContext {
     /// Checks that a program of the node may create the directory `path` for the user `owner`. The
     /// rules are those of `object.make-directory`. Such a program resolves names instead of using
     /// open descriptors, so nobody else may be able to change the directories above.
-    pub(crate) fn allow_new_directory(
+    pub(crate) fn authorize_new_directory(
         &mut self,
         path: &NodePath,
         owner: Option<u32>,
@@ -94,7 +94,7 @@ impl HostContext {
         object: &FileHandle,
         attributes: Attributes,
     ) -> Result<StagedObject, HostCallError> {
-        let resolved = self.locate(request, &object.path)?.needed()?;
+        let resolved = self.locate(request, &object.path)?.require_parent()?;
         if resolved.stat()?.is_some() {
             return Err(HostCallError::AlreadyExists);
         }
@@ -102,7 +102,7 @@ impl HostContext {
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let name = self.staging_name()?;
         rustix::fs::mkdirat(&resolved.parent, name, Mode::RWXU).map_err(|errno| match errno {
-            Errno::EXIST => occupied(&resolved),
+            Errno::EXIST => staging_name_taken_error(&resolved),
             _ => resolved.failed("creating a staged directory next to", errno),
         })?;
         let replaced = |resolved: &ResolvedPath| {
@@ -121,7 +121,7 @@ impl HostContext {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let directory = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty())
             .map_err(|errno| resolved.failed("opening the staged directory next to", errno))?;
-        if !staging.is(&directory) {
+        if !staging.is_same_object(&directory) {
             return Err(replaced(resolved));
         }
         let mode = match attributes.mode {
@@ -129,10 +129,14 @@ impl HostContext {
             // The kernel has set this bit if the parent directory has it.
             None => mode_of_new(resolved, NEW_DIRECTORY_MODE)? | (stat.st_mode & SET_GROUP_ID),
         };
-        if inherits_from_other(&resolved.parent, attributes.owner) {
+        if inherits_foreign_access_list(&resolved.parent, attributes.owner) {
             clear_access_lists(resolved, directory.as_fd())?;
         }
-        set_on_open(resolved, directory.as_fd(), Attributes { mode: Some(mode), ..attributes })?;
+        set_attributes_on_fd(
+            resolved,
+            directory.as_fd(),
+            Attributes { mode: Some(mode), ..attributes },
+        )?;
         rustix::fs::fsync(&directory).map_err(|errno| resolved.failed("syncing", errno))?;
         Ok(staging)
     }

@@ -18,7 +18,7 @@ pub(super) const MAX_BYTES: usize = 64 * 1024;
 
 /// Attributes that are not copied. They are wrong for other content, or belong to an underlying
 /// file system or to the host.
-const NEVER: [&[u8]; 5] =
+const UNCOPIED_ATTRIBUTES: [&[u8]; 5] =
     [b"security.ima", b"security.evm", b"trusted.overlay.", b"trusted.runtime.", b"user.runtime."];
 
 /// File capabilities, which let a program do some things that only root may do. Setting them needs
@@ -50,7 +50,7 @@ impl ExtendedAttributes {
             Err(errno) => return Err(failed(errno)),
         };
         let mut found = Vec::new();
-        for name in names[..length].split(|byte| *byte == 0).filter(|name| is_carried(name)) {
+        for name in names[..length].split(|byte| *byte == 0).filter(|name| is_copied(name)) {
             let mut value = vec![0; MAX_BYTES];
             match rustix::fs::getxattr(link.path(), name, value.as_mut_slice()) {
                 Ok(length) => {
@@ -75,13 +75,13 @@ impl ExtendedAttributes {
     }
 
     /// Returns true if the file has capabilities.
-    pub(super) fn raises_rights(&self) -> bool {
+    pub(super) fn has_capabilities(&self) -> bool {
         self.0.iter().any(|(name, _)| name == CAPABILITY)
     }
 
     /// Sets the attributes on a new file. Set the owner before this call and the mode after it,
     /// because an access list affects both.
-    pub(super) fn give(
+    pub(super) fn apply_to(
         &self,
         resolved: &ResolvedPath,
         file: BorrowedFd<'_>,
@@ -128,7 +128,7 @@ impl Capabilities {
 
     /// Sets the capabilities again. If the run may not set capabilities, the file loses them, as
     /// its observation has reported.
-    pub(super) fn give_back(
+    pub(super) fn restore(
         &self,
         resolved: &ResolvedPath,
         file: BorrowedFd<'_>,
@@ -145,8 +145,8 @@ impl Capabilities {
     }
 }
 
-fn is_carried(name: &[u8]) -> bool {
-    !name.is_empty() && !NEVER.iter().any(|never| name.starts_with(never))
+fn is_copied(name: &[u8]) -> bool {
+    !name.is_empty() && !UNCOPIED_ATTRIBUTES.iter().any(|never| name.starts_with(never))
 }
 
 /// Removes the access list that a new file may have inherited from its directory.
@@ -170,10 +170,10 @@ mod tests {
             ACCESS_LIST,
             b"trusted.mine",
         ] {
-            assert!(is_carried(name), "{name:?}");
+            assert!(is_copied(name), "{name:?}");
         }
         for name in [&b"security.ima"[..], b"security.evm", b"trusted.overlay.opaque", b""] {
-            assert!(!is_carried(name), "{name:?}");
+            assert!(!is_copied(name), "{name:?}");
         }
     }
 }

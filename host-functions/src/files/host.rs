@@ -113,7 +113,7 @@ impl files::HostObject for HostContext {
     ) -> Result<Resource<Staged>, HostCallError> {
         let object = self.object(&object)?;
         let content = FileContent::try_from(content)?;
-        let attributes = checked(attributes)?;
+        let attributes = validated_attributes(attributes)?;
         let request = requests::stage(&object.path, &content, attributes);
         self.authorize(&request)?;
         let staged = self.stage_file(&request, &object, &content, attributes)?;
@@ -128,7 +128,7 @@ impl files::HostObject for HostContext {
     ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         let content = FileContent::try_from(content)?;
-        let attributes = checked(attributes)?;
+        let attributes = validated_attributes(attributes)?;
         let request = requests::write_in_place(&object.path, &content, attributes);
         self.authorize(&request)?;
         let written = self.write_object_in_place(&request, &object, &content, attributes);
@@ -142,7 +142,7 @@ impl files::HostObject for HostContext {
         attributes: files::Attributes,
     ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
-        let attributes = checked(attributes)?;
+        let attributes = validated_attributes(attributes)?;
         let request = requests::set_attributes(&object.path, attributes);
         self.authorize(&request)?;
         self.set_object_attributes(&request, &object, attributes)
@@ -154,7 +154,7 @@ impl files::HostObject for HostContext {
         attributes: files::Attributes,
     ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
-        let attributes = checked(attributes)?;
+        let attributes = validated_attributes(attributes)?;
         let request = match self.permissions().grant.builtin && attributes.mode.is_none() {
             // `file` gives a parent the owner of the directory above it.
             true => requests::make_directory(&object.path, Attributes::default())
@@ -174,7 +174,7 @@ impl files::HostObject for HostContext {
         let object = self.object(&object)?;
         check_target(&target)?;
         // Symbolic links have no mode.
-        let attributes = Attributes { mode: None, ..checked(attributes)? };
+        let attributes = Attributes { mode: None, ..validated_attributes(attributes)? };
         let request = requests::make_symlink(&object.path, &target, attributes);
         self.authorize(&request)?;
         let result = self.make_object_symlink(&request, &object, &target, attributes);
@@ -205,13 +205,13 @@ impl files::HostStaged for HostContext {
     fn commit(&mut self, staged: Resource<Staged>) -> Result<(), HostCallError> {
         let request = requests::commit(&self.table.get(&staged)?.path);
         self.authorize(&request)?;
-        self.commit_by(&staged, |context, staged| context.commit_staged(&request, staged))
+        self.run_commit(&staged, |context, staged| context.commit_staged(&request, staged))
     }
 
     fn commit_keeping(&mut self, staged: Resource<Staged>) -> Result<(), HostCallError> {
         let request = requests::commit_keeping(&self.table.get(&staged)?.path);
         self.authorize(&request)?;
-        self.commit_by(&staged, |context, staged| context.commit_staged_keeping(&request, staged))
+        self.run_commit(&staged, |context, staged| context.commit_staged_keeping(&request, staged))
     }
 
     fn drop(&mut self, staged: Resource<Staged>) -> wasmtime::Result<()> {
@@ -307,7 +307,7 @@ impl HostContext {
     }
 
     /// Calls `commit` with both the context and the staged file.
-    fn commit_by(
+    fn run_commit(
         &mut self,
         staged: &Resource<Staged>,
         commit: impl FnOnce(&mut Self, &mut Staged) -> Result<(), HostCallError>,
@@ -318,7 +318,7 @@ impl HostContext {
             let changes = self.changes();
             let committed = commit(self, staged);
             if staged.is_in_place() && !staged.is_secret {
-                self.unmark(
+                self.clear_secret_mark(
                     &staged.staging.resolved,
                     rustix::fs::fstat(&staged.file).ok().as_ref(),
                 );
@@ -336,7 +336,7 @@ impl HostContext {
     }
 }
 
-fn checked(attributes: files::Attributes) -> Result<Attributes, HostCallError> {
+fn validated_attributes(attributes: files::Attributes) -> Result<Attributes, HostCallError> {
     let attributes = Attributes::from(attributes);
     super::attributes::check_attributes(attributes)?;
     Ok(attributes)

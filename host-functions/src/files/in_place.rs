@@ -11,7 +11,7 @@ use rustix::fs::{FallocateFlags, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::FileContent;
-use super::attributes::{filled_from, ownership, set_on_open};
+use super::attributes::{ownership, set_attributes_on_fd, with_defaults_from_stat};
 use super::copy::{copy_content, each_chunk};
 use super::extended::{Capabilities, ExtendedAttributes};
 use super::labels::Label;
@@ -44,21 +44,21 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let target = self
-            .target_in_place(request, object, content, desired)
+            .open_in_place_target(request, object, content, desired)
             .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let InPlaceTarget { resolved, file, stat, capabilities, length } = target;
         let (keeps_owner, desired) =
-            (ownership(&stat, desired).is_none(), filled_from(desired, &stat));
+            (ownership(&stat, desired).is_none(), with_defaults_from_stat(desired, &stat));
         // Until the new content is complete, only users who may read both versions have access.
         let both = desired.mode.map(|mode| mode & stat.st_mode & 0o777);
-        set_on_open(&resolved, file.as_fd(), Attributes { mode: both, ..desired })?;
+        set_attributes_on_fd(&resolved, file.as_fd(), Attributes { mode: both, ..desired })?;
         copy_content(&resolved, file.as_fd(), content, self.assets().as_ref(), self.deadline())?;
         rustix::fs::ftruncate(&file, length)
             .map_err(|errno| resolved.failed("truncating", errno))?;
         // Writing to a file clears its set-ID bits and capabilities.
-        set_on_open(&resolved, file.as_fd(), desired)?;
+        set_attributes_on_fd(&resolved, file.as_fd(), desired)?;
         if keeps_owner {
-            capabilities.give_back(&resolved, file.as_fd())?;
+            capabilities.restore(&resolved, file.as_fd())?;
         }
         rustix::fs::fsync(&file)
             .map_err(|errno| resolved.failed("syncing the new content of", errno))?;
@@ -66,14 +66,14 @@ impl HostContext {
         object.last_observation.set(LastObservation::from(Some(&now)));
         if !self.is_secret(content) {
             Label::Secret.remove(file.as_fd());
-            self.unmark(&resolved, Some(&now));
+            self.clear_secret_mark(&resolved, Some(&now));
         }
         Ok(())
     }
 
     /// Opens the existing file after checking everything that forbids the write. Makes a backup if
     /// the effects name one.
-    fn target_in_place(
+    fn open_in_place_target(
         &mut self,
         request: &AccessRequest,
         object: &FileHandle,
@@ -98,16 +98,21 @@ impl HostContext {
             MatchLevel::State,
             &resolved.display_path,
         )?;
-        self.allow_mode(request, filled_from(desired, &stat).mode)?;
-        self.allow_secret_readers(request, filled_from(desired, &stat))?;
-        self.allow_capabilities(request, &resolved, handle.as_fd())?;
+        self.authorize_mode(request, with_defaults_from_stat(desired, &stat).mode)?;
+        self.authorize_secret_readers(request, with_defaults_from_stat(desired, &stat))?;
+        self.authorize_capabilities(request, &resolved, handle.as_fd())?;
         self.refuse_hard_links(&resolved, kind, &stat)?;
         // The old content is still there while the attributes change.
-        self.allow_exposing(request, &resolved, &stat, Attributes { mode: None, ..desired })?;
+        self.authorize_secret_exposure(
+            request,
+            &resolved,
+            &stat,
+            Attributes { mode: None, ..desired },
+        )?;
         if self.is_new_secret(content) {
             self.refuse_open_file(&resolved, handle.as_fd(), &stat, desired)?;
         }
-        if protected::is_of_kernel(handle.as_fd())
+        if protected::is_on_kernel_file_system(handle.as_fd())
             .map_err(|errno| resolved.failed("accessing", errno))?
         {
             return Err(self
@@ -122,9 +127,9 @@ impl HostContext {
         })?;
         // Reserving space already clears set-ID bits and capabilities.
         if stat.st_mode & SET_ID_BITS == 0 && capabilities.is_none() {
-            make_room(&resolved, file.as_fd(), length)?;
+            reserve_space(&resolved, file.as_fd(), length)?;
         }
-        self.keep_copy(&object.path, &resolved, &stat)?;
+        self.copy_to_backup(&object.path, &resolved, &stat)?;
         self.mark_if_secret(&object.path, &resolved, file.as_fd(), content)?;
         Ok(InPlaceTarget { resolved, file, stat, capabilities, length })
     }
@@ -142,7 +147,7 @@ impl HostContext {
         let Attributes { owner, group, mode } = if is_planted {
             self.attributes_of_secret(desired)
         } else {
-            filled_from(desired, stat)
+            with_defaults_from_stat(desired, stat)
         };
         let keeps_owner =
             owner == Some(stat.st_uid) || is_trusted_owner(self.node().root(), stat.st_uid);
@@ -184,7 +189,7 @@ fn open_to_write(resolved: &ResolvedPath, stat: &Stat) -> Result<OwnedFd, HostCa
 }
 
 /// Reserves disk space for `length` bytes, so that a full disk is detected before the first write.
-fn make_room(
+fn reserve_space(
     resolved: &ResolvedPath,
     file: BorrowedFd<'_>,
     length: u64,

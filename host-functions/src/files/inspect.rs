@@ -10,7 +10,7 @@ use host_access::{
 
 use super::object::{Detail, FileKind, MatchLevel, Observation};
 use super::secret_files::has_private_key;
-use super::{MAX_READ, requests};
+use super::{MAX_READ_BYTES, requests};
 use crate::assets::NoAssets;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct InspectedObject {
     /// Kind and attributes.
     pub observation: Observation,
-    /// Content of a regular file. `None` for other objects, and for more than [`MAX_READ`] bytes.
+    /// Content of a regular file. `None` for other objects, and for more than [`MAX_READ_BYTES`] bytes.
     pub content: Option<Vec<u8>>,
 }
 
@@ -49,15 +49,15 @@ pub fn inspect(
     let Some(observation) = context.observe_traced(&object, Detail::default())? else {
         return Ok(None);
     };
-    if observation.kind != FileKind::File || observation.size > MAX_READ.into() {
+    if observation.kind != FileKind::File || observation.size > MAX_READ_BYTES.into() {
         return Ok(Some(InspectedObject { observation, content: None }));
     }
     let (content, request) =
-        (context.read_traced(&object, 0, MAX_READ)?, requests::read(&object.path));
-    if node.known_secrets().are_in(&content) || has_private_key(&content) {
+        (context.read_traced(&object, 0, MAX_READ_BYTES)?, requests::read(&object.path));
+    if node.known_secrets().occur_in(&content) || has_private_key(&content) {
         return Err(context.deny(&request, DenialRule::SecretFile { path: path.to_vec() }));
     }
-    let resolved = context.locate(&request, &object.path)?.needed()?;
+    let resolved = context.locate(&request, &object.path)?.require_parent()?;
     let stat = resolved.stat()?.ok_or(HostCallError::NotFound)?;
     object.last_observation.get().expect(Some(&stat), MatchLevel::State, &resolved.display_path)?;
     context.refuse_hard_links(&resolved, FileKind::File, &stat)?;
@@ -76,7 +76,7 @@ pub(crate) fn host_permissions(deny: &[PathPattern], path: &[u8]) -> Permissions
     let actions = vec![Access::Read.as_str().to_owned()];
     Permissions {
         resource: String::new(),
-        slots: String::new(),
+        slot_prefix: String::new(),
         module: ModuleLabel { name: String::new(), digest: String::new() },
         requested: Arc::new(requested),
         grant: Arc::new(grant),

@@ -9,16 +9,16 @@ use serde::{Deserialize, Serialize};
 
 /// Time after which a further change of a file gives it another change time. Some file systems
 /// count in seconds.
-const SETTLED: Duration = Duration::from_secs(2);
+const CHANGE_TIME_MARGIN: Duration = Duration::from_secs(2);
 
 /// Types of file systems that update the change time with each write: ext, xfs, btrfs and f2fs. On
 /// others, every file is read. tmpfs misses writes through a memory map, and an overlay may lie on
 /// it.
-const RELIABLE: [i64; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010];
+const RELIABLE_FILE_SYSTEMS: [i64; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010];
 
 /// Returns true if the file system of `object` shows each write in the metadata of a file.
 pub(crate) fn is_reliable(object: impl AsFd) -> bool {
-    rustix::fs::fstatfs(object).is_ok_and(|found| RELIABLE.contains(&found.f_type))
+    rustix::fs::fstatfs(object).is_ok_and(|found| RELIABLE_FILE_SYSTEMS.contains(&found.f_type))
 }
 
 /// Digest of a file, for as long as the file keeps its metadata.
@@ -39,13 +39,13 @@ impl KnownContent {
     /// Returns the content of the file that `stat` describes, and whose reading started at `begun`.
     /// `None` if a later change might not be seen.
     pub fn new(file: impl AsFd, stat: &Stat, digest: Digest, begun: SystemTime) -> Option<Self> {
-        let known = Self::described(stat, digest);
+        let known = Self::from_stat(stat, digest);
         let changed = Duration::from_secs(u64::try_from(known.changed.0).ok()?);
-        let is_settled = begun.duration_since(UNIX_EPOCH + changed).ok()? > SETTLED;
+        let is_settled = begun.duration_since(UNIX_EPOCH + changed).ok()? > CHANGE_TIME_MARGIN;
         (is_settled && is_reliable(file)).then_some(known)
     }
 
-    fn described(stat: &Stat, digest: Digest) -> Self {
+    fn from_stat(stat: &Stat, digest: Digest) -> Self {
         Self {
             device: stat.st_dev,
             inode: stat.st_ino,
@@ -58,7 +58,7 @@ impl KnownContent {
 
     /// Returns the digest if `stat` describes the same state of the same file.
     pub fn digest_of(&self, stat: &Stat) -> Option<Digest> {
-        (*self == Self::described(stat, self.digest)).then_some(self.digest)
+        (*self == Self::from_stat(stat, self.digest)).then_some(self.digest)
     }
 }
 
@@ -74,8 +74,11 @@ mod tests {
         let path = directory.path().join("a");
         let stat = || rustix::fs::stat(&path).unwrap();
         fs::write(&path, "one").unwrap();
-        let (file, digest, later) =
-            (File::open(&path).unwrap(), Digest([1; 32]), SystemTime::now() + 2 * SETTLED);
+        let (file, digest, later) = (
+            File::open(&path).unwrap(),
+            Digest([1; 32]),
+            SystemTime::now() + 2 * CHANGE_TIME_MARGIN,
+        );
         assert_eq!(
             KnownContent::new(&file, &stat(), digest, SystemTime::now()),
             None,

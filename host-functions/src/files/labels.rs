@@ -9,7 +9,7 @@ use rustix::fs::XattrFlags;
 use super::resolved_path::ResolvedPath;
 
 /// Maximum size of a value, in bytes.
-const MAX_BYTES: usize = 32;
+const MAX_VALUE_BYTES: usize = 32;
 
 /// Fact about an object. The owner of an object can set a label, so only one [from
 /// root](Self::is_from_root) may allow anything.
@@ -50,7 +50,7 @@ impl Label {
     pub(crate) fn is_on(self, object: BorrowedFd<'_>) -> bool {
         self.names()
             .into_iter()
-            .any(|name| rustix::fs::fgetxattr(object, name, &mut [0; MAX_BYTES]).is_ok())
+            .any(|name| rustix::fs::fgetxattr(object, name, &mut [0; MAX_VALUE_BYTES]).is_ok())
     }
 
     /// Returns true if the object has the label under the name that only root can set.
@@ -58,7 +58,7 @@ impl Label {
         rustix::fs::lgetxattr(
             entry_path(resolved, &resolved.name),
             self.names()[0],
-            &mut [0; MAX_BYTES],
+            &mut [0; MAX_VALUE_BYTES],
         )
         .is_ok()
     }
@@ -66,7 +66,7 @@ impl Label {
     /// Returns the value for the entry `name` in the directory of `resolved`, or `None` if it has
     /// no such label.
     pub(crate) fn read(self, resolved: &ResolvedPath, name: &[u8]) -> Option<Vec<u8>> {
-        let (path, mut value) = (entry_path(resolved, name), [0; MAX_BYTES]);
+        let (path, mut value) = (entry_path(resolved, name), [0; MAX_VALUE_BYTES]);
         let length = self
             .names()
             .into_iter()

@@ -21,19 +21,19 @@ use crate::tree::resolve::{self, PathTarget};
 pub(crate) enum PathLookup {
     /// The parent directory exists, and the call may use the path. Holds the metadata of the
     /// checked object.
-    At(ResolvedPath, Option<Stat>),
+    Resolved(ResolvedPath, Option<Stat>),
     /// The parent directory does not exist.
-    Nowhere,
+    MissingParent,
     /// Something above the path is not a directory. Holds its path.
     Blocked(String),
 }
 
 impl PathLookup {
     /// Returns the resolved path. Fails if its parent directory does not exist.
-    pub(crate) fn needed(self) -> Result<ResolvedPath, HostCallError> {
+    pub(crate) fn require_parent(self) -> Result<ResolvedPath, HostCallError> {
         match self {
-            PathLookup::At(resolved, _) => Ok(resolved),
-            PathLookup::Nowhere => Err(HostCallError::NotFound),
+            PathLookup::Resolved(resolved, _) => Ok(resolved),
+            PathLookup::MissingParent => Err(HostCallError::NotFound),
             PathLookup::Blocked(at) => {
                 Err(HostCallError::WrongKind(format!("`{at}` is not a directory")))
             }
@@ -43,8 +43,8 @@ impl PathLookup {
     /// Returns the resolved path, or `None` if no object can exist there.
     pub(crate) fn existing(self) -> Option<ResolvedPath> {
         match self {
-            PathLookup::At(resolved, _) => Some(resolved),
-            PathLookup::Nowhere | PathLookup::Blocked(_) => None,
+            PathLookup::Resolved(resolved, _) => Some(resolved),
+            PathLookup::MissingParent | PathLookup::Blocked(_) => None,
         }
     }
 }
@@ -97,7 +97,7 @@ impl HostContext {
             }
             PathTarget::Missing { path: directory } => {
                 self.authorize_resolved(request, &join(&directory, name))?;
-                Ok(PathLookup::Nowhere)
+                Ok(PathLookup::MissingParent)
             }
             PathTarget::NotDirectory { at, path: directory } => {
                 self.authorize_resolved(request, &join(&directory, name))?;
@@ -128,7 +128,7 @@ impl HostContext {
         request: &AccessRequest,
         real_path: &[u8],
     ) -> Result<(), HostCallError> {
-        let protected = self.node().protected().find_path(real_path, touch(request));
+        let protected = self.node().protected().find_path(real_path, object_impact(request));
         protected.map_or(Ok(()), |what| Err(self.deny(request, DenialRule::Protected { what })))
     }
 
@@ -167,7 +167,7 @@ impl HostContext {
         if request.operation.changes() {
             self.mark_change();
         }
-        Ok(PathLookup::At(resolved, stat))
+        Ok(PathLookup::Resolved(resolved, stat))
     }
 
     /// Registers the resource as the holder of the object. This is needed before a change, and
@@ -224,7 +224,7 @@ impl HostContext {
         request: &AccessRequest,
         stat: &Stat,
     ) -> Result<(), HostCallError> {
-        let touch = touch(request);
+        let touch = object_impact(request);
         if let Some(what) = self.node().protected().find_object(FileIdentity::of(stat), touch) {
             return Err(self.deny(request, DenialRule::Protected { what }));
         }
@@ -236,7 +236,7 @@ impl HostContext {
 }
 
 /// Returns the effect of the request on the existing object.
-fn touch(request: &AccessRequest) -> ObjectImpact {
+fn object_impact(request: &AccessRequest) -> ObjectImpact {
     match request.path() {
         Some((_, operation)) if operation.replaces() => ObjectImpact::Displace,
         _ => ObjectImpact::InPlace,

@@ -53,14 +53,14 @@ pub use staged::Staged;
 pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 
 /// Number of bytes read or written between two checks of the deadline.
-pub(crate) const CHUNK: usize = 256 * 1024;
+pub(crate) const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Minimum size of a buffer, in bytes. Most files are small, and clearing a large buffer takes
 /// longer than reading them.
-const MIN_CHUNK: usize = 4096;
+const MIN_CHUNK_BYTES: usize = 4096;
 
 /// Maximum number of bytes that one `read` returns.
-pub const MAX_READ: u32 = 1024 * 1024;
+pub const MAX_READ_BYTES: u32 = 1024 * 1024;
 
 /// Maximum size of `content.inline`, in bytes.
-pub const MAX_INLINE: usize = 1024 * 1024;
+pub const MAX_INLINE_BYTES: usize = 1024 * 1024;

@@ -21,7 +21,7 @@ fn default_mode(resolved: &ResolvedPath) -> Result<Option<u32>, HostCallError> {
     let link = ProcLink::to(resolved, resolved.parent.as_fd())?;
     let mut list = vec![0; MAX_BYTES];
     match rustix::fs::getxattr(link.path(), DEFAULT_ACCESS_LIST, list.as_mut_slice()) {
-        Ok(length) => Ok(mode_in(&list[..length])),
+        Ok(length) => Ok(access_list_mode(&list[..length])),
         Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(None),
         Err(errno) => {
             Err(resolved
@@ -33,7 +33,7 @@ fn default_mode(resolved: &ResolvedPath) -> Result<Option<u32>, HostCallError> {
 /// Returns the mode that an access list represents. In the kernel's format, a version is followed
 /// by entries of a tag, permissions and an id. If there is a mask, it replaces the permissions of
 /// the group.
-fn mode_in(list: &[u8]) -> Option<u32> {
+fn access_list_mode(list: &[u8]) -> Option<u32> {
     let (mut mode, mut group, mut mask) = (0, 0, None);
     for entry in list.get(4..)?.chunks_exact(8) {
         let bits = u32::from(entry[2] & 7);
@@ -57,11 +57,11 @@ mod tests {
         let entry = |tag: u8, bits: u8| [tag, 0, bits, 0, 0xff, 0xff, 0xff, 0xff];
         let list = |entries: &[[u8; 8]]| [&[2, 0, 0, 0][..], &entries.concat()].concat();
         let plain = [entry(1, 7), entry(4, 5), entry(0x20, 0)];
-        assert_eq!(mode_in(&list(&plain)), Some(0o750));
+        assert_eq!(access_list_mode(&list(&plain)), Some(0o750));
         assert_eq!(
-            mode_in(&list(&[&plain[..], &[entry(2, 7), entry(0x10, 7)]].concat())),
+            access_list_mode(&list(&[&plain[..], &[entry(2, 7), entry(0x10, 7)]].concat())),
             Some(0o770)
         );
-        assert_eq!(mode_in(&[2, 0]), None);
+        assert_eq!(access_list_mode(&[2, 0]), None);
     }
 }

@@ -144,9 +144,9 @@ pub(super) enum LastObservation {
     #[default]
     Never,
     /// No object existed at the path.
-    Nothing,
+    Absent,
     /// An object existed, in this state.
-    There(StatFingerprint),
+    Present(StatFingerprint),
 }
 
 /// Required match between the observed and the current object.
@@ -161,8 +161,8 @@ pub(super) enum MatchLevel {
 impl LastObservation {
     /// Converts the result of a `stat` call.
     pub(super) fn from(stat: Option<&Stat>) -> Self {
-        stat.map_or(LastObservation::Nothing, |stat| {
-            LastObservation::There(StatFingerprint::of(stat))
+        stat.map_or(LastObservation::Absent, |stat| {
+            LastObservation::Present(StatFingerprint::of(stat))
         })
     }
 
@@ -180,10 +180,10 @@ impl LastObservation {
             (LastObservation::Never, _) => Err(HostCallError::invalid(format!(
                 "`{display_path}` must be observed through the same handle before it is changed"
             ))),
-            (LastObservation::Nothing, None) => Ok(()),
-            (LastObservation::Nothing, Some(_)) => changed("was created"),
-            (LastObservation::There(_), None) => changed("was removed"),
-            (LastObservation::There(observed), Some(now)) => {
+            (LastObservation::Absent, None) => Ok(()),
+            (LastObservation::Absent, Some(_)) => changed("was created"),
+            (LastObservation::Present(_), None) => changed("was removed"),
+            (LastObservation::Present(observed), Some(now)) => {
                 let same = match match_level {
                     MatchLevel::Identity => {
                         observed.identity == now.identity && observed.kind == now.kind

@@ -14,14 +14,14 @@ use super::known_content::KnownContent;
 use super::locate::PathLookup;
 use super::object::{ContentName, FileHandle, FileKind, LastObservation, Observation, Obstacles};
 use super::resolved_path::ResolvedPath;
-use super::{CHUNK, Detail, MAX_READ, MIN_CHUNK};
+use super::{CHUNK_BYTES, Detail, MAX_READ_BYTES, MIN_CHUNK_BYTES};
 use crate::context::{HostContext, check_deadline};
 use crate::error::HostCallError;
 use crate::trace::UnconcealedFile;
 use crate::tree::identity::{FileIdentity, StatFingerprint};
 
 /// Maximum number of attempts to read a file that keeps changing.
-const MAX_TRIES: u32 = 3;
+const MAX_READ_ATTEMPTS: u32 = 3;
 
 impl HostContext {
     /// Implements `object.observe`. The caller has authorized the request.
@@ -31,13 +31,13 @@ impl HostContext {
         object: &FileHandle,
         detail: Detail,
     ) -> Result<Option<Observation>, HostCallError> {
-        let PathLookup::At(resolved, mut found) = self.locate(request, &object.path)? else {
-            object.last_observation.set(LastObservation::Nothing);
+        let PathLookup::Resolved(resolved, mut found) = self.locate(request, &object.path)? else {
+            object.last_observation.set(LastObservation::Absent);
             return Ok(None);
         };
-        for _ in 0..MAX_TRIES {
+        for _ in 0..MAX_READ_ATTEMPTS {
             let Some(stat) = found else {
-                object.last_observation.set(LastObservation::Nothing);
+                object.last_observation.set(LastObservation::Absent);
                 return Ok(None);
             };
             if let Some(observation) = self.describe(&resolved, &stat, detail)? {
@@ -66,7 +66,8 @@ impl HostContext {
     ) -> Result<Option<Observation>, HostCallError> {
         let kind = FileKind::of(stat)?;
         let mut found = observation(kind, stat);
-        found.obstacles.mounted = resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT);
+        found.obstacles.mounted =
+            resolved.has_attribute(&resolved.name, StatxAttributes::MOUNT_ROOT);
         let handle =
             || resolved.handle().map(|opened| opened.filter(|(_, now)| is_same_object(now, stat)));
         if kind == FileKind::Symlink {
@@ -81,7 +82,7 @@ impl HostContext {
         if kind != FileKind::File {
             return Ok(Some(found));
         }
-        let secret = self.secret_file(resolved, stat);
+        let secret = self.find_secret_mark(resolved, stat);
         let is_concealed = self.permissions().conceals_content();
         let mut file = UnconcealedFile { size: found.size, digest: None, mark: secret.clone() };
         if detail.digest {
@@ -95,7 +96,7 @@ impl HostContext {
         if !self.node().root().may_set_capabilities() {
             let Some((file, _)) = handle()? else { return Ok(None) };
             found.obstacles.loses_capabilities =
-                ExtendedAttributes::of(resolved, file.as_fd())?.raises_rights();
+                ExtendedAttributes::of(resolved, file.as_fd())?.has_capabilities();
         }
         if is_concealed || secret.is_some_and(|file| !self.may_read_secret(&file.path)) {
             found.size = 0;
@@ -114,7 +115,7 @@ impl HostContext {
         if known.is_some() {
             return Ok(known);
         }
-        self.node().note_read(stat);
+        self.node().record_file_read(stat);
         let begun = SystemTime::now();
         let Some(file) = open_file(resolved, stat)? else { return Ok(None) };
         let digest = digest_of(resolved, &file, stat, self.deadline())?;
@@ -169,11 +170,11 @@ impl HostContext {
         let file = open_file(&resolved, &stat)?.ok_or_else(|| {
             HostCallError::Busy(format!("another process replaced `{}`", resolved.display_path))
         })?;
-        self.node().note_read(&stat);
-        self.allow_reading(request, &resolved, &stat)?;
-        let bytes = read_at(&resolved, &file, offset, length.min(MAX_READ) as usize)?;
+        self.node().record_file_read(&stat);
+        self.authorize_secret_read(request, &resolved, &stat)?;
+        let bytes = read_at(&resolved, &file, offset, length.min(MAX_READ_BYTES) as usize)?;
         // Another resource may have written a secret into the file meanwhile.
-        self.allow_reading(request, &resolved, &stat).map(|()| bytes)
+        self.authorize_secret_read(request, &resolved, &stat).map(|()| bytes)
     }
 
     /// Returns true if the object is a file that holds a secret. The caller has authorized the
@@ -183,10 +184,10 @@ impl HostContext {
         request: &AccessRequest,
         object: &FileHandle,
     ) -> Result<bool, HostCallError> {
-        let PathLookup::At(resolved, Some(stat)) = self.locate(request, &object.path)? else {
+        let PathLookup::Resolved(resolved, Some(stat)) = self.locate(request, &object.path)? else {
             return Ok(false);
         };
-        Ok(self.secret_file(&resolved, &stat).is_some())
+        Ok(self.find_secret_mark(&resolved, &stat).is_some())
     }
 }
 
@@ -217,8 +218,12 @@ fn digest_of(
 ) -> Result<Option<Digest>, HostCallError> {
     let mut hash = Sha256::new();
     // The file may have grown, or not report its size.
-    let mut buffer =
-        vec![0; usize::try_from(stat.st_size).unwrap_or(CHUNK).clamp(MIN_CHUNK, CHUNK)];
+    let mut buffer = vec![
+        0;
+        usize::try_from(stat.st_size)
+            .unwrap_or(CHUNK_BYTES)
+            .clamp(MIN_CHUNK_BYTES, CHUNK_BYTES)
+    ];
     loop {
         check_deadline(deadline)?;
         match rustix::io::read(file, &mut buffer) {

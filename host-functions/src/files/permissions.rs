@@ -8,7 +8,7 @@ use host_access::{AccessRequest, Attributes, NodePath};
 use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, Stat};
 
-use super::attributes::{filled_from, set_on_open};
+use super::attributes::{set_attributes_on_fd, with_defaults_from_stat};
 use super::object::{FileKind, SET_ID_BITS};
 use super::resolved_path::ResolvedPath;
 use crate::archives::directory::OpenDirectory;
@@ -17,7 +17,7 @@ use crate::error::HostCallError;
 use crate::undo::Extent;
 
 /// Maximum number of names that a comparison returns.
-const MAX_NAMED: usize = 100;
+const MAX_REPORTED_NAMES: usize = 100;
 
 /// Change of permissions. `None` keeps the owner or group.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +41,7 @@ impl PermissionChange {
     }
 
     /// Returns the change without those of owner, group and mode that are true.
-    fn without(self, [owner, group, mode]: [bool; 3]) -> Self {
+    fn without_attributes(self, [owner, group, mode]: [bool; 3]) -> Self {
         let change = Self {
             owner: self.owner.filter(|_| !owner),
             group: self.group.filter(|_| !group),
@@ -66,13 +66,14 @@ pub(crate) struct PermissionDifferences {
 }
 
 impl HostContext {
-    /// Compares a directory and everything in it. With `set`, also corrects it.
+    /// Compares a directory and all files and directories in it.
+    /// With `corrects`, also changes what differs.
     pub(crate) fn walk_permissions(
         &mut self,
         request: &AccessRequest,
         path: &NodePath,
         change: PermissionChange,
-        set: bool,
+        corrects: bool,
     ) -> Result<PermissionDifferences, HostCallError> {
         let (_, directory) = self.open_archive_directory(request, path)?;
         let directory = directory.ok_or(HostCallError::NotFound)?;
@@ -95,18 +96,18 @@ impl HostContext {
                 None => change,
                 // Only its own resource decides who reads a secret.
                 Some(_) if secret_files.iter().any(|file| *file == member_path(path, &name)) => {
-                    change.without([true; 3])
+                    change.without_attributes([true; 3])
                 }
-                Some(declared) => change.without(declared),
+                Some(declared) => change.without_attributes(declared),
             };
             if change.differs(&stat, is_directory) {
                 differing.count += 1;
                 differing.first.push(if name.is_empty() { ".".to_owned() } else { name.clone() });
                 // The order of a directory is arbitrary.
-                if differing.first.len() > 2 * MAX_NAMED {
-                    shorten(&mut differing.first);
+                if differing.first.len() > 2 * MAX_REPORTED_NAMES {
+                    keep_first_names(&mut differing.first);
                 }
-                if set {
+                if corrects {
                     self.record_path(
                         member_path(path, &name).as_os_str().as_encoded_bytes(),
                         Extent::Attributes,
@@ -118,7 +119,7 @@ impl HostContext {
                 pending.extend(names_in(&directory, &name)?);
             }
         }
-        shorten(&mut differing.first);
+        keep_first_names(&mut differing.first);
         Ok(differing)
     }
 
@@ -143,8 +144,9 @@ impl HostContext {
         };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| resolved.failed("changing", errno))?;
         let ownership = Attributes { owner: change.owner, group: change.group, mode: None };
-        let mode =
-            filled_from(ownership, &stat).mode.map(|current| change.mode(current, is_directory));
+        let mode = with_defaults_from_stat(ownership, &stat)
+            .mode
+            .map(|current| change.mode(current, is_directory));
         if !is_directory {
             if stat.st_nlink > 1 {
                 let message = format!(
@@ -153,11 +155,16 @@ impl HostContext {
                 );
                 return Err(HostCallError::UnsafePath(message));
             }
-            self.allow_mode(request, Some(stat.st_mode & SET_ID_BITS))?;
-            self.allow_capabilities(request, &resolved, fd.as_fd())?;
+            self.authorize_mode(request, Some(stat.st_mode & SET_ID_BITS))?;
+            self.authorize_capabilities(request, &resolved, fd.as_fd())?;
         }
-        self.allow_exposing(request, &resolved, &stat, Attributes { mode, ..ownership })?;
-        set_on_open(&resolved, fd.as_fd(), Attributes { mode, ..ownership })
+        self.authorize_secret_exposure(
+            request,
+            &resolved,
+            &stat,
+            Attributes { mode, ..ownership },
+        )?;
+        set_attributes_on_fd(&resolved, fd.as_fd(), Attributes { mode, ..ownership })
     }
 }
 
@@ -165,9 +172,9 @@ fn member_path(directory: &NodePath, name: &str) -> PathBuf {
     Path::new(OsStr::from_bytes(directory.as_bytes())).join(name)
 }
 
-fn shorten(names: &mut Vec<String>) {
+fn keep_first_names(names: &mut Vec<String>) {
     names.sort_unstable();
-    names.truncate(MAX_NAMED);
+    names.truncate(MAX_REPORTED_NAMES);
 }
 
 fn names_in(directory: &OpenDirectory, above: &str) -> Result<Vec<String>, HostCallError> {

@@ -26,7 +26,7 @@ impl HostContext {
             .find_removable(request, object, recursive)
             .inspect_err(|_| self.clear_change_mark(changed_before))?;
         let Some((resolved, directory, stat)) = found else {
-            object.last_observation.set(LastObservation::Nothing);
+            object.last_observation.set(LastObservation::Absent);
             return Ok(());
         };
         let is_directory = FileKind::of(&stat)? == FileKind::Directory;
@@ -38,11 +38,11 @@ impl HostContext {
         };
         recorded.inspect_err(|_| self.clear_change_mark(changed_before))?;
         if is_directory && recursive {
-            tree::empty(self, request, &resolved, directory.as_fd())?;
+            tree::remove_contents(self, request, &resolved, directory.as_fd())?;
         }
         let removed = match is_directory {
             true => remove_directory(&resolved),
-            false => atomic_replace::take_out(
+            false => atomic_replace::remove_if_unchanged(
                 &resolved,
                 self.staging_name()?,
                 object.last_observation.get(),
@@ -56,9 +56,9 @@ impl HostContext {
             self.clear_change_mark(changed_before);
         }
         removed?;
-        self.unmark(&resolved, None);
+        self.clear_secret_mark(&resolved, None);
         self.node().secret_files().unmark_beneath(object.path.as_bytes());
-        object.last_observation.set(LastObservation::Nothing);
+        object.last_observation.set(LastObservation::Absent);
         Ok(())
     }
 
@@ -79,11 +79,11 @@ impl HostContext {
         let is_directory = FileKind::of(&stat)? == FileKind::Directory;
         let match_level = if is_directory { MatchLevel::Identity } else { MatchLevel::State };
         object.last_observation.get().expect(Some(&stat), match_level, &resolved.display_path)?;
-        if resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT) {
+        if resolved.has_attribute(&resolved.name, StatxAttributes::MOUNT_ROOT) {
             return Err(resolved.failed("removing", Errno::BUSY));
         }
         if is_directory && recursive {
-            tree::judge(self, request, &resolved, handle.as_fd())?;
+            tree::check_removable(self, request, &resolved, handle.as_fd())?;
         }
         Ok(Some((resolved, handle, stat)))
     }
@@ -126,7 +126,7 @@ impl HostContext {
             return Ok(false);
         }
         let was_there = remove_staged(&resolved, staging)?;
-        Ok(self.settle_backup(path, &resolved)? || was_there)
+        Ok(self.finish_interrupted_backup(path, &resolved)? || was_there)
     }
 }
 

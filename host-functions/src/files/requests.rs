@@ -7,26 +7,31 @@ use host_access::{
 use super::{Detail, FileContent};
 
 pub(crate) fn open(path: &NodePath) -> AccessRequest {
-    about("files.object.open", Operation::Metadata, path, PathOperation::Read)
+    path_request("files.object.open", Operation::Metadata, path, PathOperation::Read)
 }
 
 pub(crate) fn observe(path: &NodePath, detail: Detail) -> AccessRequest {
     let operation =
         if detail == Detail::default() { Operation::Metadata } else { Operation::Content };
-    about("files.object.observe", operation, path, PathOperation::Read)
+    path_request("files.object.observe", operation, path, PathOperation::Read)
 }
 
 pub(crate) fn destination(path: &NodePath) -> AccessRequest {
-    about("files.object.destination", Operation::Metadata, path, PathOperation::Read)
+    path_request("files.object.destination", Operation::Metadata, path, PathOperation::Read)
 }
 
 pub(crate) fn read(path: &NodePath) -> AccessRequest {
-    about("files.object.read", Operation::Content, path, PathOperation::Read)
+    path_request("files.object.read", Operation::Content, path, PathOperation::Read)
         .needs(Permission::Content)
 }
 
 pub(crate) fn read_directory(path: &NodePath) -> AccessRequest {
-    about("files.object.read-directory", Operation::Content, path, PathOperation::ReadDirectory)
+    path_request(
+        "files.object.read-directory",
+        Operation::Content,
+        path,
+        PathOperation::ReadDirectory,
+    )
 }
 
 pub(crate) fn stage(
@@ -34,7 +39,7 @@ pub(crate) fn stage(
     content: &FileContent,
     attributes: Attributes,
 ) -> AccessRequest {
-    write("files.object.stage", path, PathOperation::Replace, content, attributes)
+    write_request("files.object.stage", path, PathOperation::Replace, content, attributes)
 }
 
 pub(crate) fn write_in_place(
@@ -42,18 +47,19 @@ pub(crate) fn write_in_place(
     content: &FileContent,
     attributes: Attributes,
 ) -> AccessRequest {
-    write("files.object.write-in-place", path, PathOperation::Modify, content, attributes)
+    write_request("files.object.write-in-place", path, PathOperation::Modify, content, attributes)
 }
 
 pub(crate) fn set_attributes(path: &NodePath, attributes: Attributes) -> AccessRequest {
-    change("files.object.set-attributes", path, PathOperation::Modify)
+    change_request("files.object.set-attributes", path, PathOperation::Modify)
         .needs(Permission::Attributes(attributes))
 }
 
 pub(crate) fn make_directory(path: &NodePath, attributes: Attributes) -> AccessRequest {
     let is_plain = attributes == Attributes::default();
     let operation = if is_plain { PathOperation::MakeDirectory } else { PathOperation::Modify };
-    change("files.object.make-directory", path, operation).needs(Permission::Attributes(attributes))
+    change_request("files.object.make-directory", path, operation)
+        .needs(Permission::Attributes(attributes))
 }
 
 pub(crate) fn make_symlink(
@@ -61,13 +67,13 @@ pub(crate) fn make_symlink(
     target: &[u8],
     attributes: Attributes,
 ) -> AccessRequest {
-    change("files.object.make-symlink", path, PathOperation::Replace)
+    change_request("files.object.make-symlink", path, PathOperation::Replace)
         .needs(Permission::Attributes(attributes))
         .needs(Permission::LinkTarget { path: path.clone(), target: target.to_vec() })
 }
 
 pub(crate) fn remove(path: &NodePath, recursive: bool) -> AccessRequest {
-    change(
+    change_request(
         "files.object.remove",
         path,
         if recursive { PathOperation::RemoveTree } else { PathOperation::Replace },
@@ -75,30 +81,35 @@ pub(crate) fn remove(path: &NodePath, recursive: bool) -> AccessRequest {
 }
 
 pub(crate) fn compare_permissions(path: &NodePath) -> AccessRequest {
-    about("files.compare-permissions", Operation::Content, path, PathOperation::ReadDirectory)
+    path_request(
+        "files.compare-permissions",
+        Operation::Content,
+        path,
+        PathOperation::ReadDirectory,
+    )
 }
 
 pub(crate) fn set_permissions(path: &NodePath, attributes: Attributes) -> AccessRequest {
-    change("files.set-permissions", path, PathOperation::RemoveTree)
+    change_request("files.set-permissions", path, PathOperation::RemoveTree)
         .needs(Permission::Attributes(attributes))
 }
 
 pub(crate) fn commit(path: &NodePath) -> AccessRequest {
-    change("files.staged.commit", path, PathOperation::Replace)
+    change_request("files.staged.commit", path, PathOperation::Replace)
 }
 
 pub(crate) fn commit_keeping(path: &NodePath) -> AccessRequest {
-    change("files.staged.commit-keeping", path, PathOperation::Replace)
+    change_request("files.staged.commit-keeping", path, PathOperation::Replace)
         .needs(Permission::Backups { path: path.clone() })
 }
 
 /// The staged object may be a directory, so the right to make one is enough.
 pub(crate) fn discard_staged(path: &NodePath, staging_name: &str) -> AccessRequest {
-    about("files.discard-staged", Operation::Cleanup, path, PathOperation::MakeDirectory)
+    path_request("files.discard-staged", Operation::Cleanup, path, PathOperation::MakeDirectory)
         .needs(Permission::Staged { name: staging_name.to_owned() })
 }
 
-fn write(
+fn write_request(
     function: &'static str,
     path: &NodePath,
     operation: PathOperation,
@@ -111,14 +122,20 @@ fn write(
         }
         FileContent::Inline(_) => None,
     };
-    change(function, path, operation).needs(Permission::Attributes(attributes)).needs_all(asset)
+    change_request(function, path, operation)
+        .needs(Permission::Attributes(attributes))
+        .needs_all(asset)
 }
 
-fn change(function: &'static str, path: &NodePath, operation: PathOperation) -> AccessRequest {
-    about(function, Operation::Change, path, operation)
+fn change_request(
+    function: &'static str,
+    path: &NodePath,
+    operation: PathOperation,
+) -> AccessRequest {
+    path_request(function, Operation::Change, path, operation)
 }
 
-fn about(
+fn path_request(
     function: &'static str,
     kind: Operation,
     path: &NodePath,

@@ -88,11 +88,11 @@ impl ResolvedPath {
     }
 
     pub(crate) fn is_mount_point(&self) -> bool {
-        self.has(&self.name, StatxAttributes::MOUNT_ROOT)
+        self.has_attribute(&self.name, StatxAttributes::MOUNT_ROOT)
     }
 
     /// Returns true if the entry `name` has the attribute.
-    pub(crate) fn has(&self, name: &[u8], attribute: StatxAttributes) -> bool {
+    pub(crate) fn has_attribute(&self, name: &[u8], attribute: StatxAttributes) -> bool {
         let statx = rustix::fs::statx(
             &self.parent,
             name,
@@ -105,13 +105,13 @@ impl ResolvedPath {
     fn obstacle(&self, errno: Errno) -> Option<&'static str> {
         match errno {
             Errno::BUSY if self.is_mount_point() => Some("it is a mount point"),
-            Errno::PERM if self.has(&self.name, StatxAttributes::IMMUTABLE) => {
+            Errno::PERM if self.has_attribute(&self.name, StatxAttributes::IMMUTABLE) => {
                 Some("it is immutable (chattr +i)")
             }
-            Errno::PERM if self.has(&self.name, StatxAttributes::APPEND) => {
+            Errno::PERM if self.has_attribute(&self.name, StatxAttributes::APPEND) => {
                 Some("it is append-only (chattr +a)")
             }
-            Errno::PERM if self.has(b".", StatxAttributes::IMMUTABLE) => {
+            Errno::PERM if self.has_attribute(b".", StatxAttributes::IMMUTABLE) => {
                 Some("its parent directory is immutable (chattr +i)")
             }
             _ => None,

@@ -40,7 +40,7 @@ pub(super) fn has_private_key(content: &[u8]) -> bool {
 
 impl HostContext {
     /// Returns the mark of the object at `resolved`, if it is a file that holds a secret.
-    pub(crate) fn secret_file(
+    pub(crate) fn find_secret_mark(
         &mut self,
         resolved: &ResolvedPath,
         stat: &Stat,
@@ -60,13 +60,15 @@ impl HostContext {
     }
 
     /// Fails if the file holds a secret that the module may not read.
-    pub(super) fn allow_reading(
+    pub(super) fn authorize_secret_read(
         &mut self,
         request: &AccessRequest,
         resolved: &ResolvedPath,
         stat: &Stat,
     ) -> Result<(), HostCallError> {
-        let Some(SecretFile { path, .. }) = self.secret_file(resolved, stat) else { return Ok(()) };
+        let Some(SecretFile { path, .. }) = self.find_secret_mark(resolved, stat) else {
+            return Ok(());
+        };
         if !self.may_read_secret(&path) {
             return Err(self.deny(request, DenialRule::SecretFile { path }));
         }
@@ -76,7 +78,7 @@ impl HostContext {
 
     /// Fails if the file holds a secret that stays in it, and the module may not give it this mode
     /// or another owner.
-    pub(super) fn allow_exposing(
+    pub(super) fn authorize_secret_exposure(
         &mut self,
         request: &AccessRequest,
         resolved: &ResolvedPath,
@@ -91,7 +93,7 @@ impl HostContext {
         {
             return Err(self.deny(request, DenialRule::SecretExposed));
         }
-        let Some(SecretFile { path, widest_mode }) = self.secret_file(resolved, stat) else {
+        let Some(SecretFile { path, widest_mode }) = self.find_secret_mark(resolved, stat) else {
             return Ok(());
         };
         let permissions = self.permissions();
@@ -125,7 +127,7 @@ impl HostContext {
     ) -> Result<bool, HostCallError> {
         let is_found = match FileType::from_raw_mode(stat.st_mode) {
             FileType::RegularFile => {
-                self.node().secret_files().moved(self.node().root(), resolved).is_some()
+                self.node().secret_files().moved_secret_mode(self.node().root(), resolved).is_some()
             }
             FileType::Directory if stat.st_mode & 0o001 == 0 => {
                 self.may_be_planted(resolved)? && self.contains_moved_secret(resolved, 0)?
@@ -166,7 +168,11 @@ impl HostContext {
         let Ok(parent) = rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty())
             .map(Arc::new)
         else {
-            return Ok(self.node().secret_files().moved(self.node().root(), resolved).is_some());
+            return Ok(self
+                .node()
+                .secret_files()
+                .moved_secret_mode(self.node().root(), resolved)
+                .is_some());
         };
         let failed = |errno| resolved.failed("listing", errno);
         for entry in Dir::read_from(&parent).map_err(failed)?.filter(|_| depth < MAX_DEPTH) {
@@ -186,7 +192,7 @@ impl HostContext {
     }
 
     /// Fails if policy does not allow a file with the resource's secrets to have these attributes.
-    pub(super) fn allow_secret_readers(
+    pub(super) fn authorize_secret_readers(
         &mut self,
         request: &AccessRequest,
         attributes: Attributes,
@@ -310,7 +316,7 @@ impl HostContext {
         let mark = SecretFile { path: path.as_bytes().to_vec(), widest_mode };
         // An edit of a moved secret leaves it one.
         let moved = marks
-            .moved(root, resolved)
+            .moved_secret_mode(root, resolved)
             .filter(|_| matches!(content, FileContent::Inline(_)) && self.has_read_secret);
         let label = moved.map_or_else(
             || mark.label(),
@@ -324,7 +330,7 @@ impl HostContext {
     }
 
     /// Removes the mark at `resolved`, after the file was removed or `plain` has taken its place.
-    pub(super) fn unmark(&self, resolved: &ResolvedPath, plain: Option<&Stat>) {
+    pub(super) fn clear_secret_mark(&self, resolved: &ResolvedPath, plain: Option<&Stat>) {
         self.node().secret_files().unmark(self.node().root(), resolved, plain);
     }
 }

@@ -6,8 +6,8 @@ use rustix::fs::{Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::FileContent;
-use super::atomic_replace::{StagedObject, occupied};
-use super::attributes::{filled_from, ownership, set_on_open};
+use super::atomic_replace::{StagedObject, staging_name_taken_error};
+use super::attributes::{ownership, set_attributes_on_fd, with_defaults_from_stat};
 use super::copy::copy_content;
 use super::directory::SET_GROUP_ID;
 use super::extended::{ACCESS_LIST, CAPABILITY, ExtendedAttributes};
@@ -16,7 +16,7 @@ use super::new_mode::mode_of_new;
 use super::object::{FileHandle, FileKind, MatchLevel};
 use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
-use super::takeover::{clear_access_lists, inherits_from_other, is_takeover};
+use super::takeover::{clear_access_lists, inherits_foreign_access_list, is_takeover};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::identity::FileIdentity;
@@ -29,7 +29,7 @@ const NEW_FILE_MODE: u32 = 0o666;
 const NEW_SECRET_MODE: u32 = 0o600;
 
 /// Returns the mode of a new file for which no mode is set.
-fn usual_mode(resolved: &ResolvedPath, content: &FileContent) -> Result<u32, HostCallError> {
+fn default_file_mode(resolved: &ResolvedPath, content: &FileContent) -> Result<u32, HostCallError> {
     match content {
         FileContent::Asset(AssetName::Secret(_)) => Ok(NEW_SECRET_MODE),
         FileContent::Asset(AssetName::Plain(_)) | FileContent::Inline(_) => {
@@ -98,7 +98,7 @@ impl HostContext {
             // Another lookup would be denied again.
             return false;
         }
-        let resolved = self.locate(request, &object.path).and_then(PathLookup::needed);
+        let resolved = self.locate(request, &object.path).and_then(PathLookup::require_parent);
         resolved.is_ok_and(|resolved| {
             self.staging_name()
                 .and_then(|name| resolved.stat_name(name.as_bytes()))
@@ -114,7 +114,7 @@ impl HostContext {
         attributes: Attributes,
         changed_before: bool,
     ) -> Result<Staged, HostCallError> {
-        let resolved = self.locate(request, &object.path)?.needed()?;
+        let resolved = self.locate(request, &object.path)?.require_parent()?;
         let now = resolved.stat()?;
         let is_new_secret = self.is_new_secret(content);
         let may_be_planted = is_new_secret && self.may_be_planted(&resolved)?;
@@ -123,9 +123,9 @@ impl HostContext {
             if may_be_planted { self.attributes_of_secret(declared) } else { declared };
         // The program that owns the file could no longer read it.
         if self.adds_secret
-            && now
-                .as_ref()
-                .is_some_and(|stat| filled_from(attributes, stat) != filled_from(declared, stat))
+            && now.as_ref().is_some_and(|stat| {
+                with_defaults_from_stat(attributes, stat) != with_defaults_from_stat(declared, stat)
+            })
         {
             return Err(HostCallError::UnsafePath(format!(
                 "another user could have planted `{}`, so its readers do not get a secret; declare `owner`, `group` and `mode`",
@@ -135,7 +135,7 @@ impl HostContext {
         let changes_owner = now.as_ref().is_some_and(|stat| ownership(stat, attributes).is_some());
         let owner = attributes.owner;
         let is_takeover = now.as_ref().map_or_else(
-            || inherits_from_other(&resolved.parent, owner),
+            || inherits_foreign_access_list(&resolved.parent, owner),
             |stat| is_takeover(stat, owner),
         );
         // Policy names the readers of the secret, so no access list adds any.
@@ -146,13 +146,13 @@ impl HostContext {
                 .as_ref()
                 .is_some_and(|limit| limit.accounts.is_some());
         let attributes =
-            self.attributes_of_new(request, &resolved, now.as_ref(), attributes, content)?;
+            self.new_file_attributes(request, &resolved, now.as_ref(), attributes, content)?;
         object.last_observation.get().expect(
             now.as_ref(),
             MatchLevel::State,
             &resolved.display_path,
         )?;
-        let extended = match self.extended_of_replaced(request, &resolved)? {
+        let extended = match self.existing_extended_attributes(request, &resolved)? {
             _ if may_be_planted => Some(ExtendedAttributes::default()),
             None if is_new_secret => Some(ExtendedAttributes::default()),
             Some(extended) if changes_owner && is_new_secret => {
@@ -172,13 +172,17 @@ impl HostContext {
             self.deadline(),
         )?;
         if let Some(extended) = extended {
-            set_on_open(&staging.resolved, file.as_fd(), Attributes { mode: None, ..attributes })?;
-            extended.give(&staging.resolved, file.as_fd())?;
+            set_attributes_on_fd(
+                &staging.resolved,
+                file.as_fd(),
+                Attributes { mode: None, ..attributes },
+            )?;
+            extended.apply_to(&staging.resolved, file.as_fd())?;
         }
         if is_takeover || has_named_readers {
             clear_access_lists(&staging.resolved, file.as_fd())?;
         }
-        set_on_open(&staging.resolved, file.as_fd(), attributes)?;
+        set_attributes_on_fd(&staging.resolved, file.as_fd(), attributes)?;
         rustix::fs::fsync(&file)
             .map_err(|errno| staging.resolved.failed("syncing the new content of", errno))?;
         let (changes, is_secret) = (self.changes(), self.is_secret(content));
@@ -207,7 +211,7 @@ impl HostContext {
 
     /// Returns the attributes of the new file. Requested values come first, then those of the
     /// existing file, then defaults.
-    fn attributes_of_new(
+    fn new_file_attributes(
         &mut self,
         request: &AccessRequest,
         resolved: &ResolvedPath,
@@ -225,9 +229,9 @@ impl HostContext {
             }
             (Some(FileKind::File), Some(stat)) => {
                 if matches!(content, FileContent::Inline(_)) && self.has_read_secret {
-                    self.allow_exposing(request, resolved, stat, attributes)?;
+                    self.authorize_secret_exposure(request, resolved, stat, attributes)?;
                 }
-                let attributes = filled_from(attributes, stat);
+                let attributes = with_defaults_from_stat(attributes, stat);
                 // A mode that the file happens to have yields to the limit of policy.
                 let widest = self
                     .permissions()
@@ -241,16 +245,16 @@ impl HostContext {
                 }
             }
             _ if attributes.mode.is_some() => attributes,
-            _ => Attributes { mode: Some(usual_mode(resolved, content)?), ..attributes },
+            _ => Attributes { mode: Some(default_file_mode(resolved, content)?), ..attributes },
         };
-        self.allow_mode(request, attributes.mode)?;
+        self.authorize_mode(request, attributes.mode)?;
         let directory =
             self.permissions().secret_limit.as_ref().and_then(|_| resolved.stat_name(b".").ok()?);
         let directory = directory.filter(|directory| directory.st_mode & SET_GROUP_ID != 0);
         let inherited = directory
             .map(|directory| directory.st_gid)
             .filter(|_| attributes.mode.is_some_and(|mode| mode & 0o070 != 0));
-        self.allow_secret_readers(
+        self.authorize_secret_readers(
             request,
             Attributes { group: attributes.group.or(inherited), ..attributes },
         )?;
@@ -258,7 +262,7 @@ impl HostContext {
     }
 
     /// Returns the extended attributes of the existing file, or `None` if there is no file.
-    fn extended_of_replaced(
+    fn existing_extended_attributes(
         &mut self,
         request: &AccessRequest,
         resolved: &ResolvedPath,
@@ -267,7 +271,7 @@ impl HostContext {
         if FileKind::of(&stat)? != FileKind::File {
             return Ok(None);
         }
-        self.allow_capabilities(request, resolved, handle.as_fd())?;
+        self.authorize_capabilities(request, resolved, handle.as_fd())?;
         ExtendedAttributes::of(resolved, handle.as_fd()).map(Some)
     }
 
@@ -281,7 +285,7 @@ impl HostContext {
             OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let file = rustix::fs::openat(&resolved.parent, name, flags, Mode::RUSR | Mode::WUSR)
             .map_err(|errno| match errno {
-                Errno::EXIST => occupied(&resolved),
+                Errno::EXIST => staging_name_taken_error(&resolved),
                 _ => resolved.failed("creating a staged file next to", errno),
             })?;
         let stat = rustix::fs::fstat(&file)
@@ -303,12 +307,12 @@ impl HostContext {
         request: &AccessRequest,
         staged: &mut Staged,
     ) -> Result<(), HostCallError> {
-        self.ready_to_commit(request, staged)?;
+        self.check_commit_target(request, staged)?;
         staged.replace(None)
     }
 
     /// Returns the target of the staged file. Fails if the file can no longer be put there.
-    pub(super) fn ready_to_commit(
+    pub(super) fn check_commit_target(
         &mut self,
         request: &AccessRequest,
         staged: &Staged,
@@ -316,7 +320,7 @@ impl HostContext {
         if staged.staging.is_in_place() {
             return Err(HostCallError::invalid(format!("`{}` is already committed", staged.path)));
         }
-        let resolved = self.locate(request, &staged.path)?.needed()?;
+        let resolved = self.locate(request, &staged.path)?.require_parent()?;
         let directory = |resolved: &ResolvedPath| {
             FileIdentity::of_fd(&resolved.parent)
                 .map_err(|errno| resolved.failed("accessing the parent directory of", errno))

@@ -46,7 +46,7 @@ impl Staged {
         observed: Option<StatFingerprint>,
     ) -> Result<(), HostCallError> {
         self.staging.replace(
-            observed.map_or_else(|| self.last_observation.get(), LastObservation::There),
+            observed.map_or_else(|| self.last_observation.get(), LastObservation::Present),
         )?;
         let now = rustix::fs::fstat(&self.file)
             .map_err(|errno| self.staging.resolved.failed("accessing", errno))?;

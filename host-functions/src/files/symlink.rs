@@ -2,12 +2,12 @@
 //! renaming them.
 
 use host_access::text::escape_bytes;
-use host_access::{AccessRequest, Attributes, MAX_PATH};
+use host_access::{AccessRequest, Attributes, MAX_PATH_BYTES};
 use rustix::fs::{AtFlags, OFlags, Stat};
 use rustix::io::Errno;
 
-use super::atomic_replace::{StagedObject, occupied};
-use super::attributes::{filled_from, ownership};
+use super::atomic_replace::{StagedObject, staging_name_taken_error};
+use super::attributes::{ownership, with_defaults_from_stat};
 use super::object::{FileHandle, FileKind, MatchLevel};
 use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
@@ -60,7 +60,7 @@ impl HostContext {
         target: &[u8],
         attributes: Attributes,
     ) -> Result<StagedObject, HostCallError> {
-        let resolved = self.locate(request, &object.path)?.needed()?;
+        let resolved = self.locate(request, &object.path)?.require_parent()?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let now = resolved.stat()?;
         let attributes = match now
@@ -69,7 +69,7 @@ impl HostContext {
             .transpose()?
         {
             // A link that replaces a link keeps its owner.
-            Some((FileKind::Symlink, stat)) => filled_from(attributes, stat),
+            Some((FileKind::Symlink, stat)) => with_defaults_from_stat(attributes, stat),
             None | Some((FileKind::File, _)) => attributes,
             Some((kind, _)) => {
                 return Err(HostCallError::WrongKind(format!(
@@ -97,7 +97,7 @@ fn stage_link(
 ) -> Result<StagedObject, HostCallError> {
     resolved.refuse_append_only()?;
     rustix::fs::symlinkat(target, &resolved.parent, name).map_err(|errno| match errno {
-        Errno::EXIST => occupied(&resolved),
+        Errno::EXIST => staging_name_taken_error(&resolved),
         _ => resolved.failed("creating a staged symbolic link next to", errno),
     })?;
     let stat: Stat = match resolved.stat_name(name.as_bytes())? {
@@ -125,10 +125,10 @@ pub(super) fn check_target(target: &[u8]) -> Result<(), HostCallError> {
             "the target of a symbolic link must not be empty or contain a NUL byte",
         ));
     }
-    if target.len() >= MAX_PATH {
+    if target.len() >= MAX_PATH_BYTES {
         return Err(HostCallError::TooLarge(format!(
             "the target of a symbolic link exceeds the limit of {} bytes",
-            MAX_PATH - 1
+            MAX_PATH_BYTES - 1
         )));
     }
     Ok(())

@@ -14,18 +14,18 @@ use crate::error::HostCallError;
 const NAMED_TAGS: [u8; 2] = [0x02, 0x08];
 
 /// Returns true for root and the user of this process.
-fn is_own(user: u32) -> bool {
+fn is_root_or_current_user(user: u32) -> bool {
     user == 0 || user == rustix::process::geteuid().as_raw()
 }
 
 /// Returns true if an object of another user gets a new owner.
 pub(super) fn is_takeover(before: &Stat, owner: Option<u32>) -> bool {
-    !is_own(before.st_uid) && owner.is_some_and(|owner| owner != before.st_uid)
+    !is_root_or_current_user(before.st_uid) && owner.is_some_and(|owner| owner != before.st_uid)
 }
 
 /// Returns true if a new object is for somebody else than the user whose directory passes on an
 /// access list to it.
-pub(crate) fn inherits_from_other(directory: impl AsFd, owner: Option<u32>) -> bool {
+pub(crate) fn inherits_foreign_access_list(directory: impl AsFd, owner: Option<u32>) -> bool {
     rustix::fs::fstat(directory).is_ok_and(|directory| is_takeover(&directory, owner.or(Some(0))))
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn remove_named_entries(object: BorrowedFd<'_>) -> Result<(), Errno> 
 /// Labels a directory that others could write before a change, and cannot write after it. Their
 /// files may still be in it.
 pub(super) fn label_closed_directory(directory: BorrowedFd<'_>, before: &Stat) {
-    let is_closed = |stat: &Stat| is_own(stat.st_uid) && stat.st_mode & 0o022 == 0;
+    let is_closed = |stat: &Stat| is_root_or_current_user(stat.st_uid) && stat.st_mode & 0o022 == 0;
     let was_open = FileType::from_raw_mode(before.st_mode).is_dir() && !is_closed(before);
     if was_open && rustix::fs::fstat(directory).is_ok_and(|after| is_closed(&after)) {
         Label::TakenOver.set(directory, b"");

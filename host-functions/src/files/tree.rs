@@ -17,13 +17,13 @@ use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::identity::FileIdentity;
-use crate::tree::protected::{ObjectImpact, is_of_kernel};
+use crate::tree::protected::{ObjectImpact, is_on_kernel_file_system};
 
 /// Maximum depth of a directory tree to remove. Each level keeps one file descriptor open.
 const MAX_DEPTH: usize = 128;
 
 /// Maximum total size of the names that `read-directory` returns, in bytes.
-const MAX_NAMES: usize = 1024 * 1024;
+const MAX_TOTAL_NAME_BYTES: usize = 1024 * 1024;
 
 impl HostContext {
     /// Implements `object.read-directory`. The caller has authorized the request.
@@ -44,16 +44,18 @@ impl HostContext {
                 kind.with_article()
             )));
         }
-        if is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
+        if is_on_kernel_file_system(handle.as_fd())
+            .map_err(|errno| resolved.failed("accessing", errno))?
+        {
             return Err(self
                 .deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
         }
         let (mut names, mut size) = (Vec::new(), 0);
-        for name in names_in(&resolved, &top(&resolved, handle.as_fd())?)? {
+        for name in names_in(&resolved, &open_top_directory(&resolved, handle.as_fd())?)? {
             self.check_deadline()?;
             let name = name?.into_bytes();
             size += name.len();
-            if size > MAX_NAMES {
+            if size > MAX_TOTAL_NAME_BYTES {
                 return Err(HostCallError::TooLarge(format!(
                     "the file names in `{}` exceed the limit of 1 MiB",
                     resolved.display_path
@@ -69,7 +71,7 @@ impl HostContext {
 /// Purpose of a walk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WalkPurpose {
-    Judge,
+    CheckRemovable,
     Remove,
 }
 
@@ -83,31 +85,40 @@ struct WalkLevel {
 }
 
 /// Fails if something beneath the directory behind `handle` must not be removed.
-pub(super) fn judge(
+pub(super) fn check_removable(
     context: &mut HostContext,
     request: &AccessRequest,
     resolved: &ResolvedPath,
     handle: BorrowedFd<'_>,
 ) -> Result<(), HostCallError> {
-    walk(context, request, resolved, top(resolved, handle)?, WalkPurpose::Judge)
+    walk(
+        context,
+        request,
+        resolved,
+        open_top_directory(resolved, handle)?,
+        WalkPurpose::CheckRemovable,
+    )
 }
 
-/// Removes everything beneath the directory behind `handle`, after `judge` has checked it.
-pub(super) fn empty(
+/// Removes everything beneath the directory behind `handle`, after `check_removable` has checked it.
+pub(super) fn remove_contents(
     context: &mut HostContext,
     request: &AccessRequest,
     resolved: &ResolvedPath,
     handle: BorrowedFd<'_>,
 ) -> Result<(), HostCallError> {
-    walk(context, request, resolved, top(resolved, handle)?, WalkPurpose::Remove)
+    walk(context, request, resolved, open_top_directory(resolved, handle)?, WalkPurpose::Remove)
 }
 
-fn top(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<OwnedFd, HostCallError> {
-    rustix::fs::openat(handle, ".", FLAGS, Mode::empty())
+fn open_top_directory(
+    resolved: &ResolvedPath,
+    handle: BorrowedFd<'_>,
+) -> Result<OwnedFd, HostCallError> {
+    rustix::fs::openat(handle, ".", OPEN_DIRECTORY_FLAGS, Mode::empty())
         .map_err(|errno| resolved.failed("opening", errno))
 }
 
-const FLAGS: OFlags =
+const OPEN_DIRECTORY_FLAGS: OFlags =
     OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 fn walk(
@@ -117,11 +128,11 @@ fn walk(
     top: OwnedFd,
     pass: WalkPurpose,
 ) -> Result<(), HostCallError> {
-    let mut levels = vec![level(resolved, top, None)?];
+    let mut levels = vec![read_level(resolved, top, None)?];
     while let Some(current) = levels.last_mut() {
         context.check_deadline()?;
         let Some(name) = current.names.pop() else {
-            finish(resolved, &mut levels, pass)?;
+            leave_directory(resolved, &mut levels, pass)?;
             continue;
         };
         let Some(directory) =
@@ -135,12 +146,12 @@ fn walk(
                 resolved.display_path
             )));
         }
-        levels.push(level(resolved, directory, Some(name))?);
+        levels.push(read_level(resolved, directory, Some(name))?);
     }
     Ok(())
 }
 
-fn level(
+fn read_level(
     resolved: &ResolvedPath,
     directory: OwnedFd,
     name: Option<CString>,
@@ -163,13 +174,13 @@ fn names_in<'r>(
 }
 
 /// Leaves a directory after its last entry. The second walk also removes it.
-fn finish(
+fn leave_directory(
     resolved: &ResolvedPath,
     levels: &mut Vec<WalkLevel>,
     pass: WalkPurpose,
 ) -> Result<(), HostCallError> {
     let done = levels.pop().and_then(|level| level.name);
-    if pass == WalkPurpose::Judge {
+    if pass == WalkPurpose::CheckRemovable {
         return Ok(());
     }
     let (Some(name), Some(above)) = (done, levels.last()) else { return Ok(()) };
@@ -201,10 +212,10 @@ fn visit(
         return Err(context.deny(request, DenialRule::Protected { what }));
     }
     if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
-        return enter(resolved, directory, name).map(Some);
+        return open_subdirectory(resolved, directory, name).map(Some);
     }
     match pass {
-        WalkPurpose::Judge => Ok(None),
+        WalkPurpose::CheckRemovable => Ok(None),
         WalkPurpose::Remove => match rustix::fs::unlinkat(directory, name, AtFlags::empty()) {
             Ok(()) | Err(Errno::NOENT) => Ok(None),
             Err(errno) => Err(resolved.failed("removing a file beneath", errno)),
@@ -213,7 +224,7 @@ fn visit(
 }
 
 /// Opens a directory for the walk. Fails if something is mounted there.
-fn enter(
+fn open_subdirectory(
     resolved: &ResolvedPath,
     directory: BorrowedFd<'_>,
     name: &CString,
@@ -222,7 +233,7 @@ fn enter(
         | ResolveFlags::NO_SYMLINKS
         | ResolveFlags::NO_MAGICLINKS
         | ResolveFlags::NO_XDEV;
-    rustix::fs::openat2(directory, name, FLAGS, Mode::empty(), within).map_err(
+    rustix::fs::openat2(directory, name, OPEN_DIRECTORY_FLAGS, Mode::empty(), within).map_err(
         |errno| match errno {
             Errno::XDEV => HostCallError::UnsafePath(format!(
                 "`{}` contains a mount point",

@@ -11,13 +11,13 @@ use rustix::fd::AsFd as _;
 use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
-use super::attributes::set_on_open;
+use super::attributes::set_attributes_on_fd;
 use super::extended::ExtendedAttributes;
 use super::labels::Label;
 use super::observe::open_file;
 use super::resolved_path::ResolvedPath;
 use super::secret_files::has_private_key;
-use super::{MAX_READ, diff};
+use super::{MAX_READ_BYTES, diff};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::protected::ObjectImpact;
@@ -66,13 +66,15 @@ impl HostContext {
             ExtendedAttributes::default()
         };
         // Whoever gets such a file may change it, so its rights return only with its content.
-        let raises_rights = stores && (stat.st_mode & 0o6000 != 0 || extended.raises_rights());
+        let has_capabilities =
+            stores && (stat.st_mode & 0o6000 != 0 || extended.has_capabilities());
         let kind = match file_type {
-            FileType::RegularFile if extent == Extent::Attributes && !raises_rights => {
+            FileType::RegularFile if extent == Extent::Attributes && !has_capabilities => {
                 PathKind::File(None)
             }
             FileType::RegularFile => {
-                let digest = self.node().recorder().digest(&opened(&resolved, &stat)?, stores);
+                let digest =
+                    self.node().recorder().digest(&open_existing_file(&resolved, &stat)?, stores);
                 PathKind::File(Some(digest.map_err(|error| failed(&resolved, "reading", &error))?))
             }
             FileType::Directory => PathKind::Directory,
@@ -208,17 +210,19 @@ impl HostContext {
     pub(crate) fn restored_text_diff(&self, path: &[u8], copy: &Path) -> Option<String> {
         let text = |file: File| {
             let mut bytes = Vec::new();
-            file.take(u64::from(MAX_READ) + 1).read_to_end(&mut bytes).ok()?;
-            let is_plain = !has_private_key(&bytes) && !self.node().known_secrets().are_in(&bytes);
-            Some(bytes).filter(|bytes| is_plain && bytes.len() <= MAX_READ as usize)
+            file.take(u64::from(MAX_READ_BYTES) + 1).read_to_end(&mut bytes).ok()?;
+            let is_plain =
+                !has_private_key(&bytes) && !self.node().known_secrets().occur_in(&bytes);
+            Some(bytes).filter(|bytes| is_plain && bytes.len() <= MAX_READ_BYTES as usize)
         };
         let found = self
             .resolve_recorded(path)
             .ok()?
             .and_then(|resolved| Some((resolved.stat().ok()??, resolved)));
-        let present = found
-            .map_or(Some(Vec::new()), |(stat, resolved)| text(opened(&resolved, &stat).ok()?))?;
-        diff::of_texts(&present, &text(File::open(copy).ok()?)?)
+        let present = found.map_or(Some(Vec::new()), |(stat, resolved)| {
+            text(open_existing_file(&resolved, &stat).ok()?)
+        })?;
+        diff::diff_texts(&present, &text(File::open(copy).ok()?)?)
     }
 
     /// Gives the object at `path` this state. `contents` is the directory with the copies of old
@@ -256,7 +260,7 @@ impl HostContext {
         self.node().packages().file_changed(path);
         let ObjectState::Path(state) = state else {
             remove(&resolved, &resolved.name)?;
-            self.unmark(&resolved, None);
+            self.clear_secret_mark(&resolved, None);
             return resolved.sync_directory();
         };
         let found = resolved.stat()?;
@@ -276,7 +280,7 @@ impl HostContext {
             (PathKind::File(None), Some(stat))
                 if stat.st_nlink == 1 || identity(&stat) == state.identity =>
             {
-                set_metadata(&resolved, &opened(&resolved, &stat)?, state)
+                set_metadata(&resolved, &open_existing_file(&resolved, &stat)?, state)
             }
             (PathKind::Directory, _) => {
                 if !found.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode).is_dir()) {
@@ -365,7 +369,7 @@ impl HostContext {
             .and_then(|()| if is_in_place { Ok(()) } else { commit(resolved) });
         placed.inspect_err(|_| drop(remove(resolved, STAGING_NAME.as_bytes())))?;
         if state.secret.is_none() {
-            self.unmark(resolved, rustix::fs::fstat(&file).ok().as_ref());
+            self.clear_secret_mark(resolved, rustix::fs::fstat(&file).ok().as_ref());
         }
         Ok(())
     }
@@ -398,7 +402,7 @@ fn identity(stat: &Stat) -> (u64, u64) {
     (stat.st_dev, stat.st_ino)
 }
 
-fn opened(resolved: &ResolvedPath, stat: &Stat) -> Result<File, HostCallError> {
+fn open_existing_file(resolved: &ResolvedPath, stat: &Stat) -> Result<File, HostCallError> {
     let file = open_file(resolved, stat)?;
     file.map(File::from).ok_or_else(|| {
         HostCallError::Busy(format!("another process replaced `{}`", resolved.display_path))
@@ -423,12 +427,12 @@ fn set_metadata(
 ) -> Result<(), HostCallError> {
     let attributes =
         Attributes { owner: Some(state.owner), group: Some(state.group), mode: Some(state.mode) };
-    set_on_open(resolved, object.as_fd(), Attributes { mode: None, ..attributes })?;
+    set_attributes_on_fd(resolved, object.as_fd(), Attributes { mode: None, ..attributes })?;
     ExtendedAttributes(
         state.extended.iter().map(|(name, value)| (name.0.clone(), value.0.clone())).collect(),
     )
-    .give(resolved, object.as_fd())?;
-    set_on_open(resolved, object.as_fd(), attributes)?;
+    .apply_to(resolved, object.as_fd())?;
+    set_attributes_on_fd(resolved, object.as_fd(), attributes)?;
     object.sync_all().map_err(|error| failed(resolved, "syncing", &error))
 }
 

@@ -5,13 +5,14 @@ use crate::error::HostCallError;
 use crate::packages::tools::{NodeTools, ToolInvocation, ToolMode, ToolOutput, Tools as _};
 
 /// Maximum size of the rules, in bytes.
-const MAX_RULES: usize = 100 << 10;
+const MAX_RULES_BYTES: usize = 100 << 10;
 
 /// Maximum length of a table's name, in bytes.
-const MAX_NAME: usize = 100;
+const MAX_TABLE_NAME_BYTES: usize = 100;
 
 /// Loads a script in a network of its own, and lists the table. `$1` is its name.
-const TRY: &str = "printf %s \"$2\" | nft --file - && nft --stateless list table inet \"$1\"";
+const DRY_RUN_SCRIPT: &str =
+    "printf %s \"$2\" | nft --file - && nft --stateless list table inet \"$1\"";
 
 const SHELL: &[&str] = &["/bin/sh"];
 const UNSHARE: &[&str] = &["/usr/bin/unshare"];
@@ -20,7 +21,7 @@ const NFT: &[&str] = &["/usr/sbin/nft", "/sbin/nft"];
 /// Name of a table in the family `inet`: letters, digits, `_` and `-`, starting with a letter.
 pub(super) fn check_name(name: &str) -> Result<(), HostCallError> {
     let is_known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
-    if name.len() <= MAX_NAME
+    if name.len() <= MAX_TABLE_NAME_BYTES
         && name.starts_with(|first: char| first.is_ascii_alphabetic())
         && name.chars().all(is_known)
     {
@@ -33,9 +34,9 @@ pub(super) fn check_name(name: &str) -> Result<(), HostCallError> {
 
 /// Checks that the rules cannot reach beyond the braces of their table.
 pub(super) fn check_rules(rules: &str) -> Result<(), HostCallError> {
-    if rules.len() > MAX_RULES {
+    if rules.len() > MAX_RULES_BYTES {
         return Err(HostCallError::TooLarge(format!(
-            "the rules exceed the limit of {MAX_RULES} bytes"
+            "the rules exceed the limit of {MAX_RULES_BYTES} bytes"
         )));
     }
     let (mut depth, mut plain, mut is_quoted, mut is_comment) =
@@ -69,7 +70,7 @@ pub(super) fn check_rules(rules: &str) -> Result<(), HostCallError> {
 }
 
 /// Returns a script that replaces the whole table in one step. Deleting needs an existing table.
-fn script(name: &str, rules: Option<&str>) -> String {
+fn replace_table_script(name: &str, rules: Option<&str>) -> String {
     let table =
         rules.map(|rules| format!("table inet {name} {{\n{rules}\n}}\n")).unwrap_or_default();
     format!("table inet {name}\ndelete table inet {name}\n{table}")
@@ -86,23 +87,23 @@ impl HostContext {
         let finished = self.nft(&invocation)?;
         match finished.code {
             Some(0) => Ok(Some(rules_of(&finished))),
-            _ if finished.everything().contains("No such file or directory") => Ok(None),
+            _ if finished.combined_output().contains("No such file or directory") => Ok(None),
             _ => Err(finished.failure("nft")),
         }
     }
 
     /// Returns the rules as the kernel lists them. Tries them in a network of its own. The caller
     /// has checked them.
-    pub(super) fn tried_firewall_table(
+    pub(super) fn dry_run_firewall_table(
         &self,
         name: &str,
         rules: &str,
     ) -> Result<String, HostCallError> {
-        let script = script(name, Some(rules));
+        let script = replace_table_script(name, Some(rules));
         let invocation = ToolInvocation::new(
             ToolMode::Fetch,
             UNSHARE,
-            &["--net", "--", SHELL[0], "-c", TRY, "sh", name, &script],
+            &["--net", "--", SHELL[0], "-c", DRY_RUN_SCRIPT, "sh", name, &script],
         );
         let finished = self.nft(&invocation)?;
         match finished.code {
@@ -123,8 +124,11 @@ impl HostContext {
         rules: Option<&str>,
     ) -> Result<(), HostCallError> {
         rules.map_or(Ok(()), check_rules)?;
-        let finished =
-            self.nft(&ToolInvocation::new(ToolMode::Fetch, NFT, &[&script(name, rules)]))?;
+        let finished = self.nft(&ToolInvocation::new(
+            ToolMode::Fetch,
+            NFT,
+            &[&replace_table_script(name, rules)],
+        ))?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("nft")) }
     }
 

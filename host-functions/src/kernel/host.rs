@@ -76,7 +76,7 @@ impl kernel::Host for HostContext {
         // Also for another root, whose rules are loaded at its boot.
         firewall::check_rules(&rules)?;
         self.require_running_kernel()?;
-        self.tried_firewall_table(&table, &rules)
+        self.dry_run_firewall_table(&table, &rules)
     }
 
     fn set_firewall(&mut self, table: String, rules: Option<String>) -> Result<(), HostCallError> {

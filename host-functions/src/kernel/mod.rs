@@ -18,10 +18,10 @@ pub(crate) const MOUNT: &str = "/usr/bin/mount";
 pub(crate) const UNMOUNT: &str = "/usr/bin/umount";
 
 /// Directory of all parameters.
-const DIRECTORY: &str = "/proc/sys";
+const SYSCTL_DIRECTORY: &str = "/proc/sys";
 
 /// Maximum size of a value, in bytes.
-const MAX_VALUE: usize = 64 << 10;
+const MAX_VALUE_BYTES: usize = 64 << 10;
 
 /// Name of a parameter, as `sysctl` prints it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl ParameterName {
 
     fn path(&self) -> PathBuf {
         let parts = self.0.split('.').map(|part| part.replace('/', "."));
-        [DIRECTORY.to_owned()].into_iter().chain(parts).collect()
+        [SYSCTL_DIRECTORY.to_owned()].into_iter().chain(parts).collect()
     }
 }
 
@@ -62,7 +62,7 @@ impl fmt::Display for ParameterName {
 fn read(name: &ParameterName) -> Result<Option<String>, HostCallError> {
     let mut bytes = Vec::new();
     let read = File::open(name.path())
-        .and_then(|file| file.take(MAX_VALUE as u64).read_to_end(&mut bytes));
+        .and_then(|file| file.take(MAX_VALUE_BYTES as u64).read_to_end(&mut bytes));
     match read {
         Ok(_) => Ok(Some(String::from_utf8_lossy(&bytes).trim_end_matches('\n').to_owned())),
         Err(error)
@@ -70,19 +70,19 @@ fn read(name: &ParameterName) -> Result<Option<String>, HostCallError> {
         {
             Ok(None)
         }
-        Err(error) => Err(failed(&error, name)),
+        Err(error) => Err(parameter_error(&error, name)),
     }
 }
 
 #[expect(clippy::disallowed_methods, reason = "a parameter is a file of the kernel")]
 fn set(name: &ParameterName, value: &str) -> Result<(), HostCallError> {
-    if value.len() > MAX_VALUE || value.contains(['\n', '\0']) {
+    if value.len() > MAX_VALUE_BYTES || value.contains(['\n', '\0']) {
         return Err(HostCallError::invalid("a value has one line of at most 64 KiB"));
     }
     // This also works in a container, where `/proc/sys` is read-only.
     if name.as_str() == "kernel.hostname" {
         return rustix::system::sethostname(value.as_bytes())
-            .map_err(|errno| failed(&errno.into(), name));
+            .map_err(|errno| parameter_error(&errno.into(), name));
     }
     // The kernel takes a value as a whole.
     let line = format!("{value}\n");
@@ -90,10 +90,10 @@ fn set(name: &ParameterName, value: &str) -> Result<(), HostCallError> {
         .write(true)
         .open(name.path())
         .and_then(|mut file| file.write_all(line.as_bytes()));
-    written.map_err(|error| failed(&error, name))
+    written.map_err(|error| parameter_error(&error, name))
 }
 
-fn failed(error: &io::Error, name: &ParameterName) -> HostCallError {
+fn parameter_error(error: &io::Error, name: &ParameterName) -> HostCallError {
     match error.kind() {
         io::ErrorKind::InvalidInput => {
             HostCallError::invalid(format!("the kernel rejects the value of `{name}`"))

@@ -15,7 +15,7 @@ use crate::tree::protected::ObjectImpact;
 use crate::tree::resolve::{self, PathTarget};
 
 /// Directories with a link for each block device, by the tag in `/etc/fstab`.
-const TAGS: [(&str, &str); 4] = [
+const DEVICE_TAG_DIRECTORIES: [(&str, &str); 4] = [
     ("UUID", "/dev/disk/by-uuid"),
     ("LABEL", "/dev/disk/by-label"),
     ("PARTUUID", "/dev/disk/by-partuuid"),
@@ -34,7 +34,7 @@ impl HostContext {
         if !is_kernel_path(path.as_bytes()) && path.as_bytes() != b"/" {
             self.locate(request, path)?;
         }
-        let real_path = self.resolve_fixed(path.as_bytes())?;
+        let real_path = self.resolve_trusted_path(path.as_bytes())?;
         let names = source.split('/').filter(|name| !matches!(*name, "" | "."));
         if names.clone().any(|name| name == "..") {
             return Err(HostCallError::invalid("the source of a mount must not contain `..`"));
@@ -42,7 +42,7 @@ impl HostContext {
         // mount(8) starts in `/`, so `etc` may be a directory. `tmpfs` names nothing there.
         let source_path =
             NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
-        let real_source = self.resolve_fixed(source_path.as_bytes())?;
+        let real_source = self.resolve_trusted_path(source_path.as_bytes())?;
         let source_type = match resolve::open(self.node().root(), &real_source, OFlags::PATH)? {
             PathTarget::Opened { fd, .. } => {
                 rustix::fs::fstat(fd).ok().map(|stat| FileType::from_raw_mode(stat.st_mode))
@@ -100,13 +100,13 @@ impl HostContext {
         if is_mounted {
             Some(path.as_bytes().to_vec())
         } else {
-            self.resolve_fixed(path.as_bytes()).ok()
+            self.resolve_trusted_path(path.as_bytes()).ok()
         }
     }
 
     /// Returns `path` without symbolic links. Fails if another user can write to a directory above
     /// it.
-    fn resolve_fixed(&self, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
+    fn resolve_trusted_path(&self, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
         let root = self.node().root();
         let (PathTarget::Opened { path: real, .. }
         | PathTarget::Missing { path: real }
@@ -118,7 +118,7 @@ impl HostContext {
 
 /// Returns the file system that is mounted at `path`. The flag is true if it comes from `source`.
 pub(super) fn find(path: &NodePath, source: &str) -> Option<(Mount, bool)> {
-    let path = real(Path::new(OsStr::from_bytes(path.as_bytes())))?;
+    let path = canonical_path(Path::new(OsStr::from_bytes(path.as_bytes())))?;
     let mount = read()?.remove(path.as_os_str().as_bytes())?;
     let is_from_source = is_source(source, &mount, &path);
     Some((mount, is_from_source))
@@ -127,7 +127,7 @@ pub(super) fn find(path: &NodePath, source: &str) -> Option<(Mount, bool)> {
 /// Returns the link to the device of a source such as `UUID=…`.
 fn tagged_device(source: &str) -> Option<PathBuf> {
     let (tag, value) = source.split_once('=')?;
-    let (_, directory) = TAGS.iter().find(|(name, _)| *name == tag)?;
+    let (_, directory) = DEVICE_TAG_DIRECTORIES.iter().find(|(name, _)| *name == tag)?;
     Some(Path::new(directory).join(value.trim_matches('"')))
 }
 
@@ -138,16 +138,16 @@ fn is_source(declared: &str, mount: &Mount, path: &Path) -> bool {
         // A remote directory, or the name of a file system without a device.
         return declared.trim_end_matches('/') == mount.source.trim_end_matches('/');
     };
-    let Some(device) = real(&device) else { return false };
+    let Some(device) = canonical_path(&device) else { return false };
     let mounted = Path::new(&mount.source);
-    real(mounted).is_some_and(|mounted| mounted == device)
-        || image_of(mounted).is_some_and(|image| image == device)
+    canonical_path(mounted).is_some_and(|mounted| mounted == device)
+        || loop_backing_file(mounted).is_some_and(|image| image == device)
         || is_same_object(&device, path)
 }
 
 /// Returns the file of a loop device.
 #[expect(clippy::disallowed_methods, reason = "reads the state of the running kernel")]
-fn image_of(device: &Path) -> Option<PathBuf> {
+fn loop_backing_file(device: &Path) -> Option<PathBuf> {
     let name = device.file_name()?;
     let text = std::fs::read(Path::new("/sys/block").join(name).join("loop/backing_file")).ok()?;
     Some(OsStr::from_bytes(text.trim_ascii_end()).into())
@@ -160,7 +160,7 @@ fn is_same_object(source: &Path, path: &Path) -> bool {
 }
 
 #[expect(clippy::disallowed_methods, reason = "mounts and devices belong to the running system")]
-fn real(path: &Path) -> Option<PathBuf> {
+fn canonical_path(path: &Path) -> Option<PathBuf> {
     std::fs::canonicalize(path).ok()
 }
 

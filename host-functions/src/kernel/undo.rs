@@ -11,7 +11,7 @@ use crate::processes::own::run_tool;
 use crate::undo::ObjectState;
 
 /// Flags that a remount keeps unless it names their opposite.
-const FLAGS: [(&str, &str); 5] = [
+const STICKY_MOUNT_FLAGS: [(&str, &str); 5] = [
     ("nosuid", "suid"),
     ("nodev", "dev"),
     ("noexec", "exec"),
@@ -102,7 +102,7 @@ impl HostContext {
         if self.mount_state(path) == *earlier {
             return Ok(());
         }
-        let cleared = FLAGS
+        let cleared = STICKY_MOUNT_FLAGS
             .iter()
             .filter(|(flag, _)| !options.iter().any(|option| option == flag))
             .map(|(_, opposite)| *opposite);

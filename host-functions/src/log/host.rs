@@ -1,6 +1,6 @@
 //! Host functions of `log`.
 
-use super::{Level, Panic, WITHHELD, requests};
+use super::{Level, Panic, WITHHELD_MESSAGE, requests};
 use crate::bindings::runtime::host::log;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -14,7 +14,7 @@ impl log::Host for HostContext {
             Ok(()) | Err(HostCallError::Deadline) => {}
             Err(error) => return Err(error.into_trap()),
         }
-        let mut message = if self.has_read_secret { WITHHELD.to_owned() } else { message };
+        let mut message = if self.has_read_secret { WITHHELD_MESSAGE.to_owned() } else { message };
         self.node().known_secrets().mask(&mut message);
         let _entered = self.span.clone().entered();
         if let Some(line) = self.log.add(level, &message) {
@@ -31,7 +31,8 @@ impl log::Host for HostContext {
     fn panic(&mut self, message: String) -> wasmtime::Result<()> {
         match self.authorize(&requests::panic()) {
             Ok(()) | Err(HostCallError::Deadline) => {
-                Err(Panic(if self.has_read_secret { WITHHELD.to_owned() } else { message }).into())
+                Err(Panic(if self.has_read_secret { WITHHELD_MESSAGE.to_owned() } else { message })
+                    .into())
             }
             Err(error) => Err(error.into_trap()),
         }

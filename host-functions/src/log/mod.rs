@@ -7,14 +7,14 @@ pub(crate) mod requests;
 use host_access::text::escape;
 
 /// Maximum size of a message after escaping, in bytes. A longer one is truncated and gets a note.
-pub const MAX_MESSAGE: usize = 4 * 1024;
+pub const MAX_MESSAGE_BYTES: usize = 4 * 1024;
 
 /// Maximum size of all messages of an attempt, in bytes. Later messages are dropped, and one
 /// warning says so.
-pub const MAX_TOTAL: usize = 64 * 1024;
+pub const MAX_TOTAL_BYTES: usize = 64 * 1024;
 
 /// Replaces the message of a guest that has read a secret.
-pub const WITHHELD: &str =
+pub const WITHHELD_MESSAGE: &str =
     "the module's message is withheld, because it has read a file that holds a secret";
 
 /// Error that ends a call in which the guest panicked. Contains the guest's message.
@@ -38,11 +38,11 @@ pub enum Level {
 pub struct Line {
     /// Severity of the message.
     pub level: Level,
-    /// Escaped text: at most [`MAX_MESSAGE`] bytes, and a note if it was truncated.
+    /// Escaped text: at most [`MAX_MESSAGE_BYTES`] bytes, and a note if it was truncated.
     pub text: String,
 }
 
-/// Messages of one attempt, up to [`MAX_TOTAL`] bytes.
+/// Messages of one attempt, up to [`MAX_TOTAL_BYTES`] bytes.
 #[derive(Debug, Clone, Default)]
 pub struct LogBook {
     lines: Vec<Line>,
@@ -57,7 +57,7 @@ impl LogBook {
     }
 
     /// Removes all messages and returns those for the operator. Warnings get a prefix.
-    pub(crate) fn take(&mut self) -> Vec<String> {
+    pub(crate) fn take_operator_messages(&mut self) -> Vec<String> {
         let format_line = |line: Line| match line.level {
             Level::Debug => None,
             Level::Info => Some(line.text),
@@ -78,13 +78,13 @@ impl LogBook {
         if self.full {
             return None;
         }
-        let text = shorten(message);
+        let text = escape_and_truncate(message);
         // An empty message counts as one byte, or their number would be unlimited.
         self.bytes += text.len().max(1);
-        if self.bytes > MAX_TOTAL {
+        if self.bytes > MAX_TOTAL_BYTES {
             self.full = true;
             let text = format!(
-                "further messages are dropped: a resource can log at most {MAX_TOTAL} bytes"
+                "further messages are dropped: a resource can log at most {MAX_TOTAL_BYTES} bytes"
             );
             self.lines.push(Line { level: Level::Warning, text });
         } else {
@@ -94,15 +94,15 @@ impl LogBook {
     }
 }
 
-/// Escapes the message and truncates it to [`MAX_MESSAGE`] bytes.
-fn shorten(message: &str) -> String {
-    let mut end = message.len().min(MAX_MESSAGE);
+/// Escapes the message and truncates it to [`MAX_MESSAGE_BYTES`] bytes.
+fn escape_and_truncate(message: &str) -> String {
+    let mut end = message.len().min(MAX_MESSAGE_BYTES);
     while !message.is_char_boundary(end) {
         end -= 1;
     }
     // Escaping makes text longer, so the limit applies again to the result.
     let escaped = escape(&message[..end]);
-    let mut length = escaped.len().min(MAX_MESSAGE);
+    let mut length = escaped.len().min(MAX_MESSAGE_BYTES);
     while !escaped.is_char_boundary(length) {
         length -= 1;
     }
@@ -123,12 +123,12 @@ mod tests {
             book.add(Level::Info, "a\u{1b}]0;x\u{7}\nb").unwrap().text,
             "a\\u{1b}]0;x\\u{7}\\u{a}b"
         );
-        let long = "é".repeat(MAX_MESSAGE);
+        let long = "é".repeat(MAX_MESSAGE_BYTES);
         let text = &book.add(Level::Info, &long).unwrap().text;
         assert!(text.ends_with("(truncated: the message had 8192 bytes)"), "{text}");
-        assert!(text.len() < MAX_MESSAGE + 64);
-        let controls = "\u{1b}".repeat(MAX_MESSAGE);
-        assert!(book.add(Level::Info, &controls).unwrap().text.len() < MAX_MESSAGE + 64);
+        assert!(text.len() < MAX_MESSAGE_BYTES + 64);
+        let controls = "\u{1b}".repeat(MAX_MESSAGE_BYTES);
+        assert!(book.add(Level::Info, &controls).unwrap().text.len() < MAX_MESSAGE_BYTES + 64);
     }
 
     #[test]
@@ -137,11 +137,11 @@ mod tests {
         for (level, text) in [(Level::Debug, "a"), (Level::Info, "b"), (Level::Warning, "c")] {
             book.add(level, text);
         }
-        assert_eq!(book.take(), ["b", "warning: c"]);
-        assert!(book.take().is_empty());
+        assert_eq!(book.take_operator_messages(), ["b", "warning: c"]);
+        assert!(book.take_operator_messages().is_empty());
         for _ in 0..100 {
-            book.add(Level::Info, &"x".repeat(MAX_MESSAGE));
-            book.take();
+            book.add(Level::Info, &"x".repeat(MAX_MESSAGE_BYTES));
+            book.take_operator_messages();
         }
         assert!(book.add(Level::Info, "x").is_none(), "taking makes no room");
     }
@@ -150,14 +150,14 @@ mod tests {
     fn full_log_adds_one_warning() {
         let mut book = LogBook::default();
         for _ in 0..100 {
-            book.add(Level::Debug, &"x".repeat(MAX_MESSAGE));
+            book.add(Level::Debug, &"x".repeat(MAX_MESSAGE_BYTES));
         }
-        assert_eq!(book.lines().len(), MAX_TOTAL / MAX_MESSAGE + 1);
+        assert_eq!(book.lines().len(), MAX_TOTAL_BYTES / MAX_MESSAGE_BYTES + 1);
         assert!(book.lines().last().unwrap().text.starts_with("further messages are dropped"));
         let mut empty = LogBook::default();
-        for _ in 0..2 * MAX_TOTAL {
+        for _ in 0..2 * MAX_TOTAL_BYTES {
             empty.add(Level::Debug, "");
         }
-        assert_eq!(empty.lines().len(), MAX_TOTAL + 1, "empty messages are bounded too");
+        assert_eq!(empty.lines().len(), MAX_TOTAL_BYTES + 1, "empty messages are bounded too");
     }
 }

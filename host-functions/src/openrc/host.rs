@@ -6,11 +6,11 @@ use host_access::text::{escape, truncate};
 use super::{OpenrcChange, OpenrcError, OpenrcState, Service, ServiceName, requests};
 use crate::bindings::runtime::host::openrc as wit;
 use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// Maximum size of an invalid name in an error text, in bytes.
-const MAX_DISPLAY_NAME: usize = 80;
+const MAX_DISPLAY_NAME_BYTES: usize = 80;
 
 /// Error output of the tool, if it failed.
 type ChangeResult = Result<Option<String>, HostCallError>;
@@ -19,7 +19,7 @@ impl wit::Host for HostContext {
     fn status(&mut self, name: String) -> Result<Option<wit::Service>, HostCallError> {
         let name = service_name(&name)?;
         self.authorize(&requests::status(&name))?;
-        Ok(self.node().openrc().service(&name).map_err(failed)?.map(to_wit))
+        Ok(self.node().openrc().service(&name).map_err(to_host_error)?.map(to_wit))
     }
 
     fn start(&mut self, name: String) -> ChangeResult {
@@ -82,13 +82,13 @@ impl HostContext {
         let result = self.node().openrc().change(&change, &name, self.deadline());
         // Scripts of the service may have changed packages.
         self.node().packages().invalidate();
-        Ok(result.map_err(failed)?.map(|text| escape(&text)))
+        Ok(result.map_err(to_host_error)?.map(|text| escape(&text)))
     }
 }
 
 pub(super) fn service_name(name: &str) -> Result<ServiceName, HostCallError> {
     ServiceName::parse(name).map_err(|error| {
-        let display_name: String = truncate(name, MAX_DISPLAY_NAME);
+        let display_name: String = truncate(name, MAX_DISPLAY_NAME_BYTES);
         HostCallError::invalid(format!(
             "invalid service or runlevel name `{}`: {error}",
             escape(&display_name)
@@ -108,13 +108,13 @@ fn to_wit(service: Service) -> wit::Service {
     wit::Service { state, runlevels: service.runlevels }
 }
 
-pub(super) fn failed(error: OpenrcError) -> HostCallError {
+pub(super) fn to_host_error(error: OpenrcError) -> HostCallError {
     match error {
         OpenrcError::Unsupported(why) => HostCallError::Unsupported(why.to_owned()),
         OpenrcError::Deadline => HostCallError::Deadline,
-        OpenrcError::System { doing, source } => HostCallError::Other(truncate(
-            format!("{doing}: {}", escape(&source.to_string())),
-            MAX_ERROR_TEXT,
+        OpenrcError::System { failed_step, source } => HostCallError::Other(truncate(
+            format!("{failed_step}: {}", escape(&source.to_string())),
+            MAX_ERROR_TEXT_BYTES,
         )),
     }
 }

@@ -24,10 +24,10 @@ pub enum OpenrcError {
     #[error("{0}")]
     Unsupported(&'static str),
     /// A tool could not be run, or a record could not be read.
-    #[error("{doing}: {source}")]
+    #[error("{failed_step}: {source}")]
     System {
         /// Failed step.
-        doing: &'static str,
+        failed_step: &'static str,
         /// Error of the operating system.
         #[source]
         source: std::io::Error,
@@ -58,11 +58,11 @@ pub struct Openrc {
     base: Option<PathBuf>,
 }
 
-const SERVICE: &str = "/sbin/rc-service";
-const UPDATE: &str = "/sbin/rc-update";
+const RC_SERVICE: &str = "/sbin/rc-service";
+const RC_UPDATE: &str = "/sbin/rc-update";
 
 /// File that exists only if OpenRC booted the system.
-const BOOTED: &str = "run/openrc/softlevel";
+const BOOT_MARKER: &str = "run/openrc/softlevel";
 
 impl Openrc {
     /// Creates a client for the system whose `/` is at `base` in this process. `None` means a root
@@ -73,10 +73,10 @@ impl Openrc {
 
     /// Returns true if OpenRC is the init system of the node.
     pub fn is_init(&self) -> bool {
-        self.base.as_ref().is_some_and(|base| rustix::fs::stat(base.join(BOOTED)).is_ok())
+        self.base.as_ref().is_some_and(|base| rustix::fs::stat(base.join(BOOT_MARKER)).is_ok())
     }
 
-    fn require(&self) -> Result<&Path, OpenrcError> {
+    fn require_init(&self) -> Result<&Path, OpenrcError> {
         let base = self.base.as_deref();
         let base = base.ok_or(OpenrcError::Unsupported(
             "services are supported only on the running system, not with `--root`",
@@ -93,7 +93,7 @@ impl Openrc {
     /// # Errors
     /// Fails if the node does not run OpenRC or its records cannot be read.
     pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, OpenrcError> {
-        state::read(self.require()?, name)
+        state::read(self.require_init()?, name)
     }
 
     /// Makes a change and waits for it. Returns `None` on success, or the end of the tool's error
@@ -108,16 +108,16 @@ impl Openrc {
         name: &ServiceName,
         deadline: Instant,
     ) -> Result<Option<String>, OpenrcError> {
-        self.require()?;
+        self.require_init()?;
         let name = name.as_str();
         let (program, arguments): (&str, &[&str]) = match change {
-            OpenrcChange::Start => (SERVICE, &[name, "start"]),
-            OpenrcChange::Stop => (SERVICE, &[name, "stop"]),
-            OpenrcChange::Restart => (SERVICE, &[name, "restart"]),
-            OpenrcChange::Reload => (SERVICE, &[name, "reload"]),
-            OpenrcChange::Zap => (SERVICE, &[name, "zap"]),
-            OpenrcChange::Add(runlevel) => (UPDATE, &["add", name, runlevel.as_str()]),
-            OpenrcChange::Remove(runlevel) => (UPDATE, &["del", name, runlevel.as_str()]),
+            OpenrcChange::Start => (RC_SERVICE, &[name, "start"]),
+            OpenrcChange::Stop => (RC_SERVICE, &[name, "stop"]),
+            OpenrcChange::Restart => (RC_SERVICE, &[name, "restart"]),
+            OpenrcChange::Reload => (RC_SERVICE, &[name, "reload"]),
+            OpenrcChange::Zap => (RC_SERVICE, &[name, "zap"]),
+            OpenrcChange::Add(runlevel) => (RC_UPDATE, &["add", name, runlevel.as_str()]),
+            OpenrcChange::Remove(runlevel) => (RC_UPDATE, &["del", name, runlevel.as_str()]),
         };
         tool::run(program, &[&["--nocolor", "--quiet"], arguments].concat(), deadline)
     }

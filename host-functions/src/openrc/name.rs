@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// Maximum length of a file name, in bytes.
-const MAX_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// Name of a script in `/etc/init.d`, or of a runlevel. It cannot be an option or a path.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -12,7 +12,7 @@ pub struct ServiceName(String);
 /// Error for an invalid name of a service or runlevel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "expected 1 to {MAX_BYTES} letters, digits and `_.+@-`, starting with a letter, a digit or `_`"
+    "expected 1 to {MAX_NAME_BYTES} letters, digits and `_.+@-`, starting with a letter, a digit or `_`"
 )]
 pub struct ServiceNameError;
 
@@ -27,7 +27,7 @@ impl ServiceName {
             name.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         let sound =
             name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.+@-".contains(&byte));
-        if first && sound && name.len() <= MAX_BYTES {
+        if first && sound && name.len() <= MAX_NAME_BYTES {
             Ok(Self(name.to_owned()))
         } else {
             Err(ServiceNameError)

@@ -14,7 +14,7 @@ use super::{OpenrcError, ServiceName};
 const MAX_ENTRIES: usize = 256;
 
 /// Maximum size read from a record, in bytes.
-const MAX_RECORD: usize = 16 * 1024;
+const MAX_RECORD_BYTES: usize = 16 * 1024;
 
 /// State of a service at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,7 @@ fn is_script(path: &Path) -> Result<bool, OpenrcError> {
     match rustix::fs::stat(path) {
         Ok(stat) => Ok(std::fs::Permissions::from_mode(stat.st_mode).mode() & 0o111 != 0),
         Err(Errno::NOENT) => Ok(false),
-        Err(errno) => Err(failed("checking an init script", errno)),
+        Err(errno) => Err(system_error("checking an init script", errno)),
     }
 }
 
@@ -78,20 +78,20 @@ fn exists(path: &Path) -> Result<bool, OpenrcError> {
     match rustix::fs::lstat(path) {
         Ok(_) => Ok(true),
         Err(Errno::NOENT) => Ok(false),
-        Err(errno) => Err(failed("checking the records of OpenRC", errno)),
+        Err(errno) => Err(system_error("checking the records of OpenRC", errno)),
     }
 }
 
 /// Returns true if a daemon of the service is gone. Only daemons with a recorded pidfile count.
 fn has_crashed(base: &Path, daemons: &Path) -> Result<bool, OpenrcError> {
-    for daemon in names(daemons)? {
-        let record = text(&daemons.join(daemon))?;
+    for daemon in entry_names(daemons)? {
+        let record = read_record(&daemons.join(daemon))?;
         let pid_file = record
             .lines()
             .find_map(|line| line.strip_prefix("pidfile="))
             .filter(|path| path.starts_with('/'));
         let Some(pid_file) = pid_file else { continue };
-        let pid = text(&base.join(pid_file.trim_start_matches('/')))?;
+        let pid = read_record(&base.join(pid_file.trim_start_matches('/')))?;
         let is_there = pid
             .split_whitespace()
             .next()
@@ -106,14 +106,14 @@ fn has_crashed(base: &Path, daemons: &Path) -> Result<bool, OpenrcError> {
 
 /// Returns true if a process exists and is not a zombie.
 fn is_alive(base: &Path, pid: u32) -> bool {
-    let status = text(&base.join(format!("proc/{pid}/status"))).unwrap_or_default();
+    let status = read_record(&base.join(format!("proc/{pid}/status"))).unwrap_or_default();
     status.lines().any(|line| line.starts_with("State:"))
         && !status.lines().any(|line| line.starts_with("State:\tZ"))
 }
 
 fn runlevels(directory: &Path, name: &str) -> Result<Vec<String>, OpenrcError> {
     let mut found = Vec::new();
-    for runlevel in names(directory)? {
+    for runlevel in entry_names(directory)? {
         if exists(&directory.join(&runlevel).join(name))? {
             found.push(runlevel);
         }
@@ -123,19 +123,21 @@ fn runlevels(directory: &Path, name: &str) -> Result<Vec<String>, OpenrcError> {
 }
 
 /// Returns the names in a directory, or an empty list if it does not exist.
-fn names(directory: &Path) -> Result<Vec<String>, OpenrcError> {
-    let doing = "listing the records of OpenRC";
+fn entry_names(directory: &Path) -> Result<Vec<String>, OpenrcError> {
+    let failed_step = "listing the records of OpenRC";
     let fd = match rustix::fs::open(
         directory,
         OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC,
         Mode::empty(),
     ) {
         Err(Errno::NOENT) => return Ok(Vec::new()),
-        opened => opened.map_err(|errno| failed(doing, errno))?,
+        opened => opened.map_err(|errno| system_error(failed_step, errno))?,
     };
     let mut names = Vec::new();
-    for entry in Dir::read_from(&fd).map_err(|errno| failed(doing, errno))?.take(MAX_ENTRIES) {
-        let entry = entry.map_err(|errno| failed(doing, errno))?;
+    for entry in
+        Dir::read_from(&fd).map_err(|errno| system_error(failed_step, errno))?.take(MAX_ENTRIES)
+    {
+        let entry = entry.map_err(|errno| system_error(failed_step, errno))?;
         names.extend(
             entry
                 .file_name()
@@ -149,30 +151,30 @@ fn names(directory: &Path) -> Result<Vec<String>, OpenrcError> {
 }
 
 /// Reads the beginning of a file as text. Returns an empty string if the file does not exist.
-fn text(path: &PathBuf) -> Result<String, OpenrcError> {
-    let doing = "reading the records of OpenRC";
+fn read_record(path: &PathBuf) -> Result<String, OpenrcError> {
+    let failed_step = "reading the records of OpenRC";
     let fd = match rustix::fs::open(
         path,
         OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC,
         Mode::empty(),
     ) {
         Err(Errno::NOENT) => return Ok(String::new()),
-        opened => opened.map_err(|errno| failed(doing, errno))?,
+        opened => opened.map_err(|errno| system_error(failed_step, errno))?,
     };
-    let mut bytes = vec![0; MAX_RECORD];
+    let mut bytes = vec![0; MAX_RECORD_BYTES];
     let mut length = 0;
     while length < bytes.len() {
         match rustix::io::read(&fd, &mut bytes[length..]) {
             Ok(0) => break,
             Ok(more) => length += more,
-            Err(errno) => return Err(failed(doing, errno)),
+            Err(errno) => return Err(system_error(failed_step, errno)),
         }
     }
     Ok(String::from_utf8_lossy(&bytes[..length]).into_owned())
 }
 
-fn failed(doing: &'static str, errno: Errno) -> OpenrcError {
-    OpenrcError::System { doing, source: io::Error::from(errno) }
+fn system_error(failed_step: &'static str, errno: Errno) -> OpenrcError {
+    OpenrcError::System { failed_step, source: io::Error::from(errno) }
 }
 
 #[cfg(test)]

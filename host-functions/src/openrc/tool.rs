@@ -9,7 +9,7 @@ use super::OpenrcError;
 use crate::system_tool;
 
 /// Maximum size of the error output kept from a tool, in bytes.
-const MAX_STDERR: usize = 2_048;
+const MAX_STDERR_BYTES: usize = 2_048;
 
 /// Interval between checks if the tool has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -24,7 +24,8 @@ pub(super) fn run(
     arguments: &[&str],
     deadline: Instant,
 ) -> Result<Option<String>, OpenrcError> {
-    let failed = |source| OpenrcError::System { doing: "running a program of OpenRC", source };
+    let failed =
+        |source| OpenrcError::System { failed_step: "running a program of OpenRC", source };
     let mut child = start(program, arguments).map_err(failed)?;
     let mut stderr = StderrTail::new(child.stderr.take()).map_err(failed)?;
     let Some(status) =
@@ -81,7 +82,7 @@ impl StderrTail {
                 _ => break,
             }
         }
-        let surplus = self.end.len().saturating_sub(MAX_STDERR);
+        let surplus = self.end.len().saturating_sub(MAX_STDERR_BYTES);
         self.end.drain(..surplus);
     }
 
@@ -124,7 +125,7 @@ mod tests {
             "{} bytes",
             truncated.len()
         );
-        assert!(truncated.len() <= MAX_STDERR + 2);
+        assert!(truncated.len() <= MAX_STDERR_BYTES + 2);
         assert!(matches!(run("/nonexistent", &[], soon()), Err(OpenrcError::System { .. })));
     }
 

@@ -1,6 +1,6 @@
 //! Reads and restores the state of a service, for an [undo](crate::undo).
 
-use super::host::{failed, service_name};
+use super::host::{service_name, to_host_error};
 use super::{OpenrcChange, OpenrcState};
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -8,7 +8,7 @@ use crate::undo::ServiceState;
 
 impl HostContext {
     pub(crate) fn openrc_state(&self, name: &str) -> Result<ServiceState, HostCallError> {
-        let service = self.node().openrc().service(&service_name(name)?).map_err(failed)?;
+        let service = self.node().openrc().service(&service_name(name)?).map_err(to_host_error)?;
         Ok(service.map_or_else(ServiceState::default, |service| ServiceState {
             is_active: !matches!(service.state, OpenrcState::Stopped | OpenrcState::Crashed),
             boot: service.runlevels.into_iter().collect(),
@@ -58,12 +58,12 @@ impl HostContext {
         change: &OpenrcChange,
     ) -> Result<(), HostCallError> {
         let (openrc, name) = (self.node().openrc(), service_name(name)?);
-        if openrc.service(&name).map_err(failed)?.is_none() {
+        if openrc.service(&name).map_err(to_host_error)?.is_none() {
             return Ok(());
         }
         openrc
             .change(change, &name, self.deadline())
-            .map_err(failed)?
+            .map_err(to_host_error)?
             .map_or(Ok(()), |output| Err(HostCallError::Other(output)))
     }
 }

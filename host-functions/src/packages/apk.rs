@@ -11,7 +11,7 @@ use super::driver::{Driver, PackageFile};
 use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
-use super::verify_transaction::{TransactionStep, removed_besides};
+use super::verify_transaction::{TransactionStep, unrequested_removals};
 use super::{
     Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction,
 };
@@ -20,25 +20,26 @@ use crate::error::HostCallError;
 const APK: &[&str] = &["/sbin/apk", "/usr/sbin/apk", "/usr/bin/apk"];
 
 /// Possible paths of the database, newest location first.
-const DATABASES: [&[u8]; 2] = [b"/usr/lib/apk/db/installed", b"/lib/apk/db/installed"];
+const DATABASE_PATHS: [&[u8]; 2] = [b"/usr/lib/apk/db/installed", b"/lib/apk/db/installed"];
 
 /// List of the packages that the operator wants, with constraints: `nginx`, `php83>8.3`, `!exim`.
-const WORLD: &[u8] = b"/etc/apk/world";
+const WORLD_FILE: &[u8] = b"/etc/apk/world";
 
 /// Maximum size of the database, in bytes.
-const MAX_DATABASE: u64 = 256 * 1024 * 1024;
+const MAX_DATABASE_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Driver for apk.
 pub(super) struct Apk;
 
 impl Driver for Apk {
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
-        for path in DATABASES {
-            if let Some(content) = tools.root().read_file(path, MAX_DATABASE)? {
-                let mut table = table(&String::from_utf8_lossy(&content));
-                let world = tools.root().read_file(WORLD, 1024 * 1024)?.unwrap_or_default();
+        for path in DATABASE_PATHS {
+            if let Some(content) = tools.root().read_file(path, MAX_DATABASE_BYTES)? {
+                let mut table = parse_database(&String::from_utf8_lossy(&content));
+                let world = tools.root().read_file(WORLD_FILE, 1024 * 1024)?.unwrap_or_default();
                 let world = String::from_utf8_lossy(&world).into_owned();
-                let explicit: BTreeSet<&str> = world.split_whitespace().map(name_of).collect();
+                let explicit: BTreeSet<&str> =
+                    world.split_whitespace().map(world_entry_name).collect();
                 table.mark_automatic(|package| !explicit.contains(package.name.as_str()));
                 return Ok(table);
             }
@@ -63,7 +64,7 @@ impl Driver for Apk {
         let invocation = ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "policy"]);
         let finished =
             tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())))?;
-        let mut offers = policy(&finished.text());
+        let mut offers = parse_policy(&finished.text());
         if finished.code.is_none() {
             return Err(finished.failure("apk"));
         }
@@ -85,7 +86,7 @@ impl Driver for Apk {
                 ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "--no-progress"])
                     .and(arguments)
                     .and(["--simulate"]);
-            steps.extend(simulated(tools, invocation.and(words))?);
+            steps.extend(run_simulation(tools, invocation.and(words))?);
         }
         Ok(steps)
     }
@@ -105,17 +106,21 @@ impl Driver for Apk {
         }
         let change = |arguments: Vec<&str>| {
             ToolInvocation::new(ToolMode::Change, APK, &["--no-progress"])
-                .and(wait(tools))
+                .and(lock_wait_options(tools))
                 .and(arguments)
         };
-        let excluded: Vec<&str> = removed_besides(transaction, steps).collect();
+        let excluded: Vec<&str> = unrequested_removals(transaction, steps).collect();
         for (arguments, words) in commands(transaction) {
             let constraints =
                 excluded.iter().filter(|_| arguments[0] == "add").map(|name| format!("!{name}"));
-            changed(tools, change(arguments.clone()).and(words).and(constraints))?;
+            run_change(tools, change(arguments.clone()).and(words).and(constraints))?;
         }
         // Removes the constraints, which are no longer needed: the packages are gone.
-        if excluded.is_empty() { Ok(()) } else { changed(tools, change(vec!["del"]).and(excluded)) }
+        if excluded.is_empty() {
+            Ok(())
+        } else {
+            run_change(tools, change(vec!["del"]).and(excluded))
+        }
     }
 
     /// Adds the packages to `/etc/apk/world`. apk never removes packages in this file by itself.
@@ -126,16 +131,16 @@ impl Driver for Apk {
     ) -> Result<(), HostCallError> {
         let invocation =
             ToolInvocation::new(ToolMode::Change, APK, &["--no-network", "--no-progress"])
-                .and(wait(tools))
+                .and(lock_wait_options(tools))
                 .and(["add"]);
-        changed(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
+        run_change(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(
+        run_change(
             tools,
             ToolInvocation::new(ToolMode::Fetch, APK, &["--no-progress"])
-                .and(wait(tools))
+                .and(lock_wait_options(tools))
                 .and(["update"]),
         )
     }
@@ -144,7 +149,7 @@ impl Driver for Apk {
         let sources = &["/etc/apk/repositories", "/etc/apk/repositories.d"];
         PackageIndex {
             directories: &["/etc/apk/cache", "/var/cache/apk"],
-            dated: FetchTimeSource::Directory,
+            time_source: FetchTimeSource::Directory,
             sources,
         }
     }
@@ -182,13 +187,13 @@ impl Driver for Apk {
     }
 }
 
-fn wait(tools: &dyn Tools) -> [String; 2] {
+fn lock_wait_options(tools: &dyn Tools) -> [String; 2] {
     let left = tools.deadline().saturating_duration_since(std::time::Instant::now()).as_secs();
     ["--wait".to_owned(), left.to_string()]
 }
 
 /// Returns the package name in an entry of `/etc/apk/world`.
-fn name_of(word: &str) -> &str {
+fn world_entry_name(word: &str) -> &str {
     word.split(['<', '>', '=', '~', '@']).next().unwrap_or_default()
 }
 
@@ -196,7 +201,7 @@ fn name_of(word: &str) -> &str {
 /// not support `--`, but no valid argument starts with `-`.
 fn commands(transaction: &Transaction) -> Vec<(Vec<&'static str>, Vec<String>)> {
     let of = |predicate: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
-        transaction.changes.iter().filter(|change| predicate(change)).map(change_word).collect()
+        transaction.changes.iter().filter(|change| predicate(change)).map(change_argument).collect()
     };
     let commands = [
         (vec!["del"], of(&|change| change.verb == PackageVerb::Remove)),
@@ -216,7 +221,7 @@ fn commands(transaction: &Transaction) -> Vec<(Vec<&'static str>, Vec<String>)> 
     commands.into_iter().filter(|(_, words)| !words.is_empty()).collect()
 }
 
-fn change_word(change: &PackageChange) -> String {
+fn change_argument(change: &PackageChange) -> String {
     let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
     format!("{}{version}", change.subject.name)
 }
@@ -224,7 +229,7 @@ fn change_word(change: &PackageChange) -> String {
 /// Parses apk's database, with one paragraph for each package. `P:` is the name, `V:` the version
 /// and `A:` the architecture. The flags `f`, `s` and `x` in the line `f:` mark files, scripts and
 /// attributes that could not be installed.
-fn table(text: &str) -> PackageTable {
+fn parse_database(text: &str) -> PackageTable {
     let packages = text.split("\n\n").filter_map(|paragraph| {
         let field = |key: &str| paragraph.lines().find_map(|line| line.strip_prefix(key));
         // The first `f:` line belongs to the package. Lines after the first `F:` describe
@@ -248,7 +253,7 @@ fn table(text: &str) -> PackageTable {
 /// Parses the output of `apk policy`: the versions of each package that a repository offers. The
 /// output lists the sources below each version. The database of installed packages is also listed
 /// as a source, and is ignored.
-fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
+fn parse_policy(text: &str) -> BTreeMap<String, PackageOffer> {
     let mut offers: BTreeMap<String, PackageOffer> = BTreeMap::new();
     let (mut package, mut version) = (None, None);
     for line in text.lines() {
@@ -276,18 +281,18 @@ fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
 }
 
 /// Parses the steps of a simulation: `(1/2) Upgrading NAME (BEFORE -> AFTER)`.
-fn steps(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
+fn parse_steps(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     let lines = text.lines().filter(|line| line.starts_with('('));
     lines
         .map(|line| {
-            step(line).ok_or_else(|| {
+            parse_step(line).ok_or_else(|| {
                 HostCallError::Other("unexpected line in the output of `apk --simulate`".into())
             })
         })
         .collect()
 }
 
-fn step(line: &str) -> Option<TransactionStep> {
+fn parse_step(line: &str) -> Option<TransactionStep> {
     let [_, action, name, versions] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else {
         return None;
     };
@@ -311,43 +316,46 @@ fn step(line: &str) -> Option<TransactionStep> {
 
 /// Simulates a command. apk never removes a package that is in `/etc/apk/world`. If such a package
 /// conflicts, this repeats the simulation with a constraint that excludes it.
-fn simulated(
+fn run_simulation(
     tools: &dyn Tools,
     invocation: ToolInvocation,
 ) -> Result<Vec<TransactionStep>, HostCallError> {
     let mut finished = tools.run(&invocation)?;
-    let excluded = excluded(&finished.everything());
+    let excluded = conflict_exclusions(&finished.combined_output());
     if finished.code != Some(0) && !excluded.is_empty() {
         finished = tools.run(&invocation.and(excluded))?;
     }
     match finished.code {
-        Some(0) => steps(&finished.text()),
-        _ if is_unknown(&finished) => Err(HostCallError::NotFound),
+        Some(0) => parse_steps(&finished.text()),
+        _ if is_unknown_package(&finished) => Err(HostCallError::NotFound),
         _ => Err(finished.failure("apk")),
     }
 }
 
 /// Returns constraints for the conflicting packages in apk's error: `!exim` for `breaks:
 /// postfix-1.0-r0[!exim]`.
-fn excluded(text: &str) -> BTreeSet<String> {
+fn conflict_exclusions(text: &str) -> BTreeSet<String> {
     let broken = text
         .lines()
         .filter_map(|line| line.trim().strip_prefix("breaks: "))
         .flat_map(str::split_whitespace);
     let constraint = |word: &str| Some(word.split_once("[!")?.1.strip_suffix(']')?.to_owned());
-    broken.filter_map(constraint).map(|excluded| format!("!{}", name_of(&excluded))).collect()
+    broken
+        .filter_map(constraint)
+        .map(|excluded| format!("!{}", world_entry_name(&excluded)))
+        .collect()
 }
 
 /// Returns true if a package or version is not in the index.
-fn is_unknown(finished: &ToolOutput) -> bool {
-    finished.everything().contains("no such package")
+fn is_unknown_package(finished: &ToolOutput) -> bool {
+    finished.combined_output().contains("no such package")
 }
 
-fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+fn run_change(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
     let finished = tools.run(&invocation)?;
     match finished.code {
         Some(0) => Ok(()),
-        _ if finished.everything().contains("Unable to lock database") => {
+        _ if finished.combined_output().contains("Unable to lock database") => {
             Err(HostCallError::Busy(finished.failure("apk").to_string()))
         }
         _ => Err(finished.failure("apk")),
@@ -360,7 +368,7 @@ mod tests {
 
     #[test]
     fn table_parses_database_paragraphs() {
-        let table = table(
+        let table = parse_database(
             "C:Q1\nP:busybox\nV:1.37-r1\nA:x86_64\nf:S\nF:etc\nR:motd\n\nP:half\nV:1-r0\nA:x86_64\nf:s\n\n",
         );
         let find = |name: &str| {
@@ -378,7 +386,7 @@ mod tests {
     #[test]
     fn policy_picks_highest_repository_version() {
         let text = "demo policy:\n  2.0-r0:\n    lib/apk/db/installed\n  1.0-r0:\n    file:///repo\n  1.5-r0:\n    https://x/y\nother policy:\n  1-r0:\n    lib/apk/db/installed\n";
-        let offers = policy(text);
+        let offers = parse_policy(text);
         assert_eq!(offers["demo"].candidate.as_deref(), Some("1.5-r0"));
         assert_eq!(offers.get("other"), None);
     }
@@ -386,7 +394,7 @@ mod tests {
     #[test]
     fn steps_parse_simulation_output() {
         let text = "(1/3) Upgrading demo (1.0-r0 -> 2.0-r0)\n(2/3) Installing needs (1.0-r0)\n(3/3) Purging old (1-r0)\nOK: 67 MiB\n";
-        let steps = steps(text).unwrap();
+        let steps = parse_steps(text).unwrap();
         let summary: Vec<_> =
             steps.iter().map(|s| (&*s.name, s.before.as_deref(), s.after.as_deref())).collect();
         assert_eq!(
@@ -397,13 +405,16 @@ mod tests {
                 ("old", Some("1-r0"), None)
             ]
         );
-        assert!(super::steps("(1/1) Frobnicating demo (1)\n").is_err());
+        assert!(parse_steps("(1/1) Frobnicating demo (1)\n").is_err());
     }
 
     #[test]
     fn conflict_error_names_excluded_packages() {
         let text = "ERROR: unable to select packages:\n  exim-1.0-r0:\n    breaks: postfix-1.0-r0[!exim<2]\n    satisfies: world[exim]\n";
-        assert_eq!(excluded(text), BTreeSet::from(["!exim".to_owned()]));
-        assert_eq!(excluded("  demo-1-r0:\n    breaks: world[demo=2]\n"), BTreeSet::new());
+        assert_eq!(conflict_exclusions(text), BTreeSet::from(["!exim".to_owned()]));
+        assert_eq!(
+            conflict_exclusions("  demo-1-r0:\n    breaks: world[demo=2]\n"),
+            BTreeSet::new()
+        );
     }
 }

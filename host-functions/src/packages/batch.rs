@@ -38,7 +38,7 @@ enum TicketOutcome {
     /// Not processed yet.
     Waiting,
     /// The combined transaction did not complete this one, so its owner must run it alone.
-    Alone,
+    MustRunAlone,
     /// The transaction was made and changed these packages.
     Applied(Vec<Changed>),
     /// The package manager continues after the deadline.
@@ -76,7 +76,7 @@ impl BatchTicket {
             TicketOutcome::StillAtWork(message) => {
                 Some(Err(HostCallError::StillAtWork(message.clone())))
             }
-            TicketOutcome::Waiting | TicketOutcome::Alone => None,
+            TicketOutcome::Waiting | TicketOutcome::MustRunAlone => None,
         }
     }
 
@@ -90,7 +90,7 @@ impl BatchTicket {
 
     /// Returns true if both can run in one transaction. Does not check for packages that both
     /// name.
-    fn fits(&self, other: &Self) -> bool {
+    fn can_combine_with(&self, other: &Self) -> bool {
         let (a, b) = (&self.transaction, &other.transaction);
         self.manager == other.manager
             && (a.configuration_files, a.change_held, a.recommends, a.start_services)
@@ -113,7 +113,7 @@ impl BatchTicket {
 
     /// Returns the changes of packages that this ticket names. With `dependencies`, also those of
     /// packages that no ticket names.
-    fn share(&self, changed: &[Changed], dependencies: bool) -> Vec<Changed> {
+    fn own_changes(&self, changed: &[Changed], dependencies: bool) -> Vec<Changed> {
         let is_named = |changed: &Changed| self.names().any(|subject| subject.name == changed.name);
         let own = changed
             .iter()
@@ -129,12 +129,12 @@ pub(super) struct TicketQueue(Mutex<Vec<Arc<BatchTicket>>>);
 impl TicketQueue {
     /// Adds a ticket.
     pub(super) fn join(&self, ticket: &Arc<BatchTicket>) {
-        self.waiting(|waiting| waiting.push(Arc::clone(ticket)));
+        self.with_waiting_tickets(|waiting| waiting.push(Arc::clone(ticket)));
     }
 
     /// Removes a ticket. Returns false if another resource has already taken it.
     pub(super) fn leave(&self, ticket: &Arc<BatchTicket>) -> bool {
-        self.waiting(|waiting| {
+        self.with_waiting_tickets(|waiting| {
             let before = waiting.len();
             waiting.retain(|other| !Arc::ptr_eq(other, ticket));
             waiting.len() != before
@@ -143,19 +143,19 @@ impl TicketQueue {
 
     /// Removes a ticket and all others that can run with it. Returns them in order of arrival, the
     /// given ticket first.
-    pub(super) fn take_with(&self, ticket: &Arc<BatchTicket>) -> Vec<Arc<BatchTicket>> {
+    pub(super) fn take_batch(&self, ticket: &Arc<BatchTicket>) -> Vec<Arc<BatchTicket>> {
         let _ = self.leave(ticket);
         if !ticket.is_waiting() {
             return vec![Arc::clone(ticket)];
         }
-        self.waiting(|waiting| {
+        self.with_waiting_tickets(|waiting| {
             let mut taken = vec![Arc::clone(ticket)];
             let mut named: BTreeSet<String> =
                 ticket.names().map(|subject| subject.name.clone()).collect();
             let mut count = ticket.transaction.changes.len();
             waiting.retain(|other| {
                 let more = other.transaction.changes.len();
-                let fits = ticket.fits(other)
+                let fits = ticket.can_combine_with(other)
                     && count + more <= MAX_PACKAGES
                     && other.names().all(|subject| !named.contains(&subject.name));
                 if fits {
@@ -169,7 +169,7 @@ impl TicketQueue {
         })
     }
 
-    fn waiting<T>(&self, act: impl FnOnce(&mut Vec<Arc<BatchTicket>>) -> T) -> T {
+    fn with_waiting_tickets<T>(&self, act: impl FnOnce(&mut Vec<Arc<BatchTicket>>) -> T) -> T {
         act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -201,9 +201,9 @@ pub(super) fn run(tools: &dyn Tools, group: &[Arc<BatchTicket>]) -> bool {
                 .get(at)
                 .cloned()
                 .flatten()
-                .map_or(TicketOutcome::Alone, TicketOutcome::Applied),
+                .map_or(TicketOutcome::MustRunAlone, TicketOutcome::Applied),
             Err(HostCallError::StillAtWork(message)) => TicketOutcome::StillAtWork(message.clone()),
-            Err(_) => TicketOutcome::Alone,
+            Err(_) => TicketOutcome::MustRunAlone,
         });
     }
     begun.get()
@@ -232,7 +232,10 @@ fn run_combined(
     // One report lists the dependencies, always the same.
     let with_dependencies = group.iter().min_by_key(|ticket| ticket.names().next().cloned());
     let share = |ticket: &Arc<BatchTicket>, changed: &[Changed]| {
-        ticket.share(changed, with_dependencies.is_some_and(|chosen| Arc::ptr_eq(chosen, ticket)))
+        ticket.own_changes(
+            changed,
+            with_dependencies.is_some_and(|chosen| Arc::ptr_eq(chosen, ticket)),
+        )
     };
     if let Ok(changed) = all {
         return Ok(group.iter().map(|ticket| Some(share(ticket, &changed))).collect());
@@ -309,11 +312,11 @@ mod tests {
                 .join(" ")
         };
         assert_eq!(
-            names(&queue.take_with(&one)),
+            names(&queue.take_batch(&one)),
             "a b c",
             "neither another way of doing it, nor a package twice"
         );
-        assert_eq!(names(&queue.take_with(&other)), "d");
+        assert_eq!(names(&queue.take_batch(&other)), "d");
         assert!(queue.leave(&same) && !queue.leave(&same));
         assert!(!queue.leave(&one), "it was taken");
     }
@@ -322,10 +325,10 @@ mod tests {
     fn failed_ticket_runs_alone() {
         let queue = TicketQueue::default();
         let [one, two] = [ticket(&["a"], false), ticket(&["b"], false)];
-        one.answer(TicketOutcome::Alone);
+        one.answer(TicketOutcome::MustRunAlone);
         queue.join(&two);
-        assert_eq!(queue.take_with(&one).len(), 1);
-        assert_eq!(queue.take_with(&two).len(), 1);
+        assert_eq!(queue.take_batch(&one).len(), 1);
+        assert_eq!(queue.take_batch(&two).len(), 1);
     }
 
     #[test]
@@ -339,10 +342,10 @@ mod tests {
         };
         let all = [changed("a", true), changed("b", true), changed("lib", false)];
         assert_eq!(
-            ticket(&["a"], false).share(&all, true),
+            ticket(&["a"], false).own_changes(&all, true),
             [changed("a", true), changed("lib", false)]
         );
-        assert_eq!(ticket(&["b"], false).share(&all, false), [changed("b", true)]);
+        assert_eq!(ticket(&["b"], false).own_changes(&all, false), [changed("b", true)]);
     }
 
     /// apt on a node without packages. It refuses every transaction with the package `bad`.

@@ -3,7 +3,7 @@
 //! The cache has one table for each manager. Code that may have changed packages calls
 //! [`PackageCache::invalidate`]. The result of a read that was running at that moment is not
 //! cached. Verification of a change never uses cached data, but updates the cache
-//! ([`PackageCache::read_anew`]).
+//! ([`PackageCache::read_uncached`]).
 
 #[cfg(test)]
 mod tests;
@@ -23,10 +23,10 @@ use super::{Changed, PackageManager, PackageName, PackageOffer};
 use crate::error::HostCallError;
 
 /// Interval between attempts to take a lock within this process.
-const INTERVAL: Duration = Duration::from_millis(5);
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Directories with the managers' settings, and with databases that other tools may write to.
-const SETTINGS: [&[u8]; 15] = [
+const MANAGER_DIRECTORIES: [&[u8]; 15] = [
     b"/etc/apt",
     b"/etc/dnf",
     b"/etc/yum",
@@ -65,7 +65,7 @@ pub(crate) struct PackageCache {
 /// Result of waiting for the transaction lock.
 pub(super) enum LockOutcome<'c> {
     /// The caller holds the lock and must make these transactions. Its own is the first.
-    Own(MutexGuard<'c, ()>, Vec<Arc<BatchTicket>>),
+    Acquired(MutexGuard<'c, ()>, Vec<Arc<BatchTicket>>),
     /// Another resource has made the transaction, which changed these packages.
     Applied(Vec<Changed>),
 }
@@ -120,7 +120,7 @@ impl PackageCache {
     /// Invalidates all cached data if a changed file belongs to a manager. Its settings decide
     /// which version it would install.
     pub(crate) fn file_changed(&self, path: &[u8]) {
-        if SETTINGS.iter().any(|directory| path.starts_with(directory)) {
+        if MANAGER_DIRECTORIES.iter().any(|directory| path.starts_with(directory)) {
             self.invalidate();
         }
     }
@@ -147,7 +147,7 @@ impl PackageCache {
         let latest = joined + ticket.deadline.saturating_duration_since(joined) / 2;
         self.queue.join(ticket);
         loop {
-            let is_early = Instant::now() < latest && self.declared.is_joining();
+            let is_early = Instant::now() < latest && self.declared.expects_more_resources();
             let turn = match self.transaction.try_lock() {
                 _ if is_early => None,
                 Ok(guard) => Some(guard),
@@ -158,14 +158,18 @@ impl PackageCache {
                 return result.map(LockOutcome::Applied);
             }
             match turn {
-                Some(guard) => return Ok(LockOutcome::Own(guard, self.queue.take_with(ticket))),
+                Some(guard) => {
+                    return Ok(LockOutcome::Acquired(guard, self.queue.take_batch(ticket)));
+                }
                 // A ticket that another resource has already taken keeps waiting. The combined
                 // transaction ends at the earliest deadline of all.
                 None if Instant::now() >= ticket.deadline && self.queue.leave(ticket) => {
                     return Err(HostCallError::Deadline);
                 }
                 // Many resources may wait for a long transaction.
-                None => std::thread::sleep((joined.elapsed() / 20).clamp(INTERVAL, 10 * INTERVAL)),
+                None => std::thread::sleep(
+                    (joined.elapsed() / 20).clamp(LOCK_RETRY_INTERVAL, 10 * LOCK_RETRY_INTERVAL),
+                ),
             }
         }
     }
@@ -195,7 +199,7 @@ impl PackageCache {
     }
 
     /// Reads the current package data without using the cache, and updates the cache.
-    pub(super) fn read_anew(
+    pub(super) fn read_uncached(
         &self,
         tools: &dyn Tools,
         manager: PackageManager,
@@ -207,13 +211,13 @@ impl PackageCache {
         let read_offers =
             || read_with_retry(tools, manager, || manager.driver().offers(tools, subjects));
         let offers = if with_offers { read_offers()? } else { Vec::new() };
-        self.keep(manager, generation, &table);
+        self.store_table(manager, generation, &table);
         Ok(PackageReading { table, offers })
     }
 
     /// Caches a table that was read at `generation`, unless packages may have changed since. Does
     /// nothing if another thread is using the cache.
-    fn keep(&self, manager: PackageManager, generation: u64, table: &Arc<PackageTable>) {
+    fn store_table(&self, manager: PackageManager, generation: u64, table: &Arc<PackageTable>) {
         let Ok(mut known) = self.known.try_lock() else { return };
         if self.generation.load(Ordering::SeqCst) != generation {
             return;
@@ -308,7 +312,7 @@ fn acquire<T>(mutex: &Mutex<T>, deadline: Instant) -> Result<MutexGuard<'_, T>, 
             Err(TryLockError::WouldBlock) if Instant::now() >= deadline => {
                 return Err(HostCallError::Deadline);
             }
-            Err(TryLockError::WouldBlock) => std::thread::sleep(INTERVAL),
+            Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_RETRY_INTERVAL),
         }
     }
 }

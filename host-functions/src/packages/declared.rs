@@ -15,7 +15,8 @@ use host_access::{AuthorizationContext, Domain, Permissions};
 
 use super::verify_transaction::ExtraStep;
 use super::{
-    ConfigurationFiles, MAX_WAITING, PackageChange, PackageName, PackageVerb, Transaction, requests,
+    ConfigurationFiles, MAX_WAITING_RESOURCES, PackageChange, PackageName, PackageVerb,
+    Transaction, requests,
 };
 
 /// Declared changes of one run, by resource address.
@@ -59,8 +60,8 @@ impl DeclaredPackageChanges {
     }
 
     /// Returns how many resources may wait for the same transaction.
-    pub(crate) fn waiters(&self) -> usize {
-        self.lock().len().min(MAX_WAITING)
+    pub(crate) fn max_waiters(&self) -> usize {
+        self.lock().len().min(MAX_WAITING_RESOURCES)
     }
 
     /// Records that a resource has requested a transaction.
@@ -76,7 +77,7 @@ impl DeclaredPackageChanges {
     }
 
     /// Returns true if a resource may still join the next transaction.
-    pub(super) fn is_joining(&self) -> bool {
+    pub(super) fn expects_more_resources(&self) -> bool {
         let declared = self.lock();
         let waiting = declared
             .values()
@@ -85,12 +86,16 @@ impl DeclaredPackageChanges {
         let may_join = |declaration: &Declaration| {
             declaration.waits_for.is_empty() && !declaration.has_joined && !declaration.has_ended
         };
-        waiting < MAX_WAITING && declared.values().any(may_join)
+        waiting < MAX_WAITING_RESOURCES && declared.values().any(may_join)
     }
 
     /// Returns true if another resource of the run declares this change. That resource must not
     /// wait for any resource except the one that `context` belongs to.
-    pub(super) fn has(&self, context: &AuthorizationContext<'_>, extra: &ExtraStep) -> bool {
+    pub(super) fn is_declared_by_other(
+        &self,
+        context: &AuthorizationContext<'_>,
+        extra: &ExtraStep,
+    ) -> bool {
         let own = &context.permissions.resource;
         // Purging a package includes removing it.
         let verbs =
@@ -168,33 +173,39 @@ mod tests {
             run_as: (0, 0),
         };
         let removal = |name: &str| ExtraStep { name: name.to_owned(), verb: PackageVerb::Remove };
-        assert!(!declared.has(&context, &removal("exim")), "the backup is not made yet");
-        declared.end("exec.backup", false);
-        assert!(!declared.has(&context, &removal("exim")), "the backup failed");
-        declared.end("exec.backup", true);
-        assert!(declared.has(&context, &removal("exim")));
-        assert!(!declared.has(&context, &removal("apache2")), "no resource declares it");
         assert!(
-            !declared
-                .has(&context, &ExtraStep { name: "exim".into(), verb: PackageVerb::Downgrade })
+            !declared.is_declared_by_other(&context, &removal("exim")),
+            "the backup is not made yet"
         );
+        declared.end("exec.backup", false);
+        assert!(!declared.is_declared_by_other(&context, &removal("exim")), "the backup failed");
+        declared.end("exec.backup", true);
+        assert!(declared.is_declared_by_other(&context, &removal("exim")));
+        assert!(
+            !declared.is_declared_by_other(&context, &removal("apache2")),
+            "no resource declares it"
+        );
+        assert!(!declared.is_declared_by_other(
+            &context,
+            &ExtraStep { name: "exim".into(), verb: PackageVerb::Downgrade }
+        ));
     }
 
     #[test]
     fn transaction_waits_for_resources_that_may_start() {
         let declared = DeclaredPackageChanges::default();
-        assert!(!declared.is_joining());
+        assert!(!declared.expects_more_resources());
         for (name, requires) in [("a", None), ("b", None), ("late", Some("package.a".to_owned()))] {
             declared
                 .add(permissions(&format!("package.{name}"), name, PackageVerb::Install), requires);
         }
         declared.join("package.a");
-        assert!(declared.is_joining(), "`b` may need a change too");
+        assert!(declared.expects_more_resources(), "`b` may need a change too");
         declared.end("package.b", true);
-        assert!(!declared.is_joining(), "`late` starts after `a`");
+        assert!(!declared.expects_more_resources(), "`late` starts after `a`");
         declared.end("package.a", true);
-        assert!(declared.is_joining());
+        assert!(declared.expects_more_resources());
         declared.stop();
-        assert!(!declared.is_joining());
+        assert!(!declared.expects_more_resources());
     }
 }

@@ -14,18 +14,18 @@ use crate::tree::resolve::{PathTarget, open_directory};
 use crate::tree::root::Root;
 
 /// Maximum size of a package file, in bytes.
-const MAX_PACKAGE: u64 = 4 * 1024 * 1024 * 1024;
+const MAX_PACKAGE_BYTES: u64 = 4 * 1024 * 1024 * 1024;
 
 /// Directory for package files. Only root can write there.
-const WAITING: &[u8] = b"/var/cache";
+const STAGING_DIRECTORY: &[u8] = b"/var/cache";
 
 /// Temporary package file on the node. Dropping this value deletes it.
-pub(super) struct WaitingFile {
+pub(super) struct StagedPackageFile {
     directory: OwnedFd,
     name: String,
 }
 
-impl WaitingFile {
+impl StagedPackageFile {
     /// Writes an asset to a file that the manager can read. `name` must be unique.
     pub(super) fn write(
         root: &Root,
@@ -34,7 +34,8 @@ impl WaitingFile {
         digest: &Digest,
         deadline: Instant,
     ) -> Result<Self, HostCallError> {
-        let PathTarget::Opened { fd: directory, .. } = open_directory(root, WAITING)? else {
+        let PathTarget::Opened { fd: directory, .. } = open_directory(root, STAGING_DIRECTORY)?
+        else {
             return Err(HostCallError::NotFound);
         };
         let failed = |errno| HostCallError::system(errno, "writing a package file to `/var/cache`");
@@ -49,11 +50,11 @@ impl WaitingFile {
 
     /// Returns the path of the file on the node.
     pub(super) fn path(&self) -> String {
-        format!("{}/{}", String::from_utf8_lossy(WAITING), self.name)
+        format!("{}/{}", String::from_utf8_lossy(STAGING_DIRECTORY), self.name)
     }
 }
 
-impl Drop for WaitingFile {
+impl Drop for StagedPackageFile {
     fn drop(&mut self) {
         if let Err(errno) =
             rustix::fs::unlinkat(&self.directory, self.name.as_str(), AtFlags::empty())
@@ -73,7 +74,7 @@ fn copy(
     let failed = |error: std::io::Error| {
         HostCallError::Other(format!("copying a package file: {}", error.kind()))
     };
-    let mut content = assets.open(digest).map_err(failed)?.take(MAX_PACKAGE + 1);
+    let mut content = assets.open(digest).map_err(failed)?.take(MAX_PACKAGE_BYTES + 1);
     let mut file = std::fs::File::from(file);
     let (mut hasher, mut size, mut block) = (Sha256::new(), 0, vec![0; 256 * 1024]);
     loop {
@@ -83,9 +84,9 @@ fn copy(
             break;
         }
         size += read as u64;
-        if size > MAX_PACKAGE {
+        if size > MAX_PACKAGE_BYTES {
             return Err(HostCallError::TooLarge(format!(
-                "the package file exceeds the limit of {MAX_PACKAGE} bytes"
+                "the package file exceeds the limit of {MAX_PACKAGE_BYTES} bytes"
             )));
         }
         hasher.update(&block[..read]);

@@ -10,7 +10,7 @@ use super::batch::BatchTicket;
 use super::cache::{LockOutcome, PackageReading};
 use super::declared::transaction_of;
 use super::driver::PackageFile;
-use super::files::WaitingFile;
+use super::files::StagedPackageFile;
 use super::tools::NodeTools;
 use super::transaction::{self, TransactionJob};
 use super::{
@@ -24,10 +24,10 @@ use crate::node::Node;
 use crate::trace::Call;
 
 /// Maximum number of offered versions returned for a package.
-const MAX_OFFERED: usize = 100;
+const MAX_OFFERED_VERSIONS: usize = 100;
 
 /// Maximum edit distance between a package name and a similar one.
-const MAX_SLIPS: usize = 2;
+const MAX_EDIT_DISTANCE: usize = 2;
 
 impl packages::Host for HostContext {
     fn query(
@@ -51,14 +51,14 @@ impl packages::Host for HostContext {
         self.authorize(&requests::index(manager))?;
         let (index, root) = (manager.driver().index(), self.node().root());
         let in_run = self.node().packages().fetched(manager);
-        let fetched = index.fetched(root)?.max(in_run);
+        let fetched = index.fetched_at(root)?.max(in_run);
         let age = |time: SystemTime| time.elapsed().unwrap_or_default().as_secs();
         Ok(packages::IndexState {
             age_seconds: fetched.map(age),
             // Compares with the fetch of this run, if any. A later fetch by another program may
             // not include every repository.
             outdated: in_run.or(fetched).is_some_and(|fetched| {
-                index.sources_changed(root).is_ok_and(|changed| changed > fetched)
+                index.sources_changed_at(root).is_ok_and(|changed| changed > fetched)
             }),
             fetched_in_run: in_run.is_some(),
         })
@@ -85,9 +85,10 @@ impl packages::Host for HostContext {
         self.authorize(&request)?;
         transaction::check(manager, &transaction)
             .map_err(|error| self.deny_invalid_name(&request, error))?;
-        let changed = self.recording(manager, &transaction.changes.clone(), |context| {
-            context.change_together(manager, transaction)
-        });
+        let changed =
+            self.record_package_changes(manager, &transaction.changes.clone(), |context| {
+                context.change_in_batch(manager, transaction)
+            });
         self.note_still_at_work(changed)
     }
 
@@ -120,7 +121,7 @@ impl packages::Host for HostContext {
         let node = Arc::clone(self.node());
         let staging = self.staging().map(ToString::to_string).unwrap_or_default();
         let name = format!("{staging}{}", manager.driver().file_suffix());
-        let file = WaitingFile::write(
+        let file = StagedPackageFile::write(
             node.root(),
             name,
             self.assets().as_ref(),
@@ -143,8 +144,8 @@ impl packages::Host for HostContext {
             file: Some(&path),
             begun: &Cell::new(false),
         };
-        let changed =
-            self.recording(manager, &transaction.changes, |context| context.change(&work));
+        let changed = self
+            .record_package_changes(manager, &transaction.changes, |context| context.change(&work));
         self.note_still_at_work(changed)
     }
 
@@ -156,7 +157,7 @@ impl packages::Host for HostContext {
         let _alone = node.packages().begin(self.deadline())?;
         super::lock::wait(&tools, manager.driver().lock_files())?;
         let index = manager.driver().index();
-        let before = index.before(node.root())?;
+        let before = index.save_times(node.root())?;
         let began = SystemTime::now();
         node.packages().invalidate();
         self.mark_change();
@@ -182,7 +183,7 @@ impl HostContext {
         let node = Arc::clone(self.node());
         let tools = self.tools(&node);
         let reading = if matches!(self.phase(), Phase::Verify | Phase::Apply | Phase::Recover) {
-            node.packages().read_anew(&tools, manager, subjects, offers)?
+            node.packages().read_uncached(&tools, manager, subjects, offers)?
         } else {
             node.packages().read(&tools, manager, subjects, offers)?
         };
@@ -250,7 +251,7 @@ impl HostContext {
 
     /// Makes the changes of an authorised call, combined with waiting transactions of other
     /// resources.
-    fn change_together(
+    fn change_in_batch(
         &mut self,
         manager: PackageManager,
         transaction: Transaction,
@@ -262,7 +263,7 @@ impl HostContext {
         let turn = node.packages().begin_or_join(&ticket)?;
         drop(lent_permit);
         let (alone, group) = match turn {
-            LockOutcome::Own(guard, group) => (guard, group),
+            LockOutcome::Acquired(guard, group) => (guard, group),
             LockOutcome::Applied(changed) => {
                 self.mark_change();
                 return Ok(changed.into_iter().map(Into::into).collect());
@@ -288,7 +289,7 @@ impl HostContext {
         };
         drop(group);
         if !ticket.awaits_installation() {
-            return self.change_alone(&work);
+            return self.change_under_lock(&work);
         }
         drop(alone);
         let lent_permit = node.worker_permits().lend();
@@ -306,12 +307,12 @@ impl HostContext {
     ) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let _alone = node.packages().begin(self.deadline())?;
-        self.change_alone(work)
+        self.change_under_lock(work)
     }
 
     /// Makes changes while the caller holds the transaction lock. Invalidates the cache before and
     /// after.
-    fn change_alone(
+    fn change_under_lock(
         &mut self,
         work: &TransactionJob<'_>,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
@@ -321,7 +322,9 @@ impl HostContext {
         let changed = transaction::apply(&tools, work, &mut |extras| {
             let surprises: Vec<_> = extras
                 .iter()
-                .filter(|extra| !node.packages().declared().has(&self.authorization(), extra))
+                .filter(|extra| {
+                    !node.packages().declared().is_declared_by_other(&self.authorization(), extra)
+                })
                 .collect();
             if surprises.is_empty() {
                 return Ok(());
@@ -345,7 +348,7 @@ pub(super) fn tools(node: &Node, deadline: Instant) -> NodeTools<'_> {
 /// Returns the package name that is most similar to `name`. The edit distance counts first, then
 /// the similarity. Short names allow fewer edits.
 fn most_similar(name: &str, names: &str) -> Option<String> {
-    let most = MAX_SLIPS.min(name.len() / 3);
+    let most = MAX_EDIT_DISTANCE.min(name.len() / 3);
     let near = names.lines().filter(|other| other.len().abs_diff(name.len()) <= most);
     let near = near
         .map(|other| (strsim::osa_distance(name, other), other))
@@ -411,7 +414,7 @@ fn observations(
         let mut offered = offer.versions;
         offered.sort_by(|a, b| manager.compare(b, a));
         offered.dedup();
-        offered.truncate(MAX_OFFERED);
+        offered.truncate(MAX_OFFERED_VERSIONS);
         packages::Observation {
             name: subject.name.clone(),
             state: found.map_or(PackageState::NotInstalled, |package| package.state).into(),

@@ -25,7 +25,7 @@ const MAX_DEPTH: usize = 4;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PackageIndex {
     pub directories: &'static [&'static str],
-    pub dated: FetchTimeSource,
+    pub time_source: FetchTimeSource,
     /// Files and directories that list the repositories.
     pub sources: &'static [&'static str],
 }
@@ -42,7 +42,7 @@ pub(super) enum FetchTimeSource {
 }
 
 impl FetchTimeSource {
-    fn counts(self, name: &[u8]) -> bool {
+    fn shows_fetch_time(self, name: &[u8]) -> bool {
         match self {
             FetchTimeSource::Directory => name != b"lock",
             FetchTimeSource::Files(words) => words
@@ -54,24 +54,28 @@ impl FetchTimeSource {
 
 impl PackageIndex {
     /// Returns the time of the last fetch, or `None` if there is no index.
-    pub(super) fn fetched(&self, root: &Root) -> Result<Option<SystemTime>, HostCallError> {
-        let newest = self.newest(root, self.directories, self.dated)?;
+    pub(super) fn fetched_at(&self, root: &Root) -> Result<Option<SystemTime>, HostCallError> {
+        let newest = self.newest_file_time(root, self.directories, self.time_source)?;
         Ok(newest.has_files.then_some(newest.time))
     }
 
     /// Returns the time when the list of repositories last changed.
-    pub(super) fn sources_changed(&self, root: &Root) -> Result<SystemTime, HostCallError> {
-        Ok(self.newest(root, self.sources, FetchTimeSource::Directory)?.time)
+    pub(super) fn sources_changed_at(&self, root: &Root) -> Result<SystemTime, HostCallError> {
+        Ok(self.newest_file_time(root, self.sources, FetchTimeSource::Directory)?.time)
     }
 
-    fn newest(
+    fn newest_file_time(
         &self,
         root: &Root,
         paths: &[&str],
-        dated: FetchTimeSource,
+        time_source: FetchTimeSource,
     ) -> Result<NewestFileSearch, HostCallError> {
-        let mut newest =
-            NewestFileSearch { dated, time: SystemTime::UNIX_EPOCH, has_files: false, entries: 0 };
+        let mut newest = NewestFileSearch {
+            time_source,
+            time: SystemTime::UNIX_EPOCH,
+            has_files: false,
+            entries: 0,
+        };
         let doing = |errno| HostCallError::system(errno, "reading the package index");
         for path in paths {
             let PathTarget::Opened { fd, .. } =
@@ -90,7 +94,7 @@ impl PackageIndex {
     }
 
     /// Records the current times of the index, to restore them if a fetch fails.
-    pub(super) fn before(&self, root: &Root) -> Result<IndexTimes, HostCallError> {
+    pub(super) fn save_times(&self, root: &Root) -> Result<IndexTimes, HostCallError> {
         let time = |directory: OwnedFd| {
             let stat = rustix::fs::fstat(&directory)?;
             Ok((
@@ -107,14 +111,18 @@ impl PackageIndex {
             .map_err(|errno| HostCallError::system(errno, "reading the time of the package index"))
     }
 
-    /// Sets the time of the index to `began`, the start of a fetch. Without this, an index with no
-    /// new data would keep its old time. A repository that was added after `began` may be missing
-    /// from the index.
-    pub(super) fn mark_fetched(&self, root: &Root, began: SystemTime) -> Result<(), HostCallError> {
-        let began = began.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    /// Sets the time of the index to `fetch_start`. Without this, an index with no
+    /// new data would keep its old time. A repository that was added after `fetch_start` may be
+    /// missing from the index.
+    pub(super) fn mark_fetched(
+        &self,
+        root: &Root,
+        fetch_start: SystemTime,
+    ) -> Result<(), HostCallError> {
+        let fetch_start = fetch_start.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let time = Timespec {
-            tv_sec: began.as_secs().cast_signed(),
-            tv_nsec: began.subsec_nanos().into(),
+            tv_sec: fetch_start.as_secs().cast_signed(),
+            tv_nsec: fetch_start.subsec_nanos().into(),
         };
         self.dated_directories(root)?
             .iter()
@@ -124,7 +132,7 @@ impl PackageIndex {
 
     /// Returns the directories of the index, if their times count.
     fn dated_directories(&self, root: &Root) -> Result<Vec<OwnedFd>, HostCallError> {
-        match self.dated {
+        match self.time_source {
             FetchTimeSource::Directory => self.open(root),
             FetchTimeSource::Files(_) => Ok(Vec::new()),
         }
@@ -162,7 +170,7 @@ fn set_time(directory: &OwnedFd, time: Timespec) -> Result<(), Errno> {
 }
 
 struct NewestFileSearch {
-    dated: FetchTimeSource,
+    time_source: FetchTimeSource,
     time: SystemTime,
     has_files: bool,
     entries: usize,
@@ -170,7 +178,7 @@ struct NewestFileSearch {
 
 impl NewestFileSearch {
     fn scan(&mut self, directory: OwnedFd, depth: usize) -> Result<(), Errno> {
-        let is_deep = matches!(self.dated, FetchTimeSource::Files(_));
+        let is_deep = matches!(self.time_source, FetchTimeSource::Files(_));
         if !is_deep {
             self.record(&rustix::fs::fstat(&directory)?);
         }
@@ -188,7 +196,7 @@ impl NewestFileSearch {
                 continue;
             };
             match FileType::from_raw_mode(stat.st_mode) {
-                FileType::RegularFile if self.dated.counts(name.to_bytes()) => {
+                FileType::RegularFile if self.time_source.shows_fetch_time(name.to_bytes()) => {
                     self.has_files = true;
                     self.record(&stat);
                 }
@@ -222,17 +230,17 @@ mod tests {
 
     const DIRECTORY: PackageIndex = PackageIndex {
         directories: &["/lists"],
-        dated: FetchTimeSource::Directory,
+        time_source: FetchTimeSource::Directory,
         sources: &["/sources.list", "/sources.d"],
     };
     const FILES: PackageIndex = PackageIndex {
         directories: &["/raw"],
-        dated: FetchTimeSource::Files(&["repomd.xml"]),
+        time_source: FetchTimeSource::Files(&["repomd.xml"]),
         sources: &[],
     };
 
     /// Minimum age of a file after `make_old`, more than eleven days.
-    const OLD: Duration = Duration::from_secs(1_000_000);
+    const MIN_OLD_FILE_AGE: Duration = Duration::from_secs(1_000_000);
 
     fn make_old(path: &Path) {
         let old = Timespec { tv_sec: 1_000_000, tv_nsec: 0 };
@@ -241,7 +249,7 @@ mod tests {
     }
 
     fn age(index: &PackageIndex, root: &Root) -> Option<Duration> {
-        index.fetched(root).unwrap().map(|fetched| fetched.elapsed().unwrap_or_default())
+        index.fetched_at(root).unwrap().map(|fetched| fetched.elapsed().unwrap_or_default())
     }
 
     fn node() -> (tempfile::TempDir, Root) {
@@ -272,11 +280,11 @@ mod tests {
         make_old(&lists.join("x_Packages"));
         make_old(&lists);
         let age = || age(&DIRECTORY, &root).unwrap();
-        let before = DIRECTORY.before(&root).unwrap();
+        let before = DIRECTORY.save_times(&root).unwrap();
         create_dir_all(lists.join("partial")).unwrap();
         assert!(age() < Duration::from_secs(60), "it may have been a fetch by others");
         before.restore();
-        assert!(age() > OLD);
+        assert!(age() > MIN_OLD_FILE_AGE);
         DIRECTORY.mark_fetched(&root, SystemTime::now()).unwrap();
         assert!(age() < Duration::from_secs(60));
     }
@@ -292,9 +300,9 @@ mod tests {
         write(&index, "").unwrap();
         assert!(age(&FILES, &root).unwrap() < Duration::from_secs(60));
         make_old(&index);
-        assert!(age(&FILES, &root).unwrap() > OLD, "directories and notes are new");
+        assert!(age(&FILES, &root).unwrap() > MIN_OLD_FILE_AGE, "directories and notes are new");
         FILES.mark_fetched(&root, SystemTime::now()).unwrap();
-        assert!(age(&FILES, &root).unwrap() > OLD, "that is the manager's to say");
+        assert!(age(&FILES, &root).unwrap() > MIN_OLD_FILE_AGE, "that is the manager's to say");
     }
 
     #[test]
@@ -307,7 +315,8 @@ mod tests {
         make_old(&directory.path().join("lists/x_Packages"));
         make_old(&directory.path().join("lists"));
         let is_outdated = || {
-            DIRECTORY.sources_changed(&root).unwrap() > DIRECTORY.fetched(&root).unwrap().unwrap()
+            DIRECTORY.sources_changed_at(&root).unwrap()
+                > DIRECTORY.fetched_at(&root).unwrap().unwrap()
         };
         assert!(is_outdated());
         DIRECTORY.mark_fetched(&root, SystemTime::now() + Duration::from_secs(1)).unwrap();

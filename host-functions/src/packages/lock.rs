@@ -16,18 +16,18 @@ use crate::tree::resolve::{PathTarget, open};
 use crate::tree::root::Root;
 
 /// Interval between checks of a lock.
-const INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Time reserved for the work itself. A lock that is held until this close to the deadline causes
 /// a `busy` error, not a deadline error.
-const RESERVE: Duration = Duration::from_secs(1);
+const MIN_WORK_TIME: Duration = Duration::from_secs(1);
 
 /// Waits until no other process has locked any of `files`.
 ///
 /// # Errors
 /// Fails with `busy` and names the holder if a file is still locked shortly before the deadline.
 pub(super) fn wait(tools: &dyn Tools, files: &[&str]) -> Result<(), HostCallError> {
-    let until = tools.deadline().checked_sub(RESERVE).unwrap_or_else(Instant::now);
+    let until = tools.deadline().checked_sub(MIN_WORK_TIME).unwrap_or_else(Instant::now);
     loop {
         let Some(held) =
             files.iter().find_map(|path| holder(tools.root(), path).transpose()).transpose()?
@@ -37,7 +37,7 @@ pub(super) fn wait(tools: &dyn Tools, files: &[&str]) -> Result<(), HostCallErro
         if Instant::now() >= until {
             return Err(HostCallError::Busy(held));
         }
-        std::thread::sleep(INTERVAL.min(until.saturating_duration_since(Instant::now())));
+        std::thread::sleep(POLL_INTERVAL.min(until.saturating_duration_since(Instant::now())));
     }
 }
 
@@ -63,14 +63,14 @@ fn holder(root: &Root, path: &str) -> Result<Option<String>, HostCallError> {
         Some(pid) => format!(
             "`{path}` is locked by process {} ({})",
             pid.as_raw_nonzero(),
-            program(pid.as_raw_nonzero().get())
+            program_name(pid.as_raw_nonzero().get())
         ),
         None => format!("`{path}` is locked by another process"),
     }))
 }
 
 /// Returns the name of a running program.
-fn program(pid: i32) -> String {
+fn program_name(pid: i32) -> String {
     #[expect(
         clippy::disallowed_methods,
         reason = "reads a small file of the kernel; the process may have ended"

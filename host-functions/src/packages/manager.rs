@@ -13,13 +13,13 @@ use super::versions;
 use crate::error::HostCallError;
 
 /// Maximum length of a package name, in bytes.
-pub const MAX_NAME: usize = 128;
+pub const MAX_NAME_BYTES: usize = 128;
 
 /// Maximum length of a version, in bytes.
-pub const MAX_VERSION: usize = 128;
+pub const MAX_VERSION_BYTES: usize = 128;
 
 /// Maximum length of an architecture name, in bytes.
-pub const MAX_ARCHITECTURE: usize = 32;
+pub const MAX_ARCHITECTURE_BYTES: usize = 32;
 
 /// Package manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -98,7 +98,7 @@ impl PackageManager {
         let allowed = |byte: u8| {
             first(byte) || (!lower_only && byte.is_ascii_uppercase()) || rest.contains(&byte)
         };
-        self.check("package name", name, MAX_NAME, first, allowed, what)
+        self.check("package name", name, MAX_NAME_BYTES, first, allowed, what)
     }
 
     /// Checks the syntax of a version.
@@ -127,7 +127,7 @@ impl PackageManager {
         self.check(
             "version",
             version,
-            MAX_VERSION,
+            MAX_VERSION_BYTES,
             |byte| byte.is_ascii_alphanumeric(),
             allowed,
             what,
@@ -144,7 +144,7 @@ impl PackageManager {
         self.check(
             "architecture",
             architecture,
-            MAX_ARCHITECTURE,
+            MAX_ARCHITECTURE_BYTES,
             |byte| byte.is_ascii_lowercase(),
             allowed,
             what,
@@ -222,8 +222,8 @@ mod tests {
                     "{manager:?} {name:?}"
                 );
             }
-            assert!(manager.check_name(&"a".repeat(MAX_NAME)).is_ok());
-            assert!(manager.check_name(&"a".repeat(MAX_NAME + 1)).is_err());
+            assert!(manager.check_name(&"a".repeat(MAX_NAME_BYTES)).is_ok());
+            assert!(manager.check_name(&"a".repeat(MAX_NAME_BYTES + 1)).is_err());
             for version in
                 ["", "-t", "1 2", "1/2", "1=2", "1*", "~1", ":1", "1,2", "1\n", "(none)", "/x"]
             {

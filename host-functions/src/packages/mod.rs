@@ -49,7 +49,7 @@ use serde::{Deserialize, Serialize};
 pub const MAX_PACKAGES: usize = 256;
 
 /// Maximum number of resources that wait for the same transaction. Each needs a thread.
-pub const MAX_WAITING: usize = 128;
+pub const MAX_WAITING_RESOURCES: usize = 128;
 
 /// Package, by name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

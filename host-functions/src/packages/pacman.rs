@@ -11,7 +11,7 @@ use super::driver::{Driver, PackageFile};
 use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
-use super::verify_transaction::{TransactionStep, removed_first};
+use super::verify_transaction::{TransactionStep, removals_before_install};
 use super::{
     Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction,
 };
@@ -21,7 +21,7 @@ const PACMAN: &[&str] = &["/usr/bin/pacman"];
 const PACMAN_CONF: &[&str] = &["/usr/bin/pacman-conf"];
 
 /// Option that answers "yes" when pacman asks whether to remove a conflicting package.
-const REPLACING: &str = "--ask=4";
+const CONFIRM_CONFLICT_REMOVAL: &str = "--ask=4";
 
 /// Driver for pacman.
 pub(super) struct Pacman;
@@ -35,8 +35,8 @@ impl Driver for Pacman {
         }
         let text = finished.text();
         let mut table =
-            PackageTable::new(records(&text).filter_map(|record| package(&record)), None);
-        let ignored = ignored(tools)?;
+            PackageTable::new(parse_records(&text).filter_map(|record| package(&record)), None);
+        let ignored = ignored_packages(tools)?;
         table.hold(|name| ignored.iter().any(|ignored| ignored == name));
         Ok(table)
     }
@@ -56,12 +56,12 @@ impl Driver for Pacman {
         let invocation = ToolInvocation::new(ToolMode::Read, PACMAN, &["-S", "--info", "--"]);
         let finished =
             tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())))?;
-        if finished.code != Some(0) && !is_unknown(&finished) {
+        if finished.code != Some(0) && !is_unknown_package(&finished) {
             return Err(finished.failure("pacman"));
         }
         let text = finished.text();
         let mut offers = BTreeMap::new();
-        for package in records(&text).filter_map(|record| package(&record)) {
+        for package in parse_records(&text).filter_map(|record| package(&record)) {
             // pacman uses the first repository that has a package.
             offers.entry(package.name).or_insert(package.version);
         }
@@ -79,13 +79,13 @@ impl Driver for Pacman {
         _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         let mut steps = Vec::new();
-        if let Some(words) = installed(transaction) {
-            steps.extend(simulated(tools, "-S", words.clone(), false)?);
-            steps.extend(replaced(tools, words)?);
+        if let Some(words) = packages_to_install(transaction) {
+            steps.extend(run_simulation(tools, "-S", words.clone(), false)?);
+            steps.extend(conflict_removals(tools, words)?);
         }
         // pacman does not accept `--nosave` together with `--print`.
-        for (_, words) in removals(transaction, &steps) {
-            steps.extend(simulated(tools, "-R", words, true)?);
+        for (_, words) in remove_commands(transaction, &steps) {
+            steps.extend(run_simulation(tools, "-R", words, true)?);
         }
         Ok(steps)
     }
@@ -103,14 +103,14 @@ impl Driver for Pacman {
                 "--noprogressbar",
                 "--",
             ]);
-            changed(tools, invocation.and(words))
+            run_change(tools, invocation.and(words))
         };
-        for (arguments, words) in removals(transaction, steps) {
+        for (arguments, words) in remove_commands(transaction, steps) {
             change(arguments, words)?;
         }
-        let Some(words) = installed(transaction) else { return Ok(()) };
+        let Some(words) = packages_to_install(transaction) else { return Ok(()) };
         let replaces = steps.iter().any(|step| step.replaced);
-        change(if replaces { &["-S", REPLACING] } else { &["-S"] }, words)
+        change(if replaces { &["-S", CONFIRM_CONFLICT_REMOVAL] } else { &["-S"] }, words)
     }
 
     fn mark_manual(
@@ -120,11 +120,11 @@ impl Driver for Pacman {
     ) -> Result<(), HostCallError> {
         let invocation =
             ToolInvocation::new(ToolMode::Change, PACMAN, &["-D", "--asexplicit", "--"]);
-        changed(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
+        run_change(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(
+        run_change(
             tools,
             ToolInvocation::new(
                 ToolMode::Fetch,
@@ -138,7 +138,7 @@ impl Driver for Pacman {
         let sources = &["/etc/pacman.conf", "/etc/pacman.d"];
         PackageIndex {
             directories: &["/var/lib/pacman/sync"],
-            dated: FetchTimeSource::Directory,
+            time_source: FetchTimeSource::Directory,
             sources,
         }
     }
@@ -154,7 +154,7 @@ impl Driver for Pacman {
             &["-Q", "--info", "--file", "--", path],
         ))?;
         let text = finished.text();
-        match (finished.code, records(&text).find_map(|record| package(&record))) {
+        match (finished.code, parse_records(&text).find_map(|record| package(&record))) {
             (Some(0), Some(Package { name, version, architecture, .. })) => {
                 Ok(PackageFile { name, version, architecture })
             }
@@ -171,7 +171,7 @@ impl Driver for Pacman {
         path: &str,
         _transaction: &Transaction,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        simulated(tools, "-U", vec![path.to_owned()], false)
+        run_simulation(tools, "-U", vec![path.to_owned()], false)
     }
 
     fn execute_file(
@@ -180,7 +180,7 @@ impl Driver for Pacman {
         path: &str,
         _transaction: &Transaction,
     ) -> Result<(), HostCallError> {
-        changed(
+        run_change(
             tools,
             ToolInvocation::new(
                 ToolMode::Change,
@@ -196,12 +196,13 @@ impl Driver for Pacman {
 }
 
 /// Returns the options of pacman that remove packages, each with its packages.
-fn removals(
+fn remove_commands(
     transaction: &Transaction,
     steps: &[TransactionStep],
 ) -> Vec<(&'static [&'static str], Vec<String>)> {
     let of = |verb| -> Vec<String> {
-        let changes = removed_first(transaction, steps).filter(|change| change.verb == verb);
+        let changes =
+            removals_before_install(transaction, steps).filter(|change| change.verb == verb);
         changes.map(|change| change.subject.name.clone()).collect()
     };
     let commands: [(&[&str], _); 2] =
@@ -210,17 +211,17 @@ fn removals(
 }
 
 /// Returns the packages to install, or `None` if there are none.
-fn installed(transaction: &Transaction) -> Option<Vec<String>> {
+fn packages_to_install(transaction: &Transaction) -> Option<Vec<String>> {
     let words: Vec<String> = transaction
         .changes
         .iter()
         .filter(|change| change.verb.installs())
-        .map(change_word)
+        .map(change_argument)
         .collect();
     (!words.is_empty()).then_some(words)
 }
 
-fn change_word(change: &PackageChange) -> String {
+fn change_argument(change: &PackageChange) -> String {
     let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
     format!("{}{version}", change.subject.name)
 }
@@ -240,7 +241,7 @@ fn refuse_holds(transaction: &Transaction) -> Result<(), HostCallError> {
 
 /// Returns the entries of `IgnorePkg`. Patterns are not expanded, so a package that only matches a
 /// pattern is not reported as held.
-fn ignored(tools: &dyn Tools) -> Result<Vec<String>, HostCallError> {
+fn ignored_packages(tools: &dyn Tools) -> Result<Vec<String>, HostCallError> {
     let finished = tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN_CONF, &["IgnorePkg"]))?;
     if finished.code != Some(0) {
         return Err(finished.failure("pacman-conf"));
@@ -249,7 +250,7 @@ fn ignored(tools: &dyn Tools) -> Result<Vec<String>, HostCallError> {
 }
 
 /// Parses the output of `--info`: lines of `Field : value`, with an empty line after each package.
-fn records(text: &str) -> impl Iterator<Item = BTreeMap<&str, &str>> {
+fn parse_records(text: &str) -> impl Iterator<Item = BTreeMap<&str, &str>> {
     text.split("\n\n").map(|record| {
         let lines = record.lines().filter(|line| !line.starts_with(' '));
         lines
@@ -274,14 +275,14 @@ fn package(record: &BTreeMap<&str, &str>) -> Option<Package> {
     })
 }
 
-fn is_unknown(finished: &ToolOutput) -> bool {
-    let output = finished.everything();
+fn is_unknown_package(finished: &ToolOutput) -> bool {
+    let output = finished.combined_output();
     output.contains("target not found")
         || output.contains("was not found")
         || output.contains("could not find database")
 }
 
-fn simulated(
+fn run_simulation(
     tools: &dyn Tools,
     operation: &str,
     words: Vec<String>,
@@ -296,8 +297,8 @@ fn simulated(
     ]);
     let finished = tools.run(&invocation.and(words))?;
     match finished.code {
-        Some(0) => steps(&finished.text(), removes),
-        _ if is_unknown(&finished) => Err(HostCallError::NotFound),
+        Some(0) => parse_steps(&finished.text(), removes),
+        _ if is_unknown_package(&finished) => Err(HostCallError::NotFound),
         _ => Err(finished.failure("pacman")),
     }
 }
@@ -305,33 +306,36 @@ fn simulated(
 /// Returns the installed packages that would be removed because of a conflict. pacman does not
 /// print them in advance. This therefore runs the transaction on a copy of the database. It stops
 /// there, because it has no directory for package files.
-fn replaced(tools: &dyn Tools, words: Vec<String>) -> Result<Vec<TransactionStep>, HostCallError> {
+fn conflict_removals(
+    tools: &dyn Tools,
+    words: Vec<String>,
+) -> Result<Vec<TransactionStep>, HostCallError> {
     let invocation = ToolInvocation::new(
         ToolMode::Read,
         PACMAN,
-        &["-S", "--noconfirm", "--noprogressbar", "--dbonly", REPLACING, "--"],
+        &["-S", "--noconfirm", "--noprogressbar", "--dbonly", CONFIRM_CONFLICT_REMOVAL, "--"],
     );
     let mut invocation = invocation.and(words).scratch(&["/var/lib/pacman"]);
     invocation.environment = &[("TMPDIR", "/nonexistent")];
     let finished = tools.run(&invocation)?;
-    let text = finished.everything();
+    let text = finished.combined_output();
     if text.contains("failed to prepare transaction") {
         return Err(finished.failure("pacman"));
     }
     Ok(text
         .lines()
-        .filter_map(replaced_in)
+        .filter_map(parse_conflict_question)
         .map(|name| TransactionStep { name, replaced: true, ..TransactionStep::default() })
         .collect())
 }
 
 /// Returns the package in a question such as `:: postfix and exim are in conflict. Remove exim?
 /// [y/N]`.
-fn replaced_in(line: &str) -> Option<String> {
+fn parse_conflict_question(line: &str) -> Option<String> {
     Some(line.split_once("? [y/N]")?.0.rsplit_once("Remove ")?.1.to_owned())
 }
 
-fn steps(text: &str, removes: bool) -> Result<Vec<TransactionStep>, HostCallError> {
+fn parse_steps(text: &str, removes: bool) -> Result<Vec<TransactionStep>, HostCallError> {
     let step = |line: &str| {
         let (name, version) = line.split_once(' ').ok_or_else(|| {
             HostCallError::Other("unexpected line in the output of `pacman --print`".into())
@@ -346,16 +350,16 @@ fn steps(text: &str, removes: bool) -> Result<Vec<TransactionStep>, HostCallErro
     text.lines().filter(|line| !line.is_empty() && !line.starts_with("::")).map(step).collect()
 }
 
-fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+fn run_change(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
     let finished = tools.run(&invocation)?;
     match finished.code {
         Some(0) => Ok(()),
         // This error occurs before the first change. The cause is a conflict, or a package that
         // depends on a removed one.
-        _ if finished.everything().contains("failed to prepare transaction") => {
+        _ if finished.combined_output().contains("failed to prepare transaction") => {
             Err(HostCallError::Unsupported(finished.failure("pacman").to_string()))
         }
-        _ if finished.everything().contains("unable to lock database") => {
+        _ if finished.combined_output().contains("unable to lock database") => {
             Err(HostCallError::Busy(finished.failure("pacman").to_string()))
         }
         _ => Err(finished.failure("pacman")),
@@ -369,22 +373,22 @@ mod tests {
     #[test]
     fn records_become_packages() {
         let text = "Name            : demo\nVersion         : 1:2.0-1\nArchitecture    : any\nDepends On      : a>1\n                  b: c\n\nName : x\n";
-        let packages: Vec<_> = records(text).filter_map(|record| package(&record)).collect();
+        let packages: Vec<_> = parse_records(text).filter_map(|record| package(&record)).collect();
         assert_eq!(packages.len(), 1, "one without a version is none");
         assert_eq!((packages[0].name.as_str(), packages[0].version.as_str()), ("demo", "1:2.0-1"));
     }
 
     #[test]
     fn steps_parse_printed_targets() {
-        assert_eq!(steps("demo 2.0-1\n", false).unwrap()[0].after.as_deref(), Some("2.0-1"));
-        assert_eq!(steps("demo 2.0-1\n", true).unwrap()[0].after, None);
-        assert!(steps("nonsense\n", false).is_err());
+        assert_eq!(parse_steps("demo 2.0-1\n", false).unwrap()[0].after.as_deref(), Some("2.0-1"));
+        assert_eq!(parse_steps("demo 2.0-1\n", true).unwrap()[0].after, None);
+        assert!(parse_steps("nonsense\n", false).is_err());
     }
 
     #[test]
     fn question_names_replaced_package() {
         let question = ":: postfix-1-1 and exim-1-1 are in conflict (mta). Remove exim? [y/N] ";
-        assert_eq!(replaced_in(question).as_deref(), Some("exim"));
-        assert_eq!(replaced_in(":: Proceed with installation? [Y/n] "), None);
+        assert_eq!(parse_conflict_question(question).as_deref(), Some("exim"));
+        assert_eq!(parse_conflict_question(":: Proceed with installation? [Y/n] "), None);
     }
 }

@@ -9,7 +9,7 @@ use super::{PackageChange, PackageManager, PackageName, PackageVerb, Transaction
 
 pub(crate) fn query(subjects: &[PackageName]) -> AccessRequest {
     let names = subjects.iter().map(|subject| subject.name.as_str()).collect::<Vec<_>>().join(", ");
-    let read = |subject: &PackageName| object("read", &subject.name);
+    let read = |subject: &PackageName| package_permission("read", &subject.name);
     AccessRequest::new("packages.query", Operation::Content, names)
         .needs_all(subjects.iter().map(read))
 }
@@ -29,8 +29,12 @@ pub(crate) fn apply(transaction: &Transaction) -> AccessRequest {
     let changes = &transaction.changes;
     let held = changes.iter().filter(|_| transaction.change_held);
     AccessRequest::new("packages.apply", Operation::Change, super::changes(changes))
-        .needs_all(changes.iter().flat_map(to_change))
-        .needs_all(held.map(|change| object(PackageVerb::Unhold.as_str(), &change.subject.name)))
+        .needs_all(changes.iter().flat_map(change_permissions))
+        .needs_all(
+            held.map(|change| {
+                package_permission(PackageVerb::Unhold.as_str(), &change.subject.name)
+            }),
+        )
 }
 
 pub(crate) fn install_file(asset: &AssetName, change: &PackageChange) -> AccessRequest {
@@ -40,7 +44,7 @@ pub(crate) fn install_file(asset: &AssetName, change: &PackageChange) -> AccessR
         super::changes(std::slice::from_ref(change)),
     )
     .needs(Permission::Asset { name: asset.clone(), usage: AssetUse::Read })
-    .needs_all(to_change(change))
+    .needs_all(change_permissions(change))
 }
 
 pub(crate) fn refresh_index(manager: PackageManager) -> AccessRequest {
@@ -49,7 +53,7 @@ pub(crate) fn refresh_index(manager: PackageManager) -> AccessRequest {
     )
 }
 
-fn to_change(change: &PackageChange) -> impl Iterator<Item = Permission> {
+fn change_permissions(change: &PackageChange) -> impl Iterator<Item = Permission> {
     let (verb, name) = (change.verb.as_str(), change.subject.name.clone());
     let version = change.version.clone();
     let version = change.verb.installs().then(|| Permission::PackageVersion {
@@ -57,9 +61,9 @@ fn to_change(change: &PackageChange) -> impl Iterator<Item = Permission> {
         name: name.clone(),
         version,
     });
-    std::iter::once(object(verb, &name)).chain(version)
+    std::iter::once(package_permission(verb, &name)).chain(version)
 }
 
-fn object(verb: &'static str, name: &str) -> Permission {
+fn package_permission(verb: &'static str, name: &str) -> Permission {
     Permission::Object { domain: Domain::Package, verb, name: name.to_owned() }
 }

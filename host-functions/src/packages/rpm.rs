@@ -11,20 +11,21 @@ use crate::error::HostCallError;
 const RPM: &[&str] = &["/usr/bin/rpm", "/bin/rpm"];
 
 /// Directories that rpm writes to even when it only reads.
-pub(super) const DATABASES: &[&str] = &["/var/lib/rpm", "/usr/lib/sysimage/rpm", "/root"];
+pub(super) const SCRATCH_DIRECTORIES: &[&str] = &["/var/lib/rpm", "/usr/lib/sysimage/rpm", "/root"];
 
 /// Output format of rpm: name, architecture, and version with epoch, on one line.
-const FORMAT: &str = "%{NAME}\t%{ARCH}\t%{EPOCHNUM}:%{VERSION}-%{RELEASE}\n";
+const QUERY_FORMAT: &str = "%{NAME}\t%{ARCH}\t%{EPOCHNUM}:%{VERSION}-%{RELEASE}\n";
 
 /// Reads the packages in rpm's database. Ignores repository keys, which rpm stores as packages.
 pub(super) fn read(tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
     let finished = tools.run(
-        &ToolInvocation::new(ToolMode::Read, RPM, &["-qa", "--qf", FORMAT]).scratch(DATABASES),
+        &ToolInvocation::new(ToolMode::Read, RPM, &["-qa", "--qf", QUERY_FORMAT])
+            .scratch(SCRATCH_DIRECTORIES),
     )?;
     if finished.code != Some(0) {
         return Err(finished.failure("rpm"));
     }
-    table(&finished.text())
+    parse_table(&finished.text())
 }
 
 /// Trusts the keys in these files. rpm ignores those that it already has.
@@ -34,7 +35,7 @@ pub(super) fn import_keys(tools: &dyn Tools, files: BTreeSet<String>) -> Result<
     if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("rpm")) }
 }
 
-fn table(text: &str) -> Result<PackageTable, HostCallError> {
+fn parse_table(text: &str) -> Result<PackageTable, HostCallError> {
     let mut packages = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("gpg-pubkey\t")) {
         packages.push(package(line).ok_or_else(|| {
@@ -55,7 +56,7 @@ fn package(line: &str) -> Option<Package> {
     let [name, architecture, version] = line.split('\t').collect::<Vec<_>>()[..] else {
         return None;
     };
-    let version = plain(version);
+    let version = without_zero_epoch(version);
     Some(Package {
         name: name.to_owned(),
         architecture: architecture.to_owned(),
@@ -68,7 +69,7 @@ fn package(line: &str) -> Option<Package> {
 }
 
 /// Removes an epoch of zero from a version.
-pub(super) fn plain(version: &str) -> String {
+pub(super) fn without_zero_epoch(version: &str) -> String {
     version.strip_prefix("0:").unwrap_or(version).to_owned()
 }
 
@@ -83,9 +84,9 @@ pub(super) fn inspect_file(tools: &dyn Tools, path: &str) -> Result<PackageFile,
     let invocation = ToolInvocation::new(
         ToolMode::Read,
         RPM,
-        &["-q", "--nosignature", "--qf", FORMAT, "-p", "--", path],
+        &["-q", "--nosignature", "--qf", QUERY_FORMAT, "-p", "--", path],
     );
-    let finished = tools.run(&invocation.scratch(DATABASES))?;
+    let finished = tools.run(&invocation.scratch(SCRATCH_DIRECTORIES))?;
     match (finished.code, finished.text().lines().next().and_then(package)) {
         (Some(0), Some(Package { name, version, architecture, .. })) => {
             Ok(PackageFile { name, version, architecture })
@@ -105,7 +106,7 @@ mod tests {
     #[test]
     fn table_parses_rpm_output() {
         let table =
-            table("gpg-pubkey\t(none)\t0:1-2\nbash\tx86_64\t0:5.2-1.fc42\nfoo\tnoarch\t2:1.0~rc1-1\nfoo\ti686\t2:1.0-1\n")
+            parse_table("gpg-pubkey\t(none)\t0:1-2\nbash\tx86_64\t0:5.2-1.fc42\nfoo\tnoarch\t2:1.0~rc1-1\nfoo\ti686\t2:1.0-1\n")
                 .unwrap();
         let find = |name: &str| {
             let subject = PackageName { name: name.into(), architecture: None };
@@ -114,6 +115,6 @@ mod tests {
         assert_eq!(find("bash").as_deref(), Some("5.2-1.fc42"));
         assert_eq!(find("foo").as_deref(), Some("2:1.0~rc1-1"), "the native architecture first");
         assert_eq!(find("gpg-pubkey"), None);
-        assert!(super::table("one two\n").is_err());
+        assert!(parse_table("one two\n").is_err());
     }
 }

@@ -39,11 +39,15 @@ impl PackageTable {
                 .max_by(|a, b| manager.compare(&a.version, &b.version))
         };
         match &subject.architecture {
-            Some(architecture) => highest(&|package| fits(architecture, &package.architecture)),
+            Some(architecture) => {
+                highest(&|package| architecture_matches(architecture, &package.architecture))
+            }
             None => {
                 let native = self.native.as_deref();
-                highest(&|package| native.is_some_and(|native| fits(native, &package.architecture)))
-                    .or_else(|| highest(&|_| true))
+                highest(&|package| {
+                    native.is_some_and(|native| architecture_matches(native, &package.architecture))
+                })
+                .or_else(|| highest(&|_| true))
             }
         }
     }
@@ -105,7 +109,7 @@ impl PackageTable {
 
 /// Returns true if a package of `architecture` matches the architecture `requested`. A package for
 /// all architectures always matches.
-fn fits(requested: &str, architecture: &str) -> bool {
+fn architecture_matches(requested: &str, architecture: &str) -> bool {
     requested == architecture || matches!(architecture, "all" | "noarch" | "any")
 }
 

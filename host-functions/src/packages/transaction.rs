@@ -6,7 +6,7 @@ use std::cell::Cell;
 use super::driver::Driver;
 use super::table::PackageTable;
 use super::tools::Tools;
-use super::verify_transaction::{ExtraStep, TransactionStep, check_steps, preconditions};
+use super::verify_transaction::{ExtraStep, TransactionStep, check_preconditions, check_steps};
 use super::{
     Changed, ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState,
     PackageVerb, Transaction, lock,
@@ -85,8 +85,8 @@ fn make(
 ) -> Result<PackageTable, HostCallError> {
     let (manager, transaction) = (work.manager, work.transaction);
     let driver = manager.driver();
-    preconditions(manager, transaction, before)?;
-    let steps = simulate(driver, tools, work, before).map_err(cannot)?;
+    check_preconditions(manager, transaction, before)?;
+    let steps = simulate(driver, tools, work, before).map_err(simulation_error)?;
     let extras = check_steps(manager, transaction, before, &steps)?;
     if !extras.is_empty() {
         permit(&extras)?;
@@ -106,7 +106,7 @@ fn make(
         }
         tracing::warn!(%error, "a package manager failed after it had made all requested changes");
     }
-    hold_again(driver, tools, transaction, before, &after)?;
+    restore_holds(driver, tools, transaction, before, &after)?;
     Ok(after)
 }
 
@@ -150,7 +150,7 @@ pub(super) fn is_done(
 
 /// Holds packages again that the manager released while it changed them. Skips packages that the
 /// transaction unholds.
-fn hold_again(
+fn restore_holds(
     driver: &dyn Driver,
     tools: &dyn Tools,
     transaction: &Transaction,
@@ -181,7 +181,7 @@ fn hold_again(
 
 /// Converts an error of the simulation. Nothing has changed yet, so the manager does not support
 /// the change.
-fn cannot(error: HostCallError) -> HostCallError {
+fn simulation_error(error: HostCallError) -> HostCallError {
     match error {
         HostCallError::Other(why) => HostCallError::Unsupported(why),
         other => other,

@@ -33,7 +33,7 @@ impl HostContext {
     }
 
     /// Calls `make`, and records what its transaction with these `changes` has changed.
-    pub(super) fn recording(
+    pub(super) fn record_package_changes(
         &mut self,
         manager: PackageManager,
         changes: &[PackageChange],
@@ -86,7 +86,7 @@ impl HostContext {
             recommends: None,
             start_services: true,
         };
-        let restored = self.recording(manager, &transaction.changes, |context| {
+        let restored = self.record_package_changes(manager, &transaction.changes, |context| {
             let node = Arc::clone(context.node());
             let work = TransactionJob {
                 manager,

@@ -40,7 +40,7 @@ pub(super) struct ExtraStep {
 ///
 /// # Errors
 /// Fails with `changed` if a package has another state.
-pub(super) fn preconditions(
+pub(super) fn check_preconditions(
     manager: PackageManager,
     transaction: &Transaction,
     before: &PackageTable,
@@ -48,10 +48,10 @@ pub(super) fn preconditions(
     transaction
         .changes
         .iter()
-        .try_for_each(|change| precondition(manager, change, transaction, before))
+        .try_for_each(|change| check_precondition(manager, change, transaction, before))
 }
 
-fn precondition(
+fn check_precondition(
     manager: PackageManager,
     change: &PackageChange,
     transaction: &Transaction,
@@ -71,7 +71,7 @@ fn precondition(
     if before.is_held(name)
         && !transaction.change_held
         && (change.verb.installs() || change.verb.removes())
-        && !unheld(transaction, name)
+        && !unholds_package(transaction, name)
     {
         return changed("held at its installed version".to_owned());
     }
@@ -101,7 +101,7 @@ fn precondition(
 }
 
 /// Returns true if the transaction also unholds the package.
-fn unheld(transaction: &Transaction, name: &str) -> bool {
+fn unholds_package(transaction: &Transaction, name: &str) -> bool {
     transaction
         .changes
         .iter()
@@ -124,10 +124,10 @@ pub(super) fn check_steps(
     for change in
         transaction.changes.iter().filter(|change| change.verb.installs() || change.verb.removes())
     {
-        answered(manager, change, before, steps)?;
+        check_change_is_planned(manager, change, before, steps)?;
     }
     let mut extras = Vec::new();
-    for step in steps.iter().filter(|step| !is_asked_for(manager, transaction, step, before)) {
+    for step in steps.iter().filter(|step| !is_requested(manager, transaction, step, before)) {
         if before.is_held(&step.name) {
             return Err(HostCallError::Busy(format!(
                 "the transaction would change package `{}`, which is held at its version",
@@ -145,7 +145,7 @@ pub(super) fn check_steps(
 
 /// Returns the packages that the manager removes although the transaction does not name them for
 /// removal.
-pub(super) fn removed_besides<'s>(
+pub(super) fn unrequested_removals<'s>(
     transaction: &'s Transaction,
     steps: &'s [TransactionStep],
 ) -> impl Iterator<Item = &'s str> {
@@ -163,7 +163,7 @@ pub(super) fn removed_besides<'s>(
 
 /// Returns the packages to remove before the others are installed. The installation itself removes
 /// the packages that it replaces: what depends on them can then use the new ones.
-pub(super) fn removed_first<'t>(
+pub(super) fn removals_before_install<'t>(
     transaction: &'t Transaction,
     steps: &[TransactionStep],
 ) -> impl Iterator<Item = &'t PackageChange> {
@@ -200,7 +200,7 @@ fn installed_version(
 }
 
 /// Returns true if the transaction requests this step.
-fn is_asked_for(
+fn is_requested(
     manager: PackageManager,
     transaction: &Transaction,
     step: &TransactionStep,
@@ -209,10 +209,10 @@ fn is_asked_for(
     transaction
         .changes
         .iter()
-        .any(|change| is_about(change, step) && performs(manager, change, step, before))
+        .any(|change| is_same_package(change, step) && performs(manager, change, step, before))
 }
 
-fn is_about(change: &PackageChange, step: &TransactionStep) -> bool {
+fn is_same_package(change: &PackageChange, step: &TransactionStep) -> bool {
     let architectures = match (&change.subject.architecture, &step.architecture) {
         (Some(requested), Some(found)) => {
             requested == found || matches!(found.as_str(), "all" | "noarch" | "any")
@@ -251,13 +251,16 @@ fn performs(
     }
 }
 
-fn answered(
+fn check_change_is_planned(
     manager: PackageManager,
     change: &PackageChange,
     before: &PackageTable,
     steps: &[TransactionStep],
 ) -> Result<(), HostCallError> {
-    if steps.iter().any(|step| is_about(change, step) && performs(manager, change, step, before)) {
+    if steps
+        .iter()
+        .any(|step| is_same_package(change, step) && performs(manager, change, step, before))
+    {
         return Ok(());
     }
     let version = change.version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
@@ -415,7 +418,7 @@ mod tests {
     #[test]
     fn preconditions_reject_changed_package_state() {
         let is_rejected = |change: PackageChange| {
-            preconditions(PackageManager::Apt, &transaction(vec![change]), &before()).is_err()
+            check_preconditions(PackageManager::Apt, &transaction(vec![change]), &before()).is_err()
         };
         assert!(is_rejected(change(PackageVerb::Install, "demo", None)), "installed already");
         assert!(is_rejected(change(PackageVerb::Upgrade, "nginx", None)), "not installed");
@@ -431,6 +434,6 @@ mod tests {
             change(PackageVerb::Unhold, "fixed", None),
             change(PackageVerb::Upgrade, "fixed", Some("2")),
         ];
-        preconditions(PackageManager::Apt, &transaction(let_go), &before()).unwrap();
+        check_preconditions(PackageManager::Apt, &transaction(let_go), &before()).unwrap();
     }
 }

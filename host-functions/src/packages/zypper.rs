@@ -11,7 +11,7 @@ use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::transaction::changes_versions;
-use super::verify_transaction::{TransactionStep, removed_besides};
+use super::verify_transaction::{TransactionStep, unrequested_removals};
 use super::{PackageChange, PackageName, PackageOffer, PackageVerb, Transaction, rpm};
 use crate::error::HostCallError;
 
@@ -19,7 +19,7 @@ const ZYPPER: &[&str] = &["/usr/bin/zypper"];
 const SED: &[&str] = &["/usr/bin/sed", "/bin/sed"];
 
 /// Directories that zypper writes to even when it only reads.
-const SCRATCH: &[&str] = &[
+const SCRATCH_DIRECTORIES: &[&str] = &[
     "/var/lib/rpm",
     "/usr/lib/sysimage/rpm",
     "/root",
@@ -32,13 +32,13 @@ const SCRATCH: &[&str] = &[
 ];
 
 /// File with libzypp's list of automatically installed packages.
-const AUTOMATIC: &str = "/var/lib/zypp/AutoInstalled";
+const AUTO_INSTALLED_FILE: &str = "/var/lib/zypp/AutoInstalled";
 
 /// Options to ask no questions, to leave the index as it is, and to print XML.
-const QUIET: [&str; 3] = ["--non-interactive", "--no-refresh", "--xmlout"];
+const COMMON_OPTIONS: [&str; 3] = ["--non-interactive", "--no-refresh", "--xmlout"];
 
 /// Parts of the summary. The flag is true if the packages are installed afterwards.
-const PARTS: [(&str, bool); 7] = [
+const SUMMARY_SECTIONS: [(&str, bool); 7] = [
     ("to-install", true),
     ("to-upgrade", true),
     ("to-downgrade", true),
@@ -49,13 +49,13 @@ const PARTS: [(&str, bool); 7] = [
 ];
 
 /// Exit codes for success. 102 and 103 also recommend a restart.
-const DONE: [i32; 3] = [0, 102, 103];
+const SUCCESS_EXIT_CODES: [i32; 3] = [0, 102, 103];
 
 /// Exit code for an unknown package.
-const UNKNOWN: i32 = 104;
+const EXIT_UNKNOWN_PACKAGE: i32 = 104;
 
 /// Exit code if another process holds zypper's lock.
-const LOCKED: i32 = 7;
+const EXIT_LOCKED: i32 = 7;
 
 /// Creates a zypper command that waits for the lock. Otherwise a query of one resource would fail
 /// during a transaction of another.
@@ -81,7 +81,7 @@ impl Driver for Zypper {
                     .is_some_and(|locked| locked.trim() == name)
             })
         });
-        let automatic = automatic(tools)?;
+        let automatic = read_auto_installed(tools)?;
         let automatic: BTreeSet<&str> = automatic.lines().collect();
         table.mark_automatic(|package| automatic.contains(package.name.as_str()));
         Ok(table)
@@ -89,7 +89,9 @@ impl Driver for Zypper {
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
         let finished = tools.run(
-            &zypper(ToolMode::Read, &QUIET).and(["search", "-s", "-t", "package"]).scratch(SCRATCH),
+            &zypper(ToolMode::Read, &COMMON_OPTIONS)
+                .and(["search", "-s", "-t", "package"])
+                .scratch(SCRATCH_DIRECTORIES),
         )?;
         Ok(solvables(&finished.text()).map(|solvable| format!("{}\n", solvable.name)).collect())
     }
@@ -99,7 +101,7 @@ impl Driver for Zypper {
         tools: &dyn Tools,
         subjects: &[PackageName],
     ) -> Result<Vec<PackageOffer>, HostCallError> {
-        let invocation = zypper(ToolMode::Read, &QUIET).and([
+        let invocation = zypper(ToolMode::Read, &COMMON_OPTIONS).and([
             "search",
             "-s",
             "--match-exact",
@@ -108,15 +110,19 @@ impl Driver for Zypper {
             "--",
         ]);
         let finished = tools.run(
-            &invocation.and(subjects.iter().map(|subject| subject.name.clone())).scratch(SCRATCH),
+            &invocation
+                .and(subjects.iter().map(|subject| subject.name.clone()))
+                .scratch(SCRATCH_DIRECTORIES),
         )?;
         match finished.code {
             Some(0) => {}
-            Some(UNKNOWN | 6) => return Ok(vec![PackageOffer::default(); subjects.len()]),
+            Some(EXIT_UNKNOWN_PACKAGE | 6) => {
+                return Ok(vec![PackageOffer::default(); subjects.len()]);
+            }
             _ => return Err(failure(&finished)),
         }
         let text = finished.text();
-        Ok(subjects.iter().map(|subject| offered(&text, subject)).collect())
+        Ok(subjects.iter().map(|subject| parse_offer(&text, subject)).collect())
     }
 
     fn simulate(
@@ -127,9 +133,10 @@ impl Driver for Zypper {
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         // The simulation may remove conflicting packages. `judge` checks these removals
         // afterwards.
-        simulated(
+        run_simulation(
             tools,
-            install(transaction, &["--force-resolution", "--dry-run"]).and(words(transaction)),
+            install_command(transaction, &["--force-resolution", "--dry-run"])
+                .and(package_arguments(transaction)),
         )
     }
 
@@ -141,13 +148,14 @@ impl Driver for Zypper {
     ) -> Result<(), HostCallError> {
         lock(tools, transaction, PackageVerb::Unhold, "removelock")?;
         if transaction.changes.iter().any(changes_versions) {
-            let removes = removed_besides(transaction, steps).next().is_some();
+            let removes = unrequested_removals(transaction, steps).next().is_some();
             let resolution = if removes { "--force-resolution" } else { "--no-force-resolution" };
-            changed(
+            run_change(
                 tools,
                 ToolInvocation {
                     mode: ToolMode::Change,
-                    ..install(transaction, &[resolution]).and(words(transaction))
+                    ..install_command(transaction, &[resolution])
+                        .and(package_arguments(transaction))
                 },
             )?;
         }
@@ -163,7 +171,7 @@ impl Driver for Zypper {
         let line = |subject: &PackageName| format!("-e/^{}$/d", subject.name.replace('.', "\\."));
         let invocation = ToolInvocation::new(ToolMode::Change, SED, &["-i"])
             .and(subjects.iter().map(line))
-            .and([AUTOMATIC]);
+            .and([AUTO_INSTALLED_FILE]);
         let finished = tools.run(&invocation)?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("sed")) }
     }
@@ -173,21 +181,21 @@ impl Driver for Zypper {
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
         let exported = tools.run(
             &zypper(ToolMode::Read, &["--non-interactive", "repos", "--export", "-"])
-                .scratch(SCRATCH),
+                .scratch(SCRATCH_DIRECTORIES),
         )?;
         let keys = declared_keys(&exported.text());
         if !keys.is_empty() {
             rpm::import_keys(tools, keys)?;
         }
-        changed(tools, zypper(ToolMode::Fetch, &["--non-interactive", "--xmlout", "refresh"]))
+        run_change(tools, zypper(ToolMode::Fetch, &["--non-interactive", "--xmlout", "refresh"]))
     }
 
     /// Each word matches the metadata file of one kind of repository.
     fn index(&self) -> PackageIndex {
-        let dated = FetchTimeSource::Files(&["repomd.xml", "content", "cookie"]);
+        let time_source = FetchTimeSource::Files(&["repomd.xml", "content", "cookie"]);
         PackageIndex {
             directories: &["/var/cache/zypp/raw"],
-            dated,
+            time_source,
             sources: &["/etc/zypp/repos.d"],
         }
     }
@@ -206,10 +214,13 @@ impl Driver for Zypper {
         path: &str,
         transaction: &Transaction,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        simulated(
+        run_simulation(
             tools,
-            install(transaction, &["--no-force-resolution", "--dry-run", "--allow-unsigned-rpm"])
-                .and(["--", path]),
+            install_command(
+                transaction,
+                &["--no-force-resolution", "--dry-run", "--allow-unsigned-rpm"],
+            )
+            .and(["--", path]),
         )
     }
 
@@ -219,9 +230,10 @@ impl Driver for Zypper {
         path: &str,
         transaction: &Transaction,
     ) -> Result<(), HostCallError> {
-        let invocation = install(transaction, &["--no-force-resolution", "--allow-unsigned-rpm"])
-            .and(["--", path]);
-        changed(tools, ToolInvocation { mode: ToolMode::Change, ..invocation })
+        let invocation =
+            install_command(transaction, &["--no-force-resolution", "--allow-unsigned-rpm"])
+                .and(["--", path]);
+        run_change(tools, ToolInvocation { mode: ToolMode::Change, ..invocation })
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -229,26 +241,27 @@ impl Driver for Zypper {
     }
 }
 
-fn install(transaction: &Transaction, more: &[&str]) -> ToolInvocation {
+fn install_command(transaction: &Transaction, more: &[&str]) -> ToolInvocation {
     let downgrades = transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade);
     let recommends = transaction
         .recommends
         .map(|enabled| if enabled { "--recommends" } else { "--no-recommends" });
-    let invocation = zypper(ToolMode::Read, &QUIET).and(["install", "--auto-agree-with-licenses"]);
+    let invocation =
+        zypper(ToolMode::Read, &COMMON_OPTIONS).and(["install", "--auto-agree-with-licenses"]);
     invocation
         .and(more.iter().copied())
         .and(downgrades.then_some("--oldpackage"))
         .and(recommends)
-        .scratch(SCRATCH)
+        .scratch(SCRATCH_DIRECTORIES)
 }
 
 /// Returns `--` and one argument for each change. A `!` before the name means removal.
-fn words(transaction: &Transaction) -> Vec<String> {
+fn package_arguments(transaction: &Transaction) -> Vec<String> {
     let changes = transaction.changes.iter().filter(|change| changes_versions(change));
-    std::iter::once("--".to_owned()).chain(changes.map(word)).collect()
+    std::iter::once("--".to_owned()).chain(changes.map(change_argument)).collect()
 }
 
-fn word(change: &PackageChange) -> String {
+fn change_argument(change: &PackageChange) -> String {
     let architecture = change
         .subject
         .architecture
@@ -262,13 +275,16 @@ fn word(change: &PackageChange) -> String {
 
 /// Reads the names of packages that were installed only as dependencies. The text may include
 /// comments.
-fn automatic(tools: &dyn Tools) -> Result<String, HostCallError> {
-    let list = tools.root().read_file(AUTOMATIC.as_bytes(), 16 * 1024 * 1024)?.unwrap_or_default();
+fn read_auto_installed(tools: &dyn Tools) -> Result<String, HostCallError> {
+    let list = tools
+        .root()
+        .read_file(AUTO_INSTALLED_FILE.as_bytes(), 16 * 1024 * 1024)?
+        .unwrap_or_default();
     Ok(String::from_utf8_lossy(&list).into_owned())
 }
 
 /// Returns the versions of a subject that the repositories offer.
-fn offered(text: &str, subject: &PackageName) -> PackageOffer {
+fn parse_offer(text: &str, subject: &PackageName) -> PackageOffer {
     let rows = solvables(text).filter(|solvable| {
         let fits = |found: &str| {
             subject
@@ -280,7 +296,7 @@ fn offered(text: &str, subject: &PackageName) -> PackageOffer {
             && fits(solvable.architecture)
             && solvable.repository != "(System Packages)"
     });
-    rpm::offer(rows.map(|solvable| rpm::plain(solvable.edition)).collect())
+    rpm::offer(rows.map(|solvable| rpm::without_zero_epoch(solvable.edition)).collect())
 }
 
 /// Package in zypper's XML output.
@@ -315,24 +331,25 @@ fn solvable(text: &str) -> Option<Solvable<'_>> {
 }
 
 /// Parses the steps in the summary of a transaction.
-fn summary(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
+fn parse_summary(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     let mut steps = Vec::new();
     let mut rest = text.split_once("<install-summary").map_or("", |(_, rest)| rest);
     while let Some((_, after)) = rest.split_once("<to-") {
         let name = format!("to-{}", after.split('>').next().unwrap_or_default());
-        let (_, installs) = PARTS.iter().find(|(part, _)| *part == name).ok_or_else(|| {
-            HostCallError::Other(format!(
-                "unexpected element in the output of `zypper`: {}",
-                host_access::text::escape(&name)
-            ))
-        })?;
+        let (_, installs) =
+            SUMMARY_SECTIONS.iter().find(|(part, _)| *part == name).ok_or_else(|| {
+                HostCallError::Other(format!(
+                    "unexpected element in the output of `zypper`: {}",
+                    host_access::text::escape(&name)
+                ))
+            })?;
         let (part, left) = after
             .split_once(&format!("</{name}>"))
             .ok_or_else(|| HostCallError::Other("the output of `zypper` is incomplete".into()))?;
         steps.extend(solvables(part).map(|solvable| TransactionStep {
             name: solvable.name.to_owned(),
             architecture: Some(solvable.architecture.to_owned()),
-            after: installs.then(|| rpm::plain(solvable.edition)),
+            after: installs.then(|| rpm::without_zero_epoch(solvable.edition)),
             ..TransactionStep::default()
         }));
         rest = left;
@@ -340,14 +357,14 @@ fn summary(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     Ok(steps)
 }
 
-fn simulated(
+fn run_simulation(
     tools: &dyn Tools,
     invocation: ToolInvocation,
 ) -> Result<Vec<TransactionStep>, HostCallError> {
     let finished = tools.run(&invocation)?;
     match finished.code {
-        Some(code) if DONE.contains(&code) => summary(&finished.text()),
-        Some(UNKNOWN) => Err(HostCallError::NotFound),
+        Some(code) if SUCCESS_EXIT_CODES.contains(&code) => parse_summary(&finished.text()),
+        Some(EXIT_UNKNOWN_PACKAGE) => Err(HostCallError::NotFound),
         _ => Err(failure(&finished)),
     }
 }
@@ -361,11 +378,11 @@ fn declared_keys(exported: &str) -> BTreeSet<String> {
     keys.map(|path| format!("/{}", path.trim_start_matches('/'))).collect()
 }
 
-fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+fn run_change(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
     let finished = tools.run(&invocation)?;
     match finished.code {
-        Some(code) if DONE.contains(&code) => Ok(()),
-        Some(LOCKED) => Err(HostCallError::Busy(messages(&finished))),
+        Some(code) if SUCCESS_EXIT_CODES.contains(&code) => Ok(()),
+        Some(EXIT_LOCKED) => Err(HostCallError::Busy(error_messages(&finished))),
         _ => Err(failure(&finished)),
     }
 }
@@ -374,13 +391,13 @@ fn failure(finished: &ToolOutput) -> HostCallError {
     let with_messages = ToolOutput {
         code: finished.code,
         stdout: Vec::new(),
-        stderr: messages(finished).into_bytes(),
+        stderr: error_messages(finished).into_bytes(),
     };
     with_messages.failure("zypper")
 }
 
 /// Returns zypper's error messages.
-fn messages(finished: &ToolOutput) -> String {
+fn error_messages(finished: &ToolOutput) -> String {
     let text = finished.text();
     let errors = text
         .split("<message type=\"error\">")
@@ -406,9 +423,9 @@ fn lock(
     if named.is_empty() {
         return Ok(());
     }
-    changed(
+    run_change(
         tools,
-        zypper(ToolMode::Change, &QUIET).and([command, "-t", "package", "--"]).and(named),
+        zypper(ToolMode::Change, &COMMON_OPTIONS).and([command, "-t", "package", "--"]).and(named),
     )
 }
 
@@ -431,12 +448,12 @@ mod tests {
         let text = "<install-summary download-size=\"6232\"><to-downgrade>\n<solvable type=\"package\" name=\"demo\" edition=\"1.0-1\" arch=\"noarch\" \
             edition-old=\"2.0-1\" arch-old=\"noarch\" summary=\"a &lt;b&gt; name=&quot;x&quot;\">\n<description>demo</description></solvable>\n</to-downgrade>\
             <to-remove><solvable type=\"package\" name=\"old\" edition=\"2.0-1\" arch=\"x86_64\" summary=\"demo\"/></to-remove></install-summary>";
-        let steps = summary(text).unwrap();
+        let steps = parse_summary(text).unwrap();
         let versions: Vec<_> =
             steps.iter().map(|step| (step.name.as_str(), step.after.as_deref())).collect();
         assert_eq!(versions, [("demo", Some("1.0-1")), ("old", None)]);
-        assert!(summary("<install-summary><to-frobnicate></to-frobnicate>").is_err());
-        assert!(summary("nothing").unwrap().is_empty());
+        assert!(parse_summary("<install-summary><to-frobnicate></to-frobnicate>").is_err());
+        assert!(parse_summary("nothing").unwrap().is_empty());
     }
 
     #[test]
@@ -446,6 +463,6 @@ mod tests {
             <solvable status=\"installed\" name=\"demo\" kind=\"package\" edition=\"99-1\" arch=\"noarch\" repository=\"(System Packages)\"/>\n\
             <solvable status=\"installed\" name=\"demo\" kind=\"pattern\" edition=\"98-1\" arch=\"noarch\" repository=\"local\"/>\n";
         let subject = PackageName { name: "demo".into(), architecture: None };
-        assert_eq!(offered(text, &subject).candidate.as_deref(), Some("10.0-1"));
+        assert_eq!(parse_offer(text, &subject).candidate.as_deref(), Some("10.0-1"));
     }
 }

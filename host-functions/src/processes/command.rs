@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::HostCallError;
 
 /// Umask of a program if its command sets none.
-pub(super) const USUAL_UMASK: u32 = 0o022;
+pub(super) const DEFAULT_UMASK: u32 = 0o022;
 
 /// Maximum number of environment variables of a program.
 pub const MAX_VARIABLES: usize = 1_024;
@@ -19,10 +19,10 @@ pub const MAX_VARIABLES: usize = 1_024;
 pub const MAX_SOCKETS: usize = 64;
 
 /// Maximum total size of all texts for one program, in bytes.
-pub const MAX_TEXT: usize = 2 * 1024 * 1024;
+pub const MAX_TEXT_BYTES: usize = 2 * 1024 * 1024;
 
 /// Maximum number of bytes kept of each output stream.
-pub const MAX_OUTPUT: u32 = 1024 * 1024;
+pub const MAX_OUTPUT_BYTES: u32 = 1024 * 1024;
 
 /// Text for a program: an argument, an environment variable, or its input.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +83,7 @@ impl Command {
             group: None,
             umask: None,
             stdin: None,
-            output_limit: MAX_OUTPUT,
+            output_limit: MAX_OUTPUT_BYTES,
             timeout: None,
             withhold: false,
             sockets: Vec::new(),
@@ -100,7 +100,7 @@ impl Command {
 
     /// Returns true if the guest must not see the output. A program could repeat its sensitive
     /// inputs.
-    pub fn withholds(&self) -> bool {
+    pub fn withholds_output(&self) -> bool {
         self.withhold || self.slots().next().is_some()
     }
 
@@ -143,11 +143,11 @@ impl Command {
 
     /// Fails if a value is invalid or a limit is exceeded.
     pub(super) fn check(&self) -> Result<(), HostCallError> {
-        within("arguments", self.arguments.len(), MAX_ARGUMENTS)?;
-        within("environment variables", self.environment.len(), MAX_VARIABLES)?;
-        within("sockets", self.sockets.len(), MAX_SOCKETS)?;
-        within("bytes of text", self.text_length(), MAX_TEXT)?;
-        within("bytes of output", self.output_limit as usize, MAX_OUTPUT as usize)?;
+        check_limit("arguments", self.arguments.len(), MAX_ARGUMENTS)?;
+        check_limit("environment variables", self.environment.len(), MAX_VARIABLES)?;
+        check_limit("sockets", self.sockets.len(), MAX_SOCKETS)?;
+        check_limit("bytes of text", self.text_length(), MAX_TEXT_BYTES)?;
+        check_limit("bytes of output", self.output_limit as usize, MAX_OUTPUT_BYTES as usize)?;
         if std::str::from_utf8(self.program.as_bytes()).is_err() || self.program.as_bytes() == b"/"
         {
             return Err(HostCallError::invalid(
@@ -196,7 +196,7 @@ impl Command {
     }
 }
 
-fn within(what: &str, count: usize, most: usize) -> Result<(), HostCallError> {
+fn check_limit(what: &str, count: usize, most: usize) -> Result<(), HostCallError> {
     if count <= most {
         Ok(())
     } else {
@@ -244,9 +244,9 @@ mod tests {
             other => panic!("{other:?}"),
         };
         assert!(error(command(&vec!["a"; MAX_ARGUMENTS + 1])).contains("arguments"));
-        assert!(error(command(&[&"a".repeat(MAX_TEXT + 1)])).contains("bytes of text"));
+        assert!(error(command(&[&"a".repeat(MAX_TEXT_BYTES + 1)])).contains("bytes of text"));
         assert!(
-            error(Command { output_limit: MAX_OUTPUT + 1, ..command(&[]) })
+            error(Command { output_limit: MAX_OUTPUT_BYTES + 1, ..command(&[]) })
                 .contains("bytes of output")
         );
     }
@@ -261,6 +261,6 @@ mod tests {
         let command = Command { arguments, ..command(&[]) };
         assert_eq!(command.display_line(), "/bin/x -p (sensitive) a\\u{a}b");
         assert_eq!(command.line()[2], None);
-        assert!(command.withholds());
+        assert!(command.withholds_output());
     }
 }

@@ -4,7 +4,8 @@
 use host_access::objects::pattern::words;
 use host_access::text::escape_bytes;
 use host_access::{
-    AccessRequest, DenialRule, Domain, MAX_NAME, MAX_PATH, NamePattern, NodePath, ProgramInputs,
+    AccessRequest, DenialRule, Domain, MAX_NAME, MAX_PATH_BYTES, NamePattern, NodePath,
+    ProgramInputs,
 };
 use rustix::fs::{FileType, OFlags};
 
@@ -43,7 +44,7 @@ impl HostContext {
             .filter(|_| verb == "run");
         for path in std::iter::once(command.program.as_bytes()).chain(paths) {
             let Some(found) = self.find(path)? else { continue };
-            if let Some(pattern) = self.denying(&denied, path, &found) {
+            if let Some(pattern) = self.find_deny_pattern(&denied, path, &found) {
                 return Err(
                     self.deny(request, DenialRule::PolicyDenies { pattern: pattern.to_string() })
                 );
@@ -69,7 +70,7 @@ impl HostContext {
     /// Returns the pattern of `denied` that covers the program `found` at `path`: by its path after
     /// links, or because it is the same file. Some programs, such as busybox, do something else
     /// under each name. If a denied name is a link to such a file, only that name is denied.
-    fn denying(
+    fn find_deny_pattern(
         &self,
         denied: &[NamePattern],
         path: &[u8],
@@ -95,7 +96,7 @@ impl HostContext {
     /// Returns the object at `path`. `None` if there is none.
     fn find(&self, path: &[u8]) -> Result<Option<ResolvedFile>, HostCallError> {
         // An argument may look like a path, but be too long for one.
-        if path.len() > MAX_PATH
+        if path.len() > MAX_PATH_BYTES
             || path.split(|byte| *byte == b'/').any(|name| name.len() > MAX_NAME)
         {
             return Ok(None);

@@ -9,7 +9,7 @@ use crate::context::HostContext;
 use crate::error::HostCallError;
 
 /// Maximum number of objects that one pattern hides. With more, their common directory is hidden.
-const MAX_FOUND: usize = 4_096;
+const MAX_MATCHES_PER_PATTERN: usize = 4_096;
 
 impl HostContext {
     /// Returns the paths that no query can read: secrets, the program's own files, and everything
@@ -21,7 +21,7 @@ impl HostContext {
         let root = self.node().root().path();
         let mut hidden = self.node().hidden().to_vec();
         for pattern in &self.permissions().grant.files.deny {
-            let found = matching(root, pattern);
+            let found = expand_pattern(root, pattern);
             if found.iter().any(|path| path == Path::new("/")) {
                 return Err(HostCallError::Unsupported(format!(
                     "no query can run, because the policy denies `{pattern}`, which may be in any directory"
@@ -49,7 +49,7 @@ impl HostContext {
 
 /// Returns the existing objects that `pattern` covers, as paths of the node. A `**` covers the
 /// whole directory before it.
-fn matching(root: &Path, pattern: &PathPattern) -> Vec<PathBuf> {
+fn expand_pattern(root: &Path, pattern: &PathPattern) -> Vec<PathBuf> {
     let mut found = vec![PathBuf::from("/")];
     for part in pattern.as_str().split('/').filter(|part| !part.is_empty()) {
         if part == "**" {
@@ -60,10 +60,10 @@ fn matching(root: &Path, pattern: &PathPattern) -> Vec<PathBuf> {
             true => found
                 .iter()
                 .flat_map(|directory| entries(root, directory, part))
-                .take(MAX_FOUND + 1)
+                .take(MAX_MATCHES_PER_PATTERN + 1)
                 .collect(),
         };
-        if found.len() > MAX_FOUND {
+        if found.len() > MAX_MATCHES_PER_PATTERN {
             found = vec![PathBuf::from(std::ffi::OsString::from_vec(pattern.literal_directory()))];
             break;
         }
@@ -99,7 +99,7 @@ mod tests {
             std::fs::create_dir_all(root.path().join(directory)).unwrap();
         }
         let hidden = |text: &str| {
-            let mut found = matching(root.path(), &PathPattern::parse(text).unwrap());
+            let mut found = expand_pattern(root.path(), &PathPattern::parse(text).unwrap());
             found.sort();
             found.iter().map(|path| path.to_str().unwrap().to_owned()).collect::<Vec<_>>()
         };

@@ -26,7 +26,7 @@ impl wit::Host for HostContext {
         let report = self.run_program(&command);
         // The program may have changed any package.
         self.node().packages().invalidate();
-        Ok(self.finished(report?, &command))
+        Ok(self.to_guest_result(report?, &command))
     }
 
     fn on_undo(&mut self, command: wit::Command) -> Result<(), HostCallError> {
@@ -116,11 +116,11 @@ impl HostContext {
                 command.program
             )));
         }
-        let finished = self.finished(report, command);
+        let finished = self.to_guest_result(report, command);
         // A guest that has read a secret may have put it into the command. An unconfined program
         // may change the node.
         if self.has_read_secret
-            || command.withholds()
+            || command.withholds_output()
             || command.stdin.is_some()
             || self.permissions().grant.objects.unconfined_queries
         {
@@ -131,13 +131,13 @@ impl HostContext {
     }
 
     /// Converts a report for the guest. Withholds the output if the program may have read a secret.
-    fn finished(&self, mut report: ProcessReport, command: &Command) -> wit::Finished {
+    fn to_guest_result(&self, mut report: ProcessReport, command: &Command) -> wit::Finished {
         let known = self.node().known_secrets();
         let has_read_secret = report.touched_watched || report.opened_moved_secret == Some(true);
-        let withheld = command.withholds()
+        let withheld = command.withholds_output()
             || has_read_secret
-            || known.are_in(&report.stdout)
-            || known.are_in(&report.stderr);
+            || known.occur_in(&report.stdout)
+            || known.occur_in(&report.stderr);
         let take_output =
             |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
         wit::Finished {

@@ -15,6 +15,8 @@ pub(crate) mod requests;
 mod start;
 mod validate;
 
-pub use command::{Command, CommandText, MAX_OUTPUT, MAX_SOCKETS, MAX_TEXT, MAX_VARIABLES};
+pub use command::{
+    Command, CommandText, MAX_OUTPUT_BYTES, MAX_SOCKETS, MAX_TEXT_BYTES, MAX_VARIABLES,
+};
 pub use start::check_health;
 pub use validate::ValidatorResult;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
-use super::command::{MAX_OUTPUT, USUAL_UMASK};
+use super::command::{DEFAULT_UMASK, MAX_OUTPUT_BYTES};
 use super::native::{
     Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, RunError, Runner,
 };
@@ -14,10 +14,10 @@ use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// `PATH` of programs that the host runs for itself.
-const OWN_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const TOOL_SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Default directories of secrets and state. Facts are public, so their programs see neither.
-const PRIVATE: [&str; 2] = ["/etc/runtime/secrets", "/var/lib/runtime"];
+const PRIVATE_DIRECTORIES: [&str; 2] = ["/etc/runtime/secrets", "/var/lib/runtime"];
 
 /// Runs a system tool that a host function needs, with the rights of the run.
 pub(crate) fn run_tool(
@@ -36,7 +36,10 @@ pub(crate) fn run_query(
     program: String,
     timeout: Duration,
 ) -> Result<ProcessReport, RunError> {
-    let view = PrivateCopy { hidden: PRIVATE.map(PathBuf::from).into(), ..PrivateCopy::default() };
+    let view = PrivateCopy {
+        hidden: PRIVATE_DIRECTORIES.map(PathBuf::from).into(),
+        ..PrivateCopy::default()
+    };
     runner.run(&own_spec(root, &[program], timeout, ProcessIsolation::Confined(view))?)
 }
 
@@ -55,13 +58,13 @@ pub(crate) fn own_spec(
     Ok(ProcessSpec {
         program: command.first().cloned().unwrap_or_default(),
         arguments: command.iter().skip(1).map(bytes).collect(),
-        environment: vec![("PATH".to_owned(), bytes(&OWN_PATH.to_owned()))],
+        environment: vec![("PATH".to_owned(), bytes(&TOOL_SEARCH_PATH.to_owned()))],
         directory: "/".to_owned(),
         root: if root.is_system() { None } else { Some(root.real_path().map_err(root_error)?) },
         identity: None,
-        umask: USUAL_UMASK,
+        umask: DEFAULT_UMASK,
         stdin: Zeroizing::default(),
-        output_limit: MAX_OUTPUT,
+        output_limit: MAX_OUTPUT_BYTES,
         timeout,
         isolation,
         leftovers: Leftovers::End,

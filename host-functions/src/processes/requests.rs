@@ -5,15 +5,15 @@ use host_access::{AccessRequest, CONNECT, Operation, Permission, ProgramInputs};
 use super::Command;
 
 pub(crate) fn query(command: &Command, inputs: ProgramInputs) -> AccessRequest {
-    about("processes.query", Operation::Content, "query", command, inputs)
+    command_request("processes.query", Operation::Content, "query", command, inputs)
 }
 
 pub(crate) fn run(command: &Command, inputs: ProgramInputs) -> AccessRequest {
-    about("processes.run", Operation::Change, "run", command, inputs)
+    command_request("processes.run", Operation::Change, "run", command, inputs)
 }
 
 pub(crate) fn on_undo(command: &Command, inputs: ProgramInputs) -> AccessRequest {
-    about("processes.on-undo", Operation::Change, "run", command, inputs)
+    command_request("processes.on-undo", Operation::Change, "run", command, inputs)
 }
 
 /// Waiting touches nothing, so it needs no permission.
@@ -21,7 +21,7 @@ pub(crate) fn pause(milliseconds: u64) -> AccessRequest {
     AccessRequest::new("processes.pause", Operation::Message, format_args!("{milliseconds} ms"))
 }
 
-fn about(
+fn command_request(
     function: &'static str,
     operation: Operation,
     verb: &'static str,

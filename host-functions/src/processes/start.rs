@@ -10,7 +10,7 @@ use rustix::fs::OFlags;
 use rustix::io::Errno;
 use zeroize::Zeroizing;
 
-use super::command::{Command, CommandText, USUAL_UMASK};
+use super::command::{Command, CommandText, DEFAULT_UMASK};
 use super::native::{
     Leftovers, Network, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport,
     ProcessSpec, RunError, starting,
@@ -19,7 +19,7 @@ use super::own::run_tool;
 use super::requests;
 use crate::accounts::AccountKind;
 use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::node::Node;
 use crate::tree::resolve;
 use crate::tree::resolve::PathTarget;
@@ -54,7 +54,7 @@ impl HostContext {
         if has_planned {
             return Err(HostCallError::Unsupported(truncate(
                 format!("this node cannot show planned files to a program ({failed})"),
-                MAX_ERROR_TEXT,
+                MAX_ERROR_TEXT_BYTES,
             )));
         }
         if !self.permissions().grant.objects.unconfined_queries {
@@ -63,7 +63,7 @@ impl HostContext {
                     "this node cannot confine queries ({failed}); to run those of this module without confinement, add \
                      `processes {{ unconfined_queries = true }}` to its policy row"
                 ),
-                MAX_ERROR_TEXT,
+                MAX_ERROR_TEXT_BYTES,
             )));
         }
         tracing::warn!(
@@ -135,7 +135,7 @@ impl HostContext {
         let mut spec = self.spec(command, ProcessIsolation::Free)?;
         let group = self.control_group().cloned();
         if let Some(group) = &group {
-            group.make().map_err(|error| HostCallError::Other(text(&error)))?;
+            group.make().map_err(|error| HostCallError::Other(escaped_error_text(&error)))?;
             spec.control_group = Some(group.directory());
         }
         self.record_program(command)?;
@@ -147,7 +147,7 @@ impl HostContext {
         }
         let ended = group.map_or(Ok(()), |group| group.end());
         let report = result.map_err(|error| call_error(error, command))?;
-        ended.map_err(|error| HostCallError::Other(text(&error)))?;
+        ended.map_err(|error| HostCallError::Other(escaped_error_text(&error)))?;
         Ok(report)
     }
 
@@ -175,7 +175,7 @@ impl HostContext {
                 self.record_object(ObjectName::Mount(path), Extent::Whole).map(drop)
             });
         }
-        match (self.has_undo_command, self.is_refreshing && !command.withholds()) {
+        match (self.has_undo_command, self.is_refreshing && !command.withholds_output()) {
             (true, _) => Ok(()),
             (false, true) => {
                 self.record_action(UndoAction::Repeat(self.recorded_command(command)?))
@@ -194,7 +194,7 @@ impl HostContext {
         Ok(RecordedCommand::new(
             &self.spec(command, ProcessIsolation::Free)?,
             command.display_line().to_string(),
-            command.withholds(),
+            command.withholds_output(),
         ))
     }
 
@@ -208,7 +208,7 @@ impl HostContext {
                 .map_err(|_| HostCallError::invalid("a path is not UTF-8"))
         };
         let root = self.node().root();
-        let resolved = |text: &CommandText| self.resolved(text);
+        let resolved = |text: &CommandText| self.resolve_text(text);
         // The host has checked plain texts already.
         let without_nul = |text: &CommandText| match resolved(text)? {
             bytes if bytes.contains(&0) => {
@@ -232,7 +232,7 @@ impl HostContext {
                 .map_or(Ok("/".to_owned()), |path| utf8(path.as_bytes()))?,
             root: if root.is_system() { None } else { Some(root.real_path()?) },
             identity: self.identity(command)?,
-            umask: command.umask.unwrap_or(USUAL_UMASK),
+            umask: command.umask.unwrap_or(DEFAULT_UMASK),
             stdin: command.stdin.as_ref().map(resolved).transpose()?.unwrap_or_default(),
             output_limit: command.output_limit,
             timeout: command.timeout.unwrap_or(Duration::MAX).min(self.remaining()),
@@ -244,7 +244,7 @@ impl HostContext {
 
     /// Returns the bytes of a text for a program. Only the spec contains the bytes of a sensitive
     /// value.
-    fn resolved(&self, text: &CommandText) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
+    fn resolve_text(&self, text: &CommandText) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
         match text {
             CommandText::Plain(text) => Ok(Zeroizing::new(text.clone().into_bytes())),
             CommandText::Secret(slot) => self.assets().secret(slot).ok_or_else(|| {
@@ -290,8 +290,8 @@ pub fn check_health(
     run_tool(node.root(), node.runner(), command, timeout)
 }
 
-fn text(error: &dyn std::error::Error) -> String {
-    truncate(escape(&error_chain(error)), MAX_ERROR_TEXT)
+fn escaped_error_text(error: &dyn std::error::Error) -> String {
+    truncate(escape(&error_chain(error)), MAX_ERROR_TEXT_BYTES)
 }
 
 /// Converts an error of the runner. `NotFound` means that the program does not exist. If something
@@ -305,12 +305,12 @@ fn call_error(error: RunError, command: &Command) -> HostCallError {
             match source.raw_os_error().filter(|code| *code > 0).map(Errno::from_raw_os_error) {
                 Some(Errno::NOENT) if !is_program => HostCallError::WrongKind(truncate(
                     format!("{doing}: no such file or directory"),
-                    MAX_ERROR_TEXT,
+                    MAX_ERROR_TEXT_BYTES,
                 )),
                 Some(errno) => HostCallError::system(errno, &doing),
-                None => HostCallError::Other(text(&source)),
+                None => HostCallError::Other(escaped_error_text(&source)),
             }
         }
-        error => HostCallError::Other(text(&error)),
+        error => HostCallError::Other(escaped_error_text(&error)),
     }
 }

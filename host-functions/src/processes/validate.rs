@@ -34,7 +34,7 @@ impl HostContext {
         let PlannedObject { path, kind, owner, group, mode } = object;
         let key = path.as_os_str().as_encoded_bytes();
         let is_own = |effect: &PermittedEffect| {
-            effect.permits(Access::Write, key) || effect.permits_making(key)
+            effect.permits(Access::Write, key) || effect.permits_make_directory(key)
         };
         if !self.permissions().effects.iter().any(is_own) {
             return None;
@@ -103,7 +103,7 @@ impl HostContext {
         let has_key = memchr::memmem::find(&output, b"PRIVATE KEY-----")
             .or(memchr::memmem::find(&output, b"KEY BLOCK-----"))
             .is_some();
-        let is_withheld = command.withholds()
+        let is_withheld = command.withholds_output()
             || self.permissions().conceals_content()
             || has_read_secret
             || has_key;

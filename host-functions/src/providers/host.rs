@@ -9,7 +9,7 @@ use crate::bindings::runtime::host::provider_types::{
 };
 use crate::bindings::runtime::host::providers;
 use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::trace::{Call, Trace};
 
 type Answer<T> = wasmtime::Result<Result<T, ProviderError>>;
@@ -179,7 +179,7 @@ fn to_provider_error(error: HostCallError) -> wasmtime::Result<ProviderError> {
     let denied = matches!(error, HostCallError::Denied(_));
     let complaint = Complaint {
         attribute: None,
-        message: truncate(error.to_string(), MAX_ERROR_TEXT),
+        message: truncate(error.to_string(), MAX_ERROR_TEXT_BYTES),
         hint: None,
     };
     let failure = Failure { effect_class: EffectClass::BeforeChange, complaint };

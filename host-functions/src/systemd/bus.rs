@@ -65,7 +65,7 @@ impl Bus {
 }
 
 /// Waits for `work`, but not longer than `deadline`.
-pub(super) async fn until<T>(
+pub(super) async fn with_deadline<T>(
     deadline: tokio::time::Instant,
     work: impl Future<Output = Result<T, SystemdError>>,
 ) -> Result<T, SystemdError> {
@@ -81,7 +81,7 @@ async fn connection(
     if let Some(connection) = held.as_ref().filter(|connection| !connection.is_closed()) {
         return Ok(connection.clone());
     }
-    let address = format!("unix:path={}", escaped(socket));
+    let address = format!("unix:path={}", escape_bus_address(socket));
     let connection =
         zbus::connection::Builder::address(address.as_str()).build().await.map_err(|error| {
             SystemdError::Bus(sanitize(&format!(
@@ -94,7 +94,7 @@ async fn connection(
 }
 
 /// Escapes a path for a D-Bus address.
-fn escaped(path: &Path) -> String {
+fn escape_bus_address(path: &Path) -> String {
     use std::os::unix::ffi::OsStrExt as _;
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_/.\\*".contains(&byte);
     let bytes = path.as_os_str().as_bytes().iter();
@@ -137,6 +137,6 @@ mod tests {
 
     #[test]
     fn bus_address_escapes_path() {
-        assert_eq!(escaped(Path::new("/run/a b,c:d")), "/run/a%20b%2cc%3ad");
+        assert_eq!(escape_bus_address(Path::new("/run/a b,c:d")), "/run/a%20b%2cc%3ad");
     }
 }

@@ -6,7 +6,7 @@ use super::{SystemdError, Unit};
 use crate::bindings::runtime::host::systemd::{
     self as wit, ActiveState, FileState, JobResult, LoadState,
 };
-use crate::error::{HostCallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 
 /// Maximum reported time since a unit became active, in milliseconds. Equal states of a unit then
 /// look equal.
@@ -90,11 +90,11 @@ pub(super) fn job_result(word: String) -> JobResult {
 }
 
 pub(super) fn error(error: SystemdError) -> HostCallError {
-    let text = || truncate(error.to_string(), MAX_ERROR_TEXT);
+    let text = || truncate(error.to_string(), MAX_ERROR_TEXT_BYTES);
     match &error {
         SystemdError::Unsupported(_) => HostCallError::Unsupported(text()),
         SystemdError::NoSuchUnit => HostCallError::NotFound,
-        SystemdError::InTheWay(_) => HostCallError::AlreadyExists,
+        SystemdError::LinkExists(_) => HostCallError::AlreadyExists,
         SystemdError::Masked => HostCallError::PermissionDenied(text()),
         SystemdError::NotApplicable(_) => HostCallError::invalid(text()),
         SystemdError::Deadline => HostCallError::Deadline,

@@ -14,7 +14,7 @@ use super::name::UnitName;
 use super::unit::Unit;
 
 /// Unit directories that users, packages and programs write to, see systemd.unit(5).
-const DIRECTORIES: [&str; 4] = [
+const UNIT_DIRECTORIES: [&str; 4] = [
     "etc/systemd/system",
     "run/systemd/system",
     "usr/local/lib/systemd/system",
@@ -22,17 +22,18 @@ const DIRECTORIES: [&str; 4] = [
 ];
 
 /// Directories with links to the init scripts that start at boot.
-const RUNLEVELS: [&str; 5] = ["etc/rcS.d", "etc/rc2.d", "etc/rc3.d", "etc/rc4.d", "etc/rc5.d"];
+const RUNLEVEL_DIRECTORIES: [&str; 5] =
+    ["etc/rcS.d", "etc/rc2.d", "etc/rc3.d", "etc/rc4.d", "etc/rc5.d"];
 
 /// Maximum number of entries read from a directory.
-const MAX_FILES: usize = 1_024;
+const MAX_DIRECTORY_ENTRIES: usize = 1_024;
 
 /// Maximum size read from a unit file, in bytes.
-const MAX_DEFINITION: u64 = 1024 * 1024;
+const MAX_UNIT_FILE_BYTES: u64 = 1024 * 1024;
 
 /// Returns true for the path of a file that systemd reads only at boot and at a reload.
 pub fn is_read_at_reload(path: &[u8]) -> bool {
-    const SETTINGS: [&str; 5] = [
+    const SETTINGS_FILES: [&str; 5] = [
         "etc/systemd/system.conf",
         "etc/locale.conf",
         "etc/default/locale",
@@ -42,7 +43,7 @@ pub fn is_read_at_reload(path: &[u8]) -> bool {
     let Some(path) = str::from_utf8(path).ok().and_then(|path| path.strip_prefix('/')) else {
         return false;
     };
-    let mut directories = DIRECTORIES.iter().chain(&["lib/systemd/system"]);
+    let mut directories = UNIT_DIRECTORIES.iter().chain(&["lib/systemd/system"]);
     let is_in_units = directories
         .any(|directory| path.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/')));
     // A link may lead to a unit anywhere.
@@ -52,7 +53,7 @@ pub fn is_read_at_reload(path: &[u8]) -> bool {
     );
     is_in_units
         || is_unit
-        || SETTINGS.contains(&path)
+        || SETTINGS_FILES.contains(&path)
         || path.starts_with("etc/systemd/system.conf.d/")
         || path.starts_with("etc/init.d/")
 }
@@ -64,7 +65,7 @@ pub(super) fn has_unread_drop_in(base: &Path, unit: &Unit) -> bool {
     let has_read =
         |file: &str| unit.drop_ins.iter().any(|path| path.rsplit('/').next() == Some(file));
     let directories = names.flat_map(|name| {
-        DIRECTORIES.map(|directory| base.join(directory).join(format!("{name}.d")))
+        UNIT_DIRECTORIES.map(|directory| base.join(directory).join(format!("{name}.d")))
     });
     directories.into_iter().any(|directory| drop_ins(&directory).iter().any(|file| !has_read(file)))
 }
@@ -78,21 +79,21 @@ fn template(name: &str) -> Option<String> {
 /// Returns the names of the drop-ins in a directory. A link to `/dev/null` counts too: it masks a
 /// drop-in of the same name.
 fn drop_ins(directory: &Path) -> Vec<String> {
-    names(directory)
+    entry_names(directory)
         .into_iter()
         .filter(|name| name.ends_with(".conf") && !name.starts_with('.'))
         .collect()
 }
 
 /// Returns the names in a directory, or an empty list if it does not exist.
-fn names(directory: &Path) -> Vec<String> {
+fn entry_names(directory: &Path) -> Vec<String> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let Ok(directory) = rustix::fs::open(directory, flags, Mode::empty()) else {
         return Vec::new();
     };
     let Ok(entries) = Dir::read_from(&directory) else { return Vec::new() };
     entries
-        .take(MAX_FILES)
+        .take(MAX_DIRECTORY_ENTRIES)
         .flatten()
         .filter_map(|entry| entry.file_name().to_str().ok().map(str::to_owned))
         .collect()
@@ -113,7 +114,9 @@ pub(super) fn script_is_enabled(base: &Path, script: &str) -> bool {
     // `S20name`.
     let starts =
         |link: &String| link.strip_prefix('S').and_then(|link| link.get(2..)) == Some(script);
-    RUNLEVELS.iter().any(|directory| names(&base.join(directory)).iter().any(starts))
+    RUNLEVEL_DIRECTORIES
+        .iter()
+        .any(|directory| entry_names(&base.join(directory)).iter().any(starts))
 }
 
 /// Effect of enabling a unit, from the `[InstallSection]` sections of its files.
@@ -128,7 +131,7 @@ pub(super) struct InstallSection {
 }
 
 /// Reads the effect of enabling `unit`.
-pub(super) fn install(base: &Path, unit: &Unit) -> InstallSection {
+pub(super) fn read_install_section(base: &Path, unit: &Unit) -> InstallSection {
     let mut install = InstallSection::default();
     for path in unit.fragment_path.iter().chain(&unit.drop_ins) {
         install.add(&read(&base.join(path.trim_start_matches('/'))).unwrap_or_default());
@@ -139,7 +142,7 @@ pub(super) fn install(base: &Path, unit: &Unit) -> InstallSection {
 /// Returns true if a target in the `WantedBy` of `unit` links to it. `None` without targets, or
 /// with a template among them.
 pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
-    let InstallSection { wanted_by, .. } = install(base, unit);
+    let InstallSection { wanted_by, .. } = read_install_section(base, unit);
     let has_link = |target: &String, directory: &str| {
         let path = base.join(directory).join(format!("{target}.wants")).join(&unit.id);
         rustix::fs::statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW).is_ok()
@@ -149,7 +152,7 @@ pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
     is_plain.then(|| {
         wanted_by
             .iter()
-            .any(|target| DIRECTORIES.iter().any(|directory| has_link(target, directory)))
+            .any(|target| UNIT_DIRECTORIES.iter().any(|directory| has_link(target, directory)))
     })
 }
 
@@ -182,7 +185,7 @@ fn read(path: &PathBuf) -> Option<String> {
         rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK, Mode::empty())
             .ok()?;
     let mut text = String::new();
-    File::from(file).take(MAX_DEFINITION).read_to_string(&mut text).ok()?;
+    File::from(file).take(MAX_UNIT_FILE_BYTES).read_to_string(&mut text).ok()?;
     Some(text)
 }
 

@@ -3,7 +3,7 @@ use host_access::text::{escape, truncate};
 use zbus::{Error as BusError, fdo};
 
 /// Maximum size of a text from systemd in an error, in bytes.
-const MAX_TEXT: usize = 300;
+const MAX_TEXT_BYTES: usize = 300;
 
 /// Error of a systemd operation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -22,7 +22,7 @@ pub enum SystemdError {
     NotApplicable(String),
     /// A link of a unit file would replace an existing file.
     #[error("a file already exists: {0}")]
-    InTheWay(String),
+    LinkExists(String),
     /// systemd refused the operation.
     #[error("systemd refused the operation: {0}")]
     Refused(String),
@@ -56,7 +56,7 @@ fn from_method_error(name: &str, text: &str) -> SystemdError {
         "JobTypeNotApplicable" | "OnlyByDependency" | "TransactionIsDestructive" => {
             SystemdError::NotApplicable(message())
         }
-        "UnitExists" | "LinkExists" | "UnitFileExists" => SystemdError::InTheWay(message()),
+        "UnitExists" | "LinkExists" | "UnitFileExists" => SystemdError::LinkExists(message()),
         _ => SystemdError::Refused(message()),
     }
 }
@@ -65,7 +65,7 @@ fn from_method_error(name: &str, text: &str) -> SystemdError {
 fn from_standard_error(error: &fdo::Error) -> SystemdError {
     match error {
         fdo::Error::FileNotFound(_) => SystemdError::NoSuchUnit,
-        fdo::Error::FileExists(text) => SystemdError::InTheWay(sanitize(text)),
+        fdo::Error::FileExists(text) => SystemdError::LinkExists(sanitize(text)),
         fdo::Error::ServiceUnknown(_) | fdo::Error::NameHasNoOwner(_) => {
             SystemdError::Unsupported("systemd is not available on the system bus of this node")
         }
@@ -78,5 +78,5 @@ fn from_standard_error(error: &fdo::Error) -> SystemdError {
 
 /// Escapes and truncates text from the bus.
 pub(super) fn sanitize(text: &str) -> String {
-    truncate(escape(text), MAX_TEXT)
+    truncate(escape(text), MAX_TEXT_BYTES)
 }

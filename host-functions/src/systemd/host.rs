@@ -14,7 +14,7 @@ use crate::trace::Call;
 use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// Maximum size of an invalid name in an error text, in bytes.
-const MAX_DISPLAY_NAME: usize = 80;
+const MAX_DISPLAY_NAME_BYTES: usize = 80;
 
 impl wit::Host for HostContext {
     fn identity(&mut self, name: String) -> Result<Option<Vec<String>>, HostCallError> {
@@ -24,7 +24,7 @@ impl wit::Host for HostContext {
             .node()
             .systemd()
             .identity(&name, self.deadline())
-            .map_err(|error| failed(&name, error))?;
+            .map_err(|error| to_host_error(&name, error))?;
         self.trace_answer(&found, || Call::UnitNames { name: name.as_str().to_owned() });
         Ok(found.map(|(canonical, names)| {
             let others = names.into_iter().filter(|other| *other != canonical).collect::<Vec<_>>();
@@ -39,7 +39,7 @@ impl wit::Host for HostContext {
             .node()
             .systemd()
             .unit(&name, self.deadline())
-            .map_err(|error| failed(&name, error))?;
+            .map_err(|error| to_host_error(&name, error))?;
         Ok(convert::unit(unit))
     }
 
@@ -55,13 +55,13 @@ impl wit::Host for HostContext {
     fn show_log(&mut self, name: String) -> Result<(), HostCallError> {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::show_log(&name))?;
-        self.node().systemd().require().map_err(convert::error)?;
+        self.node().systemd().require_init().map_err(convert::error)?;
         let lines = if self.assets().has_secrets() {
             vec![format!(
                 "the log may contain sensitive values: run `journalctl -u {name}` to read it"
             )]
         } else {
-            self.last_lines(&name)?
+            self.last_log_lines(&name)?
         };
         for line in lines {
             let _ = self.log.add(Level::Info, &line);
@@ -70,45 +70,48 @@ impl wit::Host for HostContext {
     }
 
     fn start(&mut self, name: String) -> Result<JobResult, HostCallError> {
-        self.job(requests::start, SystemdJob::Start, &name)
+        self.run_unit_job(requests::start, SystemdJob::Start, &name)
     }
 
     fn stop(&mut self, name: String) -> Result<JobResult, HostCallError> {
-        self.job(requests::stop, SystemdJob::Stop, &name)
+        self.run_unit_job(requests::stop, SystemdJob::Stop, &name)
     }
 
     fn restart(&mut self, name: String) -> Result<JobResult, HostCallError> {
-        self.job(requests::restart, SystemdJob::Restart, &name)
+        self.run_unit_job(requests::restart, SystemdJob::Restart, &name)
     }
 
     fn reload(&mut self, name: String) -> Result<JobResult, HostCallError> {
-        self.job(requests::reload, SystemdJob::Reload, &name)
+        self.run_unit_job(requests::reload, SystemdJob::Reload, &name)
     }
 
     fn reload_or_restart(&mut self, name: String) -> Result<JobResult, HostCallError> {
-        self.job(requests::reload_or_restart, SystemdJob::ReloadOrRestart, &name)
+        self.run_unit_job(requests::reload_or_restart, SystemdJob::ReloadOrRestart, &name)
     }
 
     fn reset_failed(&mut self, name: String) -> Result<(), HostCallError> {
         let name = self.unit_name(&name)?;
         let deadline = self.begin_change(&requests::reset_failed(&name))?;
-        self.node().systemd().reset_failed(&name, deadline).map_err(|error| failed(&name, error))
+        self.node()
+            .systemd()
+            .reset_failed(&name, deadline)
+            .map_err(|error| to_host_error(&name, error))
     }
 
     fn enable(&mut self, name: String) -> Result<bool, HostCallError> {
-        self.file(requests::enable, FileChange::Enable, &name)
+        self.authorize_and_change_file(requests::enable, FileChange::Enable, &name)
     }
 
     fn disable(&mut self, name: String) -> Result<bool, HostCallError> {
-        self.file(requests::disable, FileChange::Disable, &name)
+        self.authorize_and_change_file(requests::disable, FileChange::Disable, &name)
     }
 
     fn mask(&mut self, name: String) -> Result<bool, HostCallError> {
-        self.file(requests::mask, FileChange::Mask, &name)
+        self.authorize_and_change_file(requests::mask, FileChange::Mask, &name)
     }
 
     fn unmask(&mut self, name: String) -> Result<bool, HostCallError> {
-        self.file(requests::unmask, FileChange::Unmask, &name)
+        self.authorize_and_change_file(requests::unmask, FileChange::Unmask, &name)
     }
 
     fn daemon_reload(&mut self) -> Result<(), HostCallError> {
@@ -129,14 +132,14 @@ impl HostContext {
         let unit = self.unit_name(name)?;
         self.authorize(&requests::settled(&unit))?;
         let wait = Wait {
-            patience: Duration::from_millis(patience_ms.into()),
+            timeout: Duration::from_millis(patience_ms.into()),
             steady: Duration::from_millis(steady_ms.into()),
         };
         let found = self
             .node()
             .systemd()
             .settled(&unit, wait, self.deadline())
-            .map_err(|error| failed(&unit, error))?;
+            .map_err(|error| to_host_error(&unit, error))?;
         let found = convert::unit(found);
         self.trace_debug(&found, || Call::Settled {
             name: name.to_owned(),
@@ -150,7 +153,7 @@ impl HostContext {
     /// permission could cover it.
     pub(super) fn unit_name(&self, name: &str) -> Result<UnitName, HostCallError> {
         UnitName::parse(name).map_err(|error| {
-            let display_name: String = truncate(name, MAX_DISPLAY_NAME);
+            let display_name: String = truncate(name, MAX_DISPLAY_NAME_BYTES);
             HostCallError::invalid(format!(
                 "invalid unit name `{}`: {error}",
                 escape(&display_name)
@@ -166,7 +169,7 @@ impl HostContext {
         Ok(self.deadline())
     }
 
-    fn job(
+    fn run_unit_job(
         &mut self,
         request: fn(&UnitName) -> AccessRequest,
         job: SystemdJob,
@@ -186,10 +189,10 @@ impl HostContext {
         let result = self.node().systemd().run_job(job, &name, deadline);
         // Programs of the unit may have changed packages.
         self.node().packages().invalidate();
-        Ok(convert::job_result(result.map_err(|error| failed(&name, error))?))
+        Ok(convert::job_result(result.map_err(|error| to_host_error(&name, error))?))
     }
 
-    fn file(
+    fn authorize_and_change_file(
         &mut self,
         request: fn(&UnitName) -> AccessRequest,
         change: FileChange,
@@ -219,10 +222,10 @@ impl HostContext {
         let (systemd, deadline) = (self.node().systemd(), self.deadline());
         let is_boot = matches!(change, FileChange::Enable | FileChange::Disable);
         let script = if is_boot { systemd.init_script(name, deadline) } else { Ok(None) };
-        match script.map_err(|error| failed(name, error))? {
-            None => {
-                systemd.change_file(change, name, deadline).map_err(|error| failed(name, error))
-            }
+        match script.map_err(|error| to_host_error(name, error))? {
+            None => systemd
+                .change_file(change, name, deadline)
+                .map_err(|error| to_host_error(name, error)),
             Some(script) => {
                 self.change_init_script(change, &script)?;
                 systemd.daemon_reload(deadline).map_err(convert::error)?;
@@ -233,7 +236,7 @@ impl HostContext {
 }
 
 /// Converts an error and adds the name of the unit.
-pub(super) fn failed(name: &UnitName, error: SystemdError) -> HostCallError {
+pub(super) fn to_host_error(name: &UnitName, error: SystemdError) -> HostCallError {
     match error {
         SystemdError::Masked => HostCallError::PermissionDenied(format!("`{name}` is masked")),
         SystemdError::NotApplicable(message) => {

@@ -18,14 +18,14 @@ use super::name::UnitName;
 
 pub(super) const DESTINATION: &str = "org.freedesktop.systemd1";
 pub(super) const UNIT_INTERFACE: &str = "org.freedesktop.systemd1.Unit";
-const PATH: &str = "/org/freedesktop/systemd1";
-const INTERFACE: &str = "org.freedesktop.systemd1.Manager";
+const MANAGER_PATH: &str = "/org/freedesktop/systemd1";
+const MANAGER_INTERFACE: &str = "org.freedesktop.systemd1.Manager";
 
 /// Capacity of the queue of `JobRemoved` signals. A large transaction ends many jobs at once.
-const MAX_ENDS: usize = 4_096;
+const MAX_QUEUED_JOB_REMOVALS: usize = 4_096;
 
 /// Time limit for cancelling a job after its deadline.
-const CANCEL: Duration = Duration::from_secs(1);
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Manager object, over one connection.
 pub(super) struct SystemdManager {
@@ -49,7 +49,7 @@ impl SystemdManager {
     {
         let reply = self
             .connection
-            .call_method(Some(DESTINATION), PATH, Some(INTERFACE), method, body)
+            .call_method(Some(DESTINATION), MANAGER_PATH, Some(MANAGER_INTERFACE), method, body)
             .await?;
         Ok(reply.body().deserialize()?)
     }
@@ -64,10 +64,10 @@ impl SystemdManager {
     ) -> Result<String, SystemdError> {
         let mut job_removals = self.job_removals().await?;
         let job: OwnedObjectPath = self.call(method, &(unit.as_str(), "replace")).await?;
-        match tokio::time::timeout_at(deadline, job_removals.of(&job)).await {
+        match tokio::time::timeout_at(deadline, job_removals.wait_for_result(&job)).await {
             Ok(result) => result,
             Err(_) => {
-                let _ = tokio::time::timeout(CANCEL, self.cancel(&job)).await;
+                let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.cancel(&job)).await;
                 Err(SystemdError::Deadline)
             }
         }
@@ -87,7 +87,7 @@ impl SystemdManager {
         let job = self
             .call("StartTransientUnit", &(name, "fail", &properties[..], &auxiliary[..]))
             .await?;
-        match job_removals.of(&job).await?.as_str() {
+        match job_removals.wait_for_result(&job).await?.as_str() {
             "done" => Ok(()),
             other => Err(SystemdError::Bus(format!("the scope `{name}` did not start: {other}"))),
         }
@@ -112,12 +112,15 @@ impl SystemdManager {
         let rule = MatchRule::builder()
             .msg_type(Type::Signal)
             .sender(&owner)
-            .path(PATH)
-            .interface(INTERFACE);
+            .path(MANAGER_PATH)
+            .interface(MANAGER_INTERFACE);
         let rule = rule.member("JobRemoved").build()?.to_owned();
-        let stream =
-            MessageStream::for_match_rule(rule, &self.connection, NonZeroUsize::new(MAX_ENDS))
-                .await?;
+        let stream = MessageStream::for_match_rule(
+            rule,
+            &self.connection,
+            NonZeroUsize::new(MAX_QUEUED_JOB_REMOVALS),
+        )
+        .await?;
         match self.call::<_, ()>("Subscribe", &()).await {
             // systemd refuses a second subscription on the same connection.
             Ok(()) | Err(SystemdError::Refused(_)) => {}
@@ -143,7 +146,7 @@ struct JobRemovals {
 impl JobRemovals {
     /// Waits for a job and returns its result: `done`, `failed`, `canceled`, `timeout`,
     /// `dependency` or `skipped`.
-    async fn of(&mut self, job: &OwnedObjectPath) -> Result<String, SystemdError> {
+    async fn wait_for_result(&mut self, job: &OwnedObjectPath) -> Result<String, SystemdError> {
         loop {
             let message =
                 std::future::poll_fn(|context| Pin::new(&mut self.stream).poll_next(context)).await;

@@ -23,11 +23,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use bus::{Bus, until};
+use bus::{Bus, with_deadline};
 use definitions::InstallSection;
 pub use definitions::is_read_at_reload;
 pub use error::SystemdError;
-pub use name::{MAX_UNIT_NAME, UnitName, UnitNameError};
+pub use name::{MAX_UNIT_NAME_BYTES, UnitName, UnitNameError};
 pub use unit::Unit;
 pub use wait::Wait;
 
@@ -71,7 +71,7 @@ pub struct Systemd {
     base: Option<PathBuf>,
     bus: Bus,
     /// Resources that have changed a file of systemd since it has read them.
-    unread_writers: Mutex<BTreeSet<String>>,
+    resources_awaiting_reload: Mutex<BTreeSet<String>>,
 }
 
 impl fmt::Debug for Systemd {
@@ -81,28 +81,28 @@ impl fmt::Debug for Systemd {
 }
 
 /// Directory that exists only if systemd is the init system, see sd_booted(3).
-const BOOTED: &str = "run/systemd/system";
-const SOCKET: &str = "run/dbus/system_bus_socket";
+const BOOT_MARKER: &str = "run/systemd/system";
+const SYSTEM_BUS_SOCKET: &str = "run/dbus/system_bus_socket";
 
 impl Systemd {
     /// Creates a client for the system whose `/` is at `base` in this process. `None` means a root
     /// without a running system.
     pub fn new(base: Option<&Path>) -> Self {
-        let socket = base.unwrap_or(Path::new("/")).join(SOCKET);
+        let socket = base.unwrap_or(Path::new("/")).join(SYSTEM_BUS_SOCKET);
         Self {
             base: base.map(Path::to_owned),
             bus: Bus::new(socket),
-            unread_writers: Mutex::default(),
+            resources_awaiting_reload: Mutex::default(),
         }
     }
 
     /// Returns true if systemd is the init system of the node.
     pub fn is_init(&self) -> bool {
-        self.base.as_ref().is_some_and(|base| rustix::fs::lstat(base.join(BOOTED)).is_ok())
+        self.base.as_ref().is_some_and(|base| rustix::fs::lstat(base.join(BOOT_MARKER)).is_ok())
     }
 
     /// Fails if systemd is not the init system of the running system.
-    pub(crate) fn require(&self) -> Result<(), SystemdError> {
+    pub(crate) fn require_init(&self) -> Result<(), SystemdError> {
         if self.base.is_none() {
             return Err(SystemdError::Unsupported(
                 "units are supported only on the running system, not with `--root`",
@@ -121,10 +121,10 @@ impl Systemd {
         process: u32,
         deadline: Instant,
     ) -> Result<(), SystemdError> {
-        self.require()?;
+        self.require_init()?;
         let name = name.to_owned();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
-            until(deadline, manager.start_scope(&name, process)).await
+            with_deadline(deadline, manager.start_scope(&name, process)).await
         })
     }
 
@@ -134,31 +134,31 @@ impl Systemd {
         name: &UnitName,
         deadline: Instant,
     ) -> Result<Option<(String, Vec<String>)>, SystemdError> {
-        self.require()?;
+        self.require_init()?;
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
-            until(deadline, unit::identity(&manager, &name)).await
+            with_deadline(deadline, unit::identity(&manager, &name)).await
         })
     }
 
     /// Returns the current state of a unit. For a missing unit, its load state is `not-found`.
     pub fn unit(&self, name: &UnitName, deadline: Instant) -> Result<Unit, SystemdError> {
-        let now = Wait { patience: Duration::ZERO, steady: Duration::ZERO };
+        let now = Wait { timeout: Duration::ZERO, steady: Duration::ZERO };
         self.settled(name, now, deadline)
     }
 
     /// Waits until a unit has stayed in one state for `steady` and is not changing to another.
-    /// Returns its state then, or after `patience`.
+    /// Returns its state then, or after `timeout`.
     pub fn settled(
         &self,
         name: &UnitName,
         wait: Wait,
         deadline: Instant,
     ) -> Result<Unit, SystemdError> {
-        self.require()?;
+        self.require_init()?;
         let name = name.clone();
         let mut unit = self.bus.with_manager(deadline, move |manager, deadline| async move {
-            until(deadline, wait::settled(&manager, &name, wait)).await
+            with_deadline(deadline, wait::settled(&manager, &name, wait)).await
         })?;
         if let Some(base) = &self.base {
             unit.need_daemon_reload |= definitions::has_unread_drop_in(base, &unit);
@@ -189,9 +189,9 @@ impl Systemd {
         }
         // `indirect` has two meanings: the unit only enables others, or another instance of its
         // template is enabled.
-        let InstallSection { has_links, also, .. } = definitions::install(base, unit);
+        let InstallSection { has_links, also, .. } = definitions::read_install_section(base, unit);
         let states = self.bus.with_manager(deadline, move |manager, deadline| async move {
-            until(deadline, unit::file_states(&manager, &also)).await
+            with_deadline(deadline, unit::file_states(&manager, &also)).await
         })?;
         Ok(Some(!has_links && states.iter().flatten().all(|state| state != "disabled")))
     }
@@ -218,12 +218,12 @@ impl Systemd {
         name: &UnitName,
         deadline: Instant,
     ) -> Result<String, SystemdError> {
-        self.require()?;
+        self.require_init()?;
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
             // systemd would delay the start until the automatic restart.
             let waits = job == SystemdJob::Start
-                && until(deadline, unit::read(&manager, &name)).await?.waits_for_restart();
+                && with_deadline(deadline, unit::read(&manager, &name)).await?.waits_for_restart();
             let job = if waits { SystemdJob::Restart } else { job };
             manager.run_job(job.method(), &name, deadline).await
         })
@@ -231,26 +231,26 @@ impl Systemd {
 
     /// Clears the failed state of a unit, and its count of recent starts.
     pub fn reset_failed(&self, name: &UnitName, deadline: Instant) -> Result<(), SystemdError> {
-        self.require()?;
+        self.require_init()?;
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
-            until(deadline, manager.call("ResetFailedUnit", &name.as_str())).await
+            with_deadline(deadline, manager.call("ResetFailedUnit", &name.as_str())).await
         })
     }
 
     /// Changes the links of a unit's file permanently. Returns true if a link changed. systemd then
-    /// reloads its files, as after `systemctl enable`. It also does so before a changed unit is
-    /// enabled.
+    /// reloads its files, as after `systemctl enable`. It also does so after enabling a unit that
+    /// needs a reload, even if no link changed.
     pub fn change_file(
         &self,
         change: FileChange,
         name: &UnitName,
         deadline: Instant,
     ) -> Result<bool, SystemdError> {
-        self.require()?;
+        self.require_init()?;
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
-            until(deadline, async {
+            with_deadline(deadline, async {
                 let changed = change_file(&manager, change, &name).await?;
                 if changed
                     || (change == FileChange::Enable
@@ -266,9 +266,9 @@ impl Systemd {
 
     /// Returns the full names of the services that start at boot, sorted. Omits templates.
     pub fn enabled_services(&self, deadline: Instant) -> Result<Vec<String>, SystemdError> {
-        self.require()?;
+        self.require_init()?;
         self.bus.with_manager(deadline, move |manager, deadline| async move {
-            let files: Vec<(String, String)> = until(
+            let files: Vec<(String, String)> = with_deadline(
                 deadline,
                 manager.call("ListUnitFilesByPatterns", &(vec!["enabled"], vec!["*.service"])),
             )
@@ -286,26 +286,30 @@ impl Systemd {
     /// # Errors
     /// Fails if systemd refuses, or has not finished at the deadline.
     pub fn daemon_reload(&self, deadline: Instant) -> Result<(), SystemdError> {
-        self.require()?;
-        let writers = self.take_unread_writers();
+        self.require_init()?;
+        let writers = self.take_resources_awaiting_reload();
         let reloaded = self.bus.with_manager(deadline, move |manager, deadline| async move {
-            until(deadline, manager.call("Reload", &())).await
+            with_deadline(deadline, manager.call("Reload", &())).await
         });
-        reloaded.inspect_err(|_| writers.iter().for_each(|resource| self.note_unread(resource)))
+        reloaded.inspect_err(|_| {
+            writers.iter().for_each(|resource| self.mark_awaiting_reload(resource))
+        })
     }
 
     /// Notes that `resource` has changed a file that systemd [reads at a
     /// reload](is_read_at_reload).
-    pub fn note_unread(&self, resource: &str) {
-        self.unread_writers
+    pub fn mark_awaiting_reload(&self, resource: &str) {
+        self.resources_awaiting_reload
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(resource.to_owned());
     }
 
     /// Returns the resources whose files systemd has not read yet, and forgets them.
-    pub fn take_unread_writers(&self) -> BTreeSet<String> {
-        std::mem::take(&mut self.unread_writers.lock().unwrap_or_else(PoisonError::into_inner))
+    pub fn take_resources_awaiting_reload(&self) -> BTreeSet<String> {
+        std::mem::take(
+            &mut self.resources_awaiting_reload.lock().unwrap_or_else(PoisonError::into_inner),
+        )
     }
 }
 
@@ -318,11 +322,11 @@ async fn change_file(
     name: &UnitName,
 ) -> Result<bool, SystemdError> {
     // A mask applies to the given name. The other changes work only with the canonical name.
-    let own = match change {
+    let canonical_name = match change {
         FileChange::Mask => None,
-        _ => unit::identity(manager, name).await?.map(|(own, _)| own),
+        _ => unit::identity(manager, name).await?.map(|(canonical_name, _)| canonical_name),
     };
-    let names = vec![own.as_deref().unwrap_or(name.as_str())];
+    let names = vec![canonical_name.as_deref().unwrap_or(name.as_str())];
     // The changes survive a reboot, and never replace an existing file.
     let (runtime, force) = (false, false);
     let changes: LinkChanges = match change {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// Maximum length of a unit name, in bytes.
-pub const MAX_UNIT_NAME: usize = 255;
+pub const MAX_UNIT_NAME_BYTES: usize = 255;
 
 /// Suffixes of all unit types.
 const SUFFIXES: [&str; 11] = [
@@ -28,7 +28,7 @@ pub struct UnitName(String);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnitNameError {
     /// The name is empty or too long.
-    #[error("a unit name must have 1 to {MAX_UNIT_NAME} bytes")]
+    #[error("a unit name must have 1 to {MAX_UNIT_NAME_BYTES} bytes")]
     Length,
     /// The name contains an invalid character.
     #[error("a unit name must contain only letters, digits and `:-_.\\@`")]
@@ -47,7 +47,7 @@ pub enum UnitNameError {
 impl UnitName {
     /// Parses a name. It must be complete: no suffix is added, and nothing is escaped.
     pub fn parse(name: &str) -> Result<Self, UnitNameError> {
-        if name.is_empty() || name.len() > MAX_UNIT_NAME {
+        if name.is_empty() || name.len() > MAX_UNIT_NAME_BYTES {
             return Err(UnitNameError::Length);
         }
         if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":-_.\\@".contains(&byte)) {
@@ -106,7 +106,7 @@ mod tests {
     fn parse_rejects_invalid_unit_names() {
         for (name, error) in [
             ("", UnitNameError::Length),
-            (&format!("{}.service", "x".repeat(MAX_UNIT_NAME)), UnitNameError::Length),
+            (&format!("{}.service", "x".repeat(MAX_UNIT_NAME_BYTES)), UnitNameError::Length),
             ("nginx", UnitNameError::Suffix),
             ("nginx.services", UnitNameError::Suffix),
             ("nginx.conf", UnitNameError::Suffix),

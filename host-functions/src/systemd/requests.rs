@@ -5,60 +5,60 @@ use host_access::{AccessRequest, Domain, HostInterface, Operation, Permission};
 use super::UnitName;
 
 pub(crate) fn identity(unit: &UnitName) -> AccessRequest {
-    about("systemd.identity", Operation::Metadata, "read", unit)
+    unit_request("systemd.identity", Operation::Metadata, "read", unit)
 }
 
 pub(crate) fn status(unit: &UnitName) -> AccessRequest {
-    about("systemd.status", Operation::Content, "read", unit)
+    unit_request("systemd.status", Operation::Content, "read", unit)
 }
 
 pub(crate) fn settled(unit: &UnitName) -> AccessRequest {
-    about("systemd.settled", Operation::Content, "read", unit)
+    unit_request("systemd.settled", Operation::Content, "read", unit)
 }
 
 pub(crate) fn show_log(unit: &UnitName) -> AccessRequest {
-    about("systemd.show-log", Operation::Content, "read", unit)
+    unit_request("systemd.show-log", Operation::Content, "read", unit)
 }
 
 pub(crate) fn start(unit: &UnitName) -> AccessRequest {
-    about("systemd.start", Operation::Change, "start", unit)
+    unit_request("systemd.start", Operation::Change, "start", unit)
 }
 
 pub(crate) fn stop(unit: &UnitName) -> AccessRequest {
-    about("systemd.stop", Operation::Change, "stop", unit)
+    unit_request("systemd.stop", Operation::Change, "stop", unit)
 }
 
 pub(crate) fn restart(unit: &UnitName) -> AccessRequest {
-    about("systemd.restart", Operation::Change, "restart", unit)
+    unit_request("systemd.restart", Operation::Change, "restart", unit)
 }
 
 pub(crate) fn reload(unit: &UnitName) -> AccessRequest {
-    about("systemd.reload", Operation::Change, "reload", unit)
+    unit_request("systemd.reload", Operation::Change, "reload", unit)
 }
 
 /// Needs the permission to restart, because it may restart the unit.
 pub(crate) fn reload_or_restart(unit: &UnitName) -> AccessRequest {
-    about("systemd.reload-or-restart", Operation::Change, "restart", unit)
+    unit_request("systemd.reload-or-restart", Operation::Change, "restart", unit)
 }
 
 pub(crate) fn reset_failed(unit: &UnitName) -> AccessRequest {
-    about("systemd.reset-failed", Operation::Change, "reset-failed", unit)
+    unit_request("systemd.reset-failed", Operation::Change, "reset-failed", unit)
 }
 
 pub(crate) fn enable(unit: &UnitName) -> AccessRequest {
-    about("systemd.enable", Operation::Change, "enable", unit)
+    unit_request("systemd.enable", Operation::Change, "enable", unit)
 }
 
 pub(crate) fn disable(unit: &UnitName) -> AccessRequest {
-    about("systemd.disable", Operation::Change, "disable", unit)
+    unit_request("systemd.disable", Operation::Change, "disable", unit)
 }
 
 pub(crate) fn mask(unit: &UnitName) -> AccessRequest {
-    about("systemd.mask", Operation::Change, "mask", unit)
+    unit_request("systemd.mask", Operation::Change, "mask", unit)
 }
 
 pub(crate) fn unmask(unit: &UnitName) -> AccessRequest {
-    about("systemd.unmask", Operation::Change, "unmask", unit)
+    unit_request("systemd.unmask", Operation::Change, "unmask", unit)
 }
 
 pub(crate) fn daemon_reload() -> AccessRequest {
@@ -67,7 +67,7 @@ pub(crate) fn daemon_reload() -> AccessRequest {
     )
 }
 
-fn about(
+fn unit_request(
     function: &'static str,
     operation: Operation,
     verb: &'static str,

@@ -52,7 +52,7 @@ impl Node {
     #[track_caller]
     fn settled(&self, name: &str, patience_ms: u64, steady_ms: u64) -> Unit {
         let wait = Wait {
-            patience: Duration::from_millis(patience_ms),
+            timeout: Duration::from_millis(patience_ms),
             steady: Duration::from_millis(steady_ms),
         };
         self.systemd.settled(&named(name), wait, soon()).unwrap()
@@ -229,7 +229,7 @@ fn unit_reports_file_states() {
     node.machine.write("/etc/systemd/system/local.service", "[Service]\nExecStart=/bin/true\n");
     assert!(matches!(
         node.change(FileChange::Mask, "local.service"),
-        Err(SystemdError::InTheWay(_))
+        Err(SystemdError::LinkExists(_))
     ));
     assert_eq!(node.change(FileChange::Enable, "nothing.service"), Err(SystemdError::NoSuchUnit));
 }

@@ -5,26 +5,26 @@ use host_access::text::{truncate, with_output};
 
 use super::{FileChange, UnitName};
 use crate::context::HostContext;
-use crate::error::{HostCallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::processes::native::{ProcessReport, ProcessStatus};
 use crate::processes::own::run_tool;
 
-const JOURNAL: &str = "/usr/bin/journalctl";
+const JOURNALCTL: &str = "/usr/bin/journalctl";
 
 /// Program that `systemctl enable` runs for an init script. Each distribution has its own.
 const SYSV_INSTALL: &str = "/lib/systemd/systemd-sysv-install";
 
 impl HostContext {
     /// Returns the last lines that the programs of a unit logged.
-    pub(super) fn last_lines(&self, unit: &UnitName) -> Result<Vec<String>, HostCallError> {
+    pub(super) fn last_log_lines(&self, unit: &UnitName) -> Result<Vec<String>, HostCallError> {
         if self.may_have_changed() {
             // The last lines of a program may not be in the journal yet. A plan skips this,
             // because it writes to disk.
-            let _ = self.tool(&[JOURNAL, "--sync"])?;
+            let _ = self.run_systemd_tool(&[JOURNALCTL, "--sync"])?;
         }
         let of_unit = format!("_SYSTEMD_UNIT={unit}");
-        let report = self.tool(&[
-            JOURNAL,
+        let report = self.run_systemd_tool(&[
+            JOURNALCTL,
             "--quiet",
             "--output=cat",
             "--lines=10",
@@ -41,7 +41,7 @@ impl HostContext {
         script: &str,
     ) -> Result<(), HostCallError> {
         let verb = if change == FileChange::Enable { "enable" } else { "disable" };
-        let report = self.tool(&[SYSV_INSTALL, verb, script])?;
+        let report = self.run_systemd_tool(&[SYSV_INSTALL, verb, script])?;
         if report.ended == ProcessStatus::Exited(0) {
             return Ok(());
         }
@@ -51,13 +51,13 @@ impl HostContext {
         )))
     }
 
-    fn tool(&self, command: &[&str]) -> Result<ProcessReport, HostCallError> {
+    fn run_systemd_tool(&self, command: &[&str]) -> Result<ProcessReport, HostCallError> {
         let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
         run_tool(self.node().root(), self.node().runner(), &command, self.remaining()).map_err(
             |error| {
                 HostCallError::Other(truncate(
                     format!("cannot run `{}`: {error}", command[0]),
-                    MAX_ERROR_TEXT,
+                    MAX_ERROR_TEXT_BYTES,
                 ))
             },
         )

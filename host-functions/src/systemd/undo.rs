@@ -2,7 +2,7 @@
 
 use host_access::{join, split};
 
-use super::host::failed;
+use super::host::to_host_error;
 use super::{FileChange, SystemdJob, Unit, UnitName};
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -20,12 +20,12 @@ const UNIT_DIRECTORIES: [&str; 3] =
 /// Returns the name of the unit whose file is at `path`, if it is one that runs something.
 pub fn unit_at(path: &[u8]) -> Option<&str> {
     let (directory, name) = str::from_utf8(path).ok()?.rsplit_once('/')?;
-    (runs_something(name)
+    (is_runnable_unit(name)
         && (UNIT_DIRECTORIES.contains(&directory) || directory == "/lib/systemd/system"))
         .then_some(name)
 }
 
-fn runs_something(unit: &str) -> bool {
+fn is_runnable_unit(unit: &str) -> bool {
     matches!(unit.rsplit_once('.'), Some((_, "service" | "socket" | "timer" | "path")))
 }
 
@@ -49,7 +49,7 @@ impl HostContext {
             .node()
             .systemd()
             .unit(&name, self.deadline())
-            .map_err(|error| failed(&name, error))?;
+            .map_err(|error| to_host_error(&name, error))?;
         Ok((name, unit))
     }
 
@@ -65,7 +65,7 @@ impl HostContext {
 
     /// Returns the units that systemd loses with the file at `path`: none if it has another file
     /// for them.
-    pub(crate) fn units_of(&self, path: &[u8]) -> Vec<String> {
+    pub(crate) fn units_lost_with_file(&self, path: &[u8]) -> Vec<String> {
         let node = self.node();
         let Some(name) = unit_at(path).filter(|_| node.systemd().is_init()) else {
             return Vec::new();
@@ -108,7 +108,7 @@ impl HostContext {
                 &unit,
             ]);
             let is_new = |other: &&str| {
-                runs_something(other)
+                is_runnable_unit(other)
                     && UnitName::parse(other).is_ok()
                     && !units.iter().any(|known| known == other)
             };
@@ -224,7 +224,7 @@ impl HostContext {
         let _ = systemd.reset_failed(name, self.deadline());
         match systemd
             .run_job(job, name, self.deadline())
-            .map_err(|error| failed(name, error))?
+            .map_err(|error| to_host_error(name, error))?
             .as_str()
         {
             "done" => Ok(()),

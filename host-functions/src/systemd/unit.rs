@@ -11,10 +11,10 @@ use super::manager::{SystemdManager, UNIT_INTERFACE, property};
 use super::name::UnitName;
 
 /// Maximum number of names, or drop-in files, returned for a unit.
-const MAX_LIST: usize = 256;
+const MAX_LIST_ENTRIES: usize = 256;
 
 /// Properties that list the units which start this one. Older versions of systemd lack some.
-const STARTERS: [&str; 4] = ["WantedBy", "RequiredBy", "UpheldBy", "TriggeredBy"];
+const STARTED_BY_PROPERTIES: [&str; 4] = ["WantedBy", "RequiredBy", "UpheldBy", "TriggeredBy"];
 
 /// State of a unit at one moment. States are text, because new versions of systemd may add values.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl Unit {
 pub(super) async fn read(manager: &SystemdManager, name: &UnitName) -> Result<Unit, SystemdError> {
     let path: OwnedObjectPath = manager.call("LoadUnit", &name.as_str()).await?;
     let connection = manager.connection();
-    let mut properties = Properties(all(connection, &path).await?);
+    let mut properties = Properties(all_properties(connection, &path).await?);
     let id = properties.text("Id")?;
     let names = properties.list("Names")?;
     let file_state = match UnitName::parse(&id) {
@@ -105,7 +105,7 @@ pub(super) async fn read(manager: &SystemdManager, name: &UnitName) -> Result<Un
         sub_state: properties.text("SubState")?,
         file_state,
         is_fully_enabled: None,
-        is_started_by_others: STARTERS
+        is_started_by_others: STARTED_BY_PROPERTIES
             .iter()
             .any(|name| properties.list(name).is_ok_and(|units| !units.is_empty())),
         fragment_path: Some(properties.text("FragmentPath")?).filter(|path| !path.is_empty()),
@@ -122,8 +122,11 @@ pub(super) async fn read(manager: &SystemdManager, name: &UnitName) -> Result<Un
 
 /// Returns the time that a unit has been active. systemd's timestamps use the monotonic clock.
 fn active_for(properties: &mut Properties) -> Result<Duration, SystemdError> {
-    const SINCE: &str = "ActiveEnterTimestampMonotonic";
-    let since: u64 = properties.take(SINCE)?.try_into().map_err(|_| malformed(SINCE))?;
+    const ACTIVE_SINCE_PROPERTY: &str = "ActiveEnterTimestampMonotonic";
+    let since: u64 = properties
+        .take(ACTIVE_SINCE_PROPERTY)?
+        .try_into()
+        .map_err(|_| malformed(ACTIVE_SINCE_PROPERTY))?;
     let now = clock_gettime(ClockId::Monotonic);
     let now =
         Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or_default());
@@ -143,7 +146,8 @@ pub(super) async fn identity(
     }
     let id = text(get("Id").await?, "Id")?;
     let names: Vec<String> = get("Names").await?.try_into().map_err(|_| malformed("Names"))?;
-    let mut names: Vec<String> = names.iter().take(MAX_LIST).map(|name| sanitize(name)).collect();
+    let mut names: Vec<String> =
+        names.iter().take(MAX_LIST_ENTRIES).map(|name| sanitize(name)).collect();
     names.sort();
     Ok(Some((id, names)))
 }
@@ -165,14 +169,14 @@ pub(super) async fn file_states(
     manager: &SystemdManager,
     units: &[UnitName],
 ) -> Result<Vec<Option<String>>, SystemdError> {
-    let mut states = Vec::with_capacity(units.len().min(MAX_LIST));
-    for unit in units.iter().take(MAX_LIST) {
+    let mut states = Vec::with_capacity(units.len().min(MAX_LIST_ENTRIES));
+    for unit in units.iter().take(MAX_LIST_ENTRIES) {
         states.push(file_state(manager, unit).await?);
     }
     Ok(states)
 }
 
-async fn all(
+async fn all_properties(
     connection: &Connection,
     path: &OwnedObjectPath,
 ) -> Result<HashMap<String, OwnedVariant>, SystemdError> {
@@ -234,7 +238,7 @@ impl Properties {
 
     fn list(&mut self, name: &'static str) -> Result<Vec<String>, SystemdError> {
         let list: Vec<String> = self.take(name)?.try_into().map_err(|_| malformed(name))?;
-        Ok(list.iter().take(MAX_LIST).map(|item| sanitize(item)).collect())
+        Ok(list.iter().take(MAX_LIST_ENTRIES).map(|item| sanitize(item)).collect())
     }
 }
 

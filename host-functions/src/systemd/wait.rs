@@ -10,13 +10,13 @@ use super::name::UnitName;
 use super::unit::{self, Unit};
 
 /// Interval between two reads of the unit.
-const LOOK: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Time limits for waiting on a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Wait {
     /// Maximum time to wait.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Time that the unit must stay in one state. With zero, a unit that is not changing is
     /// returned at once.
     pub steady: Duration,
@@ -32,10 +32,10 @@ pub(super) async fn settled(
     let mut since = begin;
     loop {
         let is_settled = !unit.is_changing() && since.elapsed() >= wait.steady;
-        if is_settled || begin.elapsed() >= wait.patience {
+        if is_settled || begin.elapsed() >= wait.timeout {
             return Ok(unit);
         }
-        sleep(LOOK.min(wait.patience.saturating_sub(begin.elapsed()))).await;
+        sleep(POLL_INTERVAL.min(wait.timeout.saturating_sub(begin.elapsed()))).await;
         let now = unit::read(manager, name).await?;
         if !is_same_state(&unit, &now) {
             since = Instant::now();

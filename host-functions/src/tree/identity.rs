@@ -54,7 +54,7 @@ impl StatFingerprint {
     }
 
     /// Returns true if both states are equal apart from the change time, which a rename updates.
-    pub(crate) fn same_but_renamed(&self, other: &Self) -> bool {
+    pub(crate) fn equals_ignoring_change_time(&self, other: &Self) -> bool {
         Self { changed: other.changed, ..*self } == *other
     }
 }
@@ -64,7 +64,7 @@ impl StatFingerprint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct DirectoryIdentity {
     identity: FileIdentity,
-    born: Option<(i64, u32)>,
+    birth_time: Option<(i64, u32)>,
 }
 
 impl DirectoryIdentity {
@@ -74,7 +74,7 @@ impl DirectoryIdentity {
         let known = StatxFlags::from_bits_retain(statx.stx_mask).contains(StatxFlags::BTIME);
         Ok(Self {
             identity,
-            born: known.then_some((statx.stx_btime.tv_sec, statx.stx_btime.tv_nsec)),
+            birth_time: known.then_some((statx.stx_btime.tv_sec, statx.stx_btime.tv_nsec)),
         })
     }
 }

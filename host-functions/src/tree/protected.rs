@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 
 use host_access::text::escape_bytes;
-use host_access::{NEVER, is_beneath};
+use host_access::{KERNEL_DIRECTORIES, is_beneath};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -69,14 +69,15 @@ pub(crate) enum ObjectImpact {
 
 impl ProtectedObjects {
     pub(crate) fn new(root: &Root) -> Self {
-        let inner = Inner { paths: NEVER.map(<[u8]>::to_vec).into(), ..Inner::default() };
+        let inner =
+            Inner { paths: KERNEL_DIRECTORIES.map(<[u8]>::to_vec).into(), ..Inner::default() };
         let protected = Self {
             root: root.identity(),
             root_path: root.path().to_owned(),
             inner: RwLock::new(inner),
         };
         let mut inner = protected.inner.write().unwrap_or_else(PoisonError::into_inner);
-        for never in NEVER {
+        for never in KERNEL_DIRECTORIES {
             // Directories that do not exist yet are protected by path only.
             let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::DIRECTORY | OFlags::CLOEXEC;
             if let Ok(fd) = rustix::fs::openat(root.fd(), &never[1..], flags, Mode::empty())
@@ -148,7 +149,7 @@ impl ProtectedObjects {
     /// Returns a description of the protected object that is `parent` or contains it, if any.
     pub(crate) fn find_parent(&self, parent: BorrowedFd<'_>) -> Result<Option<String>, Errno> {
         let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
-        if is_of_kernel(parent)? {
+        if is_on_kernel_file_system(parent)? {
             return Ok(Some("a kernel file system".to_owned()));
         }
         self.find_above(parent, |directory| {
@@ -192,12 +193,12 @@ impl ProtectedObjects {
     /// Returns a description of the protected object if `object` is one. If the call displaces
     /// `object`, also checks for protected objects inside it.
     pub(crate) fn find_object(&self, object: FileIdentity, touch: ObjectImpact) -> Option<String> {
-        self.inner.read().unwrap_or_else(PoisonError::into_inner).of_object(object, touch)
+        self.inner.read().unwrap_or_else(PoisonError::into_inner).describe_object(object, touch)
     }
 }
 
 impl Inner {
-    fn of_object(&self, object: FileIdentity, touch: ObjectImpact) -> Option<String> {
+    fn describe_object(&self, object: FileIdentity, touch: ObjectImpact) -> Option<String> {
         let itself = self.objects.get(&object).map(|name| format!("`{name}`"));
         match touch {
             ObjectImpact::InPlace => itself,
@@ -212,7 +213,7 @@ impl Inner {
 
 /// Returns true if the object is on a file system that controls the kernel. Single files of such a
 /// file system can be mounted anywhere.
-pub(crate) fn is_of_kernel(object: BorrowedFd<'_>) -> Result<bool, Errno> {
+pub(crate) fn is_on_kernel_file_system(object: BorrowedFd<'_>) -> Result<bool, Errno> {
     Ok(KERNEL_FILE_SYSTEMS.contains(&(rustix::fs::fstatfs(object)?.f_type as u64)))
 }
 

@@ -14,7 +14,7 @@ use super::identity::DirectoryIdentity;
 pub(crate) struct HolderRegistry {
     held: Mutex<HashMap<(DirectoryIdentity, Vec<u8>), ObjectHolder>>,
     /// Addresses of resources by the paths that they manage in the real home of a user.
-    in_homes: Mutex<HashMap<Vec<u8>, String>>,
+    home_path_holders: Mutex<HashMap<Vec<u8>, String>>,
 }
 
 /// Finds the resource of the run that claims a path. Used for paths behind symbolic links, which
@@ -47,15 +47,19 @@ pub struct ObjectHolder {
 
 impl HolderRegistry {
     pub(crate) fn note_in_home(&self, path: &[u8], resource: &str) {
-        self.in_homes
+        self.home_path_holders
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(path.to_vec(), resource.to_owned());
     }
 
     pub(crate) fn holder_in_home(&self, path: &[u8]) -> Option<ObjectHolder> {
-        let resource =
-            self.in_homes.lock().unwrap_or_else(PoisonError::into_inner).get(path)?.clone();
+        let resource = self
+            .home_path_holders
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(path)?
+            .clone();
         Some(ObjectHolder { resource, path: path.to_vec() })
     }
 

@@ -20,10 +20,10 @@ use crate::error::HostCallError;
 const MAX_LINKS: u32 = 40;
 
 /// Maximum number of attempts to open a path that keeps changing.
-const MAX_TRIES: u32 = 16;
+const MAX_OPEN_ATTEMPTS: u32 = 16;
 
 /// Maximum length of a path with its links expanded, in bytes.
-const MAX_EXPANDED: usize = 16 * 1024;
+const MAX_EXPANDED_PATH_BYTES: usize = 16 * 1024;
 
 /// Magic number of procfs, whose magic links can lead anywhere.
 pub(crate) const PROC_MAGIC: u64 = 0x9fa0;
@@ -52,7 +52,7 @@ pub(crate) fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<PathTarget
     let doing = || format!("resolving `{}`", escape_bytes(path));
     let mut links = 0;
     let mut expanded = path.to_vec();
-    for _ in 0..MAX_TRIES {
+    for _ in 0..MAX_OPEN_ATTEMPTS {
         match open_plain(root.fd(), &expanded, flags, ResolveFlags::IN_ROOT) {
             Ok(fd) => return Ok(PathTarget::Opened { fd, path: expanded }),
             Err(Errno::NOENT) => return Ok(PathTarget::Missing { path: expanded }),
@@ -128,7 +128,7 @@ fn open_plain(
             within | NO_LINKS,
         ) {
             // The kernel could not rule out that a rename moved the path out of the root.
-            Err(Errno::AGAIN | Errno::INTR) if tries < MAX_TRIES => tries += 1,
+            Err(Errno::AGAIN | Errno::INTR) if tries < MAX_OPEN_ATTEMPTS => tries += 1,
             result => return result,
         }
     }
@@ -173,18 +173,18 @@ impl<'r> Walk<'r> {
     }
 
     fn run(mut self) -> Result<WalkOutcome, HostCallError> {
-        let mut directory = self.open_here()?;
+        let mut directory = self.open_current_directory()?;
         while let Some(part) = self.rest.pop() {
             match part.as_slice() {
                 b"." => {}
                 b".." => {
                     self.at = split(&self.at)
                         .map_or_else(|| b"/".to_vec(), |(parent, _)| parent.to_vec());
-                    directory = self.open_here()?;
+                    directory = self.open_current_directory()?;
                 }
                 name => match self.step(directory.as_fd(), name)? {
-                    WalkStep::Into(fd) => directory = fd,
-                    WalkStep::Jump => directory = self.open_here()?,
+                    WalkStep::Descend(fd) => directory = fd,
+                    WalkStep::FollowedLink => directory = self.open_current_directory()?,
                     WalkStep::End(walked) => return Ok(walked),
                 },
             }
@@ -216,15 +216,15 @@ impl<'r> Walk<'r> {
                 let target = rustix::fs::readlinkat(&fd, "", Vec::new())
                     .map_err(|errno| self.failed(errno))?;
                 self.follow(target.as_bytes())?;
-                Ok(WalkStep::Jump)
+                Ok(WalkStep::FollowedLink)
             }
             FileType::Directory => {
                 self.at = next;
-                Ok(WalkStep::Into(fd))
+                Ok(WalkStep::Descend(fd))
             }
             _ if self.rest.is_empty() => {
                 self.at = next;
-                Ok(WalkStep::Into(fd))
+                Ok(WalkStep::Descend(fd))
             }
             _ => Ok(WalkStep::End(WalkOutcome::NotDirectory {
                 path: self.append_remaining(next.clone()),
@@ -248,7 +248,7 @@ impl<'r> Walk<'r> {
                 escape_bytes(next),
                 escape_bytes(self.declared)
             );
-            Err(HostCallError::UnsafePath(truncate(text, crate::error::MAX_ERROR_TEXT)))
+            Err(HostCallError::UnsafePath(truncate(text, crate::error::MAX_ERROR_TEXT_BYTES)))
         };
         let statfs = rustix::fs::fstatfs(link).map_err(|errno| self.failed(errno))?;
         if statfs.f_type as u64 == PROC_MAGIC {
@@ -270,7 +270,7 @@ impl<'r> Walk<'r> {
         let length = target.len()
             + self.at.len()
             + self.rest.iter().map(|part| part.len() + 1).sum::<usize>();
-        if *self.links > MAX_LINKS || length > MAX_EXPANDED {
+        if *self.links > MAX_LINKS || length > MAX_EXPANDED_PATH_BYTES {
             let declared = escape_bytes(self.declared);
             return Err(HostCallError::UnsafePath(format!(
                 "resolving `{declared}`: more than {MAX_LINKS} symbolic links"
@@ -283,7 +283,7 @@ impl<'r> Walk<'r> {
         Ok(())
     }
 
-    fn open_here(&self) -> Result<OwnedFd, HostCallError> {
+    fn open_current_directory(&self) -> Result<OwnedFd, HostCallError> {
         open_plain(
             self.root.fd(),
             &self.at,
@@ -320,8 +320,8 @@ impl<'r> Walk<'r> {
 
 /// Result of one step.
 enum WalkStep {
-    Into(OwnedFd),
-    Jump,
+    Descend(OwnedFd),
+    FollowedLink,
     End(WalkOutcome),
 }
 

@@ -84,22 +84,22 @@ impl SecretFiles {
     pub fn save_with(&self, saved: &[SecretFile], save: SaveSecretFiles) -> io::Result<()> {
         let (save, current) = (
             self.save.get_or_init(|| save),
-            current(&self.marks.read().unwrap_or_else(PoisonError::into_inner)),
+            marks_to_save(&self.marks.read().unwrap_or_else(PoisonError::into_inner)),
         );
         if current == saved { Ok(()) } else { save(&current) }
     }
 
     fn update(&self, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<Mark>>)) -> io::Result<()> {
         let mut marks = self.marks.write().unwrap_or_else(PoisonError::into_inner);
-        let before = current(&marks);
+        let before = marks_to_save(&marks);
         change(&mut marks);
-        let after = current(&marks);
+        let after = marks_to_save(&marks);
         self.save.get().filter(|_| before != after).map_or(Ok(()), |save| save(&after))
     }
 
     /// Returns the marked paths, also those without a file.
     pub(crate) fn paths(&self) -> Vec<Vec<u8>> {
-        current(&self.marks.read().unwrap_or_else(PoisonError::into_inner))
+        marks_to_save(&self.marks.read().unwrap_or_else(PoisonError::into_inner))
             .into_iter()
             .map(|file| file.path)
             .collect()
@@ -109,8 +109,9 @@ impl SecretFiles {
     pub(crate) fn existing(&self, root: &Root) -> Vec<PathBuf> {
         let is_file = |stat: Stat| FileType::from_raw_mode(stat.st_mode).is_file();
         let paths = self.paths().into_iter().chain(password_paths());
-        let existing =
-            paths.filter(|path| entry(root, path).and_then(|(_, stat)| stat).is_some_and(is_file));
+        let existing = paths.filter(|path| {
+            lookup_entry(root, path).and_then(|(_, stat)| stat).is_some_and(is_file)
+        });
         existing.map(|path| OsStr::from_bytes(&path).into()).collect()
     }
 
@@ -135,7 +136,7 @@ impl SecretFiles {
 
     /// Returns the widest mode of a file whose secret was written under another path. `None` for
     /// any other file.
-    pub(crate) fn moved(&self, root: &Root, resolved: &ResolvedPath) -> Option<u32> {
+    pub(crate) fn moved_secret_mode(&self, root: &Root, resolved: &ResolvedPath) -> Option<u32> {
         let (widest_mode, digest) = read_label(resolved)?;
         let marks = self.marks.read().unwrap_or_else(PoisonError::into_inner);
         let is_own =
@@ -162,7 +163,7 @@ impl SecretFiles {
             .filter(|mark| mark.is_at(root, resolved));
         let has_other_names = stat.st_nlink > 1 || resolved.is_mount_point();
         let is_same = |mark: &&Mark| {
-            entry(root, &mark.file.path)
+            lookup_entry(root, &mark.file.path)
                 .and_then(|(_, stat)| stat)
                 .is_some_and(|stat| FileIdentity::of(&stat) == identity)
         };
@@ -218,7 +219,7 @@ impl SecretFiles {
 
 impl Mark {
     fn is_at(&self, root: &Root, resolved: &ResolvedPath) -> bool {
-        entry(root, &self.file.path)
+        lookup_entry(root, &self.file.path)
             .is_some_and(|(directory, _)| FileIdentity::of_fd(&resolved.parent) == Ok(directory))
     }
 }
@@ -253,7 +254,7 @@ fn read_label(resolved: &ResolvedPath) -> Option<(Option<u32>, String)> {
 }
 
 /// Returns the marks that later runs need, sorted by path.
-fn current(marks: &BTreeMap<Vec<u8>, Vec<Mark>>) -> Vec<SecretFile> {
+fn marks_to_save(marks: &BTreeMap<Vec<u8>, Vec<Mark>>) -> Vec<SecretFile> {
     let marks = marks.values().flatten().filter(|mark| mark.state == MarkState::Secret);
     let mut files: Vec<SecretFile> = marks.map(|mark| mark.file.clone()).collect();
     files.sort_by(|left, right| left.path.cmp(&right.path));
@@ -275,7 +276,7 @@ fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<Se
         return None;
     }
     let is_same = |path: &Vec<u8>| {
-        entry(root, path)
+        lookup_entry(root, path)
             .and_then(|(_, stat)| stat)
             .is_some_and(|found| FileIdentity::of(&found) == FileIdentity::of(stat))
     };
@@ -283,7 +284,7 @@ fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<Se
 }
 
 /// Returns the directory of `path`, and the object at `path` if there is one.
-fn entry(root: &Root, path: &[u8]) -> Option<(FileIdentity, Option<Stat>)> {
+fn lookup_entry(root: &Root, path: &[u8]) -> Option<(FileIdentity, Option<Stat>)> {
     let (directory, name) = split(path)?;
     let PathTarget::Opened { fd, .. } = open_directory(root, directory).ok()? else { return None };
     Some((

@@ -7,7 +7,7 @@ use std::str::FromStr;
 pub const STAGING_PREFIX: &str = ".runtime-";
 
 /// Maximum length of a staging name, in bytes.
-pub const MAX_STAGING_NAME: usize = 64;
+pub const MAX_STAGING_NAME_BYTES: usize = 64;
 
 /// File name of a staged object: `.runtime-` followed by lowercase letters, digits or `-`. The
 /// intent records it, so that recovery finds the leftovers of an interrupted run.
@@ -17,7 +17,7 @@ pub struct StagingName(String);
 /// Error for text that is not a staging name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a staging name must be `{STAGING_PREFIX}` and lower-case letters, digits or `-`, at most {MAX_STAGING_NAME} bytes"
+    "a staging name must be `{STAGING_PREFIX}` and lower-case letters, digits or `-`, at most {MAX_STAGING_NAME_BYTES} bytes"
 )]
 pub struct StagingNameError;
 
@@ -36,7 +36,7 @@ impl FromStr for StagingName {
         let plain = rest
             .bytes()
             .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-        if rest.is_empty() || text.len() > MAX_STAGING_NAME || !plain {
+        if rest.is_empty() || text.len() > MAX_STAGING_NAME_BYTES || !plain {
             return Err(StagingNameError);
         }
         Ok(Self(text.to_owned()))

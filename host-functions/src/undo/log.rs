@@ -164,7 +164,9 @@ impl Log {
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
                 Ok(UndoEntry::Before { resource, object, state }) => match positions.get(&object) {
-                    Some(&position) => ChangedObject::change_again(&mut objects[position], state),
+                    Some(&position) => {
+                        ChangedObject::merge_later_state(&mut objects[position], state)
+                    }
                     None => {
                         positions.insert(object.clone(), objects.len());
                         objects.push(ChangedObject {
@@ -225,7 +227,7 @@ impl Log {
 
 impl ChangedObject {
     /// Adds the content from a later state, if only attributes had changed until then.
-    fn change_again(&mut self, later: ObjectState) {
+    fn merge_later_state(&mut self, later: ObjectState) {
         self.after = None;
         if self.before.extent() == Extent::Attributes
             && let (ObjectState::Path(before), ObjectState::Path(later)) = (&mut self.before, later)

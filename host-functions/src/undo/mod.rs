@@ -14,7 +14,7 @@ mod state;
 pub use log::Log;
 pub(crate) use log::{RecordedCommand, UndoAction};
 pub use plan::{StepEffect, Undo, UndoStep};
-pub use recorder::{NewLog, Recorder};
+pub use recorder::{LogSettings, Recorder};
 pub(crate) use state::{
     Extent, ObjectName, ObjectState, PathKind, PathState, ServiceState, TextOrBytes,
 };

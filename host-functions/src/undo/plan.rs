@@ -13,7 +13,7 @@ use crate::context::HostContext;
 use crate::node::Node;
 
 /// Time limit of each step.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(15 * 60);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// One thing that an undo does, or cannot do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,7 +90,7 @@ impl Undo {
             half_restored.map(|object| &object.name).collect();
         let mut steps = Vec::new();
         for (index, object) in log.objects.iter().enumerate().rev() {
-            context.set_deadline(Instant::now() + TIMEOUT);
+            context.set_deadline(Instant::now() + STEP_TIMEOUT);
             let planner = Planner {
                 context: &context,
                 log: &log,

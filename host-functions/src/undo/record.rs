@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::log::{UndoAction, UndoEntry};
-use super::recorder::not_recorded;
+use super::recorder::recording_error;
 use super::state::{ContentCopy, Extent, ObjectName, ObjectState, TextOrBytes};
 use crate::accounts::AccountKind;
 use crate::context::HostContext;
@@ -57,7 +57,7 @@ impl HostContext {
         extent: Extent,
     ) -> Result<bool, HostCallError> {
         let node = Arc::clone(self.node());
-        let has_log = node.recorder().log().map_err(not_recorded)?.is_some();
+        let has_log = node.recorder().log().map_err(recording_error)?.is_some();
         if !has_log && !matches!(object, ObjectName::Path(_)) {
             return Ok(true);
         }
@@ -168,7 +168,7 @@ impl HostContext {
     pub fn end_change(&mut self) -> BTreeSet<Vec<u8>> {
         /// Time for the states that a program or systemd must tell, also after the deadline of the
         /// resource.
-        const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+        const STATE_QUERY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
         let (node, deadline) = (Arc::clone(self.node()), self.deadline());
         let changing = node
             .recorder()
@@ -182,10 +182,10 @@ impl HostContext {
         let has_unit = changing.keys().any(|object| matches!(object, ObjectName::Unit(_)));
         let is_of_systemd = |object: &ObjectName| matches!(object, ObjectName::Path(TextOrBytes(path)) if is_read_at_reload(path) && !(has_unit && is_enabling_link(path)));
         if changing.keys().any(is_of_systemd) {
-            node.systemd().note_unread(&self.permissions().resource);
+            node.systemd().mark_awaiting_reload(&self.permissions().resource);
         }
         for (object, was_absent) in changing {
-            self.set_deadline(deadline.max(std::time::Instant::now() + PATIENCE));
+            self.set_deadline(deadline.max(std::time::Instant::now() + STATE_QUERY_TIMEOUT));
             let extent = node
                 .recorder()
                 .lock()

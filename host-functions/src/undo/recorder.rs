@@ -16,7 +16,7 @@ use crate::error::HostCallError;
 
 /// Place and settings of a log.
 #[derive(Debug)]
-pub struct NewLog {
+pub struct LogSettings {
     /// Directory that only root can access. An existing log in it is continued.
     pub directory: PathBuf,
     /// First entry of the log.
@@ -24,10 +24,10 @@ pub struct NewLog {
     /// Key for the digests of contents.
     pub key: String,
     /// Maximum size of all old contents, in bytes.
-    pub room: u64,
+    pub max_content_bytes: u64,
 }
 
-type CreateLog = Box<dyn Fn() -> io::Result<NewLog> + Send>;
+type CreateLog = Box<dyn Fn() -> io::Result<LogSettings> + Send>;
 
 /// Record of the current run. Without a log, it only knows which paths each resource has created.
 #[derive(Default)]
@@ -37,7 +37,7 @@ pub struct Recorder(Mutex<Recording>);
 pub(super) struct Recording {
     create_log: Option<CreateLog>,
     pub(super) log: Option<Arc<OpenLog>>,
-    /// Key for a plan of an undo, which has no log.
+    /// Key for the digests of contents: that of the log, or the one set for a plan of an undo.
     key: String,
     /// Objects whose earlier state is in the log.
     pub(super) recorded: BTreeMap<ObjectName, Extent>,
@@ -48,7 +48,7 @@ pub(super) struct Recording {
 pub(super) struct OpenLog {
     file: File,
     directory: PathBuf,
-    room: AtomicU64,
+    remaining_bytes: AtomicU64,
     copies: AtomicU64,
 }
 
@@ -61,7 +61,7 @@ impl std::fmt::Debug for Recorder {
 impl Recorder {
     /// Starts a new record. `create_log` is called at the first change, so a run without changes
     /// writes nothing.
-    pub fn start(&self, create_log: impl Fn() -> io::Result<NewLog> + Send + 'static) {
+    pub fn start(&self, create_log: impl Fn() -> io::Result<LogSettings> + Send + 'static) {
         *self.lock() = Recording { create_log: Some(Box::new(create_log)), ..Recording::default() };
     }
 
@@ -87,22 +87,27 @@ impl Recorder {
     pub(super) fn log(&self) -> io::Result<Option<Arc<OpenLog>>> {
         let mut recording = self.lock();
         if let (None, Some(create_log)) = (&recording.log, &recording.create_log) {
-            let NewLog { directory, header, key, room } = create_log()?;
+            let LogSettings { directory, header, key, max_content_bytes } = create_log()?;
             let file = log::open_to_append(&directory, &header)?;
-            recording.log =
-                Some(Arc::new(OpenLog { file, directory, room: room.into(), copies: 0.into() }));
+            recording.log = Some(Arc::new(OpenLog {
+                file,
+                directory,
+                remaining_bytes: max_content_bytes.into(),
+                copies: 0.into(),
+            }));
             recording.key = key;
         }
         Ok(recording.log.clone())
     }
 
-    /// Returns the keyed digest of the rest of `file`. With `stores`, also copies it to the log's
-    /// directory, if there is room.
-    pub(crate) fn digest(&self, file: &File, stores: bool) -> io::Result<String> {
-        let log = if stores { self.log()? } else { None };
+    /// Returns the keyed digest of the rest of `file`. With `keeps_copy`, also copies it to the
+    /// log's directory, if there is room.
+    pub(crate) fn digest(&self, file: &File, keeps_copy: bool) -> io::Result<String> {
+        let log = if keeps_copy { self.log()? } else { None };
         let size = file.metadata()?.len();
         let take_room = |log: &Arc<OpenLog>| {
-            log.room.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size))
+            log.remaining_bytes
+                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size))
         };
         let mut copy =
             log.filter(|log| take_room(log).is_ok()).and_then(|log| ContentCopy::new(&log).ok());
@@ -140,15 +145,19 @@ impl Recorder {
     }
 
     pub(super) fn append(&self, entry: &UndoEntry) -> Result<(), HostCallError> {
-        let Some(log) = self.log().map_err(not_recorded)? else { return Ok(()) };
-        log::append(&log.file, entry).map_err(not_recorded)?;
+        let Some(log) = self.log().map_err(recording_error)? else { return Ok(()) };
+        log::append(&log.file, entry).map_err(recording_error)?;
         // If the power fails, an undo may miss a new object or an old mode, but no old content.
         let has_content = matches!(entry, UndoEntry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))));
         let is_of_path = matches!(
             entry,
             UndoEntry::Before { object: ObjectName::Path(_), .. } | UndoEntry::After { .. }
         );
-        if has_content || !is_of_path { log.file.sync_data().map_err(not_recorded) } else { Ok(()) }
+        if has_content || !is_of_path {
+            log.file.sync_data().map_err(recording_error)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -187,7 +196,7 @@ impl Drop for ContentCopy {
     }
 }
 
-pub(super) fn not_recorded(error: io::Error) -> HostCallError {
+pub(super) fn recording_error(error: io::Error) -> HostCallError {
     let errno = rustix::io::Errno::from_io_error(&error).unwrap_or(rustix::io::Errno::IO);
     HostCallError::system(errno, "recording the present state for `runtime undo`")
 }

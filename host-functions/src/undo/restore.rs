@@ -6,7 +6,7 @@ use std::time::Instant;
 use host_access::text::with_output;
 
 use super::log::{ChangedObject, RecordedCommand, UndoAction};
-use super::plan::{LogPosition, StepEffect, TIMEOUT, Undo};
+use super::plan::{LogPosition, STEP_TIMEOUT, StepEffect, Undo};
 use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::accounts::AccountKind;
 use crate::error::HostCallError;
@@ -37,19 +37,19 @@ impl Undo {
     ///
     /// Each step can be made again, so a new plan completes an undo that was killed.
     pub fn apply(&mut self) {
-        self.make_stage(UndoStage::UndoCommands);
+        self.run_stage(UndoStage::UndoCommands);
         self.stop_units_that_lose_their_file();
-        self.make_stage(UndoStage::StopServices);
-        self.make_stage(UndoStage::Directories);
-        self.make_stage(UndoStage::Objects);
-        self.make_stage(UndoStage::Memberships);
+        self.run_stage(UndoStage::StopServices);
+        self.run_stage(UndoStage::Directories);
+        self.run_stage(UndoStage::Objects);
+        self.run_stage(UndoStage::Memberships);
         self.restore_packages();
         self.reload_units();
-        self.make_stage(UndoStage::StartServices);
-        self.make_stage(UndoStage::Refreshes);
+        self.run_stage(UndoStage::StartServices);
+        self.run_stage(UndoStage::Refreshes);
     }
 
-    fn positions(&self, stage: UndoStage) -> Vec<usize> {
+    fn step_indices(&self, stage: UndoStage) -> Vec<usize> {
         let is_in_stage = |position: &usize| match self.steps[*position].source {
             LogPosition::Action(index) => match self.log.actions[index].2 {
                 UndoAction::Undo(_) => stage == UndoStage::UndoCommands,
@@ -87,12 +87,12 @@ impl Undo {
         positions
     }
 
-    fn make_stage(&mut self, stage: UndoStage) {
-        for position in self.positions(stage) {
-            self.begin(position);
+    fn run_stage(&mut self, stage: UndoStage) {
+        for position in self.step_indices(stage) {
+            self.begin_step(position);
             let result = match self.steps[position].source {
                 LogPosition::Object(index) => self.restore(index, stage),
-                LogPosition::Action(index) => self.act(index),
+                LogPosition::Action(index) => self.run_action(index),
             };
             self.context.end_change();
             if let Err(error) = result {
@@ -110,13 +110,18 @@ impl Undo {
             if let LogPosition::Object(index) = step.source
                 && let ObjectName::Path(TextOrBytes(path)) = &self.log.objects[index].name
             {
-                units.extend(self.context.units_of(path).into_iter().map(|unit| (position, unit)));
+                units.extend(
+                    self.context
+                        .units_lost_with_file(path)
+                        .into_iter()
+                        .map(|unit| (position, unit)),
+                );
             }
         }
         // A socket or timer would start its service again.
         units.sort_by_key(|(_, unit)| unit.ends_with(".service"));
         for (position, unit) in units {
-            self.begin(position);
+            self.begin_step(position);
             if let Err(error) = self.context.stop_and_disable(&unit) {
                 self.steps[position].effect = StepEffect::Failed(error.to_string());
             }
@@ -124,9 +129,9 @@ impl Undo {
         }
     }
 
-    fn begin(&mut self, position: usize) {
-        self.context.act_for(&self.steps[position].resource);
-        self.context.set_deadline(Instant::now() + TIMEOUT);
+    fn begin_step(&mut self, position: usize) {
+        self.context.set_undo_resource(&self.steps[position].resource);
+        self.context.set_deadline(Instant::now() + STEP_TIMEOUT);
     }
 
     fn restore(&mut self, index: usize, stage: UndoStage) -> Result<(), HostCallError> {
@@ -187,7 +192,7 @@ impl Undo {
     /// Restores all packages of a manager in one transaction, since they may need each other.
     fn restore_packages(&mut self) {
         let mut transactions = BTreeMap::<(u8, PackageManager), Vec<(usize, PackageChange)>>::new();
-        for position in self.positions(UndoStage::Packages) {
+        for position in self.step_indices(UndoStage::Packages) {
             let LogPosition::Object(index) = self.steps[position].source else { continue };
             let ChangedObject { name, before, .. } = &self.log.objects[index];
             let (ObjectName::Package(manager, subject) | ObjectName::Hold(manager, subject)) = name
@@ -217,7 +222,7 @@ impl Undo {
         for ((_, manager), changes) in transactions {
             let (positions, changes): (Vec<usize>, Vec<PackageChange>) =
                 changes.into_iter().unzip();
-            self.begin(positions[0]);
+            self.begin_step(positions[0]);
             let restored = self.context.restore_packages(manager, changes);
             self.context.end_change();
             if let Err(error) = restored {
@@ -240,11 +245,11 @@ impl Undo {
         let systemd = self.context.node().systemd();
         if systemd.is_init() && self.log.objects.iter().any(is_of_systemd) {
             // If systemd does not answer, the steps for its units say so.
-            let _ = systemd.daemon_reload(Instant::now() + TIMEOUT);
+            let _ = systemd.daemon_reload(Instant::now() + STEP_TIMEOUT);
         }
     }
 
-    fn act(&mut self, index: usize) -> Result<(), HostCallError> {
+    fn run_action(&mut self, index: usize) -> Result<(), HostCallError> {
         let (number, _, action) = self.log.actions[index].clone();
         match &action {
             UndoAction::Refresh { service, is_reload } => {
@@ -277,14 +282,14 @@ impl Undo {
 
     fn run(&self, command: &RecordedCommand) -> Result<(), HostCallError> {
         let node = self.context.node();
-        let ran = own_spec(node.root(), &[], TIMEOUT, ProcessIsolation::Free)
+        let ran = own_spec(node.root(), &[], STEP_TIMEOUT, ProcessIsolation::Free)
             .and_then(|base| node.runner().run(&command.spec(base)));
         let report =
             ran.map_err(|error| HostCallError::Other(format!("cannot run the command: {error}")))?;
         node.packages().invalidate();
         match report.ended {
             ProcessStatus::Exited(0) => Ok(()),
-            _ if command.has_secret || node.known_secrets().are_in(&report.stderr) => {
+            _ if command.has_secret || node.known_secrets().occur_in(&report.stderr) => {
                 Err(HostCallError::Other("the command failed; its output is sensitive".to_owned()))
             }
             _ => Err(HostCallError::Other(with_output("the command failed", &report.stderr))),

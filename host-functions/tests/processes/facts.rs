@@ -46,7 +46,7 @@ fn custom(root: &Path) -> Result<Json, String> {
 }
 
 /// Returns the error for a fact that this script should print.
-fn refusal(script: &str) -> String {
+fn script_error(script: &str) -> String {
     custom(root(&[("a", script)]).path()).expect_err(script)
 }
 
@@ -81,24 +81,29 @@ fn fact_program_changes_nothing() {
 #[test]
 fn invalid_fact_output_is_not_quoted() {
     let path = "custom fact `/etc/runtime/facts.d/a`:";
-    assert_eq!(refusal("exit 3"), format!("{path} the program exited with code 3; "));
-    assert_eq!(refusal("kill -TERM $$"), format!("{path} the program was killed by signal 15; "));
+    assert_eq!(script_error("exit 3"), format!("{path} the program exited with code 3; "));
     assert_eq!(
-        refusal("echo hunter2"),
+        script_error("kill -TERM $$"),
+        format!("{path} the program was killed by signal 15; ")
+    );
+    assert_eq!(
+        script_error("echo hunter2"),
         format!("{path} the program printed invalid JSON at line 1, column 1; ")
     );
     let long_output = "i=0; while [ $i -lt 66 ]; do printf '%01024d' 1; i=$((i+1)); done";
     assert_eq!(
-        refusal(long_output),
+        script_error(long_output),
         format!("{path} the output exceeds the limit of 65536 bytes; ")
     );
-    assert!(refusal(r#"echo '"\u001b[0m"'"#).contains("control characters"));
-    assert!(refusal("echo 1; echo 2").contains("invalid JSON at line 2"));
+    assert!(script_error(r#"echo '"\u001b[0m"'"#).contains("control characters"));
+    assert!(script_error("echo 1; echo 2").contains("invalid JSON at line 2"));
 }
 
 #[test]
 fn endless_fact_program_is_killed() {
-    assert!(refusal("while true; do :; done").contains("the program timed out: the limit is 5 s"));
+    assert!(
+        script_error("while true; do :; done").contains("the program timed out: the limit is 5 s")
+    );
 }
 
 #[test]

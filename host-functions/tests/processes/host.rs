@@ -61,7 +61,7 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
     let actions = ["query", "run"].map(str::to_owned).to_vec();
     let permissions = Permissions {
         resource: "exec.a".into(),
-        slots: "exec.a".into(),
+        slot_prefix: "exec.a".into(),
         provider: None,
         module: ModuleLabel { name: "exec".into(), digest: format!("sha256:{}", "0".repeat(64)) },
         requested: requested.to_vec().into(),
@@ -77,7 +77,7 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
         secret_limit: None,
     };
     let node = Node::open_with(Path::new("/"), &[], runner()).unwrap();
-    node.audit().keep();
+    node.audit().keep_records_in_memory();
     let mut context = HostContext::new(
         Arc::new(node),
         permissions,

@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const MAX_STRIP: u32 = 100;
 
 /// Maximum number of names in `include`.
-const MAX_INCLUDE: usize = 1_000;
+const MAX_INCLUDE_NAMES: usize = 1_000;
 
 /// Files of an archive, or their absence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ impl Desired {
         }
         let is_name = |name: &String| path::check(&format!("/{name}")).is_ok() && !name.is_empty();
         let is_valid = |names: &Vec<String>| {
-            (1..=MAX_INCLUDE).contains(&names.len()) && names.iter().all(is_name)
+            (1..=MAX_INCLUDE_NAMES).contains(&names.len()) && names.iter().all(is_name)
         };
         if !include.as_ref().is_none_or(is_valid) {
             return Err(Diagnostic::at(
@@ -94,7 +94,7 @@ impl Desired {
             .capability("files.write");
         let Some(source) = &self.source else { return Ok(semantics) };
         let Some(asset) = source.asset.name() else {
-            return Err(Diagnostic::at(crate::SOURCE, "the archive has no asset").into());
+            return Err(Diagnostic::at(crate::SOURCE_SLOT, "the archive has no asset").into());
         };
         let has_names = [&source.owner, &source.group]
             .into_iter()

@@ -18,7 +18,7 @@ use runtime_sdk::{
 use work::{Applied, Work};
 
 /// Slot of the archive.
-const SOURCE: &str = "source";
+const SOURCE_SLOT: &str = "source";
 
 pub struct Archive;
 
@@ -58,11 +58,11 @@ impl Definition for Archive {
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let path = Attributes::path(parameters)?.0;
         if Attributes::ensure(parameters)? == Presence::Absent {
-            refuse_meaningless(parameters)?;
+            reject_inapplicable_attributes(parameters)?;
             return Ok(Compiled::new(Desired { path, source: None }));
         }
         let missing =
-            || Diagnostic::at(SOURCE, "the archive needs `source`, or `ensure = \"absent\"`");
+            || Diagnostic::at(SOURCE_SLOT, "the archive needs `source`, or `ensure = \"absent\"`");
         let file = Attributes::source(parameters)?.ok_or_else(missing)?;
         let source = Source {
             asset: runtime_sdk::Asset::pending(),
@@ -73,12 +73,12 @@ impl Definition for Archive {
         };
         let desired = Desired { path, source: Some(source) };
         desired.check()?;
-        Compiled::new(desired).source_file(SOURCE, file, Attributes::checksum(parameters)?)
+        Compiled::new(desired).source_file(SOURCE_SLOT, file, Attributes::checksum(parameters)?)
     }
 
     fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
         match (slot, &mut desired.source) {
-            (SOURCE, Some(source)) => {
+            (SOURCE_SLOT, Some(source)) => {
                 source.asset.assign(asset);
                 Ok(())
             }
@@ -106,12 +106,12 @@ impl Definition for Archive {
 }
 
 /// Rejects attributes that have no effect if the files must be absent.
-fn refuse_meaningless(parameters: &Parameters) -> DefinitionResult<()> {
+fn reject_inapplicable_attributes(parameters: &Parameters) -> DefinitionResult<()> {
     let refusal = |name: &str| {
         let message = format!("`{name}` has no effect when `ensure` is `absent`");
         Diagnostic::at(name, message).hint(format!("remove `{name}`, or change `ensure`"))
     };
-    for name in [SOURCE, "checksum", "include", "owner", "group"] {
+    for name in [SOURCE_SLOT, "checksum", "include", "owner", "group"] {
         if parameters.has(name)? {
             return Err(refusal(name).into());
         }

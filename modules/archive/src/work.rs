@@ -10,10 +10,10 @@ use runtime_sdk::{
 };
 
 use crate::record::Record;
-use crate::{Desired, SOURCE, Source};
+use crate::{Desired, SOURCE_SLOT, Source};
 
 /// Number of files that a plan names.
-const MAX_NAMED: usize = 3;
+const MAX_FILES_NAMED_IN_PLAN: usize = 3;
 
 /// Necessary changes.
 #[derive(Debug, Clone, Default)]
@@ -47,7 +47,8 @@ pub fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Wor
         match archives::compare(desired.path.as_bytes(), &archive(source, ids), &record.own) {
             // A resource that is no longer declared has no archive to compare with.
             Err(HostError::Denied(_)) if is_same => {
-                let change = Change::new(SOURCE, None, None, "the unpacked files were changed")?;
+                let change =
+                    Change::new(SOURCE_SLOT, None, None, "the unpacked files were changed")?;
                 return Ok(CheckResult::NeedsApply(Needed::new(
                     Action::Update,
                     vec![change],
@@ -93,7 +94,7 @@ fn check_absent(desired: &Desired, record: Record) -> NodeResult<CheckResult<Wor
         .into_iter()
         .filter(|name| !missing.contains(name) && !record.adopted.contains(name))
         .collect();
-    match summary("ensure", "removes", &obsolete)? {
+    match summarize_files("ensure", "removes", &obsolete)? {
         None => in_sync(&Record::default()),
         Some(change) => Ok(CheckResult::NeedsApply(Needed::new(
             Action::Delete,
@@ -128,9 +129,11 @@ pub fn verify(desired: &Desired, work: &Work, ids: &Applied) -> NodeResult<Verif
         let found =
             archives::observe(path, &work.obsolete).before_change("look at the removed files")?;
         let missing: BTreeSet<String> = found.missing.into_iter().collect();
-        let left: Vec<String> =
-            files(&work.obsolete).filter(|name| !missing.contains(*name)).cloned().collect();
-        return match summary("ensure", "removes", &left)? {
+        let left: Vec<String> = without_directories(&work.obsolete)
+            .filter(|name| !missing.contains(*name))
+            .cloned()
+            .collect();
+        return match summarize_files("ensure", "removes", &left)? {
             None => Ok(Verification::Converged(Some(json::value(&Record::default())?))),
             Some(change) => Ok(Verification::NotConverged(vec![change])),
         };
@@ -178,7 +181,10 @@ fn in_sync(record: &Record) -> NodeResult<CheckResult<Work>> {
 }
 
 fn new_record(compared: Comparison, own: &BTreeSet<String>, (owner, group): Applied) -> Record {
-    let adopted = files(&compared.members).filter(|name| !own.contains(*name)).cloned().collect();
+    let adopted = without_directories(&compared.members)
+        .filter(|name| !own.contains(*name))
+        .cloned()
+        .collect();
     let is_own = |name: &String| !name.ends_with('/') || own.contains(name);
     let (own, existing) = compared.members.into_iter().partition(is_own);
     Record { own, adopted, existing, fingerprint: compared.fingerprint, owner, group }
@@ -190,21 +196,24 @@ fn changes(compared: &Comparison) -> NodeResult<Vec<Change>> {
         ("changes", &compared.changed),
         ("removes", &compared.obsolete),
     ];
-    lists.into_iter().filter_map(|(verb, names)| summary(SOURCE, verb, names).transpose()).collect()
+    lists
+        .into_iter()
+        .filter_map(|(verb, names)| summarize_files(SOURCE_SLOT, verb, names).transpose())
+        .collect()
 }
 
-fn files(names: &[String]) -> impl Iterator<Item = &String> {
+fn without_directories(names: &[String]) -> impl Iterator<Item = &String> {
     names.iter().filter(|name| !name.ends_with('/'))
 }
 
 /// Returns a change that counts the files and names the first ones. Directories count only without
 /// files. `None` if there are no names.
-fn summary(attribute: &str, verb: &str, names: &[String]) -> NodeResult<Option<Change>> {
+fn summarize_files(attribute: &str, verb: &str, names: &[String]) -> NodeResult<Option<Change>> {
     if names.is_empty() {
         return Ok(None);
     }
     let (mut named, mut what): (Vec<&str>, _) =
-        (files(names).map(String::as_str).collect(), "file");
+        (without_directories(names).map(String::as_str).collect(), "file");
     if named.is_empty() {
         (named, what) = (names.iter().map(String::as_str).collect(), "directory");
     }
@@ -214,9 +223,12 @@ fn summary(attribute: &str, verb: &str, names: &[String]) -> NodeResult<Option<C
         (_, "file") => "files".to_owned(),
         _ => "directories".to_owned(),
     };
-    let more =
-        if count > MAX_NAMED { format!(" and {} more", count - MAX_NAMED) } else { String::new() };
-    let first = named[..count.min(MAX_NAMED)].join("`, `");
+    let more = if count > MAX_FILES_NAMED_IN_PLAN {
+        format!(" and {} more", count - MAX_FILES_NAMED_IN_PLAN)
+    } else {
+        String::new()
+    };
+    let first = named[..count.min(MAX_FILES_NAMED_IN_PLAN)].join("`, `");
     Change::new(attribute, None, None, format!("{verb} {count} {what}: `{first}`{more}")).map(Some)
 }
 
@@ -226,7 +238,7 @@ mod tests {
 
     fn reason(names: &[&str]) -> Option<String> {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-        summary(SOURCE, "creates", &names).unwrap().map(|change| change.reason)
+        summarize_files(SOURCE_SLOT, "creates", &names).unwrap().map(|change| change.reason)
     }
 
     #[test]

@@ -111,7 +111,7 @@ pub struct Desired {
     pub before: Option<String>,
 }
 
-fn part(MarkerText(name): &MarkerText, MarkerText(comment): &MarkerText) -> [String; 1] {
+fn claimed_part(MarkerText(name): &MarkerText, MarkerText(comment): &MarkerText) -> [String; 1] {
     [if comment == "#" { format!("block {name}") } else { format!("block {comment} {name}") }]
 }
 
@@ -132,7 +132,7 @@ impl Definition for Block {
         Ok(TextFile::footprint(
             &path.0,
             validate.as_ref(),
-            part(&Attributes::name(parameters)?, &Attributes::comment(parameters)?),
+            claimed_part(&Attributes::name(parameters)?, &Attributes::comment(parameters)?),
         ))
     }
 
@@ -175,8 +175,9 @@ impl Definition for Block {
                 Diagnostic::at("content", "`content` contains a marker of the block").into()
             );
         }
-        Self::ownership(desired)
-            .semantics(Self::file(desired).semantics(part(&desired.name, &desired.comment))?)
+        Self::ownership(desired).semantics(
+            Self::file(desired).semantics(claimed_part(&desired.name, &desired.comment))?,
+        )
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {

@@ -11,7 +11,7 @@ use crate::guests::Component;
 use crate::names::Names;
 
 /// Name of the generated file that lists the embedded components.
-const GENERATED: &str = "components.rs";
+const GENERATED_FILE_NAME: &str = "components.rs";
 
 /// Error of reading prebuilt components or embedding components.
 #[derive(Debug, thiserror::Error)]
@@ -76,7 +76,7 @@ pub fn embed(out_directory: &Path, components: &[Component]) -> Result<(), Embed
         let _ = writeln!(code, "    ({name:?}, include_bytes!({path:?}), {digest:?}),");
     }
     code.push_str("]\n");
-    write_if_changed(&out_directory.join(GENERATED), code.as_bytes())
+    write_if_changed(&out_directory.join(GENERATED_FILE_NAME), code.as_bytes())
 }
 
 /// Keeps the modification time of an unchanged file, so that cargo does not recompile the code

@@ -6,13 +6,13 @@ use wit_component::{ComponentEncoder, DecodedWasm};
 use wit_parser::{Resolve, WorldItem, WorldKey};
 
 /// First four bytes of every WebAssembly file.
-const MAGIC: &[u8; 4] = b"\0asm";
+const WASM_MAGIC: &[u8; 4] = b"\0asm";
 
 /// Next four bytes of a core module: version 1.
-const CORE: &[u8; 4] = &[1, 0, 0, 0];
+const CORE_MODULE_VERSION: &[u8; 4] = &[1, 0, 0, 0];
 
 /// Next four bytes of a component: version 13, layer 1.
-const COMPONENT: &[u8; 4] = &[0x0d, 0, 1, 0];
+const COMPONENT_VERSION: &[u8; 4] = &[0x0d, 0, 1, 0];
 
 /// Interface that modules of older WASI toolchains import.
 const WASI_PREVIEW_1: &[u8] = b"wasi_snapshot_preview1";
@@ -25,7 +25,7 @@ pub enum EncodeError {
     NotWasm,
     /// The module calls WASI preview 1, which components do not support.
     #[error("the module imports `wasi_snapshot_preview1`, which components do not support")]
-    OldWasi,
+    WasiPreview1,
     /// The module contains no description of its interface, or does not match it.
     #[error("cannot convert the module to a component")]
     Invalid(#[source] Box<dyn Error + Send + Sync>),
@@ -38,7 +38,7 @@ impl EncodeError {
     /// Returns a suggestion for fixing the error, if there is one.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::OldWasi => Some("build for `wasm32-unknown-unknown`, or for `wasm32-wasip2`".to_owned()),
+            Self::WasiPreview1 => Some("build for `wasm32-unknown-unknown`, or for `wasm32-wasip2`".to_owned()),
             Self::Invalid(_) => Some(
                 "the crate must call `runtime_sdk::export_resource_type!`, or `generate!` and `export!` of `wit-bindgen`"
                     .to_owned(),
@@ -64,11 +64,13 @@ pub struct Interfaces {
 /// If the bytes are not WebAssembly, or the module does not match the interface that it describes.
 pub fn to_component(bytes: &[u8]) -> Result<Vec<u8>, EncodeError> {
     match (bytes.get(..4), bytes.get(4..8)) {
-        (Some(magic), Some(kind)) if magic == MAGIC && kind == COMPONENT => {
+        (Some(magic), Some(kind)) if magic == WASM_MAGIC && kind == COMPONENT_VERSION => {
             interfaces(bytes)?;
             Ok(bytes.to_vec())
         }
-        (Some(magic), Some(kind)) if magic == MAGIC && kind == CORE => encode(bytes),
+        (Some(magic), Some(kind)) if magic == WASM_MAGIC && kind == CORE_MODULE_VERSION => {
+            encode(bytes)
+        }
         _ => Err(EncodeError::NotWasm),
     }
 }
@@ -78,7 +80,7 @@ fn encode(module: &[u8]) -> Result<Vec<u8>, EncodeError> {
     let encoded = encoder.module(module).and_then(|mut encoder| encoder.encode());
     encoded.map_err(|source| {
         let old_wasi = module.windows(WASI_PREVIEW_1.len()).any(|window| window == WASI_PREVIEW_1);
-        if old_wasi { EncodeError::OldWasi } else { EncodeError::Invalid(source.into()) }
+        if old_wasi { EncodeError::WasiPreview1 } else { EncodeError::Invalid(source.into()) }
     })
 }
 
@@ -123,7 +125,7 @@ mod tests {
         let mut module =
             b"\0asm\x01\0\0\0\x01\x04\x01\x60\0\0\x02\x1c\x01\x16wasi_snapshot_preview1\x01x\0\0"
                 .to_vec();
-        assert!(matches!(to_component(&module), Err(EncodeError::OldWasi)));
+        assert!(matches!(to_component(&module), Err(EncodeError::WasiPreview1)));
         module.truncate(module.len() - 1);
         assert!(to_component(&module).is_err(), "a module that is cut short");
     }

@@ -20,7 +20,7 @@ const INHERITED_CARGO_PREFIXES: &[&str] = &[
 ];
 
 /// Other variables that influence a compiler, or that cargo sets for build scripts.
-const CLEARED: &[&str] = &[
+const CLEARED_VARIABLES: &[&str] = &[
     "DEBUG",
     "HOST",
     "MAKEFLAGS",
@@ -105,7 +105,7 @@ fn is_cleared(name: &OsStr) -> bool {
     };
     let is_inherited = INHERITED_CARGO_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
     let of_cargo = name == "CARGO" || name.starts_with("CARGO_") || name.starts_with("DEP_");
-    CLEARED.contains(&name) || (of_cargo && !is_inherited)
+    CLEARED_VARIABLES.contains(&name) || (of_cargo && !is_inherited)
 }
 
 #[cfg(test)]

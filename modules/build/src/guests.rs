@@ -11,7 +11,7 @@ use crate::encode::{EncodeError, to_component};
 use crate::toolchain::Toolchain;
 
 /// Cargo profile of the workspace's own components.
-const PROFILE: &str = "component";
+const CARGO_PROFILE: &str = "component";
 
 /// Crates of one workspace to build as components.
 #[derive(Debug, Clone, Copy)]
@@ -105,13 +105,18 @@ impl BuildError {
 /// # Errors
 /// If cargo fails (also because the lock file is outdated), or its output is not a component.
 pub fn build(toolchain: &Toolchain, guests: &Guests<'_>) -> Result<Vec<Component>, BuildError> {
-    let mut arguments = vec!["--locked", "--profile", PROFILE];
+    let mut arguments = vec!["--locked", "--profile", CARGO_PROFILE];
     for package in guests.packages {
         arguments.extend(["-p", package]);
     }
     let packages: Vec<String> = guests.packages.iter().map(|&name| name.to_owned()).collect();
-    let modules =
-        cargo(toolchain, guests.workspace, guests.target_directory, &arguments, &packages)?;
+    let modules = run_cargo_build(
+        toolchain,
+        guests.workspace,
+        guests.target_directory,
+        &arguments,
+        &packages,
+    )?;
     guests.packages.iter().map(|package| modules.component(package)).collect()
 }
 
@@ -126,7 +131,7 @@ pub fn build_crate(
     target_directory: &Path,
 ) -> Result<Component, BuildError> {
     let display_path = directory.display().to_string();
-    let modules = cargo(
+    let modules = run_cargo_build(
         toolchain,
         directory,
         target_directory,
@@ -187,7 +192,7 @@ fn parse_dep_info(rule: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-fn cargo(
+fn run_cargo_build(
     toolchain: &Toolchain,
     directory: &Path,
     target_directory: &Path,

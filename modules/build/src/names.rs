@@ -21,14 +21,14 @@ pub enum NamesError {
     },
     /// A line is not a valid name.
     #[error("invalid name `{}` in line {line} of the list: use lower-case letters, digits, `-` and `_`", found.escape_debug())]
-    NotAName {
+    InvalidName {
         /// Line number, starting at 1.
         line: usize,
         found: String,
     },
     /// A name occurs twice.
     #[error("duplicate name `{name}` in line {line} of the list")]
-    Twice {
+    Duplicate {
         /// Line number of the second occurrence, starting at 1.
         line: usize,
         name: String,
@@ -48,10 +48,10 @@ impl Names {
                 continue;
             }
             if !name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_')) {
-                return Err(NamesError::NotAName { line: index + 1, found: name.to_owned() });
+                return Err(NamesError::InvalidName { line: index + 1, found: name.to_owned() });
             }
             if names.iter().any(|known| known == name) {
-                return Err(NamesError::Twice { line: index + 1, name: name.to_owned() });
+                return Err(NamesError::Duplicate { line: index + 1, name: name.to_owned() });
             }
             names.push(name.to_owned());
         }
@@ -112,6 +112,6 @@ mod tests {
             path.to_string(),
             "invalid name `../etc` in line 2 of the list: use lower-case letters, digits, `-` and `_`"
         );
-        assert!(matches!(Names::parse("file\nfile"), Err(NamesError::Twice { line: 2, .. })));
+        assert!(matches!(Names::parse("file\nfile"), Err(NamesError::Duplicate { line: 2, .. })));
     }
 }

@@ -17,7 +17,7 @@ const DEBIAN_LINKER_PACKAGE: &str = "lld-19";
 #[derive(Debug, thiserror::Error)]
 pub enum PrepareError {
     /// No toolchain is available, even after the attempted installations.
-    #[error("cannot install the WebAssembly target{}", tried(attempts))]
+    #[error("cannot install the WebAssembly target{}", format_attempts(attempts))]
     NotReady {
         /// The commands and how each of them ended.
         attempts: Vec<String>,
@@ -26,7 +26,7 @@ pub enum PrepareError {
     },
 }
 
-fn tried(attempts: &[String]) -> String {
+fn format_attempts(attempts: &[String]) -> String {
     if attempts.is_empty() { String::new() } else { format!(" (tried {})", attempts.join(", ")) }
 }
 
@@ -61,7 +61,7 @@ pub fn prepare(
             attempts.push(format!(
                 "`{}`: {}",
                 command.join(" "),
-                ended(&run(environment, &command))
+                describe_exit(&run(environment, &command))
             ));
         }
         found = Toolchain::find(environment, target);
@@ -81,7 +81,7 @@ enum InstallStep {
 
 impl InstallStep {
     fn applies(self, environment: &Environment, target: Target) -> bool {
-        let forced = ToolchainOrigin::forced(environment).ok().flatten();
+        let forced = ToolchainOrigin::forced_by_environment(environment).ok().flatten();
         match self {
             Self::Rustup => {
                 forced != Some(ToolchainOrigin::Debian)
@@ -119,7 +119,7 @@ fn run(environment: &Environment, command: &[&str]) -> io::Result<ExitStatus> {
         .status()
 }
 
-fn ended(result: &io::Result<ExitStatus>) -> String {
+fn describe_exit(result: &io::Result<ExitStatus>) -> String {
     match result {
         Ok(status) if status.success() => "done".to_owned(),
         Ok(status) => status.to_string(),

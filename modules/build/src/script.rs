@@ -29,7 +29,7 @@ pub struct BuildScript {
 pub enum ScriptError {
     /// A variable that cargo sets for build scripts is missing.
     #[error("`{name}` is not set: run the build script with cargo")]
-    NotCargo { name: &'static str },
+    MissingCargoVariable { name: &'static str },
     #[error(transparent)]
     Toolchain(#[from] ToolchainError),
     #[error(transparent)]
@@ -55,7 +55,10 @@ impl ScriptError {
                 format!("run `cargo xtask setup`, or {}", hint.trim_start_matches("run "))
             }),
             Self::Build(error) => error.hint(),
-            Self::NotCargo { .. } | Self::Names(_) | Self::Text { .. } | Self::Embed(_) => None,
+            Self::MissingCargoVariable { .. }
+            | Self::Names(_)
+            | Self::Text { .. }
+            | Self::Embed(_) => None,
         }
     }
 }
@@ -67,8 +70,9 @@ impl BuildScript {
     /// # Errors
     /// If cargo did not start the script.
     pub fn new(environment: Environment, depth: usize) -> Result<Self, ScriptError> {
-        let path =
-            |name: &'static str| environment.path(name).ok_or(ScriptError::NotCargo { name });
+        let path = |name: &'static str| {
+            environment.path(name).ok_or(ScriptError::MissingCargoVariable { name })
+        };
         let out_directory = path("OUT_DIR")?;
         let package = path("CARGO_MANIFEST_DIR")?;
         let workspace = package.ancestors().nth(depth).unwrap_or(&package).to_owned();

@@ -65,14 +65,16 @@ impl ToolchainOrigin {
     }
 
     /// Returns the way that the environment forces, if any.
-    pub(crate) fn forced(environment: &Environment) -> Result<Option<Self>, ToolchainError> {
+    pub(crate) fn forced_by_environment(
+        environment: &Environment,
+    ) -> Result<Option<Self>, ToolchainError> {
         let Some(word) = environment.get(FORCE_VARIABLE) else {
             return Ok(None);
         };
         match word.to_str() {
             Some("rustup") => Ok(Some(Self::Rustup)),
             Some("debian") => Ok(Some(Self::Debian)),
-            _ => Err(ToolchainError::UnknownWay { found: word.to_string_lossy().into_owned() }),
+            _ => Err(ToolchainError::UnknownOrigin { found: word.to_string_lossy().into_owned() }),
         }
     }
 }
@@ -82,7 +84,7 @@ impl ToolchainOrigin {
 pub enum ToolchainError {
     /// The variable that forces a way has an unknown value.
     #[error("`{FORCE_VARIABLE}` is `{}`: it must be `rustup` or `debian`", found.escape_debug())]
-    UnknownWay { found: String },
+    UnknownOrigin { found: String },
     /// The compiler could not be started.
     #[error("cannot run the Rust compiler `{}`", program.display())]
     NoCompiler {
@@ -112,7 +114,7 @@ impl ToolchainError {
     /// Returns a suggestion for fixing the error, if there is one.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::UnknownWay { .. } => {
+            Self::UnknownOrigin { .. } => {
                 Some(format!("unset `{FORCE_VARIABLE}` to select a toolchain automatically"))
             }
             Self::NoCompiler { .. } => Some("install Rust: https://rustup.rs".to_owned()),
@@ -167,14 +169,14 @@ impl Toolchain {
     /// If neither is complete, or the one that [`FORCE_VARIABLE`] forces is incomplete.
     pub fn find(environment: &Environment, target: Target) -> Result<Self, ToolchainError> {
         let mut missing = Vec::new();
-        let origins = match ToolchainOrigin::forced(environment)? {
+        let origins = match ToolchainOrigin::forced_by_environment(environment)? {
             Some(origin) => vec![origin],
             None => vec![ToolchainOrigin::Rustup, ToolchainOrigin::Debian],
         };
         for origin in origins {
             let found = match origin {
-                ToolchainOrigin::Rustup => Self::in_use(environment, target)?,
-                ToolchainOrigin::Debian => Self::debian(environment, target)?,
+                ToolchainOrigin::Rustup => Self::find_current(environment, target)?,
+                ToolchainOrigin::Debian => Self::find_debian(environment, target)?,
             };
             match found {
                 Ok(toolchain) => return Ok(toolchain),
@@ -198,12 +200,12 @@ impl Toolchain {
     }
 
     /// Returns the current toolchain, or a description of its missing part.
-    fn in_use(
+    fn find_current(
         environment: &Environment,
         target: Target,
     ) -> Result<Result<Self, String>, ToolchainError> {
         let rustc = environment.path("RUSTC").unwrap_or_else(|| PathBuf::from("rustc"));
-        let directory = ask(
+        let directory = query_compiler(
             environment,
             &rustc,
             "library directory",
@@ -215,7 +217,7 @@ impl Toolchain {
                 rustc.display()
             )));
         }
-        let identity = Identity::of(environment, &rustc)?;
+        let identity = Identity::query(environment, &rustc)?;
         let cargo = environment.path("CARGO").unwrap_or_else(|| PathBuf::from("cargo"));
         let environment = environment.clone();
         Ok(Ok(Self {
@@ -230,7 +232,7 @@ impl Toolchain {
     }
 
     /// Returns Debian's toolchain, or a description of its missing part.
-    fn debian(
+    fn find_debian(
         environment: &Environment,
         target: Target,
     ) -> Result<Result<Self, String>, ToolchainError> {
@@ -243,7 +245,7 @@ impl Toolchain {
             }
         }
         let rustc = PathBuf::from(DEBIAN_RUSTC);
-        let identity = Identity::of(environment, &rustc)?;
+        let identity = Identity::query(environment, &rustc)?;
         if !is_new_enough(&identity.release, env!("CARGO_PKG_RUST_VERSION")) {
             return Ok(Err(format!(
                 "`{DEBIAN_RUSTC}` {} is too old (Debian package `rustc-web`)",
@@ -329,8 +331,8 @@ impl Toolchain {
 }
 
 impl Identity {
-    fn of(environment: &Environment, rustc: &Path) -> Result<Self, ToolchainError> {
-        let version = ask(environment, rustc, "version", &["-vV"])?;
+    fn query(environment: &Environment, rustc: &Path) -> Result<Self, ToolchainError> {
+        let version = query_compiler(environment, rustc, "version", &["-vV"])?;
         let field = |name: &'static str| {
             let value =
                 version.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
@@ -340,7 +342,8 @@ impl Identity {
                 answer: version.clone(),
             })
         };
-        let sysroot = PathBuf::from(ask(environment, rustc, "sysroot", &["--print", "sysroot"])?);
+        let sysroot =
+            PathBuf::from(query_compiler(environment, rustc, "sysroot", &["--print", "sysroot"])?);
         Ok(Self {
             sysroot,
             commit: field("commit-hash")?,
@@ -376,8 +379,9 @@ fn holds_standard_library(directory: &Path) -> bool {
 /// the current toolchain to Debian's.
 fn find_linker(environment: &Environment, debian: &Identity) -> Option<Linker> {
     // Debian's toolchain is usable without a working compiler in `PATH`.
-    let in_use =
-        environment.find_program("rustc").and_then(|rustc| Identity::of(environment, &rustc).ok());
+    let in_use = environment
+        .find_program("rustc")
+        .and_then(|rustc| Identity::query(environment, &rustc).ok());
     for identity in in_use.iter().chain([debian]) {
         let directory = identity.sysroot.join("lib/rustlib").join(&identity.host).join("bin");
         if directory.join("rust-lld").is_file() {
@@ -389,7 +393,7 @@ fn find_linker(environment: &Environment, debian: &Identity) -> Option<Linker> {
 }
 
 /// Returns the output of the compiler without the final line break.
-fn ask(
+fn query_compiler(
     environment: &Environment,
     rustc: &Path,
     question: &'static str,

@@ -32,13 +32,13 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     } else if !checked.attributes.is_empty() {
         set(&desired.key, of_key, &mut progress)?;
     }
-    if checked.certificate.is_none() || state::needs_new(desired, checked) {
+    if checked.certificate.is_none() || state::needs_new_certificate(desired, checked) {
         let certificate = match openssl::try_run(&openssl::issue(desired))? {
             Ok(certificate) => certificate,
             Err(finished) => {
-                return Err(failure(
+                return Err(error_after_progress(
                     &progress,
-                    openssl::failed(&finished, "create the certificate"),
+                    openssl::command_error(&finished, "create the certificate"),
                 ));
             }
         };
@@ -46,14 +46,18 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     } else if !checked.attributes.is_empty() {
         set(&desired.path, of_certificate, &mut progress)?;
     }
-    let found = state::certificate(&desired.path, 0).map_err(|error| failure(&progress, error))?;
+    let found = state::read_certificate(&desired.path, 0)
+        .map_err(|error| error_after_progress(&progress, error))?;
     let missing =
         || progress.failed(Diagnostic::at("path", "another process removed the certificate"));
     Outcome::changed().outputs(&found.ok_or_else(missing)?.outputs(created_key), &progress)
 }
 
 /// Returns an error that happened after the changes in `progress`.
-fn failure(progress: &Progress, error: runtime_sdk::LifecycleError) -> runtime_sdk::LifecycleError {
+fn error_after_progress(
+    progress: &Progress,
+    error: runtime_sdk::LifecycleError,
+) -> runtime_sdk::LifecycleError {
     match error {
         runtime_sdk::LifecycleError::Failed(failure) => progress.failed(failure.diagnostic),
         other => other,

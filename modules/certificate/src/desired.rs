@@ -166,7 +166,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
             .iter()
             .fold(semantics, |semantics, name| semantics.capability(name))
             .file_attributes(owner.as_ref(), group.as_ref(), None);
-    Ok(openssl::all(desired)
+    Ok(openssl::all_commands(desired)
         .iter()
         .fold(semantics, |semantics, command| semantics.program(Program::new(false, command))))
 }

@@ -78,7 +78,7 @@ impl StateType for Certificate {
     fn read_recorded(prior: &Prior, _context: &Context) -> NodeResult<Option<Value>> {
         let recorded: Desired = json::parse_canonical(&prior.inputs)?;
         let created_key = state::recorded_outputs(prior)?["created_key"] == Value::Bool(true);
-        Ok(state::certificate(&recorded.path, 0)?.map(|found| found.outputs(created_key)))
+        Ok(state::read_certificate(&recorded.path, 0)?.map(|found| found.outputs(created_key)))
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
@@ -89,7 +89,9 @@ impl StateType for Certificate {
         match (desired.ensure, &state.certificate) {
             (Presence::Absent, _) => Action::Delete,
             (Presence::Present, None) => Action::Create,
-            (Presence::Present, Some(_)) if state::needs_new(desired, state) => Action::Replace,
+            (Presence::Present, Some(_)) if state::needs_new_certificate(desired, state) => {
+                Action::Replace
+            }
             (Presence::Present, Some(_)) => Action::Update,
         }
     }

@@ -6,7 +6,7 @@ use runtime_sdk::{AttributeType, Diagnostic, Type, Value};
 use serde::{Deserialize, Serialize};
 
 /// Maximum length of a common name (RFC 5280).
-const MAX_COMMON_NAME: usize = 64;
+const MAX_COMMON_NAME_BYTES: usize = 64;
 
 /// A DNS name, possibly with `*` as its first part, or an IP address in its shortest form.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ pub struct Name(pub String);
 
 impl Name {
     /// Returns the name in the form of openssl's configuration: `DNS:example.org`, `IP:10.0.0.1`.
-    pub fn entry(&self) -> String {
+    pub fn to_openssl_entry(&self) -> String {
         let kind = if self.0.parse::<IpAddr>().is_ok() { "IP" } else { "DNS" };
         format!("{kind}:{}", self.0)
     }
@@ -64,7 +64,7 @@ pub struct CommonName(pub String);
 impl CommonName {
     pub fn is_valid(&self) -> bool {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || " .-_*()@:/".contains(c);
-        (1..=MAX_COMMON_NAME).contains(&self.0.len())
+        (1..=MAX_COMMON_NAME_BYTES).contains(&self.0.len())
             && self.0.trim() == self.0
             && self.0.chars().all(is_allowed)
     }
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn names_have_canonical_form() {
-        let parsed = |text: &str| Name::parse(text).map(|name| name.entry());
+        let parsed = |text: &str| Name::parse(text).map(|name| name.to_openssl_entry());
         assert_eq!(parsed("Example.ORG").as_deref(), Some("DNS:example.org"));
         assert_eq!(parsed("*.example.org").as_deref(), Some("DNS:*.example.org"));
         assert_eq!(parsed("2001:DB8:0:0::1").as_deref(), Some("IP:2001:db8::1"));

@@ -13,12 +13,12 @@ use crate::name::{CommonName, Name};
 pub const OPENSSL: &str = "/usr/bin/openssl";
 
 /// Maximum length of the output that an error quotes, in bytes.
-const LAST_WORDS: usize = 500;
+const MAX_QUOTED_OUTPUT_BYTES: usize = 500;
 
-const SECONDS_A_DAY: u64 = 86_400;
+const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Returns every command that a resource may run.
-pub fn all(desired: &Desired) -> Vec<Command> {
+pub fn all_commands(desired: &Desired) -> Vec<Command> {
     let mut all = vec![
         show(&desired.path, desired.renew_before),
         show(&desired.path, 0),
@@ -37,7 +37,7 @@ fn command(words: &[&str]) -> Command {
 
 /// Prints the properties of a certificate. Exits with 1 if it expires within this number of days.
 pub fn show(path: &str, days: u16) -> Command {
-    let seconds = (u64::from(days) * SECONDS_A_DAY).to_string();
+    let seconds = (u64::from(days) * SECONDS_PER_DAY).to_string();
     let arguments = [
         "x509",
         "-in",
@@ -108,7 +108,7 @@ fn configuration(desired: &Desired) -> String {
         true => "basicConstraints = critical,CA:TRUE\nkeyUsage = critical,keyCertSign,cRLSign\n",
         false => "basicConstraints = critical,CA:FALSE\nextendedKeyUsage = serverAuth,clientAuth\n",
     };
-    let names: Vec<String> = desired.names.iter().flatten().map(Name::entry).collect();
+    let names: Vec<String> = desired.names.iter().flatten().map(Name::to_openssl_entry).collect();
     let names = if names.is_empty() {
         String::new()
     } else {
@@ -132,13 +132,13 @@ pub fn try_run(command: &Command) -> NodeResult<Result<String, Finished>> {
 
 /// Runs a command that must succeed. `doing` completes the sentence "cannot …".
 pub fn run(command: &Command, doing: &str) -> NodeResult<String> {
-    try_run(command)?.map_err(|finished| failed(&finished, doing))
+    try_run(command)?.map_err(|finished| command_error(&finished, doing))
 }
 
-pub fn failed(finished: &Finished, doing: &str) -> runtime_sdk::LifecycleError {
+pub fn command_error(finished: &Finished, doing: &str) -> runtime_sdk::LifecycleError {
     let diagnostic =
         Diagnostic::new(format!("cannot {doing}: `openssl` {}", finished.status.words()));
-    unchanged(match finished.last_words(LAST_WORDS) {
+    unchanged(match finished.last_words(MAX_QUOTED_OUTPUT_BYTES) {
         Some(words) => diagnostic.hint(format!("`openssl` printed: {words}")),
         None => diagnostic,
     })
@@ -167,7 +167,7 @@ impl CertificateDetails {
             .nth(1)
             .unwrap_or("");
         let mut names: Vec<Name> =
-            names.split(", ").filter_map(|name| name_of(name.trim())).collect();
+            names.split(", ").filter_map(|name| parse_alt_name(name.trim())).collect();
         names.sort();
         let (start, end) =
             (text.find("-----BEGIN PUBLIC KEY-----")?, text.find("-----END PUBLIC KEY-----")?);
@@ -178,14 +178,14 @@ impl CertificateDetails {
             names,
             authority: text.contains("CA:TRUE"),
             fingerprint: fingerprint.replace(':', "").to_ascii_lowercase(),
-            not_after: time(after("notAfter=")?)?,
+            not_after: to_rfc3339(after("notAfter=")?)?,
             public_key: text.get(start..end)?.trim().to_owned(),
         })
     }
 }
 
 /// Converts `DNS:example.org` or `IP Address:10.0.0.1`.
-fn name_of(text: &str) -> Option<Name> {
+fn parse_alt_name(text: &str) -> Option<Name> {
     match text.strip_prefix("IP Address:") {
         Some(address) => Some(Name(address.parse::<IpAddr>().ok()?.to_string())),
         None => text.strip_prefix("DNS:").map(|name| Name(name.to_ascii_lowercase())),
@@ -193,7 +193,7 @@ fn name_of(text: &str) -> Option<Name> {
 }
 
 /// Converts `Jun 30 12:00:00 2030 GMT` to `2030-06-30T12:00:00Z`.
-fn time(text: &str) -> Option<String> {
+fn to_rfc3339(text: &str) -> Option<String> {
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let parts: Vec<&str> = text.split_whitespace().collect();

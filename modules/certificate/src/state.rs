@@ -65,7 +65,7 @@ fn key_mode(desired: &Desired) -> u32 {
 const CERTIFICATE_MODE: u32 = 0o644;
 
 /// Returns the certificate at a path. It is due if it expires within this number of days.
-pub fn certificate(path: &str, renew_before: u16) -> NodeResult<Option<ObservedCertificate>> {
+pub fn read_certificate(path: &str, renew_before: u16) -> NodeResult<Option<ObservedCertificate>> {
     if observe(path)?.is_none() {
         return Ok(None);
     }
@@ -93,7 +93,7 @@ pub fn recorded_outputs(prior: &Prior) -> NodeResult<Value> {
 }
 
 pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
-    let certificate = certificate(&desired.path, desired.renew_before)?;
+    let certificate = read_certificate(&desired.path, desired.renew_before)?;
     let key = observe(&desired.key)?;
     let mut state = State {
         has_key: key.is_some(),
@@ -141,7 +141,7 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
                 format!("`{attribute}` is not a regular file"),
             )));
         }
-        state.attributes.extend(attributes(desired, &found, attribute, mode)?);
+        state.attributes.extend(ownership_changes(desired, &found, attribute, mode)?);
         state.modes[index] = found.mode & mode;
     }
     if let Some(issuer) = desired.issuer.as_ref().filter(|_| state.certificate.is_some()) {
@@ -152,7 +152,7 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
 }
 
 /// Returns the differences in owner, group and mode of one of the files.
-fn attributes(
+fn ownership_changes(
     desired: &Desired,
     found: &Observation,
     file: &str,
@@ -171,7 +171,7 @@ fn attributes(
             changes.push(Change::new(
                 name,
                 Some(before.into()),
-                Some(text(declared)),
+                Some(principal_to_json(declared)),
                 format!("the {name} of `{file}` differs"),
             )?);
         }
@@ -189,7 +189,7 @@ fn attributes(
     Ok(changes)
 }
 
-fn text(principal: &Principal) -> Value {
+fn principal_to_json(principal: &Principal) -> Value {
     match principal {
         Principal::Id(id) => (*id).into(),
         Principal::Name(name) => name.as_str().into(),
@@ -197,12 +197,12 @@ fn text(principal: &Principal) -> Value {
 }
 
 /// Returns true if a new certificate is needed.
-pub fn needs_new(desired: &Desired, state: &State) -> bool {
-    reissue(desired, state).is_ok_and(|changes| !changes.is_empty())
+pub fn needs_new_certificate(desired: &Desired, state: &State) -> bool {
+    reissue_changes(desired, state).is_ok_and(|changes| !changes.is_empty())
 }
 
 /// Returns the differences that need a new certificate.
-fn reissue(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
+fn reissue_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     let Some(found) = &state.certificate else { return Ok(Vec::new()) };
     let details = &found.details;
     let mut changes = Vec::new();
@@ -284,8 +284,9 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
                 Change::new(name, None, Some(value), "set on creation")?,
             ])
         }
-        (Presence::Present, Some(_)) => {
-            Ok(reissue(desired, state)?.into_iter().chain(state.attributes.clone()).collect())
-        }
+        (Presence::Present, Some(_)) => Ok(reissue_changes(desired, state)?
+            .into_iter()
+            .chain(state.attributes.clone())
+            .collect()),
     }
 }

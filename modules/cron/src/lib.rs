@@ -22,9 +22,9 @@ use serde::{Deserialize, Serialize};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum length of a line in a crontab, in bytes.
-const MAX_LINE: usize = 990;
+const MAX_LINE_BYTES: usize = 990;
 
-const DIRECTORY: &str = "/etc/cron.d";
+const CRON_DIRECTORY: &str = "/etc/cron.d";
 
 pub struct Cron;
 
@@ -82,7 +82,7 @@ impl Job {
         }
         if self.command.trim().is_empty()
             || self.command.contains(char::is_control)
-            || self.line().len() > MAX_LINE
+            || self.line().len() > MAX_LINE_BYTES
         {
             return Err(Diagnostic::at(
                 "command",
@@ -101,7 +101,7 @@ impl Job {
             !value.contains(char::is_control)
                 && !value.contains('"')
                 && !value.ends_with(' ')
-                && value.len() < MAX_LINE
+                && value.len() < MAX_LINE_BYTES
         };
         if self
             .environment
@@ -128,7 +128,7 @@ impl Job {
     }
 
     /// Returns the attributes that differ in a file with one job.
-    fn differing(&self, text: &str) -> Option<Value> {
+    fn differing_attributes(&self, text: &str) -> Option<Value> {
         let (variables, line) = text.trim_end().rsplit_once('\n').unwrap_or(("", text.trim_end()));
         let own = self.text();
         let fields = if line.starts_with('@') { 1 } else { 5 };
@@ -184,7 +184,7 @@ fn path(FileName(name): &FileName) -> String {
 }
 
 fn footprint(name: &FileName) -> Footprint {
-    OwnedFile::footprint([&path(name)]).effect(Effect::read_path(DIRECTORY))
+    OwnedFile::footprint([&path(name)]).effect(Effect::read_path(CRON_DIRECTORY))
 }
 
 impl Definition for Cron {
@@ -197,7 +197,7 @@ impl Definition for Cron {
 
     fn capabilities() -> Vec<Capability> {
         vec![
-            Capability::new("files", "read", DIRECTORY, "to find files that cron ignores"),
+            Capability::new("files", "read", CRON_DIRECTORY, "to find files that cron ignores"),
             Capability::new("files", "read", "/etc/cron.d/*", "to compare declared jobs"),
             Capability::new("files", "write", "/etc/cron.d/*", "to write declared jobs"),
             Capability::new(
@@ -276,9 +276,9 @@ pub struct State {
 
 /// Returns a message if the file has another owner than its directory, which belongs to root on a
 /// running system.
-fn wrong_owner(path: &str) -> NodeResult<Option<String>> {
+fn owner_mismatch(path: &str) -> NodeResult<Option<String>> {
     let owners = observe(path)?
-        .zip(observe(DIRECTORY)?)
+        .zip(observe(CRON_DIRECTORY)?)
         .map(|(file, directory)| (file.owner, directory.owner));
     let owner = owners.filter(|(own, usual)| own != usual && *own != 0);
     Ok(owner.map(|(owner, _)| {
@@ -299,8 +299,10 @@ impl StateType for Cron {
             .any(|(_, value)| value.is_sensitive());
         let text =
             if files[0].is_desired || has_secret { None } else { read_text(&path(&desired.name))? };
-        let found = desired.job.as_ref().zip(text).and_then(|(job, text)| job.differing(&text));
-        let ignored = if desired.job.is_some() { wrong_owner(&path(&desired.name))? } else { None };
+        let found =
+            desired.job.as_ref().zip(text).and_then(|(job, text)| job.differing_attributes(&text));
+        let ignored =
+            if desired.job.is_some() { owner_mismatch(&path(&desired.name))? } else { None };
         // Only a change shows the next run. A check that reads the time cannot be traced.
         let has_changes = !owned_files::changes(&desired.file()?, &files)?.is_empty();
         let now =

@@ -5,7 +5,7 @@ use runtime_sdk::{AttributeType, Diagnostic, Type, Value};
 use serde::{Deserialize, Serialize};
 
 /// Words that stand for fields. `@reboot` has none.
-const WORDS: [(&str, &str); 8] = [
+const SCHEDULE_ALIASES: [(&str, &str); 8] = [
     ("@reboot", ""),
     ("@yearly", "0 0 1 1 *"),
     ("@annually", "0 0 1 1 *"),
@@ -21,7 +21,7 @@ const MONTHS: [&str; 12] =
 const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
 /// Number of days to search for the next run. February 29 can be eight years away.
-const MAX_DAYS: usize = 366 * 8;
+const MAX_SEARCH_DAYS: usize = 366 * 8;
 
 /// A schedule as in a crontab, with single spaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,19 +44,19 @@ impl Schedule {
     }
 
     fn fields(&self) -> Option<Fields> {
-        let text = WORDS
+        let text = SCHEDULE_ALIASES
             .iter()
             .find(|(word, _)| *word == self.0)
             .map_or(self.0.as_str(), |(_, fields)| fields);
         let [minute, hour, day, month, weekday] = text.split(' ').collect::<Vec<_>>()[..] else {
             return None;
         };
-        let weekdays = values(weekday, 0, 7, &WEEKDAYS)?;
+        let weekdays = parse_field(weekday, 0, 7, &WEEKDAYS)?;
         Some(Fields {
-            minutes: values(minute, 0, 59, &[])?,
-            hours: values(hour, 0, 23, &[])?,
-            days: values(day, 1, 31, &[])?,
-            months: values(month, 1, 12, &MONTHS)?,
+            minutes: parse_field(minute, 0, 59, &[])?,
+            hours: parse_field(hour, 0, 23, &[])?,
+            days: parse_field(day, 1, 31, &[])?,
+            months: parse_field(month, 1, 12, &MONTHS)?,
             weekdays: weekdays | (weekdays >> 7 & 1),
             is_any_day: day.starts_with('*') || weekday.starts_with('*'),
         })
@@ -68,14 +68,14 @@ impl Schedule {
         let fields = self.fields()?;
         let days = std::iter::successors(Some(now.date()), |date| date.tomorrow().ok());
         let times = || {
-            let hours = (0..24).filter(|hour| has(fields.hours, *hour));
+            let hours = (0..24).filter(|hour| has_bit(fields.hours, *hour));
             hours.flat_map(|hour| {
                 (0..60)
-                    .filter(|minute| has(fields.minutes, *minute))
+                    .filter(|minute| has_bit(fields.minutes, *minute))
                     .map(move |minute| (hour, minute))
             })
         };
-        days.take(MAX_DAYS).filter(|date| fields.matches(*date)).find_map(|date| {
+        days.take(MAX_SEARCH_DAYS).filter(|date| fields.matches(*date)).find_map(|date| {
             let mut runs = times().filter_map(|(hour, minute)| {
                 Some(date.to_datetime(Time::new(hour, minute, 0, 0).ok()?))
             });
@@ -115,19 +115,19 @@ struct Fields {
 
 impl Fields {
     fn matches(&self, date: Date) -> bool {
-        let day = has(self.days, date.day());
-        let weekday = has(self.weekdays, date.weekday().to_sunday_zero_offset());
-        has(self.months, date.month())
+        let day = has_bit(self.days, date.day());
+        let weekday = has_bit(self.weekdays, date.weekday().to_sunday_zero_offset());
+        has_bit(self.months, date.month())
             && if self.is_any_day { day && weekday } else { day || weekday }
     }
 }
 
-fn has(values: u64, value: i8) -> bool {
+fn has_bit(values: u64, value: i8) -> bool {
     values >> value & 1 == 1
 }
 
 /// Parses a list of values, ranges and steps, such as `0-30/10,45`.
-fn values(field: &str, least: u32, most: u32, names: &[&str]) -> Option<u64> {
+fn parse_field(field: &str, least: u32, most: u32, names: &[&str]) -> Option<u64> {
     let value = |text: &str| {
         let named = names
             .iter()

@@ -27,7 +27,7 @@ fn sockets(parameters: &Parameters) -> DefinitionResult<Vec<String>> {
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     let is_shell = parameters.has("shell")?;
     if parameters.has("command")? == is_shell {
-        return Err(one_of(is_shell).into());
+        return Err(command_or_shell_error(is_shell).into());
     }
     let command = match is_shell {
         true => Attributes::shell(parameters)?.into_iter().collect(),
@@ -74,7 +74,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     Ok(Compiled::new(desired))
 }
 
-fn one_of(both: bool) -> Diagnostic {
+fn command_or_shell_error(both: bool) -> Diagnostic {
     let message = if both {
         "`shell` cannot be combined with `command`"
     } else {
@@ -147,7 +147,7 @@ mod tests {
             .set("timeout", 60)
             .set("show_output", "never");
         testing::agree::<Exec>(&full);
-        assert_eq!(compiled(&full).codes(), [0, 3]);
+        assert_eq!(compiled(&full).success_codes(), [0, 3]);
         testing::agree::<Exec>(
             &Declaration::new().set("shell", "a | b > c").set("refresh_only", true),
         );
@@ -170,7 +170,10 @@ mod tests {
     fn single_argument_can_be_sensitive() {
         let declaration =
             exec().set("command", json!(["/bin/login", {"$secret": "exec.a/command/1"}]));
-        assert_eq!(crate::word::line(&compiled(&declaration).command), "/bin/login (sensitive)");
+        assert_eq!(
+            crate::word::command_line(&compiled(&declaration).command),
+            "/bin/login (sensitive)"
+        );
         let invalid = exec().set("command", json!([{"$secret": "exec.a/command/0"}]));
         assert_eq!(refusal(&invalid).attribute.as_deref(), Some("command"));
     }

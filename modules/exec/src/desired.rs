@@ -119,7 +119,7 @@ fn is_present(ensure: &Presence) -> bool {
 
 impl Desired {
     /// Returns the exit codes that mean success.
-    pub fn codes(&self) -> &[u8] {
+    pub fn success_codes(&self) -> &[u8] {
         self.returns.as_deref().unwrap_or(&[0])
     }
 

@@ -13,7 +13,7 @@ use crate::word::Word;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RunDecision {
     /// The command is not needed.
-    Not,
+    NotNeeded,
     /// The guards cannot be evaluated, for this reason.
     Unknown(String),
     /// The command is needed.
@@ -29,38 +29,44 @@ pub enum RunDecision {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum GuardResult {
     /// The program exited with code 0.
-    Holds,
+    Succeeded,
     /// The program exited with another code. The text describes it.
-    DoesNot(String),
+    Failed(String),
     /// The program or its working directory does not exist. The text names it.
     Missing(String),
     /// The guard cannot be evaluated on this node, for this reason.
-    Unanswered(String),
+    Indeterminate(String),
 }
 
 /// Evaluates the guards: `creates` first, since it is the cheapest, and `only_if` last.
-pub fn need(desired: &Desired, ids: Ids) -> NodeResult<RunDecision> {
+pub fn evaluate(desired: &Desired, ids: Ids) -> NodeResult<RunDecision> {
     if let Some(path) = &desired.creates
         && path_exists(path)?
     {
-        return Ok(RunDecision::Not);
+        return Ok(RunDecision::NotNeeded);
     }
-    let unless =
-        desired.unless.as_ref().map(|words| ask("unless", words, desired, ids)).transpose()?;
-    if let Some(decided) = by_unless(unless.as_ref()) {
+    let unless = desired
+        .unless
+        .as_ref()
+        .map(|words| run_guard("unless", words, desired, ids))
+        .transpose()?;
+    if let Some(decided) = decide_by_unless(unless.as_ref()) {
         return Ok(decided);
     }
-    let only_if =
-        desired.only_if.as_ref().map(|words| ask("only_if", words, desired, ids)).transpose()?;
+    let only_if = desired
+        .only_if
+        .as_ref()
+        .map(|words| run_guard("only_if", words, desired, ids))
+        .transpose()?;
     Ok(decide(desired, unless, only_if))
 }
 
 /// Returns the decision if `unless` alone settles it, so that `only_if` need not run.
-fn by_unless(unless: Option<&GuardResult>) -> Option<RunDecision> {
+fn decide_by_unless(unless: Option<&GuardResult>) -> Option<RunDecision> {
     match unless {
-        Some(GuardResult::Holds) => Some(RunDecision::Not),
-        Some(GuardResult::Unanswered(why)) => Some(RunDecision::Unknown(why.clone())),
-        Some(GuardResult::DoesNot(_) | GuardResult::Missing(_)) | None => None,
+        Some(GuardResult::Succeeded) => Some(RunDecision::NotNeeded),
+        Some(GuardResult::Indeterminate(why)) => Some(RunDecision::Unknown(why.clone())),
+        Some(GuardResult::Failed(_) | GuardResult::Missing(_)) | None => None,
     }
 }
 
@@ -75,20 +81,20 @@ fn decide(
     }
     let mut incomplete = None;
     match unless {
-        Some(GuardResult::DoesNot(how)) => reasons.push(format!("`unless` is false: {how}")),
+        Some(GuardResult::Failed(how)) => reasons.push(format!("`unless` is false: {how}")),
         Some(GuardResult::Missing(what)) => {
             reasons.push(format!("`unless` is false: {what}"));
             incomplete = Some(format!("`unless` cannot be evaluated yet: {what}"));
         }
-        Some(GuardResult::Holds | GuardResult::Unanswered(_)) | None => {}
+        Some(GuardResult::Succeeded | GuardResult::Indeterminate(_)) | None => {}
     }
     match only_if {
-        Some(GuardResult::DoesNot(_)) => return RunDecision::Not,
+        Some(GuardResult::Failed(_)) => return RunDecision::NotNeeded,
         Some(GuardResult::Missing(what)) => {
             return RunDecision::Unknown(format!("`only_if` cannot be evaluated: {what}"));
         }
-        Some(GuardResult::Unanswered(why)) => return RunDecision::Unknown(why),
-        Some(GuardResult::Holds) => reasons.push("`only_if` is true".to_owned()),
+        Some(GuardResult::Indeterminate(why)) => return RunDecision::Unknown(why),
+        Some(GuardResult::Succeeded) => reasons.push("`only_if` is true".to_owned()),
         None => {}
     }
     if reasons.is_empty() {
@@ -104,11 +110,16 @@ pub fn path_exists(path: &str) -> NodeResult<bool> {
 }
 
 /// Returns true if `unless` holds now. A program that is missing or cannot run counts as false.
-pub fn holds(words: &[Word], desired: &Desired, ids: Ids) -> NodeResult<bool> {
-    Ok(ask("unless", words, desired, ids)? == GuardResult::Holds)
+pub fn unless_succeeds(words: &[Word], desired: &Desired, ids: Ids) -> NodeResult<bool> {
+    Ok(run_guard("unless", words, desired, ids)? == GuardResult::Succeeded)
 }
 
-fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResult<GuardResult> {
+fn run_guard(
+    attribute: &str,
+    words: &[Word],
+    desired: &Desired,
+    ids: Ids,
+) -> NodeResult<GuardResult> {
     match processes::query(&program::guard(words, desired, ids)) {
         Ok(finished) => {
             // A guard that says "no" on standard error may rather be broken.
@@ -124,29 +135,29 @@ fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResu
             {
                 log::info(&format!("`{attribute}`: {line}"));
             }
-            answer(attribute, &finished)
+            interpret_exit(attribute, &finished)
         }
         Err(error @ (HostError::NotFound | HostError::WrongKind(_))) => {
             let program = words.first().and_then(Word::plain).unwrap_or_default();
-            Ok(GuardResult::Missing(program::not_started(program, &error)))
+            Ok(GuardResult::Missing(program::describe_start_failure(program, &error)))
         }
-        Err(HostError::Unsupported(why)) => Ok(GuardResult::Unanswered(why)),
+        Err(HostError::Unsupported(why)) => Ok(GuardResult::Indeterminate(why)),
         Err(error) => Err(error).before_change(&format!("run the guard `{attribute}`")),
     }
 }
 
-fn answer(attribute: &str, finished: &Finished) -> NodeResult<GuardResult> {
+fn interpret_exit(attribute: &str, finished: &Finished) -> NodeResult<GuardResult> {
     match finished.status {
         Status::Exited(_) if finished.has_listed_processes() => {
-            Ok(GuardResult::Unanswered(format!(
+            Ok(GuardResult::Indeterminate(format!(
                 "the guard `{attribute}` cannot see the processes of the node: ask `systemctl`, or test a file"
             )))
         }
-        Status::Exited(0) => Ok(GuardResult::Holds),
+        Status::Exited(0) => Ok(GuardResult::Succeeded),
         Status::Exited(_) if !finished.blocked.is_empty() => {
-            Ok(GuardResult::Unanswered(unreachable(attribute, &finished.blocked)))
+            Ok(GuardResult::Indeterminate(describe_blocked_sockets(attribute, &finished.blocked)))
         }
-        Status::Exited(_) => Ok(GuardResult::DoesNot(finished.status.words())),
+        Status::Exited(_) => Ok(GuardResult::Failed(finished.status.words())),
         Status::Killed(_) | Status::TimedOut => Err(unchanged(Diagnostic::at(
             attribute,
             format!("the guard `{attribute}` did not finish: {}", finished.status.words()),
@@ -155,7 +166,7 @@ fn answer(attribute: &str, finished: &Finished) -> NodeResult<GuardResult> {
 }
 
 /// Names the sockets that a guard could not reach. It may have failed for this reason alone.
-fn unreachable(attribute: &str, blocked: &[String]) -> String {
+fn describe_blocked_sockets(attribute: &str, blocked: &[String]) -> String {
     let list = |sockets: &[&String]| {
         sockets.iter().map(|socket| format!("\"{socket}\"")).collect::<Vec<_>>().join(", ")
     };
@@ -191,7 +202,7 @@ mod tests {
     }
 
     fn no() -> GuardResult {
-        GuardResult::DoesNot("exited with code 1".into())
+        GuardResult::Failed("exited with code 1".into())
     }
 
     #[test]
@@ -201,10 +212,10 @@ mod tests {
             other => panic!("{other:?}"),
         };
         let all = "`/a` does not exist; `unless` is false: exited with code 1; `only_if` is true";
-        assert_eq!(reason(Some(no()), Some(GuardResult::Holds)), all);
+        assert_eq!(reason(Some(no()), Some(GuardResult::Succeeded)), all);
         assert_eq!(reason(None, None), "`/a` does not exist");
-        assert_eq!(by_unless(Some(&GuardResult::Holds)), Some(RunDecision::Not));
-        assert_eq!(decide(&desired(), Some(no()), Some(no())), RunDecision::Not);
+        assert_eq!(decide_by_unless(Some(&GuardResult::Succeeded)), Some(RunDecision::NotNeeded));
+        assert_eq!(decide(&desired(), Some(no()), Some(no())), RunDecision::NotNeeded);
         let bare = Desired { creates: None, ..desired() };
         assert_eq!(
             decide(&bare, None, None),
@@ -220,8 +231,8 @@ mod tests {
             decide(&desired(), Some(no()), Some(missing())),
             RunDecision::Unknown(unknown.into())
         );
-        let unsupported = GuardResult::Unanswered("no".into());
-        assert_eq!(by_unless(Some(&unsupported)), Some(RunDecision::Unknown("no".into())));
+        let unsupported = GuardResult::Indeterminate("no".into());
+        assert_eq!(decide_by_unless(Some(&unsupported)), Some(RunDecision::Unknown("no".into())));
         assert_eq!(decide(&desired(), None, Some(unsupported)), RunDecision::Unknown("no".into()));
         assert!(matches!(
             decide(&desired(), Some(missing()), None),

@@ -84,7 +84,7 @@ impl ResourceType for Exec {
         work: &work::Work,
         _context: &Context,
     ) -> NodeResult<(Outcome, work::Applied)> {
-        work::apply(&undo::effective(desired), work)
+        work::apply(&undo::effective_state(desired), work)
     }
 
     fn verify(
@@ -108,6 +108,6 @@ impl ResourceType for Exec {
         _operation: &InterruptedOperation,
         _context: &Context,
     ) -> NodeResult<()> {
-        work::recover(&undo::effective(desired))
+        work::recover(&undo::effective_state(desired))
     }
 }

@@ -10,10 +10,10 @@ use crate::word::Word;
 const SHELL: &str = "/bin/sh";
 
 /// Default `PATH` of the command.
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Time limit of a guard, in milliseconds.
-const GUARD_MS: u64 = 30_000;
+const GUARD_TIMEOUT_MS: u64 = 30_000;
 
 /// Numeric ids of `user` and `group` on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,13 +49,13 @@ pub fn command(desired: &Desired, ids: Ids) -> Command {
         true => desired.command.iter().fold(Command::new(SHELL).argument("-c"), |command, word| {
             command.argument(word.text())
         }),
-        false => of_words(&desired.command),
+        false => command_from_words(&desired.command),
     };
     Command {
         stdin: desired.stdin.as_ref().map(Word::text),
         timeout_ms: Some(u64::from(desired.timeout) * 1000),
         withhold: desired.sensitive,
-        ..surrounded(command, desired, ids)
+        ..with_shared_settings(command, desired, ids)
     }
 }
 
@@ -63,15 +63,15 @@ pub fn command(desired: &Desired, ids: Ids) -> Command {
 /// input.
 pub fn guard(words: &[Word], desired: &Desired, ids: Ids) -> Command {
     Command {
-        timeout_ms: Some(GUARD_MS),
+        timeout_ms: Some(GUARD_TIMEOUT_MS),
         sockets: desired.sockets.clone(),
-        ..surrounded(of_words(words), desired, ids)
+        ..with_shared_settings(command_from_words(words), desired, ids)
     }
 }
 
 /// Returns the command that takes the change back, if there is one.
 pub fn undo(desired: &Desired, ids: Ids) -> Option<Command> {
-    let command = surrounded(of_words(desired.undo.as_ref()?), desired, ids);
+    let command = with_shared_settings(command_from_words(desired.undo.as_ref()?), desired, ids);
     Some(Command {
         timeout_ms: Some(u64::from(desired.timeout) * 1000),
         withhold: desired.sensitive,
@@ -80,7 +80,7 @@ pub fn undo(desired: &Desired, ids: Ids) -> Option<Command> {
 }
 
 /// Returns the command, its guards and its undo, for policy.
-pub fn declared(desired: &Desired) -> Vec<Program> {
+pub fn declared_programs(desired: &Desired) -> Vec<Program> {
     let nobody = Ids { user: None, group: None };
     let guards = [&desired.unless, &desired.only_if].into_iter().flatten();
     let guards = guards.map(|words| Program::new(false, &guard(words, desired, nobody)));
@@ -103,7 +103,7 @@ pub fn declared(desired: &Desired) -> Vec<Program> {
 }
 
 /// Explains why a program did not start, as the end of a sentence.
-pub fn not_started(program: &str, error: &HostError) -> String {
+pub fn describe_start_failure(program: &str, error: &HostError) -> String {
     match error {
         HostError::NotFound => {
             format!("`{program}` or the interpreter in its first line does not exist")
@@ -114,16 +114,16 @@ pub fn not_started(program: &str, error: &HostError) -> String {
     }
 }
 
-fn of_words(words: &[Word]) -> Command {
+fn command_from_words(words: &[Word]) -> Command {
     let program = words.first().and_then(Word::plain).unwrap_or_default();
     words.iter().skip(1).fold(Command::new(program), |command, word| command.argument(word.text()))
 }
 
 /// Adds the settings that the command and its guards share.
-fn surrounded(command: Command, desired: &Desired, ids: Ids) -> Command {
+fn with_shared_settings(command: Command, desired: &Desired, ids: Ids) -> Command {
     let command = match desired.variables().any(|(name, _)| name == "PATH") {
         true => command,
-        false => command.variable("PATH", PATH),
+        false => command.variable("PATH", DEFAULT_PATH),
     };
     let command = desired
         .variables()
@@ -173,7 +173,10 @@ mod tests {
         let variables = |declaration: Declaration| {
             command(&desired(declaration.set("shell", "x")), NOBODY).environment
         };
-        assert_eq!(variables(Declaration::new()), [("PATH".to_owned(), Text::Plain(PATH.into()))]);
+        assert_eq!(
+            variables(Declaration::new()),
+            [("PATH".to_owned(), Text::Plain(DEFAULT_PATH.into()))]
+        );
         let own = variables(
             Declaration::new().set("environment", json!({"A": {"$secret": "s"}, "PATH": "/x"})),
         );

@@ -10,17 +10,17 @@ use crate::word::Word;
 use crate::{program, undo};
 
 /// Extra time for guards and observation, beside the command itself.
-const BESIDE: Duration = Duration::from_secs(120);
+const GUARD_TIME_ALLOWANCE: Duration = Duration::from_secs(120);
 
 /// Maximum duration of all attempts together.
-const MOST: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_TOTAL_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Checks a complete desired state and returns its semantics.
 pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     check(desired)?;
     let mut semantics = Semantics::new(
         footprint(desired.creates.as_deref(), &desired.sockets, desired.parallel),
-        longest(desired),
+        worst_case_duration(desired),
     )
     .capability("processes.run");
     if desired.only_if.is_some() || desired.unless.is_some() {
@@ -42,7 +42,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     {
         semantics = semantics.capability("accounts.read");
     }
-    for program in program::declared(&undo::effective(desired)) {
+    for program in program::declared_programs(&undo::effective_state(desired)) {
         semantics = semantics.program(program);
     }
     semantics.accepts_refresh = true;
@@ -83,7 +83,7 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
         .into());
     }
     check_sockets(desired)?;
-    check_when(desired)?;
+    check_trigger(desired)?;
     check_environment(desired)?;
     check_accounts(desired)?;
     check_output_conditions(desired)?;
@@ -141,7 +141,7 @@ fn check_sockets(desired: &Desired) -> DefinitionResult<()> {
 }
 
 /// Checks that the command has a trigger: either `always`, or guards and `refresh_only`.
-fn check_when(desired: &Desired) -> DefinitionResult<()> {
+fn check_trigger(desired: &Desired) -> DefinitionResult<()> {
     let has_guard =
         desired.creates.is_some() || desired.only_if.is_some() || desired.unless.is_some();
     match (desired.always, has_guard || desired.refresh_only) {
@@ -219,7 +219,7 @@ fn check_output_condition(desired: &Desired, attribute: &str, text: &str) -> Def
 }
 
 fn check_numbers(desired: &Desired) -> DefinitionResult<()> {
-    let codes = desired.codes();
+    let codes = desired.success_codes();
     if codes.is_empty() || !codes.is_sorted_by(|left, right| left < right) {
         return Err(Diagnostic::at("returns", "`returns` is empty or not sorted")
             .hint("list the exit codes that count as success")
@@ -232,7 +232,7 @@ fn check_numbers(desired: &Desired) -> DefinitionResult<()> {
             );
         }
     }
-    if longest(desired) > MOST {
+    if worst_case_duration(desired) > MAX_TOTAL_DURATION {
         return Err(Diagnostic::at("tries", "all attempts together can take longer than 24 hours")
             .hint("lower `tries`, `try_sleep` or `timeout`")
             .into());
@@ -241,12 +241,12 @@ fn check_numbers(desired: &Desired) -> DefinitionResult<()> {
 }
 
 /// Returns the maximum duration of all attempts, with the extra time for guards.
-fn longest(desired: &Desired) -> Duration {
+fn worst_case_duration(desired: &Desired) -> Duration {
     let (tries, sleep, timeout) =
         (u64::from(desired.tries), u64::from(desired.try_sleep), u64::from(desired.timeout));
     let seconds =
         tries.saturating_mul(timeout).saturating_add(tries.saturating_sub(1).saturating_mul(sleep));
-    Duration::from_secs(seconds).saturating_add(BESIDE)
+    Duration::from_secs(seconds).saturating_add(GUARD_TIME_ALLOWANCE)
 }
 
 #[cfg(test)]

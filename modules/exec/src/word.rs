@@ -51,7 +51,7 @@ impl fmt::Display for Word {
 }
 
 /// Returns a command line for messages, quoted for a shell.
-pub fn line(words: &[Word]) -> String {
+pub fn command_line(words: &[Word]) -> String {
     words.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
@@ -65,7 +65,7 @@ mod tests {
     fn line_hides_only_sensitive_words() {
         let words: Vec<Word> =
             Vec::from_value("command", json!(["a b", {"$secret": "s"}, "it's", ""])).unwrap();
-        assert_eq!(line(&words), r"'a b' (sensitive) 'it'\''s' ''");
+        assert_eq!(command_line(&words), r"'a b' (sensitive) 'it'\''s' ''");
         assert!(!Vec::<Word>::is_sensitive(), "or none could be shown");
         assert!(Vec::<Word>::from_value("command", json!({"$secret": "s"})).is_err());
     }

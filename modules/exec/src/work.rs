@@ -14,10 +14,10 @@ use crate::program::{self, Ids};
 use crate::word;
 
 /// Maximum length of the output that an error quotes, in bytes.
-const LAST_WORDS: usize = 1_000;
+const MAX_QUOTED_OUTPUT_BYTES: usize = 1_000;
 
 /// Advice for a command that has failed after it made the path in `creates`.
-const WAY_OUT: &str =
+const LEFTOVER_HINT: &str =
     "remove it to run the command again, or keep it with `runtime recover --accept ADDRESS`";
 
 /// Data that `check` passes to `apply`.
@@ -35,25 +35,25 @@ pub struct Applied {
 
 /// Checks whether the command is needed.
 pub fn check(desired: &Desired, follows_failure: bool) -> NodeResult<CheckResult<Work>> {
-    if follows_failure && let Some(path) = leftover(desired)? {
+    if follows_failure && let Some(path) = leftover_path(desired)? {
         return Ok(CheckResult::CannotPlan(format!(
-            "the command failed, and has left `{path}`: {WAY_OUT}"
+            "the command failed, and has left `{path}`: {LEFTOVER_HINT}"
         )));
     }
-    let Some(ids) = Ids::find(desired)? else { return nobody_yet(desired) };
+    let Some(ids) = Ids::find(desired)? else { return plan_with_missing_account(desired) };
     if !desired.sockets.is_empty() {
         log::info(&format!("the guards may connect to {}", desired.sockets.join(", ")));
     }
-    let need = guard::need(desired, ids)?;
+    let need = guard::evaluate(desired, ids)?;
     if desired.refresh_only {
         return Ok(CheckResult::InSync(Reading {
-            refreshable: need != RunDecision::Not,
+            refreshable: need != RunDecision::NotNeeded,
             ..Reading::default()
         }));
     }
     Ok(match need {
-        RunDecision::Not => {
-            CheckResult::InSync(Reading { observed: observed(desired), ..Reading::default() })
+        RunDecision::NotNeeded => {
+            CheckResult::InSync(Reading { observed: observed_state(desired), ..Reading::default() })
         }
         RunDecision::Unknown(why) => CheckResult::CannotPlan(why),
         RunDecision::Run { reason, incomplete } => CheckResult::NeedsApply(Needed {
@@ -66,7 +66,7 @@ pub fn check(desired: &Desired, follows_failure: bool) -> NodeResult<CheckResult
 
 /// Plans a command whose user or group does not exist yet: another resource may create it. If it
 /// is still missing at apply, the command fails before it starts.
-fn nobody_yet(desired: &Desired) -> NodeResult<CheckResult<Work>> {
+fn plan_with_missing_account(desired: &Desired) -> NodeResult<CheckResult<Work>> {
     if desired.refresh_only {
         return Ok(CheckResult::InSync(Reading { refreshable: true, ..Reading::default() }));
     }
@@ -87,7 +87,7 @@ fn change(desired: &Desired, reason: String) -> NodeResult<Change> {
             "shell",
             desired.command.first().and_then(word::Word::plain).unwrap_or("(sensitive)").to_owned(),
         ),
-        false => ("command", word::line(&desired.command)),
+        false => ("command", word::command_line(&desired.command)),
     };
     Change::new(attribute, None, Some(Value::String(line)), reason)
 }
@@ -108,9 +108,9 @@ pub fn apply(desired: &Desired, work: &Work) -> NodeResult<(Outcome, Applied)> {
 /// needed.
 pub fn refresh(desired: &Desired) -> NodeResult<Outcome> {
     let ids = Ids::of(desired)?;
-    match guard::need(desired, ids)? {
+    match guard::evaluate(desired, ids)? {
         RunDecision::Run { .. } => outcome(desired, &run(desired, ids)?),
-        RunDecision::Not => Ok(Outcome { executed: false, ..Outcome::changed() }),
+        RunDecision::NotNeeded => Ok(Outcome { executed: false, ..Outcome::changed() }),
         RunDecision::Unknown(why) => Err(unchanged(Diagnostic::new(format!(
             "cannot determine if the command is needed: {why}"
         )))),
@@ -131,18 +131,18 @@ pub fn verify(desired: &Desired, applied: &Applied) -> NodeResult<Verification> 
         )?]));
     }
     if let Some(words) = &desired.unless
-        && !guard::holds(words, desired, applied.ids)?
+        && !guard::unless_succeeds(words, desired, applied.ids)?
     {
         let reason = "the command ran, but its guard `unless` is still false";
         return Ok(Verification::NotConverged(vec![Change::new("unless", None, None, reason)?]));
     }
-    Ok(Verification::Converged(observed(desired)))
+    Ok(Verification::Converged(observed_state(desired)))
 }
 
 /// Returns the state to record for drift detection. Only `creates` and `unless` prove that the
 /// command had its effect: if it is needed again, something has changed on the node. A command
 /// with `always` or `only_if` runs again by itself.
-fn observed(desired: &Desired) -> Option<Value> {
+fn observed_state(desired: &Desired) -> Option<Value> {
     let proves_effect =
         desired.only_if.is_none() && (desired.creates.is_some() || desired.unless.is_some());
     proves_effect.then(|| json!({ "needed": false }))
@@ -152,12 +152,12 @@ fn observed(desired: &Desired) -> Option<Value> {
 /// `always` runs again, and one with `refresh_only` waits for the refresh that is still pending.
 /// The host has already killed its remaining processes.
 pub fn recover(desired: &Desired) -> NodeResult<()> {
-    if let Some(path) = leftover(desired)? {
+    if let Some(path) = leftover_path(desired)? {
         let diagnostic = Diagnostic::at(
             "creates",
             format!("the command did not succeed, and has left `{path}`"),
         )
-        .hint(WAY_OUT);
+        .hint(LEFTOVER_HINT);
         return Err(LifecycleError::Failed(Failure {
             effect_class: EffectClass::PartialChange,
             diagnostic,
@@ -171,12 +171,12 @@ pub fn recover(desired: &Desired) -> NodeResult<()> {
 fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
     let command = program::command(desired, ids);
     if let Some(undo) = program::undo(desired, ids) {
-        processes::on_undo(&undo).map_err(|error| did_not_run(&undo.program, &error, 1))?;
+        processes::on_undo(&undo).map_err(|error| start_error(&undo.program, &error, 1))?;
     }
     let mut tries = 1;
     loop {
         let finished = processes::run(&command)
-            .map_err(|error| did_not_run(&command.program, &error, tries))?;
+            .map_err(|error| start_error(&command.program, &error, tries))?;
         if finished.left_processes {
             log::warning(
                 "killed the processes that the command left running: start daemons with a `service` resource",
@@ -184,7 +184,8 @@ fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
         }
         match finished.status {
             Status::Exited(code)
-                if desired.codes().contains(&code) && !means_failure(desired, &finished) =>
+                if desired.success_codes().contains(&code)
+                    && !means_failure(desired, &finished) =>
             {
                 return Ok(finished);
             }
@@ -195,27 +196,27 @@ fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
                     finished.status.words()
                 ));
             }
-            _ => return Err(with_leftover(desired, failed(desired, &finished, tries))),
+            _ => return Err(with_leftover_hint(desired, command_error(desired, &finished, tries))),
         }
         tries += 1;
         processes::pause(u64::from(desired.try_sleep) * 1000)
-            .map_err(|error| did_not_run(&command.program, &error, tries))?;
+            .map_err(|error| start_error(&command.program, &error, tries))?;
     }
 }
 
 fn means_failure(desired: &Desired, finished: &Finished) -> bool {
-    desired.failed_if.as_ref().is_some_and(|text| prints(finished, text))
+    desired.failed_if.as_ref().is_some_and(|text| output_contains(finished, text))
 }
 
 fn means_change(desired: &Desired, finished: &Finished) -> bool {
     match &desired.changed_if {
         None => true,
-        Some(ChangedIf::Prints(text)) => prints(finished, text),
+        Some(ChangedIf::Prints(text)) => output_contains(finished, text),
         Some(ChangedIf::Always(always)) => *always,
     }
 }
 
-fn prints(finished: &Finished, text: &str) -> bool {
+fn output_contains(finished: &Finished, text: &str) -> bool {
     [&finished.stdout, &finished.stderr]
         .iter()
         .any(|output| String::from_utf8_lossy(output).contains(text))
@@ -223,13 +224,13 @@ fn prints(finished: &Finished, text: &str) -> bool {
 
 /// Converts the error of a call that started no process. After a first attempt, the effect of the
 /// earlier ones is unknown.
-fn did_not_run(program: &str, error: &HostError, tries: u32) -> LifecycleError {
+fn start_error(program: &str, error: &HostError, tries: u32) -> LifecycleError {
     let began = matches!(error, HostError::Deadline | HostError::Other(_));
     let effect_class =
         if tries == 1 && !began { EffectClass::BeforeChange } else { EffectClass::UnknownOutcome };
     let diagnostic = Diagnostic::new(format!(
         "cannot run the command: {}",
-        program::not_started(program, error)
+        program::describe_start_failure(program, error)
     ));
     let failure = Failure { effect_class, diagnostic };
     match error {
@@ -238,7 +239,7 @@ fn did_not_run(program: &str, error: &HostError, tries: u32) -> LifecycleError {
     }
 }
 
-fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError {
+fn command_error(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError {
     let after_attempts = if tries > 1 { format!(" after {tries} attempts") } else { String::new() };
     if let Some(text) = desired.failed_if.as_ref().filter(|_| means_failure(desired, finished)) {
         let diagnostic = Diagnostic::at(
@@ -250,7 +251,7 @@ fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError 
             diagnostic,
         });
     }
-    let codes = desired.codes().iter().map(u8::to_string).collect::<Vec<_>>().join(" or ");
+    let codes = desired.success_codes().iter().map(u8::to_string).collect::<Vec<_>>().join(" or ");
     let expected = if matches!(finished.status, Status::Exited(_)) {
         format!(", expected {codes}")
     } else {
@@ -269,14 +270,15 @@ fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError 
 
 /// Returns the path in `creates` if it exists. After a failure it proves nothing, but the next run
 /// would skip the command.
-fn leftover(desired: &Desired) -> NodeResult<Option<&str>> {
+fn leftover_path(desired: &Desired) -> NodeResult<Option<&str>> {
     let Some(path) = &desired.creates else { return Ok(None) };
     Ok(guard::path_exists(path)?.then_some(path))
 }
 
-fn with_leftover(desired: &Desired, mut error: LifecycleError) -> LifecycleError {
-    if let (Ok(Some(path)), LifecycleError::Failed(failure)) = (leftover(desired), &mut error) {
-        failure.diagnostic.message += &format!("; it has left `{path}`: {WAY_OUT}");
+fn with_leftover_hint(desired: &Desired, mut error: LifecycleError) -> LifecycleError {
+    if let (Ok(Some(path)), LifecycleError::Failed(failure)) = (leftover_path(desired), &mut error)
+    {
+        failure.diagnostic.message += &format!("; it has left `{path}`: {LEFTOVER_HINT}");
     }
     error
 }
@@ -286,8 +288,9 @@ fn output_hint(desired: &Desired, finished: &Finished) -> Option<String> {
     if finished.withheld {
         return Some("the output is sensitive and not shown".to_owned());
     }
-    let words =
-        finished.last_words(LAST_WORDS).filter(|_| desired.show_output != ShowOutput::Never)?;
+    let words = finished
+        .last_words(MAX_QUOTED_OUTPUT_BYTES)
+        .filter(|_| desired.show_output != ShowOutput::Never)?;
     Some(format!("the command printed: {words}"))
 }
 
@@ -337,7 +340,8 @@ mod tests {
     }
 
     fn message_and_hint(declaration: Declaration, finished: &Finished) -> (String, Option<String>) {
-        let LifecycleError::Failed(failure) = failed(&desired(declaration), finished, 1) else {
+        let LifecycleError::Failed(failure) = command_error(&desired(declaration), finished, 1)
+        else {
             panic!("another error")
         };
         assert_eq!(failure.effect_class, EffectClass::UnknownOutcome);
@@ -381,7 +385,7 @@ mod tests {
 
     #[test]
     fn unstarted_command_changed_nothing() {
-        let class = |error: HostError, tries| match did_not_run("/bin/x", &error, tries) {
+        let class = |error: HostError, tries| match start_error("/bin/x", &error, tries) {
             LifecycleError::Failed(failure) | LifecycleError::Denied(failure) => {
                 failure.effect_class
             }
@@ -400,7 +404,7 @@ mod tests {
 
     #[test]
     fn error_names_missing_program_or_directory() {
-        let error_message = |error: HostError| match did_not_run("/bin/x", &error, 1) {
+        let error_message = |error: HostError| match start_error("/bin/x", &error, 1) {
             LifecycleError::Failed(failure) => failure.diagnostic.message,
             other => panic!("{other:?}"),
         };

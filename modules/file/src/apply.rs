@@ -33,18 +33,23 @@ fn steps(desired: &Desired, state: &State) -> Vec<FileStep> {
         (None, Some(kind)) => {
             vec![FileStep::Remove { recursive: desired.force && kind == Kind::Directory }]
         }
-        (Some(declared), Some(kind)) if declared == kind => vec![correction(desired, state)],
+        (Some(declared), Some(kind)) if declared == kind => vec![correction_step(desired, state)],
         // The host replaces these by one rename, so the path is never empty in between.
         (Some(Kind::Symlink), Some(Kind::File)) => vec![FileStep::MakeSymlink],
-        (Some(Kind::File), Some(kind)) if kind != Kind::Directory => vec![creation(desired.ensure)],
-        (Some(_), Some(kind)) => {
-            vec![FileStep::Remove { recursive: kind == Kind::Directory }, creation(desired.ensure)]
+        (Some(Kind::File), Some(kind)) if kind != Kind::Directory => {
+            vec![creation_step(desired.ensure)]
         }
-        (Some(_), None) => vec![creation(desired.ensure)],
+        (Some(_), Some(kind)) => {
+            vec![
+                FileStep::Remove { recursive: kind == Kind::Directory },
+                creation_step(desired.ensure),
+            ]
+        }
+        (Some(_), None) => vec![creation_step(desired.ensure)],
     }
 }
 
-fn creation(ensure: Ensure) -> FileStep {
+fn creation_step(ensure: Ensure) -> FileStep {
     match ensure {
         Ensure::Directory => FileStep::MakeDirectory,
         Ensure::Symlink => FileStep::MakeSymlink,
@@ -53,8 +58,8 @@ fn creation(ensure: Ensure) -> FileStep {
 }
 
 /// Returns the step that corrects an object of the right type.
-fn correction(desired: &Desired, state: &State) -> FileStep {
-    let Some(object) = &state.object else { return creation(desired.ensure) };
+fn correction_step(desired: &Desired, state: &State) -> FileStep {
+    let Some(object) = &state.object else { return creation_step(desired.ensure) };
     let has_content =
         desired.content_name().is_none_or(|name| object.digest.as_deref() == Some(name));
     let target = object.target.as_ref().map(|bytes| bytes.0.as_slice());
@@ -63,15 +68,15 @@ fn correction(desired: &Desired, state: &State) -> FileStep {
     // Its old owner may still have the file open for writing.
     let is_takeover = object.owner != 0 && state.owner.is_some_and(|owner| owner != object.owner);
     let has_set_id = desired.mode.is_some_and(|mode| mode.bits() & 0o6000 != 0);
-    let needs_new_file =
-        desired.content.is_some() && (has_set_id || (is_takeover && !desired.writes_into(object)));
+    let needs_new_file = desired.content.is_some()
+        && (has_set_id || (is_takeover && !desired.writes_in_place(object)));
     match desired.ensure {
         Ensure::File if needs_new_file && !object.obstacles.contains(files::Obstacles::MOUNTED) => {
             FileStep::Write { in_place: false }
         }
         _ if has_content && has_target => FileStep::SetAttributes,
-        Ensure::File => FileStep::Write { in_place: desired.writes_into(object) },
-        other => creation(other),
+        Ensure::File => FileStep::Write { in_place: desired.writes_in_place(object) },
+        other => creation_step(other),
     }
 }
 
@@ -87,7 +92,7 @@ fn attributes(desired: &Desired, state: &State) -> Attributes {
 
 /// Applies the desired state. Fails if the object has changed since it was `checked`.
 pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
-    state::need_accounts(desired, checked)?;
+    state::require_accounts(desired, checked)?;
     let OpenedObject { handle, object, at } = state::open(desired)?;
     if object != checked.object || at != checked.at {
         return Err(unchanged(
@@ -147,12 +152,13 @@ fn perform(
         FileStep::Remove { recursive } => remove(handle, recursive, progress),
         FileStep::Write { in_place } => write(handle, desired, attributes, in_place, progress),
         FileStep::MakeDirectory => {
-            let result = in_parent(handle.make_directory(*attributes), progress)?;
+            let result = map_missing_parent(handle.make_directory(*attributes), progress)?;
             progress.stepwise("create the directory", result)
         }
         FileStep::MakeSymlink => {
             let target = desired.target.as_deref().unwrap_or_default();
-            let result = in_parent(handle.make_symlink(target.as_bytes(), *attributes), progress)?;
+            let result =
+                map_missing_parent(handle.make_symlink(target.as_bytes(), *attributes), progress)?;
             progress.stepwise("create the symbolic link", result)
         }
         FileStep::SetAttributes => {
@@ -176,7 +182,7 @@ fn write(
     if in_place {
         return write_in_place(handle, &content, attributes, progress);
     }
-    let result = in_parent(handle.stage(&content, *attributes), progress)?;
+    let result = map_missing_parent(handle.stage(&content, *attributes), progress)?;
     let staged = progress.harmless("write the new file", result)?;
     let committed = if desired.backup > 0 { staged.commit_keeping() } else { staged.commit() };
     progress.whole("rename the new file to its path", committed)
@@ -194,7 +200,7 @@ fn write_in_place(
 /// Removes the object, and observes the path again so that the handle expects nothing there.
 fn remove(handle: &files::Object, recursive: bool, progress: &mut Progress) -> NodeResult<()> {
     match handle.remove(recursive) {
-        Err(HostError::NotEmpty) => Err(progress.failed(not_empty())),
+        Err(HostError::NotEmpty) => Err(progress.failed(directory_not_empty_error())),
         result if recursive => progress.stepwise("remove the directory and its contents", result),
         result => progress.whole("remove the object", result),
     }?;
@@ -203,22 +209,22 @@ fn remove(handle: &files::Object, recursive: bool, progress: &mut Progress) -> N
 
 /// Checks a call that creates an object in a directory: `not-found` can only mean that the
 /// directory is missing.
-fn in_parent<T>(
+fn map_missing_parent<T>(
     result: Result<T, HostError>,
     progress: &Progress,
 ) -> NodeResult<Result<T, HostError>> {
     match result {
-        Err(HostError::NotFound) => Err(progress.failed(no_parent())),
+        Err(HostError::NotFound) => Err(progress.failed(missing_parent_error())),
         other => Ok(other),
     }
 }
 
-fn no_parent() -> Diagnostic {
+fn missing_parent_error() -> Diagnostic {
     Diagnostic::at("path", "the parent directory does not exist")
         .hint("declare the parent directory as well, or set `parents = true`")
 }
 
-fn not_empty() -> Diagnostic {
+fn directory_not_empty_error() -> Diagnostic {
     Diagnostic::at("force", "the directory is not empty")
         .hint("set `force = true` to remove the directory and its contents")
 }
@@ -227,7 +233,7 @@ fn not_empty() -> Diagnostic {
 /// of a link. A change at the path itself is complete or absent, or it was written in place and
 /// shows as a difference. So the resource can safely be checked and applied again.
 pub fn recover(desired: &Desired, operation: &InterruptedOperation) -> NodeResult<()> {
-    for place in desired.places() {
+    for place in desired.managed_paths() {
         let result = files::discard_staged(place.as_bytes(), &operation.staging_name);
         let was_there =
             result.before_change("remove the temporary file of an interrupted operation")?;
@@ -350,12 +356,12 @@ mod tests {
     fn not_found_means_missing_parent() {
         let progress = Progress::new();
         let LifecycleError::Failed(failure) =
-            in_parent::<()>(Err(HostError::NotFound), &progress).unwrap_err()
+            map_missing_parent::<()>(Err(HostError::NotFound), &progress).unwrap_err()
         else {
             panic!()
         };
         assert_eq!(failure.effect_class, EffectClass::BeforeChange);
         assert_eq!(failure.diagnostic.message, "the parent directory does not exist");
-        assert!(in_parent::<()>(Err(HostError::NoSpace), &progress).unwrap().is_err());
+        assert!(map_missing_parent::<()>(Err(HostError::NoSpace), &progress).unwrap().is_err());
     }
 }

@@ -8,14 +8,14 @@ use runtime_sdk::{
 use serde_json::json;
 
 use crate::desired::{Desired, Ensure};
-use crate::state::{Object, State, desired_kind, word};
+use crate::state::{Object, State, desired_kind, kind_name};
 
 /// Returns the differences, or an empty list if the node is as desired.
 ///
 /// # Errors
 /// If an object of another type exists and may not be replaced.
 pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-    let mut changes = differing(desired, state)?;
+    let mut changes = object_changes(desired, state)?;
     if let Some(at) = &state.at {
         changes.iter_mut().for_each(|change| {
             change.reason += &format!("; the link at the path points to `{at}`")
@@ -24,20 +24,22 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     Ok(changes)
 }
 
-fn differing(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
+fn object_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     let expected_kind = desired_kind(desired.ensure);
     match &state.object {
         None if expected_kind.is_none() || desired.if_exists => Ok(Vec::new()),
         None => creation_changes(desired, state, None, "does not exist"),
-        Some(object) if Some(object.kind) == expected_kind => attributes(desired, state, object),
+        Some(object) if Some(object.kind) == expected_kind => {
+            existing_object_changes(desired, state, object)
+        }
         Some(object) if expected_kind.is_none() => {
-            Ok(vec![ensure(desired, Some(object.kind), "exists")?])
+            Ok(vec![ensure_change(desired, Some(object.kind), "exists")?])
         }
         Some(object) if desired.may_replace(object.kind == Kind::Symlink) => {
-            let reason = format!("a {} exists at the path", word(object.kind));
+            let reason = format!("a {} exists at the path", kind_name(object.kind));
             creation_changes(desired, state, Some(object.kind), &reason)
         }
-        Some(object) => Err(wrong_kind(object.kind, desired.ensure)),
+        Some(object) => Err(wrong_kind_error(object.kind, desired.ensure)),
     }
 }
 
@@ -52,8 +54,9 @@ pub fn action(desired: &Desired, state: &State) -> Action {
     }
 }
 
-fn wrong_kind(found: Kind, expected: Ensure) -> LifecycleError {
-    let message = format!("expected a {} at the path, found a {}", expected.as_str(), word(found));
+fn wrong_kind_error(found: Kind, expected: Ensure) -> LifecycleError {
+    let message =
+        format!("expected a {} at the path, found a {}", expected.as_str(), kind_name(found));
     let hint = match found {
         Kind::Directory => {
             "set `force = true` to replace the directory and its contents, or move it away"
@@ -67,8 +70,8 @@ fn wrong_kind(found: Kind, expected: Ensure) -> LifecycleError {
 }
 
 /// Returns the change of the object's type.
-fn ensure(desired: &Desired, found: Option<Kind>, reason: &str) -> NodeResult<Change> {
-    let before = found.map_or(Ensure::Absent.as_str(), word);
+fn ensure_change(desired: &Desired, found: Option<Kind>, reason: &str) -> NodeResult<Change> {
+    let before = found.map_or(Ensure::Absent.as_str(), kind_name);
     Change::new("ensure", Some(json!(before)), Some(json!(desired.ensure.as_str())), reason)
 }
 
@@ -79,22 +82,30 @@ fn creation_changes(
     found: Option<Kind>,
     reason: &str,
 ) -> NodeResult<Vec<Change>> {
-    let mut changes = vec![ensure(desired, found, reason)?];
+    let mut changes = vec![ensure_change(desired, found, reason)?];
     changes.extend(
-        state.missing.iter().map(|directory| parent(directory)).collect::<NodeResult<Vec<_>>>()?,
+        state
+            .missing
+            .iter()
+            .map(|directory| parent_change(directory))
+            .collect::<NodeResult<Vec<_>>>()?,
     );
     changes.extend(differences(desired, state, None)?);
     Ok(changes)
 }
 
 /// Returns the change for a parent directory that will be created.
-fn parent(directory: &str) -> NodeResult<Change> {
+fn parent_change(directory: &str) -> NodeResult<Change> {
     let reason = "does not exist; it is created first, unless another resource creates it";
     Change::new("parents", None, Some(json!(directory)), reason)
 }
 
 /// Returns the changes for an existing object of the right type.
-fn attributes(desired: &Desired, state: &State, object: &Object) -> NodeResult<Vec<Change>> {
+fn existing_object_changes(
+    desired: &Desired,
+    state: &State,
+    object: &Object,
+) -> NodeResult<Vec<Change>> {
     differences(desired, state, Some(object))
 }
 
@@ -106,18 +117,26 @@ fn differences(
     object: Option<&Object>,
 ) -> NodeResult<Vec<Change>> {
     let changes = [
-        content(desired, state.at.as_deref().unwrap_or(&desired.path), object)?,
-        account("owner", desired.owner.as_ref(), state.owner, object, |object| object.owner)?,
-        account("group", desired.group.as_ref(), state.group, object, |object| object.group)?,
-        mode(desired, object)?,
-        target(desired, object)?,
+        content_change(desired, state.at.as_deref().unwrap_or(&desired.path), object)?,
+        account_change("owner", desired.owner.as_ref(), state.owner, object, |object| {
+            object.owner
+        })?,
+        account_change("group", desired.group.as_ref(), state.group, object, |object| {
+            object.group
+        })?,
+        mode_change(desired, object)?,
+        target_change(desired, object)?,
     ];
     Ok(changes.into_iter().flatten().collect())
 }
 
-const NEW: &str = "set on creation";
+const CREATION_REASON: &str = "set on creation";
 
-fn content(desired: &Desired, path: &str, object: Option<&Object>) -> NodeResult<Option<Change>> {
+fn content_change(
+    desired: &Desired,
+    path: &str,
+    object: Option<&Object>,
+) -> NodeResult<Option<Change>> {
     let Some(name) = desired.content_name() else { return Ok(None) };
     let before = object.and_then(|object| object.digest.as_deref());
     if object.is_some() && before.is_none() {
@@ -130,7 +149,7 @@ fn content(desired: &Desired, path: &str, object: Option<&Object>) -> NodeResult
         return Ok(None);
     }
     let Some(object) = object else {
-        let change = Change::new("content", None, Some(Value::from(name)), NEW)?;
+        let change = Change::new("content", None, Some(Value::from(name)), CREATION_REASON)?;
         return Ok(Some(change.content(path.as_bytes(), Content::Asset(name.to_owned()))));
     };
     let backup_note = match desired.backup {
@@ -138,7 +157,7 @@ fn content(desired: &Desired, path: &str, object: Option<&Object>) -> NodeResult
         _ if desired.is_sensitive() => "; the old version is not kept, because it may be sensitive",
         _ => "; the old version is kept",
     };
-    let in_place = match desired.writes_into(object) {
+    let in_place = match desired.writes_in_place(object) {
         true if object.obstacles.contains(Obstacles::MOUNTED) => {
             "; the file is overwritten in place, not atomically, because it is a mount point"
         }
@@ -152,15 +171,15 @@ fn content(desired: &Desired, path: &str, object: Option<&Object>) -> NodeResult
 
 /// Compares an owner or a group by id, and shows it as declared. A name that does not exist yet
 /// always counts as a difference.
-fn account(
+fn account_change(
     attribute: &str,
     declared: Option<&Principal>,
     declared_id: Option<u32>,
     object: Option<&Object>,
-    of: fn(&Object) -> u32,
+    id_of: fn(&Object) -> u32,
 ) -> NodeResult<Option<Change>> {
     let Some(declared) = declared else { return Ok(None) };
-    let found = object.map(of);
+    let found = object.map(id_of);
     let Some(declared_id) = declared_id else {
         let reason =
             "the name does not exist on the node yet; another resource must create it first";
@@ -175,7 +194,7 @@ fn account(
                 "the {attribute} has the id {found}; the declared name has the id {declared_id}"
             ),
         },
-        None => NEW.to_owned(),
+        None => CREATION_REASON.to_owned(),
     };
     if object.is_some_and(|object| object.obstacles.contains(Obstacles::LOSES_CAPABILITIES)) {
         reason += "; the file loses its capabilities (setcap), which this run cannot restore";
@@ -183,7 +202,7 @@ fn account(
     Change::new(attribute, found.map(Value::from), Some(json!(declared)), reason).map(Some)
 }
 
-fn mode(desired: &Desired, object: Option<&Object>) -> NodeResult<Option<Change>> {
+fn mode_change(desired: &Desired, object: Option<&Object>) -> NodeResult<Option<Change>> {
     let Some(declared) = desired.mode else { return Ok(None) };
     let found = object.and_then(|object| object.mode);
     if found == Some(declared) {
@@ -191,7 +210,7 @@ fn mode(desired: &Desired, object: Option<&Object>) -> NodeResult<Option<Change>
     }
     let reason = match found {
         Some(found) => permission_reason(found.bits(), declared.bits()),
-        None => NEW,
+        None => CREATION_REASON,
     };
     Change::new("mode", found.map(|mode| json!(mode)), Some(json!(declared)), reason).map(Some)
 }
@@ -205,13 +224,13 @@ fn permission_reason(found: u32, declared: u32) -> &'static str {
     }
 }
 
-fn target(desired: &Desired, object: Option<&Object>) -> NodeResult<Option<Change>> {
+fn target_change(desired: &Desired, object: Option<&Object>) -> NodeResult<Option<Change>> {
     let Some(declared) = &desired.target else { return Ok(None) };
     let found = object.and_then(|object| object.target.as_ref());
     if found.is_some_and(|Bytes(found)| found == declared.as_bytes()) {
         return Ok(None);
     }
-    let reason = if found.is_some() { "the target differs" } else { NEW };
+    let reason = if found.is_some() { "the target differs" } else { CREATION_REASON };
     Change::new("target", found.map(|bytes| json!(bytes)), Some(json!(declared)), reason).map(Some)
 }
 

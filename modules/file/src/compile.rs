@@ -13,7 +13,7 @@ use crate::source::{self, Origin};
 use crate::validate;
 
 /// Asset slot of the file's content.
-const CONTENT: &str = "content";
+const CONTENT_SLOT: &str = "content";
 
 /// Attributes that determine claims and effects, read and checked.
 pub struct DeclaredIdentity {
@@ -65,7 +65,7 @@ pub fn identity(parameters: &Parameters) -> DefinitionResult<DeclaredIdentity> {
 pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     let DeclaredIdentity { path, ensure, force, links, leads_to, parents, backup, validate } =
         identity(parameters)?;
-    refuse_meaningless(parameters, ensure)?;
+    reject_inapplicable_attributes(parameters, ensure)?;
     let origin = source::origin(parameters)?;
     let desired = Desired {
         path,
@@ -88,7 +88,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     let compiled = Compiled::new(desired);
     Ok(match origin {
         Some(Origin { source, checksum, attribute }) => {
-            let asked = compiled.asset(CONTENT, source, attribute);
+            let asked = compiled.asset(CONTENT_SLOT, source, attribute);
             if checksum.is_some() {
                 asked.checksum(checksum).checksum_error(source::CHECKSUM_ERROR)
             } else {
@@ -101,13 +101,13 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
 
 /// Rejects attributes that have no effect with this `ensure`, without reading their values. The
 /// excluded ones have harmless defaults, so their values are checked later.
-fn refuse_meaningless(parameters: &Parameters, ensure: Ensure) -> DefinitionResult<()> {
-    for name in validate::meaningless(ensure)
+fn reject_inapplicable_attributes(parameters: &Parameters, ensure: Ensure) -> DefinitionResult<()> {
+    for name in validate::inapplicable_attributes(ensure)
         .iter()
         .filter(|name| !matches!(**name, "links" | "parents" | "if_exists" | "write" | "backup"))
     {
         if parameters.has(name)? {
-            return Err(validate::meaningless_attribute(name, ensure).into());
+            return Err(validate::inapplicable_attribute_error(name, ensure).into());
         }
     }
     Ok(())
@@ -116,7 +116,7 @@ fn refuse_meaningless(parameters: &Parameters, ensure: Ensure) -> DefinitionResu
 /// Stores the name of the content.
 pub fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
     match (slot, &mut desired.content) {
-        (CONTENT, Some(content)) => {
+        (CONTENT_SLOT, Some(content)) => {
             content.assign(asset);
             Ok(())
         }
@@ -145,7 +145,7 @@ mod tests {
     use runtime_sdk::{AssetSource, Definition as _, Diagnostic, Effect, Value, json};
     use serde_json::json;
 
-    use super::{CONTENT, DefinitionError};
+    use super::{CONTENT_SLOT, DefinitionError};
     use crate::File;
 
     fn file() -> Declaration {
@@ -254,7 +254,7 @@ mod tests {
             .set("checksum", testing::any_digest("motd"));
         let compiled = File::compile(&declaration.parameters()).unwrap();
         let [asset] = compiled.assets.as_slice() else { panic!("one asset") };
-        assert_eq!((asset.slot.as_str(), asset.attribute.as_str()), (CONTENT, "source"));
+        assert_eq!((asset.slot.as_str(), asset.attribute.as_str()), (CONTENT_SLOT, "source"));
         assert_eq!(asset.source, AssetSource::Url("https://example.org/motd".into()));
         assert_eq!(asset.checksum, Some(testing::any_digest("motd")));
         assert_eq!(asset.checksum_error.as_deref(), Some("checksum mismatch for `source`"));

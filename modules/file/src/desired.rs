@@ -63,7 +63,7 @@ impl Identity<'_> {
     /// directory, without a claim on it.
     pub fn footprint(&self) -> Footprint {
         let places = std::iter::once(self.path).chain(self.leads_to.iter().map(String::as_str));
-        let own = places.fold(Footprint::empty(), |own, place| self.place(own, place));
+        let own = places.fold(Footprint::empty(), |own, place| self.add_path_effects(own, place));
         let parents = directories_above(self.path).filter(|_| self.parents);
         let own = parents.fold(own, |own, directory| own.effect(Effect::make_directory(directory)));
         let has_defaults =
@@ -81,7 +81,7 @@ impl Identity<'_> {
     }
 
     /// Adds the effects on one path.
-    fn place(&self, own: Footprint, place: &str) -> Footprint {
+    fn add_path_effects(&self, own: Footprint, place: &str) -> Footprint {
         let own = own.effect(Effect::write_path(place)).affects(place);
         let versions = if self.backup > 0 { 0..self.backup + 1 } else { 0..0 };
         let own = versions.fold(own, |own, number| own.effect(backup_effect(place, number)));
@@ -164,7 +164,7 @@ impl Desired {
     }
 
     /// Returns the path and the allowed destinations of a link there.
-    pub fn places(&self) -> impl Iterator<Item = &str> {
+    pub fn managed_paths(&self) -> impl Iterator<Item = &str> {
         std::iter::once(self.path.as_str()).chain(self.leads_to.iter().map(String::as_str))
     }
 
@@ -175,7 +175,7 @@ impl Desired {
     }
 
     /// Returns true if new content overwrites the existing file.
-    pub fn writes_into(&self, object: &Object) -> bool {
+    pub fn writes_in_place(&self, object: &Object) -> bool {
         self.write == Write::InPlace || object.obstacles.contains(Obstacles::MOUNTED)
     }
 

@@ -109,7 +109,7 @@ impl StateType for File {
         Ok(CheckedState {
             state,
             answers: if is_managed {
-                reader::ask(desired)?
+                reader::query(desired)?
             } else {
                 reader::ReaderAnswers::default()
             },

@@ -29,7 +29,7 @@ impl Links {
 }
 
 /// Maximum number of paths in `leads_to`.
-const MAX_PLACES: usize = 16;
+const MAX_LINK_DESTINATIONS: usize = 16;
 
 /// Checks that `leads_to` matches `links`, and that a link at the path `own` can lead to each
 /// entry.
@@ -50,7 +50,7 @@ pub fn check(links: Links, leads_to: &[String], own: &str) -> Result<(), Diagnos
         }
         _ => {}
     }
-    if leads_to.len() > MAX_PLACES {
+    if leads_to.len() > MAX_LINK_DESTINATIONS {
         return refusal(
             "`leads_to` contains more than 16 paths",
             "list only the paths that the link can point to",

@@ -13,10 +13,10 @@ use crate::File;
 use crate::desired::{Desired, Ensure};
 
 /// Reason for ordering the contents after a directory.
-const IN_DIRECTORY: &str = "a directory is applied before its contents";
+const APPLY_ORDER_REASON: &str = "a directory is applied before its contents";
 
 /// Reason for removing the contents before a directory.
-const FROM_DIRECTORY: &str = "a directory is removed after its contents";
+const REMOVAL_ORDER_REASON: &str = "a directory is removed after its contents";
 
 /// Returns the order of one resource relative to the declared directories.
 pub fn edges(
@@ -27,18 +27,18 @@ pub fn edges(
     let mut edges = Vec::new();
     let mut visited = Vec::new();
     for path in own_paths(id, desired, catalog)? {
-        if let Some(directory) =
-            nearest(id, &path, catalog)?.filter(|directory| !visited.contains(&directory.id))
+        if let Some(directory) = nearest_declared_directory(id, &path, catalog)?
+            .filter(|directory| !visited.contains(&directory.id))
         {
             visited.push(directory.id.clone());
-            edges.extend(with_directory(id, desired, &directory)?);
+            edges.extend(directory_edge(id, desired, &directory)?);
         }
     }
     Ok(edges)
 }
 
 /// Returns the order of a resource and a declared directory above one of its paths.
-fn with_directory(
+fn directory_edge(
     id: &ResourceId,
     desired: Option<&Desired>,
     directory: &TypedPeer<File>,
@@ -46,18 +46,18 @@ fn with_directory(
     let is_removed =
         |desired: Option<&Desired>| desired.is_some_and(|desired| desired.ensure == Ensure::Absent);
     Ok(match (is_removed(directory.desired.as_ref()), is_removed(desired)) {
-        (false, _) => Some(Edge::after(id, &directory.id, IN_DIRECTORY)),
-        (true, true) => Some(Edge::after(&directory.id, id, FROM_DIRECTORY)),
+        (false, _) => Some(Edge::after(id, &directory.id, APPLY_ORDER_REASON)),
+        (true, true) => Some(Edge::after(&directory.id, id, REMOVAL_ORDER_REASON)),
         // This resource would create the directory again that the other one removes, in every run.
         (true, false) if desired.is_some_and(|desired| desired.parents) => {
-            return Err(removed_by(&directory.id).into());
+            return Err(parent_removed_error(&directory.id).into());
         }
         // The resource needs a directory that is removed. No order helps: it fails on the node.
         (true, false) => None,
     })
 }
 
-fn removed_by(directory: &ResourceId) -> Diagnostic {
+fn parent_removed_error(directory: &ResourceId) -> Diagnostic {
     Diagnostic::at(
         "parents",
         format!("`{directory}` removes a directory that this resource creates"),
@@ -72,7 +72,9 @@ fn own_paths(
     catalog: &Catalog,
 ) -> DefinitionResult<Vec<Vec<u8>>> {
     match desired {
-        Some(desired) => Ok(desired.places().map(|place| place.as_bytes().to_vec()).collect()),
+        Some(desired) => {
+            Ok(desired.managed_paths().map(|place| place.as_bytes().to_vec()).collect())
+        }
         // The resource has deferred values, so its paths come from the catalog.
         None => match catalog.find(id) {
             Some(own) => Ok(own.affected_paths),
@@ -82,7 +84,7 @@ fn own_paths(
 }
 
 /// Returns the nearest declared directory, or link to one, above `path`.
-fn nearest(
+fn nearest_declared_directory(
     own: &ResourceId,
     path: &[u8],
     catalog: &Catalog,

@@ -15,7 +15,7 @@ pub struct ReaderAnswers {
     pub validation: Option<Validation>,
 }
 
-pub fn ask(desired: &Desired) -> NodeResult<ReaderAnswers> {
+pub fn query(desired: &Desired) -> NodeResult<ReaderAnswers> {
     let (Some(content), path) = (desired.content_name(), &desired.path) else {
         return Ok(ReaderAnswers::default());
     };

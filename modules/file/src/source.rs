@@ -29,8 +29,10 @@ pub fn origin(parameters: &Parameters) -> DefinitionResult<Option<Origin>> {
                 .hint("keep one of them")
                 .into());
         }
-        (_, false) if parameters.has("checksum")? => return Err(without_source().into()),
-        (true, false) => return Ok(Some(text())),
+        (_, false) if parameters.has("checksum")? => {
+            return Err(checksum_without_source_error().into());
+        }
+        (true, false) => return Ok(Some(inline_origin())),
         (false, false) => return Ok(None),
         (false, true) => Attributes::source(parameters)?.unwrap_or_default(),
     };
@@ -39,7 +41,7 @@ pub fn origin(parameters: &Parameters) -> DefinitionResult<Option<Origin>> {
     Ok(Some(Origin { source, checksum, attribute: "source" }))
 }
 
-fn text() -> Origin {
+fn inline_origin() -> Origin {
     Origin {
         source: AssetSource::Parameter("content".into()),
         checksum: None,
@@ -47,7 +49,7 @@ fn text() -> Origin {
     }
 }
 
-fn without_source() -> Diagnostic {
+fn checksum_without_source_error() -> Diagnostic {
     Diagnostic::at("checksum", "`checksum` has no effect without `source`")
         .hint("set `source`, or remove `checksum`")
 }
@@ -148,7 +150,7 @@ mod tests {
     #[test]
     fn inline_content_is_not_read() {
         let declaration = Declaration::new().sensitive("content", "s");
-        assert_eq!(origin(&declaration.parameters()).unwrap(), Some(text()));
+        assert_eq!(origin(&declaration.parameters()).unwrap(), Some(inline_origin()));
         assert_eq!(declaration.values_read(), [""; 0]);
     }
 }

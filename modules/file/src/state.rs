@@ -31,7 +31,7 @@ pub struct State {
 /// Object on the node, with the attributes that this type manages.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Object {
-    #[serde(serialize_with = "kind_word")]
+    #[serde(serialize_with = "serialize_kind")]
     pub kind: Kind,
     /// Numeric id of the owner.
     pub owner: u32,
@@ -49,12 +49,12 @@ pub struct Object {
     pub obstacles: Obstacles,
 }
 
-fn kind_word<S: Serializer>(kind: &Kind, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(word(*kind))
+fn serialize_kind<S: Serializer>(kind: &Kind, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(kind_name(*kind))
 }
 
 /// Returns the word of `ensure` for a kind, or a descriptive name if `ensure` has none.
-pub fn word(kind: Kind) -> &'static str {
+pub fn kind_name(kind: Kind) -> &'static str {
     match kind {
         Kind::File => "file",
         Kind::Directory => "directory",
@@ -130,21 +130,21 @@ pub struct OpenedObject {
 
 /// Observes the path, or the destination of the link there if `links` is `follow`.
 pub fn open(desired: &Desired) -> NodeResult<OpenedObject> {
-    let (handle, object) = look(desired, &desired.path)?;
+    let (handle, object) = open_and_observe(desired, &desired.path)?;
     let is_link = object.as_ref().is_some_and(|object| object.kind == Kind::Symlink);
     if !is_link || desired.links != Links::Follow {
         return Ok(OpenedObject { handle, object, at: None });
     }
     let leads_to = handle.destination().before_change("follow the link at the path")?;
     let Some(at) = desired.leads_to.iter().find(|place| place.as_bytes() == leads_to) else {
-        return Err(unchanged(leads_elsewhere(&leads_to)));
+        return Err(unchanged(unlisted_destination_error(&leads_to)));
     };
-    let (handle, object) = look(desired, at)?;
+    let (handle, object) = open_and_observe(desired, at)?;
     Ok(OpenedObject { handle, object, at: Some(at.clone()) })
 }
 
 /// Opens and observes one path. Content is hashed only if it is managed.
-fn look(desired: &Desired, place: &str) -> NodeResult<(files::Object, Option<Object>)> {
+fn open_and_observe(desired: &Desired, place: &str) -> NodeResult<(files::Object, Option<Object>)> {
     let handle = files::Object::open(place.as_bytes()).before_change("inspect the path")?;
     let detail = if desired.content.is_some() { Detail::DIGEST } else { Detail::empty() };
     let object = handle.observe(detail).before_change("inspect the path")?.map(Object::from);
@@ -157,7 +157,7 @@ fn look(desired: &Desired, place: &str) -> NodeResult<(files::Object, Option<Obj
     Ok((handle, object))
 }
 
-fn leads_elsewhere(leads_to: &[u8]) -> Diagnostic {
+fn unlisted_destination_error(leads_to: &[u8]) -> Diagnostic {
     let leads_to = String::from_utf8_lossy(leads_to);
     Diagnostic::at(
         "leads_to",
@@ -169,11 +169,16 @@ fn leads_elsewhere(leads_to: &[u8]) -> Diagnostic {
 /// Returns the missing parent directories of `path`, topmost first. A link counts as a directory:
 /// the host checks its destination.
 fn missing_directories(path: &str) -> NodeResult<Vec<String>> {
-    const LOOK: &str = "inspect the parent directories";
+    const INSPECT_PARENTS_STEP: &str = "inspect the parent directories";
     let mut missing = Vec::new();
     for directory in directories_above(path) {
-        let handle = files::Object::open(directory.as_bytes()).before_change(LOOK)?;
-        match handle.observe(Detail::empty()).before_change(LOOK)?.map(|observed| observed.kind) {
+        let handle =
+            files::Object::open(directory.as_bytes()).before_change(INSPECT_PARENTS_STEP)?;
+        match handle
+            .observe(Detail::empty())
+            .before_change(INSPECT_PARENTS_STEP)?
+            .map(|observed| observed.kind)
+        {
             None => missing.push(directory.to_owned()),
             Some(Kind::Directory | Kind::Symlink) => break,
             Some(other) => return Err(unchanged(not_a_directory(directory, other))),
@@ -184,12 +189,15 @@ fn missing_directories(path: &str) -> NodeResult<Vec<String>> {
 }
 
 fn not_a_directory(path: &str, found: Kind) -> Diagnostic {
-    Diagnostic::at("path", format!("expected a directory at `{path}`, found a {}", word(found)))
-        .hint("move the object away")
+    Diagnostic::at(
+        "path",
+        format!("expected a directory at `{path}`, found a {}", kind_name(found)),
+    )
+    .hint("move the object away")
 }
 
 /// Fails if a desired owner or group does not exist on the node.
-pub fn need_accounts(desired: &Desired, state: &State) -> NodeResult<()> {
+pub fn require_accounts(desired: &Desired, state: &State) -> NodeResult<()> {
     let accounts = [("owner", &desired.owner, state.owner), ("group", &desired.group, state.group)];
     match accounts.iter().find(|(_, declared, found)| declared.is_some() && found.is_none()) {
         Some((attribute, ..)) => {
@@ -251,8 +259,9 @@ mod tests {
             group: Some(Principal::Name("nobody".into())),
             ..crate::testing::desired(Ensure::File)
         };
-        need_accounts(&desired, &State { group: Some(7), ..crate::testing::state(None) }).unwrap();
-        let error = need_accounts(&desired, &crate::testing::state(None)).unwrap_err();
+        require_accounts(&desired, &State { group: Some(7), ..crate::testing::state(None) })
+            .unwrap();
+        let error = require_accounts(&desired, &crate::testing::state(None)).unwrap_err();
         let LifecycleError::Failed(failure) = error else { panic!("{error:?}") };
         assert_eq!(failure.effect_class, EffectClass::BeforeChange);
         assert_eq!(failure.diagnostic.attribute.as_deref(), Some("group"));

@@ -12,7 +12,7 @@ use crate::links;
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Maximum value of `backup`.
-const MAX_BACKUP: u32 = 100;
+const MAX_BACKUP_VERSIONS: u32 = 100;
 
 /// Checks a complete desired state and returns its semantics.
 pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -51,7 +51,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
 /// Checks everything but the content's digest, which is assigned after compiling.
 pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_path(desired)?;
-    check_meaning(desired)?;
+    check_attributes_apply(desired)?;
     let name = desired.path.strip_prefix("/etc/sudoers.d/").filter(|_| desired.content.is_some());
     desired.content.iter().try_for_each(|_| readers::check_name(&desired.path, "path"))?;
     let is_root = |owner: &Principal| {
@@ -79,7 +79,7 @@ fn check_path(desired: &Desired) -> DefinitionResult<()> {
 }
 
 /// Returns the attributes that have no effect with this `ensure`.
-pub fn meaningless(ensure: Ensure) -> &'static [&'static str] {
+pub fn inapplicable_attributes(ensure: Ensure) -> &'static [&'static str] {
     match ensure {
         Ensure::File => &["target"],
         Ensure::Directory => &["content", "source", "checksum", "write", "backup", "target"],
@@ -105,12 +105,12 @@ pub fn meaningless(ensure: Ensure) -> &'static [&'static str] {
 }
 
 /// Returns the error for an attribute that has no effect.
-pub fn meaningless_attribute(name: &str, ensure: Ensure) -> Diagnostic {
+pub fn inapplicable_attribute_error(name: &str, ensure: Ensure) -> Diagnostic {
     Diagnostic::at(name, format!("`{name}` has no effect when `ensure` is `{}`", ensure.as_str()))
         .hint(format!("remove `{name}`, or change `ensure`"))
 }
 
-fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
+fn check_attributes_apply(desired: &Desired) -> DefinitionResult<()> {
     let Desired {
         path: _,
         ensure,
@@ -137,8 +137,11 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
         ("backup", *backup > 0),
         ("target", target.is_some()),
     ];
-    match parameters.iter().find(|(name, is_set)| *is_set && meaningless(*ensure).contains(name)) {
-        Some((name, _)) => Err(meaningless_attribute(name, *ensure).into()),
+    match parameters
+        .iter()
+        .find(|(name, is_set)| *is_set && inapplicable_attributes(*ensure).contains(name))
+    {
+        Some((name, _)) => Err(inapplicable_attribute_error(name, *ensure).into()),
         None => Ok(()),
     }
 }
@@ -157,15 +160,16 @@ fn check_target(desired: &Desired) -> DefinitionResult<()> {
 
 /// Returns `count` if it is a valid value of `backup`.
 pub fn checked_backup(count: u32) -> Result<u32, Diagnostic> {
-    let refusal = || Diagnostic::at("backup", format!("`backup` must be from 0 to {MAX_BACKUP}"));
-    if count <= MAX_BACKUP { Ok(count) } else { Err(refusal()) }
+    let refusal =
+        || Diagnostic::at("backup", format!("`backup` must be from 0 to {MAX_BACKUP_VERSIONS}"));
+    if count <= MAX_BACKUP_VERSIONS { Ok(count) } else { Err(refusal()) }
 }
 
 fn check_backup(desired: &Desired) -> DefinitionResult<()> {
     if checked_backup(desired.backup)? == 0 {
         return Ok(());
     }
-    let mut last = desired.places().map(|place| format!("{place}.~{}~", desired.backup));
+    let mut last = desired.managed_paths().map(|place| format!("{place}.~{}~", desired.backup));
     last.try_for_each(|name| path::check(&name)).map_err(|_| {
         Diagnostic::at(
             "backup",

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Directory of the tables. Alpine loads all files in it at boot.
-pub const DIRECTORY: &str = "/etc/nftables.d";
+pub const TABLE_DIRECTORY: &str = "/etc/nftables.d";
 
 /// Desired state of a table.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -29,7 +29,10 @@ pub struct Desired {
 
 /// Returns the paths of the table and of its unit.
 pub fn paths(FileName(name): &FileName) -> [String; 2] {
-    [format!("{DIRECTORY}/{name}.nft"), format!("/etc/systemd/system/firewall-{name}.service")]
+    [
+        format!("{TABLE_DIRECTORY}/{name}.nft"),
+        format!("/etc/systemd/system/firewall-{name}.service"),
+    ]
 }
 
 pub fn unit(FileName(name): &FileName) -> String {
@@ -38,7 +41,7 @@ pub fn unit(FileName(name): &FileName) -> String {
 
 pub fn footprint(name: &FileName) -> Footprint {
     OwnedFile::footprint(&paths(name))
-        .effect(Effect::make_directory(DIRECTORY))
+        .effect(Effect::make_directory(TABLE_DIRECTORY))
         .effect(Effect::firewall(&name.0))
         .effect(Effect::unit(&unit(name), &["read", "enable", "disable", "start", "stop"]))
 }

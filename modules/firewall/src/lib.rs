@@ -5,7 +5,7 @@
 
 mod desired;
 
-use desired::{DIRECTORY, Desired};
+use desired::{Desired, TABLE_DIRECTORY};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::systemd::{self, FileState};
 use runtime_sdk::text_file::UNCHANGED;
@@ -155,7 +155,7 @@ impl LiveTable {
     }
 
     /// Returns the first line that only one of the two has: the one in force, and the declared one.
-    fn differing(&self) -> (Option<String>, Option<String>) {
+    fn first_differing_lines(&self) -> (Option<String>, Option<String>) {
         let lines = |rules: &Option<String>| -> Vec<String> {
             rules
                 .iter()
@@ -203,7 +203,7 @@ impl StateType for Firewall {
             return Ok(changes);
         };
         if live.rules != live.declared {
-            let (extra, missing) = live.differing();
+            let (extra, missing) = live.first_differing_lines();
             changes.push(Change::new(
                 "rules",
                 extra.map(Value::from),
@@ -241,7 +241,7 @@ impl StateType for Firewall {
             progress.stepwise("stop the unit of the table", systemd::stop(&desired::unit(name)))?;
             progress.stepwise("disable the table", systemd::disable(&desired::unit(name)))?;
         }
-        owned_files::make_directory(DIRECTORY, UNCHANGED, &mut progress)?;
+        owned_files::make_directory(TABLE_DIRECTORY, UNCHANGED, &mut progress)?;
         owned_files::apply(&desired.files(), &state.files, &mut progress)?;
         if live.is_some_and(|live| live.rules != live.declared) {
             progress.whole(
@@ -304,6 +304,6 @@ mod tests {
             declared: rules("chain a {\n\taccept\n}\n"),
             is_enabled: None,
         };
-        assert_eq!(live.differing(), (rules("drop"), rules("accept")));
+        assert_eq!(live.first_differing_lines(), (rules("drop"), rules("accept")));
     }
 }

@@ -13,7 +13,7 @@ use runtime_sdk::{
 use crate::Desired;
 
 /// Reason for ordering a group after its members.
-const AFTER_MEMBERS: &str = "a group is applied after the users that it lists in `members`";
+const MEMBER_ORDER_REASON: &str = "a group is applied after the users that it lists in `members`";
 
 /// Returns the order of one group relative to its members.
 pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
@@ -45,16 +45,16 @@ pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> 
 /// Returns the effect on the user that `peer` manages, if it manages one.
 fn managed_user(peer: &Peer) -> Option<&Effect> {
     peer.effects.iter().find(|effect| {
-        effect.domain == "user" && (does(effect, "create") || does(effect, "delete"))
+        effect.domain == "user" && (has_action(effect, "create") || has_action(effect, "delete"))
     })
 }
 
-fn does(effect: &Effect, action: &str) -> bool {
+fn has_action(effect: &Effect, action: &str) -> bool {
     effect.actions.iter().any(|own| own == action)
 }
 
 fn edge(id: &ResourceId, name: &[u8], user: &Peer) -> DefinitionResult<Edge> {
-    if managed_user(user).is_some_and(|effect| does(effect, "delete")) {
+    if managed_user(user).is_some_and(|effect| has_action(effect, "delete")) {
         let message = format!("`{}` is listed in `members` but declared absent", user.id);
         return Err(Diagnostic::at("members", message)
             .hint("remove the user from `members`, or declare the user present")
@@ -63,7 +63,7 @@ fn edge(id: &ResourceId, name: &[u8], user: &Peer) -> DefinitionResult<Edge> {
     if user
         .effects
         .iter()
-        .any(|effect| effect.domain == "group" && effect.key == name && does(effect, "join"))
+        .any(|effect| effect.domain == "group" && effect.key == name && has_action(effect, "join"))
     {
         let message =
             format!("`{}` is listed in `members` and also joins this group itself", user.id);
@@ -71,7 +71,7 @@ fn edge(id: &ResourceId, name: &[u8], user: &Peer) -> DefinitionResult<Edge> {
             .hint("declare the membership only once: remove the user from `members`")
             .into());
     }
-    Ok(Edge::after(id, &user.id, AFTER_MEMBERS))
+    Ok(Edge::after(id, &user.id, MEMBER_ORDER_REASON))
 }
 
 /// Finds groups that declare the same id.
@@ -128,7 +128,11 @@ mod tests {
         let edges = peers.relationships::<Group>("web").unwrap();
         assert_eq!(
             edges,
-            [Edge::after(&"group.web".parse().unwrap(), &"user.a".parse().unwrap(), AFTER_MEMBERS)]
+            [Edge::after(
+                &"group.web".parse().unwrap(),
+                &"user.a".parse().unwrap(),
+                MEMBER_ORDER_REASON
+            )]
         );
         let without = Peers::new().add::<Group>("web", &group("web")).add_peer(user(
             "user.a",

@@ -68,9 +68,9 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     }
     let changes = match (desired.ensure, &state.group) {
         (Presence::Absent, None) => Vec::new(),
-        (Presence::Absent, Some(_)) => vec![ensure(desired, "exists")?],
+        (Presence::Absent, Some(_)) => vec![ensure_change(desired, "exists")?],
         (Presence::Present, None) => {
-            let mut changes = vec![ensure(desired, "does not exist")?];
+            let mut changes = vec![ensure_change(desired, "does not exist")?];
             changes.extend(differences(desired, None)?);
             changes
         }
@@ -100,7 +100,7 @@ fn protect_root_group(desired: &Desired) -> NodeResult<()> {
     ))
 }
 
-fn ensure(desired: &Desired, reason: &str) -> NodeResult<Change> {
+fn ensure_change(desired: &Desired, reason: &str) -> NodeResult<Change> {
     let other = match desired.ensure {
         Presence::Present => Presence::Absent,
         Presence::Absent => Presence::Present,
@@ -108,7 +108,7 @@ fn ensure(desired: &Desired, reason: &str) -> NodeResult<Change> {
     Change::new("ensure", Some(json!(other.as_str())), Some(json!(desired.ensure.as_str())), reason)
 }
 
-const NEW: &str = "set on creation";
+const CREATION_REASON: &str = "set on creation";
 
 /// Returns each managed attribute that differs from `found`, or all of them for a new group.
 fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<Vec<Change>> {
@@ -116,7 +116,7 @@ fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<V
     if let Some(declared) = desired.gid
         && found.is_none_or(|found| found.gid != declared.0)
     {
-        let reason = if found.is_some() { "the id differs" } else { NEW };
+        let reason = if found.is_some() { "the id differs" } else { CREATION_REASON };
         changes.push(Change::new(
             "gid",
             found.map(|found| json!(found.gid)),
@@ -141,7 +141,7 @@ fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<V
 /// Describes how the members differ, or returns `None` if they do not. A new group has no members
 /// yet.
 fn members_reason(declared: &[AccountName], own: Option<&[String]>) -> Option<String> {
-    let Some(own) = own else { return (!declared.is_empty()).then(|| NEW.to_owned()) };
+    let Some(own) = own else { return (!declared.is_empty()).then(|| CREATION_REASON.to_owned()) };
     let missing = declared.iter().filter(|member| !own.contains(&member.0)).count();
     let more =
         own.iter().filter(|member| !declared.iter().any(|declared| declared.0 == **member)).count();

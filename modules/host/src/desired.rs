@@ -17,18 +17,18 @@ use crate::Attributes;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Kernel parameter with the name of the machine.
-pub const HOSTNAME: &str = "kernel.hostname";
+pub const HOSTNAME_SYSCTL: &str = "kernel.hostname";
 
 pub const LOCALTIME: &str = "/etc/localtime";
 
 /// Directory of all time zones.
-pub const ZONES: &str = "/usr/share/zoneinfo";
+pub const ZONEINFO_DIRECTORY: &str = "/usr/share/zoneinfo";
 
 /// File with further variables of each login.
-pub const ENVIRONMENT: &str = "/etc/environment";
+pub const ENVIRONMENT_FILE: &str = "/etc/environment";
 
 /// Returns the value that a line gives the variable `name`.
-fn variable(line: &str, name: &str) -> Option<String> {
+fn variable_value(line: &str, name: &str) -> Option<String> {
     let assignment = line.trim().trim_start_matches("export ").trim_start();
     Some(assignment.strip_prefix(name)?.strip_prefix('=')?.replace(['"', '\''], ""))
 }
@@ -40,7 +40,7 @@ pub fn list_locales() -> Command {
 }
 
 /// Files that may contain the locale. The first that exists is used.
-pub const LOCALES: [&str; 2] = ["/etc/locale.conf", "/etc/default/locale"];
+pub const LOCALE_FILES: [&str; 2] = ["/etc/locale.conf", "/etc/default/locale"];
 
 /// Desired state of the machine. What is `None` stays as it is.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -171,17 +171,17 @@ impl Desired {
         };
         let mut footprint = Footprint::empty();
         if self.hostname.is_some() {
-            footprint = file(footprint, "/etc/hostname").effect(Effect::parameter(HOSTNAME));
+            footprint = file(footprint, "/etc/hostname").effect(Effect::parameter(HOSTNAME_SYSCTL));
         }
         if let Some(zone) = &self.timezone {
             footprint = file(file(footprint, LOCALTIME), "/etc/timezone")
-                .effect(Effect::read_path(format!("{ZONES}/{zone}")));
+                .effect(Effect::read_path(format!("{ZONEINFO_DIRECTORY}/{zone}")));
         }
         if self.locale.is_some() {
-            footprint = LOCALES.iter().fold(footprint, |footprint, path| {
+            footprint = LOCALE_FILES.iter().fold(footprint, |footprint, path| {
                 footprint.effect(Effect::edit_path(*path, "LANG"))
             });
-            footprint = footprint.effect(Effect::read_path(ENVIRONMENT));
+            footprint = footprint.effect(Effect::read_path(ENVIRONMENT_FILE));
         }
         if self.needs_installed_locale() {
             footprint = footprint.effect(Effect::program(LOCALE_PROGRAM, &["query"]));
@@ -203,12 +203,13 @@ impl Desired {
             HostFile::Locale => {
                 let line = format!("LANG={}", self.locale.as_deref().unwrap_or_default());
                 self.check_locale_override(text, "the file with the locale")?;
-                let is_same =
-                    |other: &String| variable(other, "LANG").as_deref() == self.locale.as_deref();
+                let is_same = |other: &String| {
+                    variable_value(other, "LANG").as_deref() == self.locale.as_deref()
+                };
                 let own: Vec<&mut String> = lines
                     .list
                     .iter_mut()
-                    .filter(|other| variable(other, "LANG").is_some())
+                    .filter(|other| variable_value(other, "LANG").is_some())
                     .collect();
                 let is_missing = own.is_empty();
                 own.into_iter()
@@ -234,7 +235,7 @@ impl Desired {
     /// Fails if the text of a file sets `LC_ALL` to another locale.
     pub fn check_locale_override(&self, text: &str, file: &str) -> Result<(), Diagnostic> {
         let overrides = |line: &str| {
-            variable(line, "LC_ALL")
+            variable_value(line, "LC_ALL")
                 .is_some_and(|value| !value.is_empty() && Some(value) != self.locale)
         };
         match text.lines().position(overrides) {

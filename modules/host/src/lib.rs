@@ -4,7 +4,7 @@ mod desired;
 
 use std::collections::BTreeMap;
 
-use desired::{Desired, HOSTNAME, HostFile, LOCALES, LOCALTIME, ZONES};
+use desired::{Desired, HOSTNAME_SYSCTL, HostFile, LOCALE_FILES, LOCALTIME, ZONEINFO_DIRECTORY};
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::text_file::UNCHANGED;
@@ -70,13 +70,13 @@ impl Definition for Host {
             Capability::new(
                 "kernel",
                 "read",
-                HOSTNAME,
+                HOSTNAME_SYSCTL,
                 "to compare the name of the running machine",
             ),
             Capability::new(
                 "kernel",
                 "write",
-                HOSTNAME,
+                HOSTNAME_SYSCTL,
                 "to change the name of the running machine",
             ),
         ]
@@ -142,7 +142,7 @@ fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
         paths.push((HostFile::Timezone, "/etc/timezone"));
     }
     if desired.locale.is_some() {
-        let [new, old] = LOCALES;
+        let [new, old] = LOCALE_FILES;
         paths.push((
             HostFile::Locale,
             if !exists(new)? && runtime_sdk::text_file::read_text(old)?.is_some() {
@@ -157,8 +157,8 @@ fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
 }
 
 /// Returns true if the clock shows the time zone.
-fn has_zone(zone: &str) -> NodeResult<bool> {
-    if !exists(&format!("{ZONES}/{zone}"))? {
+fn has_timezone(zone: &str) -> NodeResult<bool> {
+    if !exists(&format!("{ZONEINFO_DIRECTORY}/{zone}"))? {
         let hint = "`timedatectl list-timezones` lists all; they may need the package `tzdata`";
         return Err(unchanged(
             Diagnostic::at("timezone", "the node does not have this time zone").hint(hint),
@@ -169,7 +169,8 @@ fn has_zone(zone: &str) -> NodeResult<bool> {
         .observe(Detail::empty())
         .before_change("read the time zone")?
         .and_then(|found| found.target);
-    Ok(found.is_some_and(|target| target.ends_with(format!("{ZONES}/{zone}").as_bytes())))
+    Ok(found
+        .is_some_and(|target| target.ends_with(format!("{ZONEINFO_DIRECTORY}/{zone}").as_bytes())))
 }
 
 /// Returns true if the C library is known not to have the locale. Programs would then fall back to
@@ -188,8 +189,8 @@ fn lacks_locale(locale: &str) -> NodeResult<bool> {
     Ok(!String::from_utf8_lossy(&listed).lines().any(|name| normal(name) == normal(locale)))
 }
 
-fn has_name(name: &str) -> NodeResult<bool> {
-    match kernel::read_parameter(HOSTNAME) {
+fn has_hostname(name: &str) -> NodeResult<bool> {
+    match kernel::read_parameter(HOSTNAME_SYSCTL) {
         // Another root than `/` has no running machine.
         Err(HostError::Unsupported(_)) => Ok(true),
         found => Ok(found.before_change("read the name of the machine")?.as_deref() == Some(name)),
@@ -207,13 +208,13 @@ impl StateType for Host {
         };
         if desired.locale.is_some() {
             let environment =
-                runtime_sdk::text_file::read_text(desired::ENVIRONMENT)?.unwrap_or_default();
+                runtime_sdk::text_file::read_text(desired::ENVIRONMENT_FILE)?.unwrap_or_default();
             desired.check_locale_override(&environment, "`/etc/environment`").map_err(unchanged)?;
         }
         Ok(State {
             texts: paths(desired)?.into_iter().map(text).collect::<NodeResult<_>>()?,
-            timezone: desired.timezone.as_deref().map_or(Ok(true), has_zone)?,
-            hostname: desired.hostname.as_deref().map_or(Ok(true), has_name)?,
+            timezone: desired.timezone.as_deref().map_or(Ok(true), has_timezone)?,
+            hostname: desired.hostname.as_deref().map_or(Ok(true), has_hostname)?,
             lacks_locale: desired
                 .locale
                 .as_deref()
@@ -277,12 +278,15 @@ impl StateType for Host {
             let object =
                 progress.harmless("open the time zone", Object::open(LOCALTIME.as_bytes()))?;
             progress.harmless("read the time zone", object.observe(Detail::empty()))?;
-            let linked = object.make_symlink(format!("..{ZONES}/{zone}").as_bytes(), UNCHANGED);
+            let linked =
+                object.make_symlink(format!("..{ZONEINFO_DIRECTORY}/{zone}").as_bytes(), UNCHANGED);
             progress.stepwise("change the time zone", linked)?;
         }
         if let Some(name) = desired.hostname.as_ref().filter(|_| !state.hostname) {
-            progress
-                .whole("change the name of the machine", kernel::set_parameter(HOSTNAME, name))?;
+            progress.whole(
+                "change the name of the machine",
+                kernel::set_parameter(HOSTNAME_SYSCTL, name),
+            )?;
         }
         Ok(Outcome::changed())
     }

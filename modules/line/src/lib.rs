@@ -122,7 +122,7 @@ impl Desired {
     }
 
     /// Returns the indices of the lines that count: those of one section, or all.
-    fn section(&self, lines: &[String]) -> std::ops::Range<usize> {
+    fn section_range(&self, lines: &[String]) -> std::ops::Range<usize> {
         let is_sshd = Reader::of(&self.path).is_some_and(|reader| reader.dialect == Dialect::Ssh);
         let headers = if is_sshd { Dialect::Ssh } else { Dialect::Ini }.parse(lines).sections;
         let is_anchor = |at: &usize| self.after.as_ref().is_some_and(|after| after.0 == lines[*at]);
@@ -150,7 +150,7 @@ impl Desired {
 }
 
 /// Returns the name of the part of the file. A sensitive line has the name of its pattern.
-fn part(line: &FileText, pattern: Option<&str>, after: Option<&LineText>) -> [String; 1] {
+fn part_name(line: &FileText, pattern: Option<&str>, after: Option<&LineText>) -> [String; 1] {
     let name = if line.is_sensitive() {
         format!("pattern {}", pattern.unwrap_or_default())
     } else {
@@ -175,7 +175,7 @@ impl Definition for Line {
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
         let (path, validate) = (Attributes::path(parameters)?, Attributes::validate(parameters)?);
-        let part = part(
+        let part = part_name(
             &Attributes::line(parameters)?,
             Attributes::pattern(parameters)?.as_deref(),
             Attributes::after(parameters)?.as_ref(),
@@ -220,7 +220,7 @@ impl Definition for Line {
             )
             .into());
         }
-        Self::ownership(desired).semantics(Self::file(desired).semantics(part(
+        Self::ownership(desired).semantics(Self::file(desired).semantics(part_name(
             &desired.line,
             desired.pattern.as_deref(),
             desired.after.as_ref(),
@@ -279,7 +279,7 @@ impl TextFileType for Line {
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         let (mut lines, line, pattern) =
             (Lines::of(text), desired.line.as_str(), desired.pattern()?);
-        let section = desired.section(&lines.list);
+        let section = desired.section_range(&lines.list);
         // sshd, sudo and apt read any white space alike.
         let ignores_spaces =
             desired.ensure == Presence::Absent && readers::validator(&desired.path).is_some();

@@ -16,10 +16,10 @@ const MOUNT: &str = "/usr/bin/mount";
 const UNMOUNT: &str = "/usr/bin/umount";
 
 /// The table of file systems that are mounted at boot.
-pub const TABLE: &str = "/etc/fstab";
+pub const FSTAB_PATH: &str = "/etc/fstab";
 
 /// Options that the kernel shows, each with its opposite, which is the default.
-const FLAGS: [(&str, &str); 6] = [
+const FLAGS_WITH_OPPOSITES: [(&str, &str); 6] = [
     ("ro", "rw"),
     ("nosuid", "suid"),
     ("nodev", "dev"),
@@ -35,7 +35,7 @@ const DISK_TYPES: [&str; 16] = [
 ];
 
 /// Options that imply `nosuid`, `nodev` and `noexec`.
-const FOR_USERS: [&str; 4] = ["user", "users", "owner", "group"];
+const USER_MOUNT_OPTIONS: [&str; 4] = ["user", "users", "owner", "group"];
 
 /// Desired state of a mount point.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -112,8 +112,8 @@ impl Entry {
     /// Returns the fields of the entry, in their order.
     fn fields(&self, path: &str) -> [String; 6] {
         [
-            escaped(&self.device),
-            escaped(path),
+            escape_fstab_field(&self.device),
+            escape_fstab_field(path),
             self.fstype.clone(),
             self.options(),
             "0".to_owned(),
@@ -123,7 +123,8 @@ impl Entry {
 
     /// Returns each flag of a mount point that the options determine, and if it must be set.
     fn flags(&self) -> impl Iterator<Item = (&'static str, &'static str, bool)> {
-        let is_for_users = self.options.iter().any(|option| FOR_USERS.contains(&option.as_str()));
+        let is_for_users =
+            self.options.iter().any(|option| USER_MOUNT_OPTIONS.contains(&option.as_str()));
         let last = move |(flag, opposite): (&'static str, &'static str)| {
             let named = self
                 .options
@@ -134,11 +135,11 @@ impl Entry {
             let is_implied = is_for_users && ["nosuid", "nodev", "noexec"].contains(&flag);
             (!is_implied || is_set.is_some()).then(|| (flag, opposite, is_set.unwrap_or(false)))
         };
-        FLAGS.into_iter().filter_map(last)
+        FLAGS_WITH_OPPOSITES.into_iter().filter_map(last)
     }
 
     /// Returns the first flag that differs from the options of a mounted file system.
-    pub fn differing(&self, found: &[String]) -> Option<&'static str> {
+    pub fn first_differing_flag(&self, found: &[String]) -> Option<&'static str> {
         let is_found = |flag: &str| found.iter().any(|option| option == flag);
         self.flags()
             .find(|(flag, _, is_set)| is_found(flag) != *is_set)
@@ -146,7 +147,7 @@ impl Entry {
     }
 
     /// Returns the first declared value that a mounted tmpfs does not have.
-    pub fn differing_value(&self, found: &[String]) -> Option<&String> {
+    pub fn first_differing_value(&self, found: &[String]) -> Option<&String> {
         let number = |options: &[String], name: &str| {
             let text = options
                 .iter()
@@ -201,7 +202,7 @@ impl Entry {
 }
 
 /// Returns a text as a field of the table.
-fn escaped(text: &str) -> String {
+fn escape_fstab_field(text: &str) -> String {
     text.replace(' ', "\\040")
 }
 
@@ -221,7 +222,7 @@ pub fn unmount(path: &str) -> Command {
 
 /// Returns true for a mount point of the kernel, such as `/dev/shm`. It exists, and no module can
 /// look into it.
-pub fn is_of_kernel(path: &str) -> bool {
+pub fn is_kernel_mount_point(path: &str) -> bool {
     matches!(path.split('/').nth(1), Some("dev" | "proc" | "sys"))
 }
 
@@ -248,11 +249,11 @@ pub fn unit_path(path: &str) -> String {
 
 pub fn footprint(path: &str) -> Footprint {
     let directory = [Effect::make_directory(path), Effect::read_path(format!("{path}/**"))];
-    let effects = directory.into_iter().filter(|_| !is_of_kernel(path) && path != "/");
+    let effects = directory.into_iter().filter(|_| !is_kernel_mount_point(path) && path != "/");
     let effects = effects.chain([MOUNT, UNMOUNT].map(|program| Effect::program(program, &["run"])));
     let effects = effects.chain([Effect::read_path(unit_path(path))]);
     let footprint = effects
-        .fold(TextFile::footprint(TABLE, None, [format!("mount {path}")]), Footprint::effect);
+        .fold(TextFile::footprint(FSTAB_PATH, None, [format!("mount {path}")]), Footprint::effect);
     // The root is always mounted, so nothing waits for it.
     if path == "/" { footprint } else { footprint.affects(path) }
 }
@@ -292,7 +293,7 @@ impl Desired {
         let line = |line: &str| match mount_point(line).filter(|found| *found != self.path) {
             Some(found) if is_same(&found)? => {
                 let mut fields: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-                fields[1] = escaped(&self.path);
+                fields[1] = escape_fstab_field(&self.path);
                 Ok(fields.join(" ") + &line[line.trim_end().len()..])
             }
             _ => Ok(line.to_owned()),
@@ -300,7 +301,7 @@ impl Desired {
         text.split_inclusive('\n').map(line).collect()
     }
 
-    fn is_own(&self, line: &str) -> bool {
+    fn is_own_entry(&self, line: &str) -> bool {
         mount_point(line).is_some_and(|found| found == self.path)
     }
 
@@ -308,7 +309,7 @@ impl Desired {
     pub fn changes_options(&self, text: &str) -> bool {
         let found = text
             .lines()
-            .find(|line| self.is_own(line))
+            .find(|line| self.is_own_entry(line))
             .and_then(|line| line.split_whitespace().nth(3));
         self.entry.as_ref().is_some_and(|entry| found.unwrap_or("defaults") != entry.options())
     }
@@ -317,16 +318,16 @@ impl Desired {
     pub fn edit(&self, text: &str) -> String {
         let mut lines = runtime_sdk::text_file::Lines::of(text);
         let Some(entry) = &self.entry else {
-            lines.list.retain(|line| !self.is_own(line));
+            lines.list.retain(|line| !self.is_own_entry(line));
             return lines.text(text);
         };
         let fields = entry.fields(&self.path);
-        let Some(at) = lines.list.iter().position(|line| self.is_own(line)) else {
+        let Some(at) = lines.list.iter().position(|line| self.is_own_entry(line)) else {
             lines.list.push(fields.join(" "));
             return lines.text(text);
         };
         let mut later = lines.list.split_off(at + 1);
-        later.retain(|line| !self.is_own(line));
+        later.retain(|line| !self.is_own_entry(line));
         lines.list.extend(later);
         // The last two fields are optional.
         let found = lines.list[at].split_whitespace().chain(["0", "0"]).take(6);
@@ -403,10 +404,10 @@ mod tests {
     #[test]
     fn only_visible_flags_are_compared() {
         let found = ["rw", "relatime", "nodev"].map(str::to_owned);
-        assert_eq!(data(&["nodev", "commit=5"]).differing(&found), None);
-        assert_eq!(data(&[]).differing(&found), Some("dev"));
-        assert_eq!(data(&["nodev", "noexec"]).differing(&found), Some("noexec"));
-        assert_eq!(data(&["user"]).differing(&found), None, "it implies `nodev`");
+        assert_eq!(data(&["nodev", "commit=5"]).first_differing_flag(&found), None);
+        assert_eq!(data(&[]).first_differing_flag(&found), Some("dev"));
+        assert_eq!(data(&["nodev", "noexec"]).first_differing_flag(&found), Some("noexec"));
+        assert_eq!(data(&["user"]).first_differing_flag(&found), None, "it implies `nodev`");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 mod desired;
 
-use desired::{Desired, Entry, TABLE};
+use desired::{Desired, Entry, FSTAB_PATH};
 use runtime_sdk::files::{Object, Observation};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::text_file::{self, UNCHANGED};
@@ -190,8 +190,8 @@ impl MountStep {
             }
             (Some(entry), Some(mounted)) => {
                 let option = entry
-                    .differing(&mounted.options)
-                    .or_else(|| entry.differing_value(&mounted.options).map(String::as_str));
+                    .first_differing_flag(&mounted.options)
+                    .or_else(|| entry.first_differing_value(&mounted.options).map(String::as_str));
                 option.map(|option| Self::Remount(option.to_owned()))
             }
             (None, Some(_)) if desired.entry.is_none() => Some(Self::Unmount),
@@ -200,15 +200,15 @@ impl MountStep {
     }
 }
 
-fn table() -> TextFile<'static> {
-    TextFile { path: TABLE, create: true, validate: None }
+fn fstab_file() -> TextFile<'static> {
+    TextFile { path: FSTAB_PATH, create: true, validate: None }
 }
 
 impl StateType for Mount {
     type State = State;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        let (path, table) = (desired.path.as_bytes(), table().read()?);
+        let (path, table) = (desired.path.as_bytes(), fstab_file().read()?);
         let device = desired.entry.as_ref().map_or("", |entry| &entry.device);
         // The host refuses paths that another user could redirect. Removing an entry from the table
         // follows none.
@@ -251,7 +251,7 @@ impl StateType for Mount {
         let has_files = displaces_files
             && desired.path != "/"
             && desired.mounted().is_some()
-            && !desired::is_of_kernel(&desired.path)
+            && !desired::is_kernel_mount_point(&desired.path)
             && {
                 let object = Object::open(path).before_change("open the mount point")?;
                 match object.read_directory() {
@@ -288,8 +288,8 @@ impl StateType for Mount {
                 .transpose()?,
         );
         if !state.entry {
-            let change = Change::new("device", None, None, format!("`{TABLE}` differs"))?;
-            changes.push(change.content(TABLE.as_bytes(), text_file::content(&state.edited)));
+            let change = Change::new("device", None, None, format!("`{FSTAB_PATH}` differs"))?;
+            changes.push(change.content(FSTAB_PATH.as_bytes(), text_file::content(&state.edited)));
         }
         let change = match MountStep::needed(desired, state) {
             None => return Ok(changes),
@@ -359,7 +359,7 @@ impl StateType for Mount {
         if let Some(entry) = desired.mounted() {
             match step {
                 Some(MountStep::Mount | MountStep::Replace) => {
-                    if !desired::is_of_kernel(path) {
+                    if !desired::is_kernel_mount_point(path) {
                         owned_files::make_directory(path, UNCHANGED, &mut progress)?;
                     }
                     progress.run("mount the file system", &entry.mount(path))?;
@@ -371,7 +371,7 @@ impl StateType for Mount {
             }
         }
         let before = state.table.as_deref().unwrap_or_default();
-        table().write(before, state.edited.clone(), UNCHANGED, &mut progress)?;
+        fstab_file().write(before, state.edited.clone(), UNCHANGED, &mut progress)?;
         Ok(Outcome::changed())
     }
 
@@ -380,7 +380,7 @@ impl StateType for Mount {
         operation: &InterruptedOperation,
         _context: &Context,
     ) -> NodeResult<()> {
-        owned_files::recover([&TABLE.to_owned()], operation)
+        owned_files::recover([&FSTAB_PATH.to_owned()], operation)
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::json;
 /// If the change is a downgrade that is not allowed, or if the package manager holds the package
 /// and `when_held` is `fail`.
 pub fn changes(desired: &Desired, found: &Observation) -> NodeResult<Vec<Change>> {
-    let mut changes = changes_of_package(desired, found)?;
+    let mut changes = changes_blocked_by_hold(desired, found)?;
     if !changes.is_empty()
         && found.held
         && desired.when_held == WhenHeld::Fail
@@ -26,20 +26,20 @@ pub fn changes(desired: &Desired, found: &Observation) -> NodeResult<Vec<Change>
             "set `hold = false` to release the hold, or set `when_held` to `keep` or `change`",
         )));
     }
-    changes.extend(mark(desired, found)?);
-    changes.extend(hold(desired, found)?);
+    changes.extend(manual_mark_change(desired, found)?);
+    changes.extend(hold_change(desired, found)?);
     Ok(changes)
 }
 
 /// Returns the changes that the package manager does not make to a held package.
-fn changes_of_package(desired: &Desired, found: &Observation) -> NodeResult<Vec<Change>> {
-    Ok(ensure(desired, found)?.into_iter().chain(version(desired, found)?).collect())
+fn changes_blocked_by_hold(desired: &Desired, found: &Observation) -> NodeResult<Vec<Change>> {
+    Ok(ensure_change(desired, found)?.into_iter().chain(version_change(desired, found)?).collect())
 }
 
 /// Returns the reason for skipping all changes to a held package, if `when_held` is `keep`.
 pub fn hold_reason(desired: &Desired, found: &Observation) -> NodeResult<Option<String>> {
     let keeps = desired.when_held == WhenHeld::Keep && found.held && desired.hold != Some(false);
-    if !keeps || changes_of_package(desired, found)?.is_empty() {
+    if !keeps || changes_blocked_by_hold(desired, found)?.is_empty() {
         return Ok(None);
     }
     let version = found.installed_version.as_deref().unwrap_or("its version");
@@ -48,7 +48,7 @@ pub fn hold_reason(desired: &Desired, found: &Observation) -> NodeResult<Option<
     )))
 }
 
-fn word(state: State) -> &'static str {
+fn state_name(state: State) -> &'static str {
     match state {
         State::Absent => "absent",
         State::ConfigurationFiles => "configuration-files",
@@ -57,7 +57,7 @@ fn word(state: State) -> &'static str {
     }
 }
 
-fn ensure(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
+fn ensure_change(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
     let reason = match (desired.ensure, found.state) {
         (Ensure::Present | Ensure::Latest, State::Installed)
         | (Ensure::Absent, State::Absent | State::ConfigurationFiles)
@@ -79,14 +79,14 @@ fn ensure(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> 
     };
     Change::new(
         "ensure",
-        Some(json!(word(found.state))),
+        Some(json!(state_name(found.state))),
         Some(json!(desired.ensure.as_str())),
         reason,
     )
     .map(Some)
 }
 
-fn version(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
+fn version_change(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
     let installed = found.installed_version.as_ref().map(|version| json!(version));
     let target = found.target_version.as_ref().map(|version| json!(version));
     if !desired.ensure.installs() {
@@ -124,9 +124,9 @@ fn version(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>>
     }
 }
 
-/// Marks an automatically installed package as wanted. Without the mark, the package manager may
-/// remove it together with the packages that needed it.
-fn mark(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
+/// Returns the change that marks an automatically installed package as wanted. Without the mark,
+/// the package manager may remove it together with the packages that needed it.
+fn manual_mark_change(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
     if !desired.ensure.installs() || found.state != State::Installed || !found.automatic {
         return Ok(None);
     }
@@ -135,7 +135,7 @@ fn mark(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
         .map(Some)
 }
 
-fn hold(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
+fn hold_change(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
     match desired.hold {
         Some(declared) if declared != found.held => {
             let reason = if declared {

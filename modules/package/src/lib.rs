@@ -98,7 +98,7 @@ impl ResourceType for Package {
         let found: Observation = selected_provider::read(desired)?;
         let changes = compare::changes(desired, &found)?;
         Ok(if changes.is_empty() {
-            Verification::Converged(Some(observed(&found)?))
+            Verification::Converged(Some(drift_state(&found)?))
         } else {
             Verification::NotConverged(changes)
         })
@@ -127,7 +127,7 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
         let preview = match &found.advice {
             Some(advice) => format!(
                 "the package index is fetched first: so far, {}; {advice}",
-                not_offered(desired)
+                not_offered_message(desired)
             ),
             None => {
                 "the package index is fetched first, and may contain another version".to_owned()
@@ -140,7 +140,7 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
     }
     if found.target_version_unconfirmed {
         let attribute = if desired.version.is_some() { "version" } else { "name" };
-        let diagnostic = Diagnostic::at(attribute, not_offered(desired));
+        let diagnostic = Diagnostic::at(attribute, not_offered_message(desired));
         return Err(unchanged(match found.advice {
             Some(advice) => diagnostic.hint(advice),
             None => diagnostic,
@@ -148,14 +148,14 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
     }
     if changes.is_empty() {
         return Ok(CheckResult::InSync(Reading {
-            observed: Some(observed(&found)?),
+            observed: Some(drift_state(&found)?),
             ..Reading::default()
         }));
     }
     Ok(CheckResult::NeedsApply(Needed::new(action(desired, &found), changes, found)))
 }
 
-fn not_offered(desired: &Desired) -> String {
+fn not_offered_message(desired: &Desired) -> String {
     let version = desired
         .version
         .as_ref()
@@ -175,7 +175,7 @@ fn action(desired: &Desired, found: &Observation) -> Action {
 
 /// Returns the state to record for drift detection: only what a person could have changed, not
 /// what the index offers at the moment.
-fn observed(found: &Observation) -> NodeResult<Value> {
+fn drift_state(found: &Observation) -> NodeResult<Value> {
     let Observation { state, detail, installed_version, architecture, held, .. } = found;
     let value = serde_json::json!({
         "state": state, "detail": detail, "installed_version": installed_version, "architecture": architecture, "held": held,
@@ -186,7 +186,7 @@ fn observed(found: &Observation) -> NodeResult<Value> {
 
 /// Returns the attributes that a plan changes, for tests.
 #[cfg(test)]
-fn changes_of(plan: &CheckResult<Observation>) -> Vec<&str> {
+fn changed_attributes(plan: &CheckResult<Observation>) -> Vec<&str> {
     match plan {
         CheckResult::NeedsApply(needed) => {
             needed.changes.iter().map(|change| change.attribute.as_str()).collect()

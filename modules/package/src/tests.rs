@@ -3,7 +3,7 @@
 use package_provider::{Desired, Ensure, Observation, State, VersionOrder, WhenHeld};
 use runtime_sdk::{Action, CheckResult, LifecycleError};
 
-use crate::{Package, changes_of, plan};
+use crate::{Package, changed_attributes, plan};
 
 fn desired(ensure: Ensure) -> Desired {
     Desired::plain("demo", ensure)
@@ -40,7 +40,7 @@ fn missing_package_is_created() {
     let in_sync = plan(&present, found(Some("1"), Some("1"), Some(VersionOrder::Equal))).unwrap();
     assert!(matches!(in_sync, CheckResult::InSync(_)));
     let missing = plan(&present, found(None, Some("1"), None)).unwrap();
-    assert_eq!(changes_of(&missing), ["ensure", "version"]);
+    assert_eq!(changed_attributes(&missing), ["ensure", "version"]);
     assert!(matches!(missing, CheckResult::NeedsApply(needed) if needed.action == Action::Create));
 }
 
@@ -58,7 +58,7 @@ fn downgrade_requires_permission() {
     };
     assert!(failure.diagnostic.hint.unwrap().contains("allow_downgrade"));
     let allowed = Desired { allow_downgrade: true, ..pinned };
-    assert_eq!(changes_of(&plan(&allowed, newer()).unwrap()), ["version"]);
+    assert_eq!(changed_attributes(&plan(&allowed, newer()).unwrap()), ["version"]);
 }
 
 #[test]
@@ -71,9 +71,9 @@ fn when_held_controls_held_package() {
         matches!(plan(&keep, held()).unwrap(), CheckResult::Skipped(reason) if reason.contains("holds the package at 1"))
     );
     let change = Desired { when_held: WhenHeld::Change, ..desired(Ensure::Latest) };
-    assert_eq!(changes_of(&plan(&change, held()).unwrap()), ["version"]);
+    assert_eq!(changed_attributes(&plan(&change, held()).unwrap()), ["version"]);
     let let_go = Desired { hold: Some(false), ..desired(Ensure::Latest) };
-    assert_eq!(changes_of(&plan(&let_go, held()).unwrap()), ["version", "hold"]);
+    assert_eq!(changed_attributes(&plan(&let_go, held()).unwrap()), ["version", "hold"]);
     let as_it_is =
         Observation { held: true, ..found(Some("2"), Some("2"), Some(VersionOrder::Equal)) };
     assert!(
@@ -138,7 +138,7 @@ fn automatic_package_is_marked_manual() {
     );
     let keep = Desired { when_held: WhenHeld::Keep, ..desired(Ensure::Present) };
     assert_eq!(
-        changes_of(&plan(&keep, automatic()).unwrap()),
+        changed_attributes(&plan(&keep, automatic()).unwrap()),
         ["ensure"],
         "a mark changes nothing that is held"
     );
@@ -148,7 +148,7 @@ fn automatic_package_is_marked_manual() {
 fn only_purged_removes_configuration_files() {
     let left = || Observation { state: State::ConfigurationFiles, ..found(None, None, None) };
     assert!(matches!(plan(&desired(Ensure::Absent), left()).unwrap(), CheckResult::InSync(_)));
-    assert_eq!(changes_of(&plan(&desired(Ensure::Purged), left()).unwrap()), ["ensure"]);
+    assert_eq!(changed_attributes(&plan(&desired(Ensure::Purged), left()).unwrap()), ["ensure"]);
     let broken = Observation {
         state: State::Partial,
         detail: Some("half-configured".into()),

@@ -4,7 +4,7 @@ use runtime_sdk::{AttributeType, Diagnostic, Effect, Footprint};
 use serde::{Deserialize, Serialize};
 
 /// Maximum length of a name, version or architecture, in bytes.
-const MAX_WORD: usize = 128;
+const MAX_NAME_BYTES: usize = 128;
 
 /// Desired state of the package.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, runtime_sdk::Ensure)]
@@ -133,14 +133,14 @@ impl Desired {
             ("allow_downgrade", self.allow_downgrade && self.version.is_none()),
         ] {
             if is_set {
-                return Err(meaningless(attribute, self.ensure));
+                return Err(meaningless_attribute(attribute, self.ensure));
             }
         }
         Ok(())
     }
 }
 
-fn meaningless(attribute: &str, ensure: Ensure) -> Diagnostic {
+fn meaningless_attribute(attribute: &str, ensure: Ensure) -> Diagnostic {
     use runtime_sdk::Ensure as _;
     if attribute == "allow_downgrade" {
         return Diagnostic::at(attribute, "`allow_downgrade` has no effect without `version`")
@@ -159,14 +159,14 @@ pub fn check_name(attribute: &str, word: &str) -> Result<(), Diagnostic> {
     let sound = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.~:_^@".contains(&byte);
     let starts = word.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric());
     if starts
-        && word.len() <= MAX_WORD
+        && word.len() <= MAX_NAME_BYTES
         && word.bytes().all(sound)
         && (attribute == "version" || !word.contains(':'))
     {
         return Ok(());
     }
     let what = format!(
-        "`{attribute}` must be 1 to {MAX_WORD} letters, digits, `+`, `-`, `.`, `~`, `_`, `^` and `@`, starting with a letter or digit"
+        "`{attribute}` must be 1 to {MAX_NAME_BYTES} letters, digits, `+`, `-`, `.`, `~`, `_`, `^` and `@`, starting with a letter or digit"
     );
     let diagnostic = Diagnostic::at(attribute, what);
     Err(if attribute == "name" {

@@ -10,8 +10,7 @@ use crate::desired::{ConfigurationFiles, Desired, Ensure};
 use crate::observation::{Observation, State, VersionOrder};
 use crate::plan::{PackageStep, steps};
 
-/// Maximum number of versions that a message lists.
-const MAX_LISTED: usize = 5;
+const MAX_LISTED_VERSIONS: usize = 5;
 
 /// Settings of one provider for the shared operations.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +40,7 @@ impl PackageOperations<'_> {
     pub fn read(&self, desired: &Desired) -> NodeResult<Observation> {
         let found = self.query(desired, Detail::empty())?;
         let installed = found.version.filter(|_| found.state == packages::State::Installed);
-        let offer = if self.looks_up(desired, installed.as_deref())? {
+        let offer = if self.needs_index_lookup(desired, installed.as_deref())? {
             self.offer(desired)?
         } else {
             RepositoryOffer::default()
@@ -50,10 +49,10 @@ impl PackageOperations<'_> {
             Ensure::Present => {
                 desired.version.clone().or_else(|| installed.clone()).or(offer.candidate)
             }
-            Ensure::Latest => self.higher(installed.as_deref(), offer.candidate)?,
+            Ensure::Latest => self.higher_version(installed.as_deref(), offer.candidate)?,
             Ensure::Absent | Ensure::Purged => None,
         };
-        let order = self.order(installed.as_deref(), target.as_deref())?;
+        let order = self.version_order(installed.as_deref(), target.as_deref())?;
         Ok(Observation {
             state: state(found.state),
             detail: found.detail,
@@ -70,13 +69,14 @@ impl PackageOperations<'_> {
     }
 
     /// Returns true if the target depends on the repositories.
-    fn looks_up(&self, desired: &Desired, installed: Option<&str>) -> NodeResult<bool> {
+    fn needs_index_lookup(&self, desired: &Desired, installed: Option<&str>) -> NodeResult<bool> {
         Ok(match desired.ensure {
             _ if self.source.is_some() => false,
             Ensure::Latest => true,
             Ensure::Present if desired.version.is_none() => installed.is_none(),
             Ensure::Present => {
-                self.order(installed, desired.version.as_deref())? != Some(VersionOrder::Equal)
+                self.version_order(installed, desired.version.as_deref())?
+                    != Some(VersionOrder::Equal)
             }
             Ensure::Absent | Ensure::Purged => false,
         })
@@ -94,7 +94,7 @@ impl PackageOperations<'_> {
             is_missing = true;
             for offered in &found.offered {
                 is_missing &=
-                    self.order(Some(offered), Some(version))? != Some(VersionOrder::Equal);
+                    self.version_order(Some(offered), Some(version))? != Some(VersionOrder::Equal);
             }
         }
         let index =
@@ -109,7 +109,9 @@ impl PackageOperations<'_> {
                 .query(desired, Detail::SIMILAR)?
                 .similar
                 .map(|name| format!("did you mean `{name}`?")),
-            (true, false) => Some(format!("the repositories offer {}", listed(&found.offered))),
+            (true, false) => {
+                Some(format!("the repositories offer {}", format_versions(&found.offered)))
+            }
         };
         Ok(RepositoryOffer { candidate: found.candidate, is_missing, needs_fetch, advice })
     }
@@ -134,7 +136,7 @@ impl PackageOperations<'_> {
         let steps = steps(desired, current);
         let changes: Vec<Change> = steps
             .iter()
-            .map(|step| Change { subject: subject(desired), kind: kind(step) })
+            .map(|step| Change { subject: subject(desired), kind: change_kind(step) })
             .collect();
         if changes.is_empty() {
             return Ok(Vec::new());
@@ -145,7 +147,7 @@ impl PackageOperations<'_> {
             return apply(changes);
         };
         let rest: Vec<Change> =
-            changes.into_iter().filter(|change| !installs_kind(change)).collect();
+            changes.into_iter().filter(|change| !is_install_change(change)).collect();
         let mut changed = packages::install_file(
             self.manager,
             asset,
@@ -190,7 +192,7 @@ impl PackageOperations<'_> {
             .before_change("read the state of the package")
     }
 
-    fn order(
+    fn version_order(
         &self,
         installed: Option<&str>,
         target: Option<&str>,
@@ -207,12 +209,12 @@ impl PackageOperations<'_> {
 
     /// Returns the higher of the two versions: an installed version that is newer than the
     /// candidate stays.
-    fn higher(
+    fn higher_version(
         &self,
         installed: Option<&str>,
         candidate: Option<String>,
     ) -> NodeResult<Option<String>> {
-        Ok(match self.order(installed, candidate.as_deref())? {
+        Ok(match self.version_order(installed, candidate.as_deref())? {
             Some(VersionOrder::Higher) => installed.map(str::to_owned),
             _ => candidate,
         })
@@ -257,9 +259,9 @@ pub fn capabilities() -> Vec<Capability> {
 }
 
 /// Lists the first versions for a message: `2.0, 1.0`.
-fn listed(versions: &[String]) -> String {
-    let more = if versions.len() > MAX_LISTED { " and others" } else { "" };
-    format!("{}{more}", versions[..versions.len().min(MAX_LISTED)].join(", "))
+fn format_versions(versions: &[String]) -> String {
+    let more = if versions.len() > MAX_LISTED_VERSIONS { " and others" } else { "" };
+    format!("{}{more}", versions[..versions.len().min(MAX_LISTED_VERSIONS)].join(", "))
 }
 
 fn subject(desired: &Desired) -> Subject {
@@ -275,7 +277,7 @@ fn state(state: packages::State) -> State {
     }
 }
 
-fn kind(step: &PackageStep) -> ChangeKind {
+fn change_kind(step: &PackageStep) -> ChangeKind {
     match step.clone() {
         PackageStep::Install(version) => ChangeKind::Install(version),
         PackageStep::Upgrade(version) => ChangeKind::Upgrade(version),
@@ -291,7 +293,7 @@ fn installs(kind: &ChangeKind) -> bool {
     matches!(kind, ChangeKind::Install(_) | ChangeKind::Upgrade(_) | ChangeKind::Downgrade(_))
 }
 
-fn installs_kind(change: &Change) -> bool {
+fn is_install_change(change: &Change) -> bool {
     installs(&change.kind)
 }
 

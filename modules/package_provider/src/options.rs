@@ -11,10 +11,10 @@ use runtime_sdk::{
 use serde::{Deserialize, Serialize};
 
 /// Minimum of `index_max_age`, in seconds. A younger index was fetched in the same run.
-const LEAST_AGE: u64 = 60;
+const MIN_INDEX_AGE_SECONDS: u64 = 60;
 
 /// Placeholder in the doc comments of [`FromFile`] for the extension of a package file.
-const SUFFIX: &str = ".SUFFIX";
+const EXTENSION_PLACEHOLDER: &str = ".SUFFIX";
 
 /// Options that a provider has besides `index_max_age`.
 #[derive(Debug, Clone, Copy)]
@@ -24,7 +24,7 @@ pub struct OfferedOptions {
     /// True if it has `start_services`.
     pub start_services: bool,
     /// Extension of its package files (`.deb`), if it has `source` and `checksum`.
-    pub files: Option<&'static str>,
+    pub file_extension: Option<&'static str>,
 }
 
 /// Option of every provider.
@@ -94,9 +94,9 @@ impl OfferedOptions {
         if self.start_services {
             attributes.extend(StartServicesOption::attributes());
         }
-        if let Some(suffix) = self.files {
+        if let Some(suffix) = self.file_extension {
             attributes.extend(FromFile::attributes().into_iter().map(|attribute| {
-                let document = attribute.document().replace(SUFFIX, suffix);
+                let document = attribute.document().replace(EXTENSION_PLACEHOLDER, suffix);
                 attribute.doc(&document)
             }));
         }
@@ -106,7 +106,7 @@ impl OfferedOptions {
     /// Compiles the declared options. Options that the provider does not have are not read.
     pub(crate) fn compile(self, parameters: &Parameters) -> DefinitionResult<Compiled<Options>> {
         let index_max_age = Index::index_max_age(parameters)?;
-        let (source, checksum) = match self.files {
+        let (source, checksum) = match self.file_extension {
             Some(_) => (FromFile::source(parameters)?, FromFile::checksum(parameters)?),
             None => (None, None),
         };
@@ -138,16 +138,16 @@ impl OfferedOptions {
 
     /// Rejects options that [`compile`](Self::compile) cannot return.
     pub(crate) fn check(self, options: &Options) -> Result<(), Diagnostic> {
-        if options.index_max_age.is_some_and(|age| age < LEAST_AGE) {
+        if options.index_max_age.is_some_and(|age| age < MIN_INDEX_AGE_SECONDS) {
             return Err(Diagnostic::at(
                 "index_max_age",
-                format!("`index_max_age` must be at least {LEAST_AGE} seconds"),
+                format!("`index_max_age` must be at least {MIN_INDEX_AGE_SECONDS} seconds"),
             ));
         }
         for (option, is_offered, is_set) in [
             ("recommends", self.recommends, options.recommends.is_some()),
             ("start_services", self.start_services, options.start_services.is_some()),
-            ("source", self.files.is_some(), options.source.is_some()),
+            ("source", self.file_extension.is_some(), options.source.is_some()),
         ] {
             if is_set && !is_offered {
                 return Err(Diagnostic::at(
@@ -198,11 +198,18 @@ mod tests {
     #[test]
     fn provider_has_only_offered_options() {
         assert_eq!(
-            names(OfferedOptions { recommends: false, start_services: false, files: None }),
+            names(OfferedOptions {
+                recommends: false,
+                start_services: false,
+                file_extension: None
+            }),
             ["index_max_age"]
         );
-        let files =
-            OfferedOptions { recommends: false, start_services: false, files: Some(".deb") };
+        let files = OfferedOptions {
+            recommends: false,
+            start_services: false,
+            file_extension: Some(".deb"),
+        };
         assert_eq!(names(files), ["index_max_age", "source", "checksum"]);
         let all = OfferedOptions { recommends: true, ..files };
         assert_eq!(names(all), ["index_max_age", "recommends", "source", "checksum"]);
@@ -218,7 +225,8 @@ mod tests {
 
     #[test]
     fn check_rejects_unoffered_options() {
-        let none = OfferedOptions { recommends: false, start_services: false, files: None };
+        let none =
+            OfferedOptions { recommends: false, start_services: false, file_extension: None };
         let plain =
             Options { index_max_age: None, recommends: None, start_services: None, source: None };
         assert!(none.check(&plain).is_ok());

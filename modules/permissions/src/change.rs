@@ -25,7 +25,7 @@ impl ModeChange {
         };
         self.0
             .split(',')
-            .try_fold(BitChanges::default(), clause)
+            .try_fold(BitChanges::default(), add_clause)
             .filter(|bits| bits.remove & bits.add == 0)
             .ok_or_else(invalid)
     }
@@ -44,7 +44,7 @@ impl AttributeType for ModeChange {
 }
 
 /// Adds a clause such as `go-w`.
-fn clause(bits: BitChanges, text: &str) -> Option<BitChanges> {
+fn add_clause(bits: BitChanges, text: &str) -> Option<BitChanges> {
     let (classes, rest) = text.split_at(text.find(['+', '-', '='])?);
     let (operator, permissions) = rest.split_at(1);
     let classes = match classes {

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Number of objects that a plan names.
-const MAX_NAMED: usize = 5;
+const MAX_LISTED_OBJECTS: usize = 5;
 
 pub struct Permissions;
 
@@ -209,11 +209,11 @@ impl StateType for Permissions {
         let named = state
             .first
             .iter()
-            .take(MAX_NAMED)
+            .take(MAX_LISTED_OBJECTS)
             .map(|name| format!("`{name}`"))
             .collect::<Vec<_>>()
             .join(", ");
-        let left = state.count.saturating_sub(MAX_NAMED as u64);
+        let left = state.count.saturating_sub(MAX_LISTED_OBJECTS as u64);
         let more = if left > 0 { format!(" and {left} more") } else { String::new() };
         let attribute = if desired.mode.is_some() { "mode" } else { "owner" };
         Ok(vec![Change::new(

@@ -19,8 +19,7 @@ use serde::{Deserialize, Serialize};
 /// Time limit of a command.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Maximum size of an answer, in bytes.
-const MAX_BYTES: u32 = 64 * 1024;
+const MAX_ANSWER_BYTES: u32 = 64 * 1024;
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -166,7 +165,7 @@ impl Desired {
         Some(Command {
             sockets,
             timeout_ms,
-            output_limit: MAX_BYTES,
+            output_limit: MAX_ANSWER_BYTES,
             ..command.variable("PATH", PATH)
         })
     }
@@ -203,7 +202,7 @@ impl Desired {
     fn run(&self, mut command: Command) -> NodeResult<QueryResult> {
         if let Some(AccountName(name)) = &self.user {
             let Some(user) = accounts::read_user(name).before_change("look up the user")? else {
-                return Ok(Err(no_user(name)));
+                return Ok(Err(missing_user_message(name)));
             };
             command.user = Some(user.id);
         }
@@ -240,7 +239,7 @@ impl Desired {
             )));
         }
         if finished.cut {
-            Err(unchanged(too_large("command")))
+            Err(unchanged(too_large_error("command")))
         } else {
             self.text(finished.stdout).map(Ok)
         }
@@ -264,7 +263,9 @@ impl Desired {
                 names.sort_unstable();
                 Ok(Ok(QueryOutputs { names, ..QueryOutputs::default() }))
             }
-            _ if found.size > u64::from(MAX_BYTES) => Err(unchanged(too_large("file"))),
+            _ if found.size > u64::from(MAX_ANSWER_BYTES) => {
+                Err(unchanged(too_large_error("file")))
+            }
             _ if found.mode & 0o004 == 0 && !self.sensitive => {
                 let message = format!("not everybody can read `{path}`, so it may hold a secret");
                 Err(unchanged(
@@ -273,23 +274,24 @@ impl Desired {
                 ))
             }
             _ => self
-                .text(named.read(0, MAX_BYTES).before_change(&format!("read `{path}`"))?)
+                .text(named.read(0, MAX_ANSWER_BYTES).before_change(&format!("read `{path}`"))?)
                 .map(Ok),
         }
     }
 }
 
-fn no_user(name: &str) -> String {
+fn missing_user_message(name: &str) -> String {
     format!("the user `{name}` does not exist")
 }
 
-fn too_large(attribute: &str) -> Diagnostic {
-    Diagnostic::at(attribute, format!("the answer has more than {MAX_BYTES} bytes"))
+fn too_large_error(attribute: &str) -> Diagnostic {
+    Diagnostic::at(attribute, format!("the answer has more than {MAX_ANSWER_BYTES} bytes"))
 }
 
 fn read_account(name: &str) -> NodeResult<QueryResult> {
-    let user =
-        accounts::read_user(name).before_change("look up the user")?.ok_or_else(|| no_user(name));
+    let user = accounts::read_user(name)
+        .before_change("look up the user")?
+        .ok_or_else(|| missing_user_message(name));
     Ok(user.map(|user| QueryOutputs {
         uid: user.id.into(),
         gid: user.group.into(),

@@ -8,8 +8,8 @@ use runtime_sdk::{Effect, NodeResult, Progress, log};
 
 pub const APT_GET: &str = "/usr/bin/apt-get";
 
-const LIST: &str = "/etc/apt/sources.list";
-const DIRECTORY: &str = "/etc/apt/sources.list.d";
+const SOURCES_LIST: &str = "/etc/apt/sources.list";
+const SOURCES_DIRECTORY: &str = "/etc/apt/sources.list.d";
 
 /// One source in a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,14 +22,18 @@ struct Source {
 }
 
 pub fn effects() -> impl Iterator<Item = Effect> {
-    let paths =
-        [LIST.to_owned(), DIRECTORY.to_owned(), format!("{DIRECTORY}/**"), APT_GET.to_owned()];
+    let paths = [
+        SOURCES_LIST.to_owned(),
+        SOURCES_DIRECTORY.to_owned(),
+        format!("{SOURCES_DIRECTORY}/**"),
+        APT_GET.to_owned(),
+    ];
     paths.map(Effect::read_path).into_iter().chain([Effect::program(APT_GET, &["run"])])
 }
 
 /// Returns the command that fetches the release file of the sources at `path`, and checks its
 /// signature.
-pub fn update(path: &str) -> Command {
+pub fn update_command(path: &str) -> Command {
     let sources = format!("Dir::Etc::sourcelist={path}");
     let options = [
         &sources,
@@ -58,7 +62,7 @@ pub fn refusal(path: &str, progress: &mut Progress) -> NodeResult<Option<String>
         return Ok(None);
     }
     let finished =
-        progress.stepwise("let apt try the repository", processes::run(&update(path)))?;
+        progress.stepwise("let apt try the repository", processes::run(&update_command(path)))?;
     if finished.status == Status::Exited(0) {
         return Ok(None);
     }
@@ -80,14 +84,16 @@ pub fn refusal(path: &str, progress: &mut Progress) -> NodeResult<Option<String>
 }
 
 /// Returns the sources in all files but the one at `path`, each with its place.
-fn others(path: &str) -> NodeResult<Vec<(String, Source)>> {
+fn other_sources(path: &str) -> NodeResult<Vec<(String, Source)>> {
     let mut others = Vec::new();
-    for file in
-        [LIST.to_owned()].into_iter().chain(files_in(DIRECTORY)?).filter(|file| file != path)
+    for file in [SOURCES_LIST.to_owned()]
+        .into_iter()
+        .chain(files_in(SOURCES_DIRECTORY)?)
+        .filter(|file| file != path)
     {
         let parse = match file.rsplit('.').next() {
-            Some("list") => lines,
-            Some("sources") => paragraphs,
+            Some("list") => parse_one_line_sources,
+            Some("sources") => parse_deb822_sources,
             _ => continue,
         };
         let sources = parse(&read_text(&file)?.unwrap_or_default());
@@ -101,7 +107,7 @@ fn others(path: &str) -> NodeResult<Vec<(String, Source)>> {
 /// Returns the reason why the file at `path` with this text would break apt, or change the priority
 /// of another source.
 pub fn conflict(path: &str, text: &str, has_priority: bool) -> NodeResult<Option<String>> {
-    let own = paragraphs(text);
+    let own = parse_deb822_sources(text);
     let host = |(address, _): &(String, String)| {
         address.split(['/', ':']).next().unwrap_or_default().to_owned()
     };
@@ -115,20 +121,22 @@ pub fn conflict(path: &str, text: &str, has_priority: bool) -> NodeResult<Option
             format!("`priority` would also hold for {place}, which has the same host; pin the suite with a `file` in `/etc/apt/preferences.d`")
         })
     };
-    Ok(others(path)?
+    Ok(other_sources(path)?
         .iter()
         .find_map(|(place, other)| own.iter().find_map(|own| reason(own, place, other))))
 }
 
 /// Returns the reason why removing the file at `path` and its key would not remove the repository,
 /// or break another.
-pub fn remainder(path: &str, key: &str) -> NodeResult<Option<String>> {
+pub fn removal_obstacle(path: &str, key: &str) -> NodeResult<Option<String>> {
     let list = format!("`{}list`", path.trim_end_matches("sources"));
-    Ok(others(path)?.iter().find_map(|(place, other)| match other.key.as_deref() == Some(key) {
-        true => Some(format!("{place}, needs the key `{key}` too")),
-        false => place
-            .starts_with(&list)
-            .then(|| format!("{place}, still has the repository; remove that file")),
+    Ok(other_sources(path)?.iter().find_map(|(place, other)| {
+        match other.key.as_deref() == Some(key) {
+            true => Some(format!("{place}, needs the key `{key}` too")),
+            false => place
+                .starts_with(&list)
+                .then(|| format!("{place}, still has the repository; remove that file")),
+        }
     }))
 }
 
@@ -141,7 +149,7 @@ fn release(address: &str, suite: &str) -> (String, String) {
 }
 
 /// Parses the format `deb [OPTIONS] ADDRESS SUITE`.
-fn lines(text: &str) -> Vec<Source> {
+fn parse_one_line_sources(text: &str) -> Vec<Source> {
     let source = |(index, line): (usize, &str)| {
         let (_, rest) = line
             .trim_start()
@@ -163,7 +171,7 @@ fn lines(text: &str) -> Vec<Source> {
 }
 
 /// Parses the format with one field a line.
-fn paragraphs(text: &str) -> Vec<Source> {
+fn parse_deb822_sources(text: &str) -> Vec<Source> {
     let lines: Vec<(usize, &str)> =
         text.lines().enumerate().filter(|(_, line)| !line.starts_with('#')).collect();
     let source = |paragraph: &[(usize, &str)]| {
@@ -201,11 +209,13 @@ mod tests {
             }]
         };
         assert_eq!(
-            lines("# deb x y\ndeb [arch=amd64 signed-by=/k] http://a.org/b/ c main\n"),
+            parse_one_line_sources(
+                "# deb x y\ndeb [arch=amd64 signed-by=/k] http://a.org/b/ c main\n"
+            ),
             source()
         );
         assert_eq!(
-            paragraphs(
+            parse_deb822_sources(
                 "\nURIs: https://a.org/b\nsuites: c\nSigned-By: /k\n\nURIs: x\nSuites: y\nEnabled: no\n"
             ),
             source()

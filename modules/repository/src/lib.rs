@@ -23,10 +23,10 @@ use serde::{Deserialize, Serialize};
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Slot of the key.
-const KEY: &str = "key";
+const KEY_SLOT: &str = "key";
 
 /// Maximum size of a key whose fingerprints are checked, in bytes.
-const MAX_KEY: u32 = 1 << 20;
+const MAX_KEY_BYTES: u32 = 1 << 20;
 
 pub struct Repository;
 
@@ -41,16 +41,16 @@ pub struct Attributes {
     /// Address of the repository. After a change, apt fetches it once. If apt refuses its signature
     /// or finds no release, the resource fails, and the old files return. A server that does not
     /// answer causes a warning.
-    pub url: Option<Field>,
+    pub url: Option<SpacelessText>,
     /// `absent` removes the repository and its key. Installed packages stay, and so does a key that
     /// rpm or pacman has imported.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
     /// Suites of a repository for apt, such as `bookworm`. The default is a repository without
     /// suites.
-    pub suites: Option<Vec<Field>>,
+    pub suites: Option<Vec<SpacelessText>>,
     /// Components of a repository for apt, such as `main`.
-    pub components: Option<Vec<Field>>,
+    pub components: Option<Vec<SpacelessText>>,
     /// File with the public key that signs the repository, in ASCII format: a path beneath the
     /// manifest's directory, or an `https` URL. If omitted, the system must already trust the key.
     /// With apk, the key must have the name `NAME.rsa.pub`.
@@ -73,9 +73,9 @@ pub struct Attributes {
 /// Value of a field: text without spaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Field(String);
+pub struct SpacelessText(String);
 
-impl Field {
+impl SpacelessText {
     fn check(&self, attribute: &str) -> Result<(), Diagnostic> {
         let is_valid = !self.0.is_empty()
             && self.0.len() <= 2_000
@@ -90,7 +90,7 @@ impl Field {
     }
 }
 
-impl AttributeType for Field {
+impl AttributeType for SpacelessText {
     fn attribute_type() -> Type {
         String::attribute_type()
     }
@@ -110,11 +110,11 @@ pub struct Desired {
     pub ensure: Presence,
     /// Address. Required if the repository must be present.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub url: Option<Field>,
+    pub url: Option<SpacelessText>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub suites: Option<Vec<Field>>,
+    pub suites: Option<Vec<SpacelessText>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub components: Option<Vec<Field>>,
+    pub components: Option<Vec<SpacelessText>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<Asset>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -160,13 +160,14 @@ impl Desired {
     }
 
     /// Fails unless the key file has exactly the declared fingerprints. Only pacman requires any.
+    /// A binary key always fails.
     fn check_key(&self, manager: Manager) -> NodeResult<()> {
         let Some(asset) =
             self.key.as_ref().and_then(Asset::name).filter(|_| self.ensure == Presence::Present)
         else {
             return Ok(());
         };
-        let file = assets::read(asset, 0, MAX_KEY).before_change("read the key")?;
+        let file = assets::read(asset, 0, MAX_KEY_BYTES).before_change("read the key")?;
         // No package manager reads a binary key from the file that it gets.
         if self.fingerprints.is_none()
             && manager != Manager::Pacman
@@ -174,10 +175,13 @@ impl Desired {
         {
             return Ok(());
         }
-        let Some(found) = openpgp::fingerprints(&file).filter(|_| file.len() < MAX_KEY as usize)
+        let Some(found) =
+            openpgp::fingerprints(&file).filter(|_| file.len() < MAX_KEY_BYTES as usize)
         else {
-            let error =
-                Diagnostic::at(KEY, "`key` is no public OpenPGP key of version 4 in ASCII format");
+            let error = Diagnostic::at(
+                KEY_SLOT,
+                "`key` is no public OpenPGP key of version 4 in ASCII format",
+            );
             return Err(unchanged(error.hint("export it with `gpg --armor --export`")));
         };
         let declared = self.fingerprints.as_deref().unwrap_or_default();
@@ -209,8 +213,8 @@ enum Manager {
 }
 
 /// Directories that may be missing.
-const DIRECTORIES: [&str; 5] =
-    [APT_KEYS, APK_SOURCES, pacman::KEYS, "/etc/pki", "/etc/pki/rpm-gpg"];
+const CREATABLE_DIRECTORIES: [&str; 5] =
+    [APT_KEYS, APK_SOURCES, pacman::KEY_DIRECTORY, "/etc/pki", "/etc/pki/rpm-gpg"];
 
 const APT_KEYS: &str = "/etc/apt/keyrings";
 
@@ -261,15 +265,18 @@ impl Manager {
     fn files(self, desired: &Desired) -> Vec<OwnedFile> {
         let paths = self.paths(&desired.name);
         let texts = match &desired.url {
-            Some(Field(url)) if desired.ensure == Presence::Present => {
+            Some(SpacelessText(url)) if desired.ensure == Presence::Present => {
                 self.texts(desired, url, &paths[0])
             }
             _ => Vec::new(),
         };
         let key =
             desired.key.as_ref().and_then(Asset::name).map(|name| Content::Asset(name.to_owned()));
-        let key =
-            OwnedFile::new(&paths[0], KEY, key.filter(|_| desired.ensure == Presence::Present));
+        let key = OwnedFile::new(
+            &paths[0],
+            KEY_SLOT,
+            key.filter(|_| desired.ensure == Presence::Present),
+        );
         let mut texts = texts.into_iter();
         let rest =
             paths[1..].iter().map(|path| OwnedFile::text(path, "url", texts.next().flatten()));
@@ -280,7 +287,7 @@ impl Manager {
     fn texts(self, desired: &Desired, url: &str, key_path: &str) -> Vec<Option<String>> {
         let (FileName(name), has_key) = (&desired.name, desired.key.is_some());
         let text = |lines: Vec<String>| Some(lines.iter().flat_map(|line| [line, "\n"]).collect());
-        let words = |fields: &Option<Vec<Field>>| {
+        let words = |fields: &Option<Vec<SpacelessText>>| {
             fields.iter().flatten().map(|field| field.0.as_str()).collect::<Vec<_>>().join(" ")
         };
         match self {
@@ -329,7 +336,7 @@ fn footprint(name: &FileName, has_fingerprints: bool) -> Footprint {
     paths.sort();
     paths.dedup();
     let footprint = pacman::with_effects(OwnedFile::footprint(&paths), name, has_fingerprints);
-    DIRECTORIES
+    CREATABLE_DIRECTORIES
         .into_iter()
         .map(Effect::make_directory)
         .chain(apt::effects())
@@ -404,7 +411,7 @@ impl Definition for Repository {
         };
         desired.check()?;
         match key {
-            Some(key) => Compiled::new(desired).source_file(KEY, key, checksum),
+            Some(key) => Compiled::new(desired).source_file(KEY_SLOT, key, checksum),
             None if checksum.is_some() => {
                 Err(Diagnostic::at("checksum", "`checksum` has no effect without `key`").into())
             }
@@ -414,7 +421,7 @@ impl Definition for Repository {
 
     fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
         match &mut desired.key {
-            Some(key) if slot == KEY => {
+            Some(key) if slot == KEY_SLOT => {
                 key.assign(asset);
                 Ok(())
             }
@@ -431,13 +438,13 @@ impl Definition for Repository {
         let semantics = ["facts.read", "files.read", "files.write"]
             .into_iter()
             .fold(semantics, Semantics::capability);
-        let mut commands = pacman::commands(desired);
+        let mut commands = pacman::trust_key_commands(desired);
         commands.extend(
             Manager::Apt
                 .paths(&desired.name)
                 .last()
                 .filter(|_| desired.ensure == Presence::Present)
-                .map(|path| apt::update(path)),
+                .map(|path| apt::update_command(path)),
         );
         let semantics =
             if commands.is_empty() { semantics } else { semantics.capability("processes.run") };
@@ -449,7 +456,7 @@ impl Definition for Repository {
             None => Ok(semantics),
             Some(key) => match key.name() {
                 Some(name) => Ok(semantics.asset(name)),
-                None => Err(Diagnostic::at(KEY, "the key has no asset").into()),
+                None => Err(Diagnostic::at(KEY_SLOT, "the key has no asset").into()),
             },
         }
     }
@@ -501,7 +508,7 @@ impl StateType for Repository {
                 apt::conflict(path, &String::from_utf8_lossy(text), desired.priority.is_some())?
             }
             Some(OwnedFile { path, .. }) if manager == Manager::Apt => {
-                apt::remainder(path, &files[0].path)?
+                apt::removal_obstacle(path, &files[0].path)?
             }
             _ => None,
         };
@@ -539,15 +546,15 @@ impl StateType for Repository {
         let is_needed = |directory: &&str| {
             files.iter().any(|file| file.content.is_some() && file.path.starts_with(*directory))
         };
-        for directory in DIRECTORIES.into_iter().filter(is_needed) {
+        for directory in CREATABLE_DIRECTORIES.into_iter().filter(is_needed) {
             owned_files::make_directory(directory, UNCHANGED, &mut progress)?;
         }
-        let is_tried = state.manager == Manager::Apt && desired.ensure == Presence::Present;
+        let is_tested_by_apt = state.manager == Manager::Apt && desired.ensure == Presence::Present;
         let as_it_is = |file: &OwnedFile| {
             Ok(OwnedFile::text(&file.path, file.attribute, read_text(&file.path)?))
         };
         let old: Vec<OwnedFile> =
-            files.iter().filter(|_| is_tried).map(as_it_is).collect::<NodeResult<_>>()?;
+            files.iter().filter(|_| is_tested_by_apt).map(as_it_is).collect::<NodeResult<_>>()?;
         owned_files::apply(&files, &state.files, &mut progress)?;
         if let Some(sources) = old.last()
             && let Some(refusal) = apt::refusal(&sources.path, &mut progress)?

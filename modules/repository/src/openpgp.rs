@@ -9,14 +9,13 @@ use runtime_sdk::{AttributeType, Diagnostic, Type, Value};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest as _, Sha1};
 
-const BEGIN: &str = "-----BEGIN PGP PUBLIC KEY BLOCK-----";
-const END: &str = "-----END PGP PUBLIC KEY BLOCK-----";
+const ARMOR_BEGIN: &str = "-----BEGIN PGP PUBLIC KEY BLOCK-----";
+const ARMOR_END: &str = "-----END PGP PUBLIC KEY BLOCK-----";
 
-/// Packet type of a primary public key.
-const PRIMARY_KEY: u8 = 6;
+const PRIMARY_KEY_PACKET_TYPE: u8 = 6;
 
 /// Packet types that belong to a primary key: signature, user ID, subkey and user attribute.
-const PARTS: [u8; 4] = [2, 13, 14, 17];
+const DEPENDENT_PACKET_TYPES: [u8; 4] = [2, 13, 14, 17];
 
 /// Fingerprint of a key of version 4: 40 upper-case hex digits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,18 +56,18 @@ pub fn fingerprints(file: &[u8]) -> Option<Vec<Fingerprint>> {
     }
     let (mut lines, mut found) = (text.lines().map(str::trim_end), Vec::new());
     while let Some(marker) = lines.find(|line| line.contains("-----")) {
-        let block: Vec<&str> = lines.by_ref().take_while(|line| *line != END).collect();
-        let bytes = decode(&block).filter(|_| marker == BEGIN)?;
+        let block: Vec<&str> = lines.by_ref().take_while(|line| *line != ARMOR_END).collect();
+        let bytes = decode(&block).filter(|_| marker == ARMOR_BEGIN)?;
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             match next_packet(&mut rest)? {
-                (PRIMARY_KEY, key @ [4, ..]) => {
+                (PRIMARY_KEY_PACKET_TYPE, key @ [4, ..]) => {
                     let length = u16::try_from(key.len()).ok()?.to_be_bytes();
                     found.push(Fingerprint(hex::encode_upper(Sha1::digest(
                         [&[0x99], &length[..], key].concat(),
                     ))));
                 }
-                (kind, _) if PARTS.contains(&kind) => {}
+                (kind, _) if DEPENDENT_PACKET_TYPES.contains(&kind) => {}
                 _ => return None,
             }
         }
@@ -128,8 +127,9 @@ mod tests {
         ]
         .map(|text| Fingerprint(text.to_owned()));
         assert_eq!(fingerprints(KEYS.as_bytes()).unwrap(), both);
-        let commented =
-            KEYS.replace(BEGIN, &format!("Our keys:\n{BEGIN}\nVersion: 1")).replace('\n', "\r\n");
+        let commented = KEYS
+            .replace(ARMOR_BEGIN, &format!("Our keys:\n{ARMOR_BEGIN}\nVersion: 1"))
+            .replace('\n', "\r\n");
         assert_eq!(
             fingerprints(commented.repeat(2).as_bytes()).unwrap(),
             [both.clone(), both].concat()
@@ -146,18 +146,21 @@ mod tests {
             let packet = [header, &vec![0; length + 1]].concat();
             assert_eq!(
                 next_packet(&mut packet.as_slice()).map(|(kind, body)| (kind, body.len())),
-                Some((PRIMARY_KEY, length))
+                Some((PRIMARY_KEY_PACKET_TYPE, length))
             );
         }
     }
 
     #[test]
     fn hidden_keys_are_rejected() {
-        let block = |bytes: &[u8]| format!("{KEYS}{BEGIN}\n\n{}\n{END}\n", STANDARD.encode(bytes));
+        let block = |bytes: &[u8]| {
+            format!("{KEYS}{ARMOR_BEGIN}\n\n{}\n{ARMOR_END}\n", STANDARD.encode(bytes))
+        };
         let (compressed, truncated) = (block(&[0xC8, 1, 0]), block(&[0xC6, 9, 4]));
         let other_label = KEYS.to_owned() + &KEYS.replace("PUBLIC KEY BLOCK", "ARMORED FILE");
-        let early_end = KEYS.to_owned() + &KEYS.replace(BEGIN, &format!("{BEGIN}\nComment: {END}"));
-        let late_start = format!("{KEYS}{BEGIN}\n \nzQR4\n\neHh4\n{END}\n");
+        let early_end = KEYS.to_owned()
+            + &KEYS.replace(ARMOR_BEGIN, &format!("{ARMOR_BEGIN}\nComment: {ARMOR_END}"));
+        let late_start = format!("{KEYS}{ARMOR_BEGIN}\n \nzQR4\n\neHh4\n{ARMOR_END}\n");
         assert!(fingerprints(late_start.replace("zQR4\n", "zQR4").as_bytes()).is_some());
         for file in [compressed, truncated, other_label, early_end, late_start, "<html>".to_owned()]
         {

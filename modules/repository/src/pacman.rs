@@ -9,17 +9,17 @@ use runtime_sdk::{
 };
 
 use crate::openpgp::Fingerprint;
-use crate::{Desired, Field};
+use crate::{Desired, SpacelessText};
 
 pub const CONFIGURATION: TextFile<'static> =
     TextFile { path: "/etc/pacman.conf", create: false, validate: None };
 
-pub const KEYS: &str = "/etc/pacman.d";
+pub const KEY_DIRECTORY: &str = "/etc/pacman.d";
 
 pub const PACMAN_KEY: &str = "/usr/bin/pacman-key";
 
 pub fn key_path(name: &str) -> String {
-    format!("{KEYS}/{name}.asc")
+    format!("{KEY_DIRECTORY}/{name}.asc")
 }
 
 pub fn with_effects(
@@ -33,7 +33,7 @@ pub fn with_effects(
 }
 
 /// Returns the commands that make pacman trust the key. The first creates a missing keyring.
-pub fn commands(desired: &Desired) -> Vec<Command> {
+pub fn trust_key_commands(desired: &Desired) -> Vec<Command> {
     let Some(fingerprints) =
         desired.fingerprints.as_ref().filter(|_| desired.ensure == Presence::Present)
     else {
@@ -82,7 +82,9 @@ impl Configuration {
 
     /// Writes the section last, so that the run after an interrupted one imports the key again.
     pub fn apply(&self, desired: &Desired, progress: &mut Progress) -> NodeResult<()> {
-        commands(desired).iter().try_for_each(|command| progress.run("import the key", command))?;
+        trust_key_commands(desired)
+            .iter()
+            .try_for_each(|command| progress.run("import the key", command))?;
         CONFIGURATION.write(&self.before, self.after.clone(), UNCHANGED, progress)
     }
 }
@@ -97,14 +99,15 @@ fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         return Err(Diagnostic::at("name", "pacman reserves the name `local`")
             .hint("use the name of the repository's database"));
     }
-    let section =
-        desired.url.as_ref().filter(|_| desired.ensure == Presence::Present).map(|Field(url)| {
+    let section = desired.url.as_ref().filter(|_| desired.ensure == Presence::Present).map(
+        |SpacelessText(url)| {
             // The digest changes the section when the key is renewed.
             let key = desired.key.as_ref().and_then(Asset::name);
             let signed = key
                 .map(|digest| format!("# Key: {digest}\nSigLevel = Required DatabaseOptional\n"));
             format!("[{name}]\n{}Server = {url}", signed.unwrap_or_default())
-        });
+        },
+    );
     let mut lines = Lines::of(text);
     lines.replace_block(
         [&format!("# BEGIN repository {name}"), &format!("# END repository {name}")],

@@ -8,7 +8,7 @@ use crate::attribute_type::refusal;
 use crate::{AttributeType, Diagnostic, HostCall as _, NodeResult, Type, accounts};
 
 /// Maximum length of a name, in bytes.
-const MAX_NAME: usize = 32;
+const MAX_NAME_BYTES: usize = 32;
 
 /// Largest id. The system uses the next number for "leave unchanged".
 const MAX_ID: u32 = u32::MAX - 1;
@@ -24,7 +24,7 @@ impl AccountName {
         let stem = self.0.strip_suffix('$').unwrap_or(&self.0);
         let begins = stem.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_');
         let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
-        begins && stem.bytes().all(is_part) && self.0.len() <= MAX_NAME
+        begins && stem.bytes().all(is_part) && self.0.len() <= MAX_NAME_BYTES
     }
 
     /// Returns the reason why nothing can run as this user: the node does not have it. For

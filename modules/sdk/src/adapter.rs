@@ -43,7 +43,7 @@ pub(crate) fn describe<T: Definition>() -> pure::Description {
     }
 }
 
-fn value(text: &str) -> DefinitionResult<Value> {
+fn parse_json(text: &str) -> DefinitionResult<Value> {
     Ok(json::parse(text)?)
 }
 
@@ -98,11 +98,11 @@ impl<T: Definition> pure::Guest for Adapter<T> {
     }
 
     fn equal(attribute: String, left: String, right: String) -> DefinitionResult<bool> {
-        T::rules().is_equal(&attribute, &value(&left)?, &value(&right)?)
+        T::rules().is_equal(&attribute, &parse_json(&left)?, &parse_json(&right)?)
     }
 
     fn must_replace(attribute: String, prior: String, desired: String) -> DefinitionResult<bool> {
-        T::rules().must_replace(&attribute, &value(&prior)?, &value(&desired)?)
+        T::rules().must_replace(&attribute, &parse_json(&prior)?, &parse_json(&desired)?)
     }
 
     fn must_replace_on_drift(
@@ -110,21 +110,21 @@ impl<T: Definition> pure::Guest for Adapter<T> {
         recorded: String,
         observed: String,
     ) -> DefinitionResult<bool> {
-        T::rules().must_replace_on_drift(&output, &value(&recorded)?, &value(&observed)?)
+        T::rules().must_replace_on_drift(&output, &parse_json(&recorded)?, &parse_json(&observed)?)
     }
 }
 
 /// Decodes a desired state. Rejects everything except the canonical form, as `validate` does.
-pub(crate) fn desired<D: serde::Serialize + DeserializeOwned>(text: &str) -> NodeResult<D> {
+pub(crate) fn decode_desired<D: serde::Serialize + DeserializeOwned>(text: &str) -> NodeResult<D> {
     Ok(json::parse_canonical(text)?)
 }
 
-fn text(value: Option<&Value>) -> NodeResult<Option<String>> {
+fn encode_optional(value: Option<&Value>) -> NodeResult<Option<String>> {
     Ok(value.map(json::canonical).transpose()?)
 }
 
 /// Sorts changes by attribute, which the contract requires.
-fn sorted(mut changes: Vec<Change>) -> Vec<Change> {
+fn sort_by_attribute(mut changes: Vec<Change>) -> Vec<Change> {
     changes.sort_by(|left, right| left.attribute.cmp(&right.attribute));
     changes
 }
@@ -137,7 +137,7 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
     }
 
     fn inspect_safety(state: String, context: Context) -> NodeResult<Safety> {
-        T::inspect(&desired(&state)?, &context)
+        T::inspect(&decode_desired(&state)?, &context)
     }
 
     fn composition_conflicts(
@@ -145,15 +145,16 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
         context: Context,
     ) -> NodeResult<Vec<lifecycle::Conflict>> {
         let decoded =
-            group.into_iter().map(|declared| Ok((declared.id, desired(&declared.desired)?)));
+            group.into_iter().map(|declared| Ok((declared.id, decode_desired(&declared.desired)?)));
         T::conflicts(&decoded.collect::<NodeResult<Vec<_>>>()?, &context)
     }
 
     fn check(state: String, context: Context) -> NodeResult<lifecycle::CheckResult> {
-        let desired: T::Desired = desired(&state)?;
+        let desired: T::Desired = decode_desired(&state)?;
         Ok(match T::check(&desired, &context)? {
             CheckResult::InSync(Reading { observed, outputs, refreshable, validation }) => {
-                let (observed, outputs) = (text(observed.as_ref())?, text(outputs.as_ref())?);
+                let (observed, outputs) =
+                    (encode_optional(observed.as_ref())?, encode_optional(outputs.as_ref())?);
                 lifecycle::CheckResult::InSync(lifecycle::Reading {
                     observed,
                     outputs,
@@ -183,7 +184,7 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                 };
                 lifecycle::CheckResult::NeedsApply(lifecycle::Needed {
                     action,
-                    changes: sorted(changes),
+                    changes: sort_by_attribute(changes),
                     work: lifecycle::Work::new(held),
                     incomplete_preview,
                     prerequisite,
@@ -197,11 +198,11 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
     }
 
     fn perform(action: String, state: String, context: Context) -> NodeResult<Outcome> {
-        T::perform(&action, &desired(&state)?, &context)
+        T::perform(&action, &decode_desired(&state)?, &context)
     }
 
     fn refresh(state: String, context: Context) -> NodeResult<Outcome> {
-        T::refresh(&desired(&state)?, &context)
+        T::refresh(&decode_desired(&state)?, &context)
     }
 
     fn recover_interrupted(
@@ -209,11 +210,11 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
         operation: InterruptedOperation,
         context: Context,
     ) -> NodeResult<()> {
-        T::recover(&desired(&state)?, &operation, &context)
+        T::recover(&decode_desired(&state)?, &operation, &context)
     }
 
     fn read(prior: Prior, context: Context) -> NodeResult<Option<String>> {
-        text(T::read(&prior, &context)?.as_ref())
+        encode_optional(T::read(&prior, &context)?.as_ref())
     }
 }
 
@@ -246,10 +247,10 @@ impl<T: ResourceType> lifecycle::GuestWork for HeldWork<T> {
         };
         Ok(match T::verify(&self.desired, &self.work, applied, &context)? {
             Verification::Converged(observed) => {
-                lifecycle::Verification::Converged(text(observed.as_ref())?)
+                lifecycle::Verification::Converged(encode_optional(observed.as_ref())?)
             }
             Verification::NotConverged(changes) => {
-                lifecycle::Verification::NotConverged(sorted(changes))
+                lifecycle::Verification::NotConverged(sort_by_attribute(changes))
             }
         })
     }

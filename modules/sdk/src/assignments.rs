@@ -189,7 +189,7 @@ impl Dialect {
             let value = rest.trim_start().strip_prefix('=').unwrap_or(rest).trim_start();
             return Some((name, offset(value).filter(|_| !value.is_empty())));
         }
-        let code = &text[..self.comment_in(text)];
+        let code = &text[..self.comment_offset(text)];
         let separator = code.find('=').or_else(|| code.find(':').filter(|_| self == Self::Ini));
         match (self, separator) {
             (Self::Shell, at) => at
@@ -201,7 +201,7 @@ impl Dialect {
     }
 
     /// Returns the offset of the comment in a part of a line, or its length.
-    fn comment_in(self, text: &str) -> usize {
+    fn comment_offset(self, text: &str) -> usize {
         let (mut quote, mut before) = (None, '=');
         let starts_comment = |c: char| {
             let is_start = match self {
@@ -223,10 +223,10 @@ impl Dialect {
     fn assignment(self, lines: &[String], first: usize) -> Option<Assignment> {
         let line = &lines[first];
         let (name, offset) = self.name(line)?;
-        let start = offset.unwrap_or_else(|| line[..self.comment_in(line)].trim_end().len());
+        let start = offset.unwrap_or_else(|| line[..self.comment_offset(line)].trim_end().len());
         let (end, is_ambiguous) = match (self, offset) {
-            (Self::Shell, _) => (first + 1 + shell_word(&lines[first..], start).0, false),
-            (Self::Ini | Self::Systemd, Some(_)) => self.continued(lines, first, start),
+            (Self::Shell, _) => (first + 1 + shell_word_end(&lines[first..], start).0, false),
+            (Self::Ini | Self::Systemd, Some(_)) => self.continuation_end(lines, first, start),
             _ => (first + 1, false),
         };
         let text = lines[first..end].join("\n");
@@ -234,7 +234,7 @@ impl Dialect {
         let value_end = match self {
             Self::Shell => {
                 let word_end =
-                    text.len() - lines[end - 1].len() + shell_word(&lines[first..], start).1;
+                    text.len() - lines[end - 1].len() + shell_word_end(&lines[first..], start).1;
                 // Files that no shell reads have spaces without quotes.
                 if is_comment(&text[word_end..]) || text[word_end..].trim_start().starts_with('&') {
                     word_end
@@ -250,7 +250,7 @@ impl Dialect {
             {
                 start
             }
-            _ => last_line + self.comment_in(&text[last_line..]),
+            _ => last_line + self.comment_offset(&text[last_line..]),
         };
         let value = text[start..value_end].trim_end();
         Some(Assignment {
@@ -266,7 +266,7 @@ impl Dialect {
 
     /// Returns the index after the last line of a value that starts at `offset`, and true if that
     /// is ambiguous.
-    fn continued(self, lines: &[String], first: usize, offset: usize) -> (usize, bool) {
+    fn continuation_end(self, lines: &[String], first: usize, offset: usize) -> (usize, bool) {
         let indentation = |line: &str| line.len() - line.trim_start().len();
         let is_plain = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "_-. ".contains(c));
         let mut last = first;
@@ -297,7 +297,7 @@ fn is_comment(text: &str) -> bool {
 
 /// Returns the line and offset at which the word of a shell ends that starts at `start` in the
 /// first line.
-fn shell_word(lines: &[String], mut start: usize) -> (usize, usize) {
+fn shell_word_end(lines: &[String], mut start: usize) -> (usize, usize) {
     let (mut quote, mut depth) = (None, 0_usize);
     for (index, line) in lines.iter().enumerate() {
         let mut is_escaped = false;

@@ -57,18 +57,18 @@ pub trait AttributeType: Sized {
 /// Returns the error for a `value` that is not a `T`, because it is sensitive or has another type.
 pub fn refusal<T: AttributeType>(attribute: &str, value: &Value) -> Diagnostic {
     if secret_slot(value).is_some() && !T::is_sensitive() {
-        may_not_be_sensitive(attribute)
+        sensitive_not_allowed_error(attribute)
     } else {
-        another_type(attribute)
+        type_mismatch_error(attribute)
     }
 }
 
-pub(crate) fn may_not_be_sensitive(attribute: &str) -> Diagnostic {
+pub(crate) fn sensitive_not_allowed_error(attribute: &str) -> Diagnostic {
     Diagnostic::at(attribute, format!("`{attribute}` cannot be sensitive"))
         .hint("use a value that is not sensitive, or an attribute whose documentation allows sensitive values")
 }
 
-pub(crate) fn another_type(attribute: &str) -> Diagnostic {
+pub(crate) fn type_mismatch_error(attribute: &str) -> Diagnostic {
     Diagnostic::at(attribute, format!("`{attribute}` has the wrong type"))
 }
 

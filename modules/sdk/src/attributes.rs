@@ -120,7 +120,8 @@ pub fn optional<T: AttributeType>(
 ) -> DefinitionResult<Option<T>> {
     match parameters.value(name)?.filter(|value| !value.is_null()) {
         Some(value) => Ok(Some(
-            T::from_value(name, value).map_err(|diagnostic| parameters.placed(diagnostic))?,
+            T::from_value(name, value)
+                .map_err(|diagnostic| parameters.with_block_position(diagnostic))?,
         )),
         None => Ok(None),
     }

@@ -184,7 +184,7 @@ fn unsupported(message: String) -> DefinitionError {
 }
 
 /// Maximum length of the name of a part of a file, in bytes.
-const MAX_PART: usize = 256;
+const MAX_PART_NAME_BYTES: usize = 256;
 
 impl Footprint {
     /// Creates a footprint without claims, effects and affected paths.
@@ -218,13 +218,16 @@ impl Effect {
     /// parts of it. `part` is any text that names the part.
     pub fn edit_path(path: impl Into<Vec<u8>>, part: &str) -> Self {
         let part = match part.len() {
-            0..=MAX_PART => part.to_owned(),
+            0..=MAX_PART_NAME_BYTES => part.to_owned(),
             // FNV-1a distinguishes long texts that start in the same way.
             _ => {
                 let hash = part.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
                     (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
                 });
-                format!("{}… {hash:016x}", &part[..part.floor_char_boundary(MAX_PART - 20)])
+                format!(
+                    "{}… {hash:016x}",
+                    &part[..part.floor_char_boundary(MAX_PART_NAME_BYTES - 20)]
+                )
             }
         };
         Self { qualifier: Some(part), ..Self::write_path(path) }

@@ -91,7 +91,10 @@ pub trait Ensure: Copy + PartialEq + 'static {
     /// Returns the canonical value, for types that require one.
     fn required(parameters: &Parameters) -> DefinitionResult<Self> {
         Self::resolve(parameters)?.ok_or_else(|| {
-            parameters.at("ensure", "`ensure` is missing").hint(expected::<Self>()).into()
+            parameters
+                .at("ensure", "`ensure` is missing")
+                .hint(expected_words_hint::<Self>())
+                .into()
         })
     }
 
@@ -102,7 +105,7 @@ pub trait Ensure: Copy + PartialEq + 'static {
             Some(value) => Ok(value.as_str().into()),
             None => {
                 let message = "`ensure` is not set, so its value is known only on the node";
-                Err(parameters.at("ensure", message).hint(expected::<Self>()).into())
+                Err(parameters.at("ensure", message).hint(expected_words_hint::<Self>()).into())
             }
         }
     }
@@ -136,10 +139,10 @@ fn find_word<E: Ensure>(value: E) -> Option<&'static str> {
 }
 
 fn unknown_word<E: Ensure>(parameters: &Parameters) -> Diagnostic {
-    parameters.at("ensure", "unknown value for `ensure`").hint(expected::<E>())
+    parameters.at("ensure", "unknown value for `ensure`").hint(expected_words_hint::<E>())
 }
 
-fn expected<E: Ensure>() -> String {
+fn expected_words_hint<E: Ensure>() -> String {
     let canonical = E::VOCABULARY.words.iter().filter(|(value, ..)| value.is_canonical());
     let words: Vec<String> = canonical.map(|(_, word, _)| format!("`{word}`")).collect();
     format!("use one of {}", words.join(", "))

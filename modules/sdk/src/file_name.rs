@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::{AttributeType, Diagnostic, Type, Value};
 
 /// Maximum length of a name, in bytes.
-const MAX_BYTES: usize = 100;
+const MAX_NAME_BYTES: usize = 100;
 
 /// Name without extension: 1 to 100 letters, digits, `_` and `-`, starting with a letter or digit.
 /// Many programs ignore files with other names.
@@ -21,9 +21,10 @@ impl FileName {
     pub fn check(&self, attribute: &str) -> Result<(), Diagnostic> {
         let is_known = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
         let is_valid = self.0.starts_with(|first: char| first.is_ascii_alphanumeric())
-            && self.0.len() <= MAX_BYTES
+            && self.0.len() <= MAX_NAME_BYTES
             && self.0.chars().all(is_known);
-        let message = format!("`{attribute}` needs 1 to {MAX_BYTES} letters, digits, `_` or `-`");
+        let message =
+            format!("`{attribute}` needs 1 to {MAX_NAME_BYTES} letters, digits, `_` or `-`");
         if is_valid { Ok(()) } else { Err(Diagnostic::at(attribute, message)) }
     }
 }

@@ -49,20 +49,23 @@ pub fn value<T: Serialize + ?Sized>(value: &T) -> Result<Value, JsonError> {
 pub fn canonical<T: Serialize + ?Sized>(object: &T) -> Result<String, JsonError> {
     let value = value(object)?;
     // `serde_jcs` takes several times as long.
-    let text =
-        if is_plain(&value) { serde_json::to_string(&value) } else { serde_jcs::to_string(&value) };
+    let text = if serializes_canonically(&value) {
+        serde_json::to_string(&value)
+    } else {
+        serde_jcs::to_string(&value)
+    };
     text.map_err(JsonError::Write)
 }
 
 /// Returns true if `serde_json` writes the canonical form: numbers are integers, and keys are
 /// sorted ASCII.
-fn is_plain(value: &Value) -> bool {
+fn serializes_canonically(value: &Value) -> bool {
     match value {
         Value::Number(number) => !number.is_f64(),
-        Value::Array(items) => items.iter().all(is_plain),
+        Value::Array(items) => items.iter().all(serializes_canonically),
         Value::Object(fields) => {
             fields.keys().is_sorted()
-                && fields.iter().all(|(key, value)| key.is_ascii() && is_plain(value))
+                && fields.iter().all(|(key, value)| key.is_ascii() && serializes_canonically(value))
         }
         Value::Null | Value::Bool(_) | Value::String(_) => true,
     }

@@ -15,7 +15,7 @@ use crate::{AttributeType, Diagnostic, Type, Value};
 pub struct Mode(u32);
 
 /// All valid bits of a mode.
-const ALL: u32 = 0o7777;
+const ALL_MODE_BITS: u32 = 0o7777;
 
 /// Hint for the notation of a mode.
 pub const HINT: &str =
@@ -52,7 +52,7 @@ pub enum ModeError {
 impl Mode {
     /// Returns the mode with these bits, or `None` if they exceed 0o7777.
     pub fn from_bits(bits: u32) -> Option<Self> {
-        (bits <= ALL).then_some(Self(bits))
+        (bits <= ALL_MODE_BITS).then_some(Self(bits))
     }
 
     /// Returns the bits, from 0 to 0o7777.
@@ -72,8 +72,8 @@ impl FromStr for Mode {
 
     fn from_str(text: &str) -> Result<Self, ModeError> {
         match text.as_bytes().first() {
-            Some(b'0'..=b'9') => octal(text),
-            Some(b'a'..=b'z') => symbolic(text),
+            Some(b'0'..=b'9') => parse_octal(text),
+            Some(b'a'..=b'z') => parse_symbolic(text),
             _ => Err(ModeError::Unknown),
         }
     }
@@ -91,7 +91,7 @@ impl AttributeType for Mode {
     }
 }
 
-fn octal(text: &str) -> Result<Mode, ModeError> {
+fn parse_octal(text: &str) -> Result<Mode, ModeError> {
     let is_octal = text.bytes().all(|digit| (b'0'..=b'7').contains(&digit));
     if !is_octal || !(3..=4).contains(&text.len()) {
         return Err(ModeError::Digits);
@@ -101,7 +101,7 @@ fn octal(text: &str) -> Result<Mode, ModeError> {
 
 /// Parses `u=rw,go=r`. Each class must be set exactly once, so that the result does not depend on
 /// the current mode.
-fn symbolic(text: &str) -> Result<Mode, ModeError> {
+fn parse_symbolic(text: &str) -> Result<Mode, ModeError> {
     let mut bits = 0;
     let mut covered = 0;
     for clause in text.split(',') {
@@ -176,7 +176,7 @@ impl Serialize for Mode {
 impl<'de> Deserialize<'de> for Mode {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        match octal(&text) {
+        match parse_octal(&text) {
             Ok(mode) if text.len() == 4 => Ok(mode),
             _ => Err(D::Error::custom("invalid mode: expected four octal digits")),
         }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Maximum size of inline content, in bytes.
-const MAX_INLINE: u32 = 1 << 20;
+const MAX_INLINE_BYTES: u32 = 1 << 20;
 
 /// A file as it must be, or its absence.
 #[derive(Debug, Clone)]
@@ -77,7 +77,8 @@ impl OwnedFile {
             None => false,
             Some(Content::Asset(name)) => found.digest.as_ref() == Some(name),
             Some(Content::Inline(text)) => {
-                let read = || object.read(0, MAX_INLINE).before_change(&format!("read `{path}`"));
+                let read =
+                    || object.read(0, MAX_INLINE_BYTES).before_change(&format!("read `{path}`"));
                 found.size == text.len() as u64 && read()? == *text
             }
         };
@@ -127,7 +128,7 @@ pub fn read(files: &[OwnedFile]) -> NodeResult<Vec<FoundFile>> {
 /// # Errors
 /// If a path is no text.
 pub fn changes(files: &[OwnedFile], found: &[FoundFile]) -> NodeResult<Vec<Change>> {
-    differing(files, found).map(|(file, found)| file.change(found)).collect()
+    differing_files(files, found).map(|(file, found)| file.change(found)).collect()
 }
 
 /// Adds the attributes that a changed file has to its difference, so that `runtime accept` can take
@@ -156,10 +157,10 @@ pub fn action(ensure: Presence, found: &[FoundFile]) -> Action {
 /// # Errors
 /// If a file cannot be changed.
 pub fn apply(files: &[OwnedFile], found: &[FoundFile], progress: &mut Progress) -> NodeResult<()> {
-    differing(files, found).try_for_each(|(file, _)| file.apply(progress))
+    differing_files(files, found).try_for_each(|(file, _)| file.apply(progress))
 }
 
-fn differing<'f>(
+fn differing_files<'f>(
     files: &'f [OwnedFile],
     found: &'f [FoundFile],
 ) -> impl Iterator<Item = (&'f OwnedFile, &'f FoundFile)> {

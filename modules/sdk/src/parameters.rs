@@ -7,7 +7,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::attribute_type::{another_type, may_not_be_sensitive};
+use crate::attribute_type::{sensitive_not_allowed_error, type_mismatch_error};
 use crate::bindings::runtime::module::parameters as wit;
 pub use crate::bindings::runtime::module::parameters::ParameterError;
 use crate::definition::DefinitionResult;
@@ -84,13 +84,13 @@ impl<'a> Parameters<'a> {
 
     /// Returns true if the attribute is set and not null.
     pub fn has(&self, name: &str) -> DefinitionResult<bool> {
-        self.source.has(name).map_err(unreadable)
+        self.source.has(name).map_err(to_definition_error)
     }
 
     /// Returns the value, or `None` if it is omitted or null. It may contain `{"$secret":"slot"}`
     /// at any position.
     pub fn value(&self, name: &str) -> DefinitionResult<Option<Value>> {
-        match self.source.read(name).map_err(unreadable)? {
+        match self.source.read(name).map_err(to_definition_error)? {
             Some(text) => Ok(Some(json::parse(&text)?)),
             None => Ok(None),
         }
@@ -102,8 +102,10 @@ impl<'a> Parameters<'a> {
         let is_secret = secret_slot(&value).is_some();
         match T::deserialize(value) {
             Ok(value) => Ok(Some(value)),
-            Err(_) if is_secret => Err(self.placed(may_not_be_sensitive(name)).into()),
-            Err(_) => Err(self.placed(another_type(name)).into()),
+            Err(_) if is_secret => {
+                Err(self.with_block_position(sensitive_not_allowed_error(name)).into())
+            }
+            Err(_) => Err(self.with_block_position(type_mismatch_error(name)).into()),
         }
     }
 
@@ -129,7 +131,7 @@ impl<'a> Parameters<'a> {
 
     /// Returns the child blocks with this name, in the order of the manifest.
     pub fn children(&self, block: &str) -> DefinitionResult<Vec<Child<'a>>> {
-        let children = self.source.children(block).map_err(unreadable)?;
+        let children = self.source.children(block).map_err(to_definition_error)?;
         let child = |(index, SourceChild { label, parameters })| {
             let position = BlockPosition { block: block.to_owned(), label, number: index + 1 };
             Child { id: self.id, source: parameters, position }
@@ -157,16 +159,16 @@ impl<'a> Parameters<'a> {
     /// Creates a message about an attribute. In a child block, the message refers to the block and
     /// names the attribute in its text.
     pub fn at(&self, attribute: &str, message: impl Into<String>) -> Diagnostic {
-        self.placed(Diagnostic::at(attribute, message))
+        self.with_block_position(Diagnostic::at(attribute, message))
     }
 
     /// Adds the position of the child block to a message about an attribute.
-    pub(crate) fn placed(&self, diagnostic: Diagnostic) -> Diagnostic {
+    pub(crate) fn with_block_position(&self, diagnostic: Diagnostic) -> Diagnostic {
         match self.position {
             None => diagnostic,
             Some(position) => Diagnostic {
                 attribute: Some(position.block.clone()),
-                message: format!("in {}: {}", position.words(), diagnostic.message),
+                message: format!("in {}: {}", position.description(), diagnostic.message),
                 ..diagnostic
             },
         }
@@ -174,7 +176,7 @@ impl<'a> Parameters<'a> {
 }
 
 impl BlockPosition {
-    fn words(&self) -> String {
+    fn description(&self) -> String {
         match &self.label {
             Some(label) => format!("the block `{} \"{label}\"`", self.block),
             None if self.number > 1 => {
@@ -220,7 +222,7 @@ impl Child<'_> {
     }
 }
 
-fn unreadable(error: ParameterError) -> DefinitionError {
+fn to_definition_error(error: ParameterError) -> DefinitionError {
     match error {
         ParameterError::Deferred | ParameterError::Failed => DefinitionError::Parameter,
         ParameterError::Unknown(name) => DefinitionError::Other(format!(

@@ -4,7 +4,7 @@ use serde::Serialize;
 use crate::{AttributeType, Diagnostic, Type, Value};
 
 /// Linux's limit for a path in a system call, without the final NUL.
-const MAX_BYTES: usize = 4_095;
+const MAX_PATH_BYTES: usize = 4_095;
 
 /// Linux's limit for one name in a path.
 const MAX_NAME_BYTES: usize = 255;
@@ -91,7 +91,7 @@ pub fn no_target(attribute: &str) -> Diagnostic {
 /// Checks that the text is an absolute path in normal form.
 pub fn check(path: &str) -> Result<(), PathError> {
     let Some(names) = path.strip_prefix('/') else { return Err(PathError::Relative) };
-    if path.len() > MAX_BYTES {
+    if path.len() > MAX_PATH_BYTES {
         return Err(PathError::TooLong);
     }
     if names.is_empty() {
@@ -114,7 +114,7 @@ fn check_name(name: &str) -> Result<(), PathError> {
 
 /// Returns true if the text is a valid target for a symbolic link.
 pub fn is_target(target: &str) -> bool {
-    !target.is_empty() && target.len() <= MAX_BYTES && !target.contains('\0')
+    !target.is_empty() && target.len() <= MAX_PATH_BYTES && !target.contains('\0')
 }
 
 #[cfg(test)]

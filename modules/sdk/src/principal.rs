@@ -33,16 +33,16 @@ impl AttributeType for Principal {
     }
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
-        Self::from_written(attribute, RawPrincipal::from_value(attribute, value)?)
+        Self::from_raw(attribute, RawPrincipal::from_value(attribute, value)?)
     }
 }
 
 impl Principal {
     /// Converts the value of the attribute `attribute`.
-    fn from_written(attribute: &str, written: RawPrincipal) -> Result<Self, Diagnostic> {
+    fn from_raw(attribute: &str, written: RawPrincipal) -> Result<Self, Diagnostic> {
         let principal = match written {
-            RawPrincipal::Number(number) => id(number.to_string().as_str()),
-            RawPrincipal::Text(text) if is_number(&text) => id(&text),
+            RawPrincipal::Number(number) => parse_id(number.to_string().as_str()),
+            RawPrincipal::Text(text) if is_number(&text) => parse_id(&text),
             RawPrincipal::Text(text) => Some(Self::Name(text)),
         };
         match principal {
@@ -110,7 +110,7 @@ impl Principal {
     }
 }
 
-fn id(digits: &str) -> Option<Principal> {
+fn parse_id(digits: &str) -> Option<Principal> {
     digits.parse().ok().map(Principal::Id)
 }
 

@@ -11,9 +11,9 @@ pub const OUTPUT_LIMIT: u32 = 64 * 1024;
 
 /// Returns true if a shell can use a variable with this name.
 pub fn is_variable_name(name: &str) -> bool {
-    let is_known = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let is_name_character = |c: char| c.is_ascii_alphanumeric() || c == '_';
     name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-        && name.chars().all(is_known)
+        && name.chars().all(is_name_character)
 }
 
 impl Command {

@@ -7,7 +7,7 @@ use crate::text_file::{observe, read_text};
 use crate::{Diagnostic, Effect, HostCall as _, NodeResult, Validation, ValidationProgram};
 
 /// Names in the files of OpenSSH whose values add up.
-const SSH_LISTS: [&str; 17] = [
+const SSH_CUMULATIVE_KEYS: [&str; 17] = [
     "certificatefile",
     "dynamicforward",
     "identityfile",
@@ -31,7 +31,7 @@ const SSH_LISTS: [&str; 17] = [
 const MATCH_ALL: &str = "match all";
 
 /// Names in the files of other programs whose values add up.
-const OTHER_LISTS: [&str; 7] = [
+const OTHER_CUMULATIVE_KEYS: [&str; 7] = [
     "extension",
     "zend_extension",
     "plugin-load-add",
@@ -42,11 +42,11 @@ const OTHER_LISTS: [&str; 7] = [
 ];
 
 /// Names in the configuration of systemd's daemons whose values add up.
-const SYSTEMD_LISTS: [&str; 6] =
+const SYSTEMD_CUMULATIVE_KEYS: [&str; 6] =
     ["DNS", "FallbackDNS", "Domains", "NTP", "FallbackNTP", "DefaultEnvironment"];
 
 /// Beginnings of the names in units whose values add up.
-const UNIT_LISTS: [&str; 44] = [
+const UNIT_CUMULATIVE_KEY_PREFIXES: [&str; 44] = [
     "After",
     "Alias",
     "Also",
@@ -368,7 +368,7 @@ impl Reader {
             .directories
             .iter()
             .flat_map(|directory| [directory.clone(), format!("{directory}/**")]);
-        let modules = self.php_modules().map(|directory| format!("{directory}/**"));
+        let modules = self.php_modules_directory().map(|directory| format!("{directory}/**"));
         directories
             .chain(modules)
             .chain((self.main != path).then(|| self.main.clone()))
@@ -407,8 +407,8 @@ impl Reader {
             declared.iter().map(|own| (path.to_owned(), own.clone())).collect();
         Ok(declared
             .iter()
-            .filter(|own| self.winner_over(own, &alone).is_none())
-            .find_map(|own| self.winner_over(own, &all)))
+            .filter(|own| self.override_message(own, &alone).is_none())
+            .find_map(|own| self.override_message(own, &all)))
     }
 
     /// Returns a message if another file of sshd opens a port, or lets somebody in, beyond the list
@@ -489,7 +489,7 @@ impl Reader {
             return Ok(None);
         }
         let target = observe(path)?.and_then(|found| String::from_utf8(found.target?).ok());
-        match (target, self.php_modules()) {
+        match (target, self.php_modules_directory()) {
             (Some(target), _) if self.dialect == Dialect::Ssh => {
                 Ok(Some(format!("Include {target}")))
             }
@@ -503,7 +503,7 @@ impl Reader {
     }
 
     /// Returns the directory to which the links in `conf.d` of Debian's PHP lead.
-    fn php_modules(&self) -> Option<String> {
+    fn php_modules_directory(&self) -> Option<String> {
         let (version, _) = self.main.strip_prefix("/etc/php/")?.split_once('/')?;
         Some(format!("/etc/php/{version}/mods-available"))
     }
@@ -543,12 +543,12 @@ impl Reader {
     pub fn adds_up(&self, name: &str) -> bool {
         let name = self.dialect.key(name);
         match self.dialect {
-            Dialect::Ssh => SSH_LISTS.contains(&name.as_str()),
+            Dialect::Ssh => SSH_CUMULATIVE_KEYS.contains(&name.as_str()),
             Dialect::Systemd if unit_of(&self.main).is_some() => {
-                UNIT_LISTS.iter().any(|list| name.starts_with(list))
+                UNIT_CUMULATIVE_KEY_PREFIXES.iter().any(|list| name.starts_with(list))
             }
-            Dialect::Systemd => SYSTEMD_LISTS.contains(&name.as_str()),
-            _ => OTHER_LISTS.iter().any(|list| name.starts_with(list)),
+            Dialect::Systemd => SYSTEMD_CUMULATIVE_KEYS.contains(&name.as_str()),
+            _ => OTHER_CUMULATIVE_KEYS.iter().any(|list| name.starts_with(list)),
         }
     }
 
@@ -621,7 +621,7 @@ impl Reader {
     }
 
     /// Returns a message if the program takes another value than that of `own`.
-    fn winner_over(&self, own: &Assignment, all: &[LocatedAssignment]) -> Option<String> {
+    fn override_message(&self, own: &Assignment, all: &[LocatedAssignment]) -> Option<String> {
         let value = |assignment: &Assignment| {
             let text = self.dialect.unquoted(assignment.value.as_deref().unwrap_or_default());
             text.split_whitespace().collect::<Vec<_>>().join(" ")

@@ -4,7 +4,7 @@ use crate::values::is_digest;
 use crate::{AssetSource, Compiled, DefinitionResult, Diagnostic};
 
 /// Prefix of a URL that can be downloaded.
-const HTTPS: &str = "https://";
+const HTTPS_PREFIX: &str = "https://";
 
 /// Returns the source of the file that `attribute` names: a path beneath the manifest's directory,
 /// or an `https` URL. Without a checksum, the host takes that of the lock file.
@@ -23,7 +23,7 @@ pub fn source_file(
     if !has_scheme(&source) {
         return Ok(AssetSource::Local(source));
     }
-    if !source.starts_with(HTTPS) {
+    if !source.starts_with(HTTPS_PREFIX) {
         return Err(Diagnostic::at(attribute, "the URL does not start with `https://`")
             .hint("use an `https` URL in lower case, or a file beneath the manifest's directory"));
     }

@@ -476,7 +476,7 @@ pub struct Lines {
 const BOM: &str = "\u{feff}";
 
 /// Returns each line of a text with its end, which the last one may lack.
-fn with_ends(text: &str) -> Vec<(&str, &str)> {
+fn lines_with_endings(text: &str) -> Vec<(&str, &str)> {
     let lines = text.strip_prefix(BOM).unwrap_or(text).split_inclusive('\n');
     lines.map(|line| line.split_at(line.lines().next().map_or(0, str::len))).collect()
 }
@@ -484,7 +484,9 @@ fn with_ends(text: &str) -> Vec<(&str, &str)> {
 impl Lines {
     /// Splits a text.
     pub fn of(text: &str) -> Self {
-        Self { list: with_ends(text).into_iter().map(|(line, _)| line.to_owned()).collect() }
+        Self {
+            list: lines_with_endings(text).into_iter().map(|(line, _)| line.to_owned()).collect(),
+        }
     }
 
     /// Replaces the lines between two markers, and the markers themselves. Adds them at the end if
@@ -547,7 +549,7 @@ impl Lines {
     /// Returns the changed form of `text`. Each line that it had keeps its end. A new one gets the
     /// end of the first.
     pub fn text(&self, text: &str) -> String {
-        let old = with_ends(text);
+        let old = lines_with_endings(text);
         let is_same = |((old, _), new): &(&(&str, &str), &String)| old == new;
         let head = old.iter().zip(&self.list).take_while(is_same).count();
         let tail = old[head..]

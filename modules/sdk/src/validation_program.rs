@@ -6,7 +6,7 @@ use crate::processes::Command;
 use crate::{AttributeType, Diagnostic, Effect, Program, Type, Validation, Value, path};
 
 /// Placeholder for the path of the file in an argument.
-const FILE: &str = "{}";
+const FILE_PLACEHOLDER: &str = "{}";
 
 /// Absolute path of a program, and its arguments. `{}` in an argument stands for the path of the
 /// file.
@@ -26,7 +26,8 @@ impl ValidationProgram {
 
     /// Returns the program and its arguments, with `path` in place of `{}`.
     pub fn command(&self, path: &str) -> Vec<String> {
-        let arguments = self.0.iter().skip(1).map(|argument| argument.replace(FILE, path));
+        let arguments =
+            self.0.iter().skip(1).map(|argument| argument.replace(FILE_PLACEHOLDER, path));
         std::iter::once(self.program().to_owned()).chain(arguments).collect()
     }
 

@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 use crate::{AssetRef, ResourceId};
 
 /// Key of the JSON object that represents a sensitive value.
-const SECRET: &str = "$secret";
+const SECRET_KEY: &str = "$secret";
 
 /// Returns the slot if `value` represents a sensitive value.
 pub fn secret_slot(value: &Value) -> Option<&str> {
     match value.as_object() {
-        Some(fields) if fields.len() == 1 => fields.get(SECRET)?.as_str(),
+        Some(fields) if fields.len() == 1 => fields.get(SECRET_KEY)?.as_str(),
         _ => None,
     }
 }
@@ -46,7 +46,7 @@ impl<T: Serialize> Serialize for Sensitive<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Plain(value) => value.serialize(serializer),
-            Self::Slot(slot) => json!({ SECRET: slot }).serialize(serializer),
+            Self::Slot(slot) => json!({ SECRET_KEY: slot }).serialize(serializer),
         }
     }
 }
@@ -75,7 +75,7 @@ impl FileText {
     pub fn as_str(&self) -> &str {
         match &self.0 {
             Sensitive::Plain(text) => text,
-            Sensitive::Slot(_) => MASK,
+            Sensitive::Slot(_) => SENSITIVE_MASK,
         }
     }
 
@@ -96,7 +96,7 @@ impl crate::AttributeType for FileText {
 }
 
 /// Text that stands for a sensitive value.
-const MASK: &str = "(sensitive)";
+const SENSITIVE_MASK: &str = "(sensitive)";
 
 /// Returns each sensitive part of `value`.
 pub fn secrets_in(value: &mut Value) -> Vec<&mut Value> {
@@ -112,7 +112,7 @@ pub fn secrets_in(value: &mut Value) -> Vec<&mut Value> {
 
 /// Returns `value` with the text `(sensitive)` for each sensitive part.
 pub fn masked(mut value: Value) -> Value {
-    secrets_in(&mut value).into_iter().for_each(|secret| *secret = MASK.into());
+    secrets_in(&mut value).into_iter().for_each(|secret| *secret = SENSITIVE_MASK.into());
     value
 }
 

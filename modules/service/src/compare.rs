@@ -20,7 +20,11 @@ pub struct Differences {
 /// Compares a service with its declaration.
 pub fn differences(desired: &Desired, found: &Observation) -> NodeResult<Differences> {
     let mut differences = Differences::default();
-    for attribute in [mask(desired, found), activity(desired, found), boot(desired, found)] {
+    for attribute in [
+        compare_mask(desired, found),
+        compare_activity(desired, found),
+        compare_boot(desired, found),
+    ] {
         match attribute {
             AttributeComparison::AsDesired => {}
             AttributeComparison::Differs { name, before, after, reason } => {
@@ -60,7 +64,7 @@ fn stays_masked(desired: &Desired, found: &Observation) -> bool {
     found.mask != Mask::Unmasked && desired.masked != Some(false)
 }
 
-fn activity(desired: &Desired, found: &Observation) -> AttributeComparison {
+fn compare_activity(desired: &Desired, found: &Observation) -> AttributeComparison {
     let Some(ensure) = desired.ensure else { return AttributeComparison::AsDesired };
     let reason = match (ensure, found.activity) {
         (Ensure::Running, Activity::Running)
@@ -83,7 +87,7 @@ fn activity(desired: &Desired, found: &Observation) -> AttributeComparison {
     AttributeComparison::Differs { name: "ensure", before, after: json!(ensure.as_str()), reason }
 }
 
-fn boot(desired: &Desired, found: &Observation) -> AttributeComparison {
+fn compare_boot(desired: &Desired, found: &Observation) -> AttributeComparison {
     let Some(declared) = desired.enabled else { return AttributeComparison::AsDesired };
     let reason = match (declared, found.boot) {
         (true, Boot::Enabled | Boot::ByOthers | Boot::ByPackage)
@@ -127,7 +131,7 @@ fn boot(desired: &Desired, found: &Observation) -> AttributeComparison {
     }
 }
 
-fn mask(desired: &Desired, found: &Observation) -> AttributeComparison {
+fn compare_mask(desired: &Desired, found: &Observation) -> AttributeComparison {
     let Some(declared) = desired.masked else { return AttributeComparison::AsDesired };
     let reason = match (declared, found.mask) {
         (true, Mask::Masked) | (false, Mask::Unmasked) => return AttributeComparison::AsDesired,

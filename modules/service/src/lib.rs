@@ -77,7 +77,7 @@ impl Definition for Service {
     ) -> DefinitionResult<Vec<Edge>> {
         let reloads = desired.and_then(|desired| desired.reload_on.as_ref()).into_iter().flatten();
         reloads
-            .map(|source| order::reload(id, source, catalog))
+            .map(|source| order::reload_edge(id, source, catalog))
             .chain(order::edges(id, desired, catalog).into_iter().map(Ok))
             .collect()
     }
@@ -119,7 +119,7 @@ impl ResourceType for Service {
             return Ok(Verification::NotConverged(differences.changes));
         }
         differences.fail_if_refused(EffectClass::PartialChange)?;
-        Ok(Verification::Converged(Some(observed(&found))))
+        Ok(Verification::Converged(Some(drift_state(&found))))
     }
 
     fn perform(action: &str, desired: &Desired, _context: &Context) -> NodeResult<Outcome> {
@@ -171,7 +171,7 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
     if differences.changes.is_empty() && !is_unread {
         differences.fail_if_refused(EffectClass::BeforeChange)?;
         return Ok(CheckResult::InSync(Reading {
-            observed: Some(observed(&found)),
+            observed: Some(drift_state(&found)),
             refreshable: desired.runs(),
             ..Reading::default()
         }));
@@ -187,7 +187,7 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
 }
 
 /// Returns the state to record for drift detection: only what a person could have changed.
-fn observed(found: &Observation) -> Value {
+fn drift_state(found: &Observation) -> Value {
     let Observation { activity, boot, mask, .. } = found;
     serde_json::json!({ "activity": activity, "boot": boot, "mask": mask })
 }

@@ -26,7 +26,11 @@ pub fn edges(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> V
 }
 
 /// Subscribes a service to a resource in its `reload_on`.
-pub fn reload(id: &ResourceId, source: &ResourceId, catalog: &Catalog) -> DefinitionResult<Edge> {
+pub fn reload_edge(
+    id: &ResourceId,
+    source: &ResourceId,
+    catalog: &Catalog,
+) -> DefinitionResult<Edge> {
     let reason = match catalog.find(source) {
         None => "is merged with an equal declaration",
         Some(peer) if peer.affected_paths.iter().any(|path| is_unit_file(path)) => {

@@ -78,7 +78,7 @@ impl ProviderDefinition for Openrc {
     ) -> DefinitionResult<OptionsSemantics> {
         check(options)?;
         if let Some(desired) = desired {
-            refuse(desired)?;
+            reject_unsupported(desired)?;
         }
         Ok(OptionsSemantics::new(Footprint::empty()).capability("systemd.read"))
     }
@@ -97,7 +97,7 @@ fn check(options: &Options) -> Result<(), Diagnostic> {
 }
 
 /// Rejects attributes that OpenRC does not support.
-fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
+fn reject_unsupported(desired: &Desired) -> Result<(), Diagnostic> {
     let Some(script) = desired.name.script() else {
         return Err(Diagnostic::at(
             "name",

@@ -6,18 +6,26 @@ use runtime_sdk::attribute_type::AttributeType;
 use runtime_sdk::{Diagnostic, Type, Value};
 use serde::{Deserialize, Serialize};
 
-/// Maximum length of a name, in bytes.
-const MAX_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// Unit type of a name without one.
-const SERVICE: &str = ".service";
+const DEFAULT_UNIT_TYPE: &str = ".service";
 
 /// Unit types that have a file, and can be started and stopped.
-pub const KINDS: [&str; 9] =
-    [SERVICE, ".socket", ".timer", ".path", ".target", ".mount", ".automount", ".swap", ".slice"];
+pub const UNIT_TYPES: [&str; 9] = [
+    DEFAULT_UNIT_TYPE,
+    ".socket",
+    ".timer",
+    ".path",
+    ".target",
+    ".mount",
+    ".automount",
+    ".swap",
+    ".slice",
+];
 
 /// Unit types that only other programs create.
-const FOREIGN_KINDS: [&str; 2] = [".device", ".scope"];
+const FOREIGN_UNIT_TYPES: [&str; 2] = [".device", ".scope"];
 
 /// Name of a service with its unit type: `nginx.service` for `nginx`. Each service has only one
 /// such name, so two declarations of it conflict.
@@ -38,23 +46,23 @@ impl ServiceName {
             );
             return Err(Diagnostic::at(attribute, message));
         }
-        if FOREIGN_KINDS.iter().any(|kind| text.ends_with(kind)) {
+        if FOREIGN_UNIT_TYPES.iter().any(|kind| text.ends_with(kind)) {
             return Err(Diagnostic::at(
                 attribute,
                 format!("`{attribute}` has a unit type that cannot be started and stopped"),
             ));
         }
-        let name = if KINDS.iter().any(|kind| text.ends_with(kind)) {
+        let name = if UNIT_TYPES.iter().any(|kind| text.ends_with(kind)) {
             text.to_owned()
         } else {
-            format!("{text}{SERVICE}")
+            format!("{text}{DEFAULT_UNIT_TYPE}")
         };
-        let stem = KINDS.iter().find_map(|kind| name.strip_suffix(kind)).unwrap_or_default();
-        if stem.is_empty() || name.len() > MAX_BYTES {
+        let stem = UNIT_TYPES.iter().find_map(|kind| name.strip_suffix(kind)).unwrap_or_default();
+        if stem.is_empty() || name.len() > MAX_NAME_BYTES {
             return Err(Diagnostic::at(
                 attribute,
                 format!(
-                    "`{attribute}` must have a name before the unit type, and at most {MAX_BYTES} bytes"
+                    "`{attribute}` must have a name before the unit type, and at most {MAX_NAME_BYTES} bytes"
                 ),
             ));
         }
@@ -76,7 +84,7 @@ impl ServiceName {
     /// Returns the name without its unit type, for init systems that have no types. `None` if the
     /// unit is not a service.
     pub fn script(&self) -> Option<&str> {
-        self.0.strip_suffix(SERVICE)
+        self.0.strip_suffix(DEFAULT_UNIT_TYPE)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Directories and names of systemd unit files, see systemd.unit(5).
 
-use crate::name::KINDS;
+use crate::name::UNIT_TYPES;
 
 /// Directories from which systemd loads units.
 pub const UNIT_DIRECTORIES: [&str; 5] = [
@@ -18,7 +18,7 @@ pub fn is_unit_file(path: &[u8]) -> bool {
         |directory: &&str| path.strip_prefix(*directory).and_then(|rest| rest.strip_prefix('/'));
     let Some(rest) = UNIT_DIRECTORIES.iter().find_map(beneath) else { return false };
     match rest.split_once('/') {
-        None => KINDS.iter().any(|kind| rest.ends_with(kind)),
+        None => UNIT_TYPES.iter().any(|kind| rest.ends_with(kind)),
         Some((directory, file)) => {
             directory.ends_with(".d") && file.ends_with(".conf") && !file.contains('/')
         }

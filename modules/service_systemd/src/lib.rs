@@ -21,11 +21,11 @@ use service_provider::{
 
 /// Maximum wait for a service that is starting or stopping, in milliseconds. After that, it is
 /// reported in this state.
-const PATIENCE_MS: u32 = 10_000;
+const MAX_TRANSITION_WAIT_MS: u32 = 10_000;
 
 /// Time that a service must stay active to count as started, in milliseconds. It applies to
 /// services that do not signal their readiness, and to those that systemd has restarted.
-const STEADY_MS: u32 = 1_000;
+const MIN_ACTIVE_MS: u32 = 1_000;
 
 pub struct Systemd;
 
@@ -108,7 +108,7 @@ impl ProviderLifecycle for Systemd {
         _options: &Options,
         _context: &ProviderContext,
     ) -> NodeResult<Observation> {
-        look(&desired.name).before_change("read the state of the service")
+        read_when_settled(&desired.name).before_change("read the state of the service")
     }
 
     fn apply(
@@ -160,18 +160,18 @@ impl ProviderLifecycle for Systemd {
 ///
 /// A service that became active a moment ago is observed for longer. systemd may be restarting it
 /// in a loop, and it would then appear to run each time.
-fn look(name: &ServiceName) -> Result<Observation, HostError> {
-    let mut unit = systemd::settled(name.unit(), PATIENCE_MS, 0)?;
+fn read_when_settled(name: &ServiceName) -> Result<Observation, HostError> {
+    let mut unit = systemd::settled(name.unit(), MAX_TRANSITION_WAIT_MS, 0)?;
     let restarts = unit.restarts;
     loop {
-        let age = unit.active_ms.and_then(|age| u32::try_from(age).ok()).unwrap_or(STEADY_MS);
-        let left = STEADY_MS.saturating_sub(age);
+        let age = unit.active_ms.and_then(|age| u32::try_from(age).ok()).unwrap_or(MIN_ACTIVE_MS);
+        let left = MIN_ACTIVE_MS.saturating_sub(age);
         if left == 0 || (unit.signals_readiness && unit.restarts == 0) {
             return Ok(observe::observation(&unit));
         }
         unit = systemd::settled(name.unit(), left, left)?;
         if unit.restarts > restarts {
-            return Ok(observe::failing(observe::observation(&unit)));
+            return Ok(observe::mark_failing(observe::observation(&unit)));
         }
     }
 }
@@ -179,24 +179,43 @@ fn look(name: &ServiceName) -> Result<Observation, HostError> {
 fn run_step(step: ServiceStep, name: &ServiceName, progress: &mut Progress) -> NodeResult<()> {
     let unit = name.unit();
     match step {
-        ServiceStep::Unmask => file(progress, "unmask the service", systemd::unmask(unit)),
-        ServiceStep::Enable => file(progress, "enable the service", systemd::enable(unit)),
-        ServiceStep::Disable => file(progress, "disable the service", systemd::disable(unit)),
+        ServiceStep::Unmask => {
+            check_unit_file_result(progress, "unmask the service", systemd::unmask(unit))
+        }
+        ServiceStep::Enable => {
+            check_unit_file_result(progress, "enable the service", systemd::enable(unit))
+        }
+        ServiceStep::Disable => {
+            check_unit_file_result(progress, "disable the service", systemd::disable(unit))
+        }
         ServiceStep::Mask => mask(progress, unit),
         ServiceStep::ForgetFailure => {
             progress.whole("reset the failed state of the service", systemd::reset_failed(unit))
         }
-        ServiceStep::Stop => job(progress, "stop the service", name, systemd::stop(unit)),
-        ServiceStep::Start => up(progress, "start the service", name, systemd::start(unit)),
-        ServiceStep::Restart => up(progress, "restart the service", name, systemd::restart(unit)),
-        ServiceStep::Reload => up(progress, "reload the service", name, systemd::reload(unit)),
-        ServiceStep::ReloadOrRestart => {
-            up(progress, "reload or restart the service", name, systemd::reload_or_restart(unit))
+        ServiceStep::Stop => run_job(progress, "stop the service", name, systemd::stop(unit)),
+        ServiceStep::Start => {
+            run_start_job(progress, "start the service", name, systemd::start(unit))
         }
+        ServiceStep::Restart => {
+            run_start_job(progress, "restart the service", name, systemd::restart(unit))
+        }
+        ServiceStep::Reload => {
+            run_start_job(progress, "reload the service", name, systemd::reload(unit))
+        }
+        ServiceStep::ReloadOrRestart => run_start_job(
+            progress,
+            "reload or restart the service",
+            name,
+            systemd::reload_or_restart(unit),
+        ),
     }
 }
 
-fn file(progress: &mut Progress, doing: &str, result: Result<bool, HostError>) -> NodeResult<()> {
+fn check_unit_file_result(
+    progress: &mut Progress,
+    doing: &str,
+    result: Result<bool, HostError>,
+) -> NodeResult<()> {
     progress.stepwise(doing, result).map(|_| ())
 }
 
@@ -206,11 +225,11 @@ fn mask(progress: &mut Progress, unit: &str) -> NodeResult<()> {
             Diagnostic::at("masked", format!("cannot mask the service: `/etc/systemd/system/{unit}` already exists"))
                 .hint("declare this file absent, use the real name of the service if the file is a link, or remove `masked`"),
         )),
-        result => file(progress, "mask the service", result),
+        result => check_unit_file_result(progress, "mask the service", result),
     }
 }
 
-fn job(
+fn run_job(
     progress: &mut Progress,
     doing: &str,
     name: &ServiceName,
@@ -218,27 +237,39 @@ fn job(
 ) -> NodeResult<()> {
     match progress.stepwise(doing, ended)? {
         JobResult::Done => Ok(()),
-        ended => Err(failed(progress, name, format!("cannot {doing}: {}", observe::job(&ended)))),
+        ended => Err(error_with_log(
+            progress,
+            name,
+            format!("cannot {doing}: {}", observe::describe_job_failure(&ended)),
+        )),
     }
 }
 
 /// Runs a job after which the service must run and stay active.
-fn up(
+fn run_start_job(
     progress: &mut Progress,
     doing: &str,
     name: &ServiceName,
     ended: Result<JobResult, HostError>,
 ) -> NodeResult<()> {
-    job(progress, doing, name, ended)?;
-    let found = progress.harmless("read the state of the service", look(name))?;
+    run_job(progress, doing, name, ended)?;
+    let found = progress.harmless("read the state of the service", read_when_settled(name))?;
     if found.activity == Activity::Running {
         return Ok(());
     }
-    Err(failed(progress, name, format!("the service does not keep running: {}", found.words)))
+    Err(error_with_log(
+        progress,
+        name,
+        format!("the service does not keep running: {}", found.words),
+    ))
 }
 
 /// Returns the error, and writes the last lines of the service's log to the report.
-fn failed(progress: &Progress, name: &ServiceName, message: String) -> runtime_sdk::LifecycleError {
+fn error_with_log(
+    progress: &Progress,
+    name: &ServiceName,
+    message: String,
+) -> runtime_sdk::LifecycleError {
     // The failure is reported even if the log cannot be read.
     let _ = systemd::show_log(name.unit());
     progress.failed(

@@ -8,7 +8,7 @@ pub fn observation(unit: &Unit) -> Observation {
     Observation {
         exists: unit.load_state != LoadState::NotFound,
         activity: activity(unit),
-        words: words(unit),
+        words: describe_state(unit),
         boot: boot(unit),
         mask: mask(unit),
         definition_changed: unit.need_daemon_reload,
@@ -16,7 +16,7 @@ pub fn observation(unit: &Unit) -> Observation {
 }
 
 /// Marks a service that systemd restarted during the observation.
-pub fn failing(found: Observation) -> Observation {
+pub fn mark_failing(found: Observation) -> Observation {
     Observation {
         activity: Activity::Changing,
         words: format!("{}, restarting in a loop", found.words),
@@ -71,7 +71,7 @@ fn mask(unit: &Unit) -> Mask {
 }
 
 /// Returns the states in the words of systemd: `failed (failed), exit-code`.
-fn words(unit: &Unit) -> String {
+fn describe_state(unit: &Unit) -> String {
     let active = match &unit.active_state {
         ActiveState::Active => "active",
         ActiveState::Reloading => "reloading",
@@ -93,7 +93,7 @@ fn words(unit: &Unit) -> String {
 }
 
 /// Explains why a job did not succeed.
-pub fn job(ended: &JobResult) -> String {
+pub fn describe_job_failure(ended: &JobResult) -> String {
     match ended {
         JobResult::Done => "done".to_owned(),
         JobResult::Failed => "the job failed".to_owned(),

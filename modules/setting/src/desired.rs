@@ -111,8 +111,8 @@ impl Settings {
     }
 
     /// Returns the same names, all without a value.
-    pub fn removed(&self) -> Self {
-        Self(removed(&self.masked().0))
+    pub fn without_values(&self) -> Self {
+        Self(without_values(&self.masked().0))
     }
 
     /// Checks that there are values, and that they do not nest too deep.
@@ -164,9 +164,11 @@ fn names(values: &Map<String, Value>, prefix: &str) -> Vec<String> {
     values.iter().flat_map(name).collect()
 }
 
-fn removed(values: &Map<String, Value>) -> Map<String, Value> {
+fn without_values(values: &Map<String, Value>) -> Map<String, Value> {
     let without = |(name, value): (&String, &Value)| match value {
-        Value::Object(nested) if !nested.is_empty() => (name.clone(), removed(nested).into()),
+        Value::Object(nested) if !nested.is_empty() => {
+            (name.clone(), without_values(nested).into())
+        }
         _ => (name.clone(), Value::Null),
     };
     values.iter().map(without).collect()

@@ -182,7 +182,7 @@ impl TextFileType for Setting {
     }
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
-        let removed = (desired.ensure == Presence::Absent).then(|| desired.values.removed());
+        let removed = (desired.ensure == Presence::Absent).then(|| desired.values.without_values());
         let values = removed.as_ref().unwrap_or(&desired.values);
         match desired.dialect() {
             Some(dialect) => lines::edit(dialect, values, text),
@@ -192,8 +192,8 @@ impl TextFileType for Setting {
 
     fn found(desired: &Desired, text: &str) -> Option<Value> {
         let found = match desired.dialect() {
-            Some(dialect) => lines::found(dialect, &desired.values, text),
-            None => nested::found(desired.format().ok()?, &desired.values, text),
+            Some(dialect) => lines::differing_values(dialect, &desired.values, text),
+            None => nested::differing_values(desired.format().ok()?, &desired.values, text),
         };
         found
             .filter(|_| desired.ensure == Presence::Present)
@@ -210,7 +210,7 @@ impl TextFileType for Setting {
         let without = Desired { ensure: Presence::Absent, ..desired.clone() };
         match Self::edit(&without, text) {
             _ if desired.ensure == Presence::Absent
-                || desired.values == desired.values.removed() =>
+                || desired.values == desired.values.without_values() =>
             {
                 Action::Delete
             }

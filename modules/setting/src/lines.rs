@@ -43,18 +43,23 @@ pub fn check(dialect: Dialect, values: &Settings) -> Result<(), Diagnostic> {
 
 /// Returns true if `values` sets the name of the assignment.
 pub fn declares(dialect: Dialect, values: &Settings, assignment: &Assignment) -> bool {
-    settings(dialect, values).into_iter().flatten().any(|setting| setting.is_in(assignment))
+    settings(dialect, values)
+        .into_iter()
+        .flatten()
+        .any(|setting| setting.matches_assignment(assignment))
 }
 
 /// Returns the values that the file has instead of the declared ones. A missing one is `null`.
-pub fn found(dialect: Dialect, values: &Settings, text: &str) -> Option<Value> {
+pub fn differing_values(dialect: Dialect, values: &Settings, text: &str) -> Option<Value> {
     let (parsed, mut found) = (dialect.parse(&Lines::of(text).list), Value::Null);
-    for setting in settings(dialect, values)?.into_iter().filter(|setting| !setting.holds(&parsed))
+    for setting in
+        settings(dialect, values)?.into_iter().filter(|setting| !setting.is_satisfied(&parsed))
     {
         let text = |assignment: &Assignment| {
             Value::from(dialect.unquoted(assignment.value.as_deref().unwrap_or_default()))
         };
-        let mut texts: Vec<Value> = setting.found(&parsed).into_iter().map(text).collect();
+        let mut texts: Vec<Value> =
+            setting.matching_assignments(&parsed).into_iter().map(text).collect();
         let section =
             if setting.section.is_empty() { &mut found } else { &mut found[setting.section] };
         section[setting.name] = if texts.len() > 1 { texts.into() } else { texts.pop().into() };
@@ -113,7 +118,7 @@ pub fn edit(dialect: Dialect, values: &Settings, text: &str) -> Result<String, D
         let others = parsed
             .assignments
             .iter()
-            .filter(|found| !settings.iter().any(|setting| setting.is_in(found)));
+            .filter(|found| !settings.iter().any(|setting| setting.matches_assignment(found)));
         others
             .map(|other| (other.section.clone(), other.name.clone(), other.value.clone()))
             .collect()
@@ -136,7 +141,7 @@ pub fn edit(dialect: Dialect, values: &Settings, text: &str) -> Result<String, D
     let after = dialect.parse(&lines.list);
     let wrong = settings
         .iter()
-        .find(|setting| !setting.holds(&after))
+        .find(|setting| !setting.is_satisfied(&after))
         .or(settings.first().filter(|_| others(&after) != before));
     match wrong {
         Some(Setting { name, .. }) => {
@@ -157,7 +162,7 @@ impl Setting<'_> {
         is_name && (self.dialect != Dialect::Shell || is_variable_name(self.name))
     }
 
-    fn is_in(&self, found: &Assignment) -> bool {
+    fn matches_assignment(&self, found: &Assignment) -> bool {
         let dialect = self.dialect;
         let is_named = dialect.key(&found.name) == dialect.key(self.name);
         // The name of a subsystem of sshd is the first word of its value.
@@ -177,7 +182,7 @@ impl Setting<'_> {
     /// Returns the index of a line that may set the name, although an edit would miss it or damage
     /// it.
     fn doubtful_line(&self, parsed: &Parsed, lines: &[String]) -> Option<usize> {
-        let found = self.found(parsed);
+        let found = self.matching_assignments(parsed);
         match self.dialect {
             Dialect::Shell => script::doubtful_line(self.name, parsed, lines),
             // Some programs ignore the case of names.
@@ -191,8 +196,8 @@ impl Setting<'_> {
         }
     }
 
-    fn found<'p>(&self, parsed: &'p Parsed) -> Vec<&'p Assignment> {
-        parsed.assignments.iter().filter(|found| self.is_in(found)).collect()
+    fn matching_assignments<'p>(&self, parsed: &'p Parsed) -> Vec<&'p Assignment> {
+        parsed.assignments.iter().filter(|found| self.matches_assignment(found)).collect()
     }
 
     /// Returns a text for each line. A script may assign a variable in several branches, which must
@@ -204,14 +209,14 @@ impl Setting<'_> {
         }
     }
 
-    fn holds(&self, parsed: &Parsed) -> bool {
-        let found = self.found(parsed);
+    fn is_satisfied(&self, parsed: &Parsed) -> bool {
+        let found = self.matching_assignments(parsed);
         let declared = self.declared_values(found.len());
         found.len() == declared.len()
-            && found.iter().zip(declared).all(|(found, text)| self.has(found, text))
+            && found.iter().zip(declared).all(|(found, text)| self.has_value(found, text))
     }
 
-    fn has(&self, found: &Assignment, text: &str) -> bool {
+    fn has_value(&self, found: &Assignment, text: &str) -> bool {
         let Some(value) = &found.value else { return text.is_empty() };
         // Some programs know no comments after a value.
         let with_suffix =
@@ -227,10 +232,11 @@ impl Setting<'_> {
 
     fn set(&self, lines: &mut Vec<String>) -> Result<(), Diagnostic> {
         let parsed = self.dialect.parse(lines);
-        let found = self.found(&parsed);
+        let found = self.matching_assignments(&parsed);
         let declared = self.declared_values(found.len());
-        let is_unchanged =
-            |index: usize| declared.get(index).is_some_and(|text| self.has(found[index], text));
+        let is_unchanged = |index: usize| {
+            declared.get(index).is_some_and(|text| self.has_value(found[index], text))
+        };
         if let Some(index) =
             (0..found.len()).find(|index| found[*index].is_ambiguous && !is_unchanged(*index))
         {
@@ -245,8 +251,9 @@ impl Setting<'_> {
         }
         // Later lines first, so that earlier indices stay valid.
         if declared.len() > found.len() {
-            let place =
-                found.last().map_or_else(|| self.place(&parsed, lines), |last| last.lines.end);
+            let place = found
+                .last()
+                .map_or_else(|| self.insertion_index(&parsed, lines), |last| last.lines.end);
             let start = self.indentation(&parsed, lines, place) + self.name;
             lines.splice(
                 place..place,
@@ -257,7 +264,7 @@ impl Setting<'_> {
             found.iter().enumerate().rev().filter(|(index, _)| !is_unchanged(*index))
         {
             let line = declared.get(index).map(|text| match &old.value {
-                Some(value) if !self.stands_alone(&parsed, text) => {
+                Some(value) if !self.omits_separator(&parsed, text) => {
                     let space =
                         if value.is_empty() && old.prefix.ends_with(" =") && !text.is_empty() {
                             " "
@@ -284,7 +291,7 @@ impl Setting<'_> {
 
     /// Returns the index for a new line: after a commented example of it, or else at the end of its
     /// section. Adds the section if it is missing.
-    fn place(&self, parsed: &Parsed, lines: &mut Vec<String>) -> usize {
+    fn insertion_index(&self, parsed: &Parsed, lines: &mut Vec<String>) -> usize {
         let scope = |section: &str| {
             if self.dialect == Dialect::Php {
                 section.to_owned()
@@ -343,17 +350,17 @@ impl Setting<'_> {
     }
 
     /// Returns true if an empty text is written as a name without `=`.
-    fn stands_alone(&self, parsed: &Parsed, text: &str) -> bool {
+    fn omits_separator(&self, parsed: &Parsed, text: &str) -> bool {
         let has_flags = self.dialect == Dialect::Ini
             && parsed.assignments.iter().any(|other| other.value.is_none());
         text.is_empty()
             && (matches!(self.dialect, Dialect::MySql | Dialect::Ssh | Dialect::Space)
-                || (has_flags && self.found(parsed).is_empty()))
+                || (has_flags && self.matching_assignments(parsed).is_empty()))
     }
 
     /// Returns the line for a text, with the separator that the file uses.
     fn new_line(&self, parsed: &Parsed, start: &str, text: &str) -> String {
-        if self.stands_alone(parsed, text) {
+        if self.omits_separator(parsed, text) {
             return start.to_owned();
         }
         let first = parsed

@@ -28,11 +28,11 @@ pub fn edit(format: Format, values: &Settings, text: &str) -> Result<String, Dia
     if is_same(&expected, &before) {
         return Ok(text.to_owned());
     }
-    let differing = differing(&values.0, &before);
+    let differing = pending_values(&values.0, &before);
     let changed = match format {
-        Format::Json => json(&differing, &plain),
-        Format::Toml => toml(&differing, &plain),
-        _ => yaml(&differing, &plain),
+        Format::Json => edit_json(&differing, &plain),
+        Format::Toml => edit_toml(&differing, &plain),
+        _ => edit_yaml(&differing, &plain),
     }?;
     if !parse(format, &changed).is_ok_and(|after| is_same(&expected, &after)) {
         let message = "`setting` cannot make this change without changing other values, for example through an anchor";
@@ -43,7 +43,7 @@ pub fn edit(format: Format, values: &Settings, text: &str) -> Result<String, Dia
 }
 
 /// Returns the values that the file has instead of the declared ones. A missing one is `null`.
-pub fn found(format: Format, values: &Settings, text: &str) -> Option<Value> {
+pub fn differing_values(format: Format, values: &Settings, text: &str) -> Option<Value> {
     fn select(names: &Map<String, Value>, found: &Value) -> Value {
         let member = |(name, declared): (&String, &Value)| match declared {
             Value::Object(nested) => (name.clone(), select(nested, &found[name])),
@@ -52,7 +52,7 @@ pub fn found(format: Format, values: &Settings, text: &str) -> Option<Value> {
         names.iter().map(member).collect::<Map<_, _>>().into()
     }
     let found = parse(format, &Lines::of(text).list.join("\n")).ok()?;
-    Some(select(&differing(&values.0, &found), &found))
+    Some(select(&pending_values(&values.0, &found), &found))
 }
 
 /// Returns the values of a file, as a program reads them.
@@ -60,14 +60,14 @@ fn parse(format: Format, text: &str) -> Result<Value, Diagnostic> {
     let (name, value) = match format {
         Format::Json => {
             let root = CstRootNode::parse(text, &ParseOptions::default())
-                .map_err(|error| invalid("JSON", error))?;
+                .map_err(|error| parse_error("JSON", error))?;
             ("JSON", root.value().and_then(|value| value.to_serde_value()).unwrap_or_default())
         }
         Format::Toml => (
             "TOML",
             from_toml(
                 DocumentMut::from_str(text)
-                    .map_err(|error| invalid("TOML", error.message()))?
+                    .map_err(|error| parse_error("TOML", error.message()))?
                     .as_item(),
             ),
         ),
@@ -78,13 +78,16 @@ fn parse(format: Format, text: &str) -> Result<Value, Diagnostic> {
                     format!("line {}", at.line())
                 })
             };
-            ("YAML", serde_saphyr::from_str(text).map_err(|error| invalid("YAML", line(error)))?)
+            (
+                "YAML",
+                serde_saphyr::from_str(text).map_err(|error| parse_error("YAML", line(error)))?,
+            )
         }
     };
     match value {
         Value::Null => Ok(Map::new().into()),
         Value::Object(_) => Ok(value),
-        _ => Err(unfit(name)),
+        _ => Err(not_an_object_error(name)),
     }
 }
 
@@ -132,9 +135,9 @@ fn merge(found: &mut Value, values: &Map<String, Value>) -> Result<(), Diagnosti
 }
 
 /// Returns the declared values that the file does not have yet.
-fn differing(values: &Map<String, Value>, found: &Value) -> Map<String, Value> {
+fn pending_values(values: &Map<String, Value>, found: &Value) -> Map<String, Value> {
     let differing = values.iter().filter_map(|(name, value)| match (found.get(name), value) {
-        (Some(old @ Value::Object(_)), Value::Object(nested)) => Some(differing(nested, old))
+        (Some(old @ Value::Object(_)), Value::Object(nested)) => Some(pending_values(nested, old))
             .filter(|nested| !nested.is_empty())
             .map(|nested| (name.clone(), nested.into())),
         (Some(_), Value::Null) => Some((name.clone(), Value::Null)),
@@ -164,11 +167,11 @@ fn is_same(one: &Value, other: &Value) -> bool {
     }
 }
 
-fn invalid(format: &str, error: impl std::fmt::Display) -> Diagnostic {
+fn parse_error(format: &str, error: impl std::fmt::Display) -> Diagnostic {
     Diagnostic::at("path", format!("the file is not valid {format}: {error}"))
 }
 
-fn unfit(format: &str) -> Diagnostic {
+fn not_an_object_error(format: &str) -> Diagnostic {
     Diagnostic::at("path", format!("the file does not contain a {format} object"))
         .hint("correct the file by hand")
 }
@@ -196,12 +199,12 @@ fn only_removes(value: &Value) -> bool {
     }
 }
 
-fn json(values: &Map<String, Value>, text: &str) -> Result<String, Diagnostic> {
+fn edit_json(values: &Map<String, Value>, text: &str) -> Result<String, Diagnostic> {
     let root = CstRootNode::parse(
         if text.trim().is_empty() { "{}\n" } else { text },
         &ParseOptions::default(),
     );
-    let root = root.map_err(|error| invalid("JSON", error))?;
+    let root = root.map_err(|error| parse_error("JSON", error))?;
     set_json(&root.object_value_or_set(), values);
     Ok(root.to_string())
 }
@@ -234,10 +237,10 @@ fn json_input(value: &Value) -> CstInputValue {
     }
 }
 
-fn toml(values: &Map<String, Value>, text: &str) -> Result<String, Diagnostic> {
+fn edit_toml(values: &Map<String, Value>, text: &str) -> Result<String, Diagnostic> {
     let text = &without_removed_lines(values, text);
     let mut document =
-        DocumentMut::from_str(text).map_err(|error| invalid("TOML", error.message()))?;
+        DocumentMut::from_str(text).map_err(|error| parse_error("TOML", error.message()))?;
     set_toml(document.as_table_mut(), values)?;
     Ok(document.to_string())
 }
@@ -331,7 +334,7 @@ fn toml_value(value: &Value) -> Result<toml_edit::Value, Diagnostic> {
     })
 }
 
-fn yaml(values: &Map<String, Value>, text: &str) -> Result<String, Diagnostic> {
+fn edit_yaml(values: &Map<String, Value>, text: &str) -> Result<String, Diagnostic> {
     // The library edits a document, which begins after the first comments and may end before the
     // last ones.
     let document = Document::from_str(text).ok().filter(|document| document.as_mapping().is_some());
@@ -339,7 +342,7 @@ fn yaml(values: &Map<String, Value>, text: &str) -> Result<String, Diagnostic> {
         || (Document::new_mapping(), None),
         |document| (document.clone(), Some(document.to_string())),
     );
-    set_yaml(&document.as_mapping().ok_or_else(|| unfit("YAML"))?, values);
+    set_yaml(&document.as_mapping().ok_or_else(|| not_an_object_error("YAML"))?, values);
     match old {
         Some(old) => Ok(text.replacen(&old, &document.to_string(), 1)),
         None => Ok(format!("{text}{document}")),
@@ -484,7 +487,7 @@ mod tests {
         let text = "# head\n\n# of a\na = [\n  1,\n]\nb = 2\n# of t\n[t]\n# of c\nc = 3\n[u]\n# of d\nd = 4\n";
         let values = serde_json::json!({ "a": null, "t": null, "u": { "d": null } });
         assert_eq!(
-            toml(values.as_object().unwrap(), text).unwrap(),
+            edit_toml(values.as_object().unwrap(), text).unwrap(),
             "# head\n\n# of a\nb = 2\n# of t\n# of c\n[u]\n# of d\n"
         );
     }

@@ -6,7 +6,7 @@ use runtime_sdk::{AttributeType, Diagnostic, Type, Value};
 use serde::{Deserialize, Serialize};
 
 /// Beginnings of the names of all key types.
-const TYPES: [&str; 3] = ["ssh-", "ecdsa-", "sk-"];
+const KEY_TYPE_PREFIXES: [&str; 3] = ["ssh-", "ecdsa-", "sk-"];
 
 /// Options of a key, without `no-`.
 const OPTIONS: [&str; 17] = [
@@ -30,7 +30,7 @@ const OPTIONS: [&str; 17] = [
 ];
 
 /// Beginning of the data of every key: the length of the name of its type.
-const DATA: &str = "AAAA";
+const KEY_DATA_PREFIX: &str = "AAAA";
 
 /// A line with a public key: optional options, the type, the data and an optional comment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,8 +76,12 @@ impl Key {
     }
 
     /// Returns the name of the part of the file that the key is.
-    pub fn part(&self) -> String {
-        format!("{} {}", if is_authority(&self.0) { "authority" } else { "key" }, self.data())
+    pub fn part_name(&self) -> String {
+        format!(
+            "{} {}",
+            if is_certificate_authority(&self.0) { "authority" } else { "key" },
+            self.data()
+        )
     }
 
     /// Returns true if sshd may find this key in `line`, in any spelling.
@@ -86,16 +90,16 @@ impl Key {
     /// Base64, and numbers with leading zeros. So every word of the line counts, and only the
     /// numbers of the key are compared.
     pub fn is_in(&self, line: &str) -> bool {
-        is_authority(line) == is_authority(&self.0) && self.is_used_in(line)
+        is_certificate_authority(line) == is_certificate_authority(&self.0) && self.is_used_in(line)
     }
 
     /// Returns true if `line` lets the holder of the key log in, directly or with a certificate
     /// that the key has signed.
     pub fn is_used_in(&self, line: &str) -> bool {
-        let own = numbers(self.data());
+        let own = key_numbers(self.data());
         !is_comment(line)
             && own.is_some()
-            && line.split([' ', '\t', '\r', '\0']).any(|word| numbers(word) == own)
+            && line.split([' ', '\t', '\r', '\0']).any(|word| key_numbers(word) == own)
     }
 }
 
@@ -132,7 +136,7 @@ fn fields(data: &str) -> Option<Vec<Vec<u8>>> {
 }
 
 /// Returns the fields after the type, without the zeros at their ends.
-fn numbers(word: &str) -> Option<Vec<Vec<u8>>> {
+fn key_numbers(word: &str) -> Option<Vec<Vec<u8>>> {
     let trimmed = |field: Vec<u8>| {
         let (start, end) =
             (field.iter().position(|byte| *byte != 0), field.iter().rposition(|byte| *byte != 0));
@@ -142,7 +146,7 @@ fn numbers(word: &str) -> Option<Vec<Vec<u8>>> {
 }
 
 /// Returns true if the key of a line signs the keys that log in, and cannot log in itself.
-fn is_authority(line: &str) -> bool {
+fn is_certificate_authority(line: &str) -> bool {
     options(line).iter().any(|option| option == "cert-authority")
 }
 
@@ -154,7 +158,9 @@ fn options(line: &str) -> Vec<String> {
         .unwrap_or_default();
     let names = first.split('"').step_by(2).flat_map(|unquoted| unquoted.split([',', '=']));
     names
-        .filter(|name| !name.is_empty() && !TYPES.iter().any(|start| name.starts_with(start)))
+        .filter(|name| {
+            !name.is_empty() && !KEY_TYPE_PREFIXES.iter().any(|start| name.starts_with(start))
+        })
         .map(str::to_owned)
         .collect()
 }
@@ -175,7 +181,8 @@ fn name_and_data(line: &str) -> Option<[&str; 2]> {
     }
     let words = words(line);
     let is_key = |pair: &&[&str]| {
-        TYPES.iter().any(|name| pair[0].starts_with(name)) && pair[1].starts_with(DATA)
+        KEY_TYPE_PREFIXES.iter().any(|name| pair[0].starts_with(name))
+            && pair[1].starts_with(KEY_DATA_PREFIX)
     };
     words.windows(2).take(2).find(is_key).map(|pair| [pair[0], pair[1]])
 }

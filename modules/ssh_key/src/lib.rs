@@ -97,7 +97,7 @@ impl Desired {
     }
 
     /// Returns the desired state with the path in the home that the user has on this node.
-    fn located(&self) -> NodeResult<Self> {
+    fn with_actual_home(&self) -> NodeResult<Self> {
         let user = accounts::read_user(&self.user.0).before_change("look up the user")?;
         let Some(user) = user.filter(|user| self.in_home && user.home != home(&self.user)) else {
             return Ok(self.clone());
@@ -116,7 +116,7 @@ impl Desired {
     fn parts(&self) -> Vec<String> {
         match self.exclusive {
             true => vec!["*".to_owned()],
-            false => self.keys.iter().map(Key::part).collect(),
+            false => self.keys.iter().map(Key::part_name).collect(),
         }
     }
 
@@ -263,7 +263,7 @@ pub struct KeyFile {
     after: String,
     /// Reason why sshd would ignore the file.
     #[serde(skip)]
-    ignored: Option<String>,
+    ignore_reason: Option<String>,
 }
 
 impl StateType for SshKey {
@@ -271,7 +271,7 @@ impl StateType for SshKey {
 
     /// Claims the keys in a home outside `/home`. A `tree` around that home then spares them too.
     fn inspect(desired: &Desired, _context: &Context) -> NodeResult<Safety> {
-        let located = desired.located()?;
+        let located = desired.with_actual_home()?;
         let paths = if located == *desired { Vec::new() } else { located.paths() };
         let effects = paths.iter().flat_map(|path| {
             located.parts().into_iter().map(move |part| Effect::edit_path(&**path, &part))
@@ -285,13 +285,14 @@ impl StateType for SshKey {
     }
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<Vec<KeyFile>> {
-        let desired = &desired.located()?;
-        check_place(desired)?;
+        let desired = &desired.with_actual_home()?;
+        check_sshd_path_and_owner(desired)?;
         let read = |path: String| {
             let text = key_file(&path).read()?;
             let (exists, before) = (text.is_some(), text.unwrap_or_default());
-            let ignored = if path == desired.path { wrong_permissions(desired)? } else { None };
-            Ok(KeyFile { after: desired.edit(&path, &before), path, exists, before, ignored })
+            let ignore_reason =
+                if path == desired.path { why_sshd_ignores_keys(desired)? } else { None };
+            Ok(KeyFile { after: desired.edit(&path, &before), path, exists, before, ignore_reason })
         };
         desired.paths().into_iter().map(read).collect()
     }
@@ -301,14 +302,22 @@ impl StateType for SshKey {
             Ok(Change::new("keys", None, None, "the file differs")?
                 .content(file.path.as_bytes(), text_file::content(&file.after)))
         };
-        let ignored =
-            files[0].ignored.as_deref().map(|reason| Change::new("path", None, None, reason));
-        files.iter().filter(|file| file.after != file.before).map(change).chain(ignored).collect()
+        let ignore_reason =
+            files[0].ignore_reason.as_deref().map(|reason| Change::new("path", None, None, reason));
+        files
+            .iter()
+            .filter(|file| file.after != file.before)
+            .map(change)
+            .chain(ignore_reason)
+            .collect()
     }
 
     /// Permissions delay no change, or a user could keep a revoked key.
     fn obstacle(_desired: &Desired, files: &Vec<KeyFile>) -> Option<String> {
-        files[0].ignored.clone().filter(|_| files.iter().all(|file| file.after == file.before))
+        files[0]
+            .ignore_reason
+            .clone()
+            .filter(|_| files.iter().all(|file| file.after == file.before))
     }
 
     fn action(desired: &Desired, files: &Vec<KeyFile>) -> Action {
@@ -325,8 +334,11 @@ impl StateType for SshKey {
     fn apply(desired: &Desired, files: &Vec<KeyFile>, _context: &Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         for file in files.iter().filter(|file| file.after != file.before) {
-            let attributes =
-                if file.exists { UNCHANGED } else { prepare(&desired.located()?, &mut progress)? };
+            let attributes = if file.exists {
+                UNCHANGED
+            } else {
+                prepare_new_file(&desired.with_actual_home()?, &mut progress)?
+            };
             key_file(&file.path).write(
                 &file.before,
                 file.after.clone(),
@@ -342,12 +354,12 @@ impl StateType for SshKey {
         operation: &InterruptedOperation,
         _context: &Context,
     ) -> NodeResult<()> {
-        owned_files::recover(&desired.located()?.paths(), operation)
+        owned_files::recover(&desired.with_actual_home()?.paths(), operation)
     }
 }
 
 /// Fails if sshd does not read the file, or if a third user could add keys to it.
-fn check_place(desired: &Desired) -> NodeResult<()> {
+fn check_sshd_path_and_owner(desired: &Desired) -> NodeResult<()> {
     let (path, user) =
         (&desired.path, accounts::read_user(&desired.user.0).before_change("look up the user")?);
     let Some(user) = user else { return Ok(()) };
@@ -394,9 +406,9 @@ fn check_place(desired: &Desired) -> NodeResult<()> {
     }
 }
 
-/// Returns the reason why sshd would ignore the declared keys: others can write to their place, or
-/// the user cannot read it.
-fn wrong_permissions(desired: &Desired) -> NodeResult<Option<String>> {
+/// Returns the reason why sshd would ignore the declared keys: others can write to their place,
+/// the user cannot read it, or the account is locked.
+fn why_sshd_ignores_keys(desired: &Desired) -> NodeResult<Option<String>> {
     let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
     let Some(user) =
         user.filter(|_| desired.ensure == Presence::Present && !desired.keys.is_empty())
@@ -443,7 +455,7 @@ fn locked_account(desired: &Desired) -> NodeResult<Option<String>> {
 }
 
 /// Creates the directory of a missing file, and returns the attributes of that file.
-fn prepare(desired: &Desired, progress: &mut Progress) -> NodeResult<FileAttributes> {
+fn prepare_new_file(desired: &Desired, progress: &mut Progress) -> NodeResult<FileAttributes> {
     let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
     let missing = || {
         Diagnostic::at("user", "the user does not exist on this node")

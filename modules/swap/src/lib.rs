@@ -18,15 +18,15 @@ use serde::{Deserialize, Serialize};
 /// Time limit of a change. `swapoff` reads all pages back.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
-const TABLE: &str = "/etc/fstab";
-const MODE: u32 = 0o600;
+const FSTAB_PATH: &str = "/etc/fstab";
+const SWAP_FILE_MODE: u32 = 0o600;
 
 /// Text at the end of the first page of a swap area.
-const SIGNATURE: &[u8] = b"SWAPSPACE2";
+const SWAP_SIGNATURE: &[u8] = b"SWAPSPACE2";
 const PAGE_SIZES: [usize; 3] = [4 << 10, 16 << 10, 64 << 10];
 
 /// Number of bytes at the start of a file in which each known file system has its signature.
-const HEADER: u32 = 128 << 10;
+const DETECTION_BYTES: u32 = 128 << 10;
 
 pub struct Swap;
 
@@ -91,12 +91,12 @@ fn footprint(path: &str) -> Footprint {
         .into_iter()
         .chain([Effect::program(&list.program, &["query"]), Effect::write_path(path)]);
     effects
-        .fold(TextFile::footprint(TABLE, None, [format!("swap {path}")]), Footprint::effect)
+        .fold(TextFile::footprint(FSTAB_PATH, None, [format!("swap {path}")]), Footprint::effect)
         .affects(path)
 }
 
-fn table() -> TextFile<'static> {
-    TextFile { path: TABLE, create: true, validate: None }
+fn fstab_file() -> TextFile<'static> {
+    TextFile { path: FSTAB_PATH, create: true, validate: None }
 }
 
 impl Desired {
@@ -272,13 +272,13 @@ impl StateType for Swap {
         let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
         let is_file = found.as_ref().is_some_and(|found| found.kind == Kind::File);
         let header = if is_file {
-            object.read(0, HEADER).before_change(&format!("read `{path}`"))?
+            object.read(0, DETECTION_BYTES).before_change(&format!("read `{path}`"))?
         } else {
             Vec::new()
         };
         let is_formatted = PAGE_SIZES
             .into_iter()
-            .any(|size| header.get(size - SIGNATURE.len()..size) == Some(SIGNATURE));
+            .any(|size| header.get(size - SWAP_SIGNATURE.len()..size) == Some(SWAP_SIGNATURE));
         // An interrupted run leaves a file of zeros.
         if found.is_some() && !(is_file && (is_formatted || header.iter().all(|byte| *byte == 0))) {
             return Err(unchanged(
@@ -295,8 +295,10 @@ impl StateType for Swap {
                 .lines()
                 .any(|line| line.split_whitespace().next() == Some(path))
         };
-        let is_private = found.as_ref().is_none_or(|found| found.mode == MODE && found.owner == 0);
-        let (size, table) = (found.map(|found| found.size), table().read()?.unwrap_or_default());
+        let is_private =
+            found.as_ref().is_none_or(|found| found.mode == SWAP_FILE_MODE && found.owner == 0);
+        let (size, table) =
+            (found.map(|found| found.size), fstab_file().read()?.unwrap_or_default());
         Ok(State {
             size,
             is_formatted,
@@ -331,8 +333,8 @@ impl StateType for Swap {
         }
         let text = desired.edit(&state.table);
         if text != state.table {
-            let change = Change::new("fstab", None, None, format!("`{TABLE}` differs"))?;
-            changes.push(change.content(TABLE.as_bytes(), text_file::content(&text)));
+            let change = Change::new("fstab", None, None, format!("`{FSTAB_PATH}` differs"))?;
+            changes.push(change.content(FSTAB_PATH.as_bytes(), text_file::content(&text)));
         }
         Ok(changes)
     }
@@ -358,7 +360,7 @@ impl StateType for Swap {
             state.has_right_file(desired),
         );
         let write_table = |progress: &mut Progress| {
-            table().write(&state.table, desired.edit(&state.table), UNCHANGED, progress)
+            fstab_file().write(&state.table, desired.edit(&state.table), UNCHANGED, progress)
         };
         if state.is_on && !is_right {
             progress.run("turn the swap file off", &commands.off)?;
@@ -366,7 +368,7 @@ impl StateType for Swap {
         let object = progress.harmless("open the file", Object::open(desired.path.as_bytes()))?;
         let exists =
             progress.harmless("look at the file", object.observe(Detail::empty()))?.is_some();
-        let private = FileAttributes { owner: Some(0), group: Some(0), mode: Some(MODE) };
+        let private = FileAttributes { owner: Some(0), group: Some(0), mode: Some(SWAP_FILE_MODE) };
         if bytes.is_none() {
             write_table(&mut progress)?;
             exists.then(|| progress.whole("remove the file", object.remove(false))).transpose()?;
@@ -392,6 +394,6 @@ impl StateType for Swap {
         operation: &InterruptedOperation,
         _context: &Context,
     ) -> NodeResult<()> {
-        owned_files::recover([&desired.path, &TABLE.to_owned()], operation)
+        owned_files::recover([&desired.path, &FSTAB_PATH.to_owned()], operation)
     }
 }

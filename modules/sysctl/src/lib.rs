@@ -131,7 +131,7 @@ impl Desired {
     }
 
     /// Returns the values that differ in a file with the declared names.
-    fn differing(&self, text: &str) -> Option<Value> {
+    fn differing_values(&self, text: &str) -> Option<Value> {
         let lines =
             text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with(['#', ';']));
         let found = lines.map(|line| {
@@ -145,7 +145,7 @@ impl Desired {
     }
 
     /// Returns the parameters to compare with the running kernel.
-    fn live(&self) -> impl Iterator<Item = (&String, &String)> {
+    fn live_parameters(&self) -> impl Iterator<Item = (&String, &String)> {
         self.values.in_order().filter(|_| self.live && self.ensure == Presence::Present)
     }
 }
@@ -283,7 +283,7 @@ impl StateType for Sysctl {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let files = owned_files::read(&desired.file())?;
         let mut live = BTreeMap::new();
-        for (name, declared) in desired.live().filter(|(name, _)| !is_action(name)) {
+        for (name, declared) in desired.live_parameters().filter(|(name, _)| !is_action(name)) {
             let value = match kernel::read_parameter(name) {
                 // Another root than `/` has no kernel of its own.
                 Err(HostError::Unsupported(_)) => break,
@@ -304,7 +304,7 @@ impl StateType for Sysctl {
         let found = if files[0].is_desired {
             None
         } else {
-            read_text(&path)?.and_then(|text| desired.differing(&text))
+            read_text(&path)?.and_then(|text| desired.differing_values(&text))
         };
         Ok(State { files, live, found, overridden: overridden.transpose()?.flatten() })
     }
@@ -312,7 +312,7 @@ impl StateType for Sysctl {
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.file(), &state.files)?;
         owned_files::note_found(&mut changes, state.found.clone())?;
-        for (name, value) in desired.live() {
+        for (name, value) in desired.live_parameters() {
             if let Some(found) = state.live.get(name).filter(|found| found.as_ref() != Some(value))
             {
                 let (before, after) = (found.clone().map(Value::from), Some(value.as_str().into()));
@@ -353,8 +353,9 @@ impl StateType for Sysctl {
         let differs = |(name, value): &(&String, &String)| {
             state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value))
         };
-        let is_reset = desired.live().filter(differs).any(|(name, _)| resets_others(name));
-        for (name, value) in desired.live().filter(|it| {
+        let is_reset =
+            desired.live_parameters().filter(differs).any(|(name, _)| resets_others(name));
+        for (name, value) in desired.live_parameters().filter(|it| {
             differs(it) || (is_reset && it.0.starts_with("net.") && state.live.contains_key(it.0))
         }) {
             progress.whole(
@@ -362,7 +363,7 @@ impl StateType for Sysctl {
                 kernel::set_parameter(name, value),
             )?;
         }
-        for (name, value) in desired.live().filter(|(name, _)| is_action(name)) {
+        for (name, value) in desired.live_parameters().filter(|(name, _)| is_action(name)) {
             match kernel::set_parameter(name, value) {
                 Err(HostError::Unsupported(_)) => {}
                 result => progress.whole(&format!("set the parameter `{name}`"), result)?,

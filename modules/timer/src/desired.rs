@@ -18,7 +18,7 @@ use crate::units;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Maximum length of a text in a unit file, in bytes.
-const MAX_TEXT: usize = 100_000;
+const MAX_TEXT_BYTES: usize = 100_000;
 
 /// Desired state of a timer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -53,7 +53,7 @@ impl Job {
 
     pub fn check(&self) -> Result<(), Diagnostic> {
         let is_text = |text: &str| {
-            text.len() <= MAX_TEXT && !text.contains(|c: char| c.is_control() && c != '\t')
+            text.len() <= MAX_TEXT_BYTES && !text.contains(|c: char| c.is_control() && c != '\t')
         };
         if self.schedule.trim().is_empty() || !is_text(&self.schedule) {
             return Err(Diagnostic::at("schedule", "`schedule` is empty, or has several lines"));
@@ -111,7 +111,7 @@ pub fn all_paths(name: &FileName) -> [String; 3] {
 }
 
 /// Returns the path of a package's service that the one of the timer would hide.
-pub fn installed_service(FileName(name): &FileName) -> String {
+pub fn packaged_service_path(FileName(name): &FileName) -> String {
     format!("/usr/lib/systemd/system/{name}.service")
 }
 
@@ -127,7 +127,7 @@ pub fn footprint(name: &FileName) -> Footprint {
         .fold(OwnedFile::footprint(&all_paths(name)), Footprint::effect)
         .effect(timer)
         .effect(service)
-        .effect(Effect::program(units::ANALYZE, &["query"]))
+        .effect(Effect::program(units::SYSTEMD_ANALYZE, &["query"]))
 }
 
 impl Desired {

@@ -20,7 +20,7 @@ use runtime_sdk::{
     Presence, Progress, Semantics, StateType, TestedState, Validation, owned_files,
 };
 use serde::Serialize;
-use units::ANALYZE;
+use units::SYSTEMD_ANALYZE;
 
 pub struct Timer;
 
@@ -90,7 +90,7 @@ impl Definition for Timer {
             Capability::new(
                 "processes",
                 "query",
-                ANALYZE,
+                SYSTEMD_ANALYZE,
                 "to check schedules, and to show the next run",
             ),
             Capability::new(
@@ -210,7 +210,7 @@ fn next_run(job: &Job) -> NodeResult<Option<String>> {
 }
 
 /// Returns a message if a drop-in changes the schedule, the command, its user or a declared option.
-fn overridden(files: &[OwnedFile]) -> NodeResult<Option<String>> {
+fn drop_in_conflict(files: &[OwnedFile]) -> NodeResult<Option<String>> {
     for OwnedFile { path: unit, content, .. } in files {
         let (Some(reader), Some(Content::Inline(text))) = (Reader::of(unit), content) else {
             continue;
@@ -256,7 +256,7 @@ impl StateType for Timer {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let declared = desired.files()?;
         let files = owned_files::read(&declared)?;
-        let installed = desired::installed_service(&desired.name);
+        let installed = desired::packaged_service_path(&desired.name);
         if desired.job.is_some() && read_text(&installed)?.is_some() {
             return Err(unchanged(
                 Diagnostic::at("name", format!("the timer would hide the service `{installed}`"))
@@ -286,7 +286,7 @@ impl StateType for Timer {
             live: LiveTimer::read(desired)?,
             next,
             obstacle,
-            overridden: overridden(&declared)?,
+            overridden: drop_in_conflict(&declared)?,
             verifies,
         })
     }
@@ -363,8 +363,12 @@ impl StateType for Timer {
 
     fn validation(desired: &Desired, state: &State) -> Option<Validation> {
         let [path, _] = desired::paths(&desired.name);
-        let command =
-            [ANALYZE].into_iter().chain(units::VERIFY).map(str::to_owned).chain([path]).collect();
+        let command = [SYSTEMD_ANALYZE]
+            .into_iter()
+            .chain(units::VERIFY_ARGUMENTS)
+            .map(str::to_owned)
+            .chain([path])
+            .collect();
         state.verifies.then(|| Validation { attribute: "service_options".into(), command })
     }
 

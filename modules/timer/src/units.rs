@@ -6,19 +6,22 @@ use runtime_sdk::processes::Command;
 use crate::Job;
 
 /// Program that checks a schedule.
-pub const ANALYZE: &str = "/usr/bin/systemd-analyze";
+pub const SYSTEMD_ANALYZE: &str = "/usr/bin/systemd-analyze";
 
 /// Returns the command that prints the next run of a schedule.
 pub fn analyze(schedule: &str) -> Command {
-    Command::new(ANALYZE).argument("calendar").argument("--").argument(schedule)
+    Command::new(SYSTEMD_ANALYZE).argument("calendar").argument("--").argument(schedule)
 }
 
 /// Arguments with which the program fails for any value that systemd ignores. They need systemd
 /// 250.
-pub const VERIFY: [&str; 3] = ["verify", "--man=no", "--recursive-errors=no"];
+pub const VERIFY_ARGUMENTS: [&str; 3] = ["verify", "--man=no", "--recursive-errors=no"];
 
 pub fn verify(subject: &str) -> Command {
-    VERIFY.into_iter().chain([subject]).fold(Command::new(ANALYZE), Command::argument)
+    VERIFY_ARGUMENTS
+        .into_iter()
+        .chain([subject])
+        .fold(Command::new(SYSTEMD_ANALYZE), Command::argument)
 }
 
 /// Returns the first lines of the service of each timer with this name.

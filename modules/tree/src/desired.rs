@@ -50,7 +50,7 @@ pub fn footprint(path: &str, validate: Option<&ValidationProgram>) -> Footprint 
         key.strip_prefix(path.as_bytes())
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"))
     };
-    let others = readers::effects(&example(path), validate.is_some())
+    let others = readers::effects(&example_file_path(path), validate.is_some())
         .into_iter()
         .filter(|effect| !is_within(&effect.key));
     validate
@@ -61,7 +61,7 @@ pub fn footprint(path: &str, validate: Option<&ValidationProgram>) -> Footprint 
 }
 
 /// Returns the path of a file in the directory, for which its reader is known if it has one.
-fn example(directory: &str) -> String {
+fn example_file_path(directory: &str) -> String {
     let example = |extension| format!("{directory}/a.{extension}");
     ["conf", "cnf", "ini", "service"]
         .map(example)
@@ -72,11 +72,12 @@ fn example(directory: &str) -> String {
 
 impl Desired {
     /// Returns true if the footprint covers all that checking the file at `path` needs.
-    fn can_ask_reader(&self, path: &str) -> bool {
+    fn can_check_with_reader(&self, path: &str) -> bool {
         let is_validated = readers::validator(path).is_none()
             || readers::main_file(&self.path).is_some()
             || self.validate.is_some();
-        is_validated && (Reader::of(path).is_none() || Reader::of(&example(&self.path)).is_some())
+        is_validated
+            && (Reader::of(path).is_none() || Reader::of(&example_file_path(&self.path)).is_some())
     }
 
     pub fn check(&self) -> DefinitionResult<()> {
@@ -138,9 +139,13 @@ impl Desired {
             )
             .into());
         }
-        names.iter().try_for_each(|name| readers::check_name(&self.at(name), "files"))?;
-        if let Some(path) =
-            names.iter().map(|name| self.at(name)).find(|path| !self.can_ask_reader(path))
+        names
+            .iter()
+            .try_for_each(|name| readers::check_name(&self.absolute_path(name), "files"))?;
+        if let Some(path) = names
+            .iter()
+            .map(|name| self.absolute_path(name))
+            .find(|path| !self.can_check_with_reader(path))
         {
             let message = format!(
                 "a `tree` in `{}` cannot check that `{path}` is valid and takes effect",
@@ -196,7 +201,7 @@ impl Desired {
     }
 
     /// Returns the absolute path of a file.
-    pub fn at(&self, name: &str) -> String {
+    pub fn absolute_path(&self, name: &str) -> String {
         format!("{}/{name}", self.path)
     }
 

@@ -20,7 +20,7 @@ use runtime_sdk::{
 use state::State;
 
 /// Number of copied files, and of removed files, that a plan names.
-const MAX_NAMED: usize = 50;
+const MAX_LISTED_FILES: usize = 50;
 
 pub struct Tree;
 
@@ -179,27 +179,27 @@ impl StateType for Tree {
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let limit = if desired.source.is_some() { MAX_NAMED } else { usize::MAX };
+        let limit = if desired.source.is_some() { MAX_LISTED_FILES } else { usize::MAX };
         let differing = state.differing.iter().take(limit).map(|(name, why)| {
             let attributes = match *why {
-                state::OTHER_MODE => desired.mode.map(|mode| format!("mode {mode}")),
-                state::OTHER_OWNER => Some("the declared owner and group".to_owned()),
+                state::REASON_MODE_DIFFERS => desired.mode.map(|mode| format!("mode {mode}")),
+                state::REASON_OWNER_DIFFERS => Some("the declared owner and group".to_owned()),
                 _ => None,
             };
             let text = state.texts.get(name).filter(|_| attributes.is_none());
             let change =
                 Change::new(&format!("files.{name}"), None, attributes.map(Into::into), *why)?;
             Ok(text.into_iter().fold(change, |change, text| {
-                change.content(desired.at(name).into_bytes(), content(text))
+                change.content(desired.absolute_path(name).into_bytes(), content(text))
             }))
         });
-        let removed = state.obsolete.iter().take(MAX_NAMED);
+        let removed = state.obsolete.iter().take(MAX_LISTED_FILES);
         let removed = removed.map(|name| {
             Change::new(&format!("files.{name}"), None, Some("absent".into()), "not declared")
         });
         let (written, obsolete) = (
             state.differing.len().saturating_sub(limit),
-            state.obsolete.len().saturating_sub(MAX_NAMED),
+            state.obsolete.len().saturating_sub(MAX_LISTED_FILES),
         );
         // With the checksum, a saved plan covers the files that it does not name.
         let checksum = BuildHasherDefault::<DefaultHasher>::new()
@@ -221,7 +221,7 @@ impl StateType for Tree {
     fn obstacle(desired: &Desired, state: &State) -> Option<String> {
         let mut changing = state.differing.iter().map(|(name, _)| name).chain(&state.obsolete);
         state.overridden.clone().filter(|reason| {
-            !changing.any(|name| reason.contains(&format!("`{}`", desired.at(name))))
+            !changing.any(|name| reason.contains(&format!("`{}`", desired.absolute_path(name))))
         })
     }
 
@@ -247,13 +247,14 @@ impl StateType for Tree {
         let directories = desired
             .directories()
             .into_iter()
-            .map(|name| object(desired.at(name), PlannedKind::Directory, None));
+            .map(|name| object(desired.absolute_path(name), PlannedKind::Directory, None));
         let mode = desired.mode.map(Mode::bits);
         let files = state.texts.iter().map(|(name, text)| {
-            object(desired.at(name), PlannedKind::File(Some(content(text))), mode)
+            object(desired.absolute_path(name), PlannedKind::File(Some(content(text))), mode)
         });
         let removed = state.obsolete.iter().filter(|name| !name.ends_with('/'));
-        let removed = removed.map(|name| object(desired.at(name), PlannedKind::Absent, None));
+        let removed =
+            removed.map(|name| object(desired.absolute_path(name), PlannedKind::Absent, None));
         top.into_iter().chain(directories).chain(files).chain(removed).collect()
     }
 
@@ -271,7 +272,7 @@ impl StateType for Tree {
         let owner = desired.owner.as_ref().map(|owner| owner.find_user("owner")).transpose()?;
         let group = desired.group.as_ref().map(|group| group.find_group("group")).transpose()?;
         if desired.files.is_some() {
-            let inner = desired.directories().into_iter().map(|name| desired.at(name));
+            let inner = desired.directories().into_iter().map(|name| desired.absolute_path(name));
             for path in [desired.path.clone()].into_iter().chain(inner) {
                 owned_files::make_directory(
                     &path,
@@ -292,21 +293,21 @@ impl StateType for Tree {
         for (name, text) in &state.texts {
             let is_sensitive =
                 desired.texts().any(|(declared, text)| declared == name && text.is_sensitive());
-            let is_new = state.differing.contains(&(name.clone(), state::MISSING));
+            let is_new = state.differing.contains(&(name.clone(), state::REASON_MISSING));
             let mode = desired.mode.map(Mode::bits).or(is_new.then_some(if is_sensitive {
                 0o600
             } else {
                 0o644
             }));
             let attributes = FileAttributes { owner, group, mode };
-            let path = desired.at(name);
+            let path = desired.absolute_path(name);
             let object = open(&path, &mut progress)?;
             let staged = progress
                 .harmless(&format!("write `{path}`"), object.stage(&content(text), attributes))?;
             progress.whole(&format!("replace `{path}`"), staged.commit())?;
         }
         for name in &state.obsolete {
-            let path = desired.at(name.trim_end_matches('/'));
+            let path = desired.absolute_path(name.trim_end_matches('/'));
             let object = open(&path, &mut progress)?;
             progress.whole(&format!("remove `{path}`"), object.remove(false))?;
         }
@@ -328,7 +329,8 @@ impl StateType for Tree {
             return discarded.before_change("remove the files of the interrupted run");
         }
         desired.texts().try_for_each(|(name, _)| {
-            let discarded = discard_staged(desired.at(name).as_bytes(), &operation.staging_name);
+            let discarded =
+                discard_staged(desired.absolute_path(name).as_bytes(), &operation.staging_name);
             discarded.before_change("remove the staged file").map(drop)
         })
     }

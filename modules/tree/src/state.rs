@@ -15,8 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::Desired;
 use crate::desired::parents;
 
-/// Maximum size of a text, in bytes.
-const MAX_TEXT: u32 = 1 << 20;
+const MAX_TEXT_BYTES: u32 = 1 << 20;
 
 /// Maximum number of directories within each other.
 const MAX_DEPTH: usize = 50;
@@ -87,7 +86,7 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
             format!("`{}` is not a directory", desired.path),
         )));
     }
-    let recorded = of_last_run(desired, context);
+    let recorded = last_run_record(desired, context);
     let is_known = recorded.is_some();
     let Record { own, adopted, copied } = recorded.unwrap_or_default();
     // A rule of sudo goes once it is no longer declared, whoever has added or changed it.
@@ -117,14 +116,18 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         });
         state.differing.extend(compared.changed.into_iter().map(|name| (name, "it differs")));
         state.differing.extend(
-            compared.missing.into_iter().filter(|name| name != "./").map(|name| (name, MISSING)),
+            compared
+                .missing
+                .into_iter()
+                .filter(|name| name != "./")
+                .map(|name| (name, REASON_MISSING)),
         );
         declared.extend(compared.members);
     }
     let revealed = reveal(desired)?;
     for (name, text) in revealed.as_ref().unwrap_or(desired).texts() {
         declared.insert(name.clone());
-        let path = desired.at(name);
+        let path = desired.absolute_path(name);
         let is_asked =
             |reader: &Reader| state.overridden.is_none() && !reader.has_defaults_in(&path);
         if let Some(reader) = Reader::of(&path).filter(is_asked) {
@@ -133,7 +136,7 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         if let Some(why) = if state.exists {
             difference(desired, &state, name, text.as_str())?
         } else {
-            Some(MISSING)
+            Some(REASON_MISSING)
         } {
             state.differing.push((name.clone(), why));
             state.texts.insert(name.clone(), text.as_str().to_owned());
@@ -146,15 +149,19 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     if !state.exists {
         return Ok(state);
     }
-    let missing: BTreeSet<&String> =
-        state.differing.iter().filter(|(_, why)| *why == MISSING).map(|(name, _)| name).collect();
+    let missing: BTreeSet<&String> = state
+        .differing
+        .iter()
+        .filter(|(_, why)| *why == REASON_MISSING)
+        .map(|(name, _)| name)
+        .collect();
     let is_adopted = |name: &&String| {
         adopted.contains(*name) || !(own.contains(*name) || missing.contains(name))
     };
     state.adopted = state.own.iter().filter(is_adopted).cloned().collect();
     if desired.purge && desired.ensure() == Presence::Present {
         found.clear();
-        add_found(desired, "", 0, &mut found)?;
+        collect_entries(desired, "", 0, &mut found)?;
     }
     found.retain(|name| !declared.contains(name));
     let earlier = context
@@ -167,7 +174,7 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     {
         if desired.files.is_some()
             && found.contains(name)
-            && read_text(&desired.at(name))?.is_some_and(|found| found != text.as_str())
+            && read_text(&desired.absolute_path(name))?.is_some_and(|found| found != text.as_str())
         {
             log::warning(&format!(
                 "`{name}` is no longer declared, and stays because somebody has changed it"
@@ -175,24 +182,23 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
             found.retain(|other| other != name);
         }
     }
-    state.obsolete = obsolete(desired, found)?;
+    state.obsolete = obsolete_paths(desired, found)?;
     Ok(state)
 }
 
 /// Returns the files of the last run, if it managed the same directory.
-fn of_last_run(desired: &Desired, context: &Context) -> Option<Record> {
+fn last_run_record(desired: &Desired, context: &Context) -> Option<Record> {
     let prior = context.prior.as_ref()?;
     let inputs: Desired = json::parse(&prior.inputs).ok()?;
     let record: Record = json::parse(prior.observed.as_ref()?).ok()?;
     (inputs.path == desired.path).then_some(record)
 }
 
-/// Reason why a file must be created.
-pub const MISSING: &str = "does not exist";
+pub const REASON_MISSING: &str = "does not exist";
 
 /// Reasons why a file with the declared text differs.
-pub const OTHER_OWNER: &str = "the owner or group differs";
-pub const OTHER_MODE: &str = "the mode differs";
+pub const REASON_OWNER_DIFFERS: &str = "the owner or group differs";
+pub const REASON_MODE_DIFFERS: &str = "the mode differs";
 
 /// Returns the reason why a file differs.
 fn difference(
@@ -201,24 +207,24 @@ fn difference(
     name: &str,
     text: &str,
 ) -> NodeResult<Option<&'static str>> {
-    let path = desired.at(name);
+    let path = desired.absolute_path(name);
     let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
     let Some(found) =
         object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?
     else {
-        return Ok(Some(MISSING));
+        return Ok(Some(REASON_MISSING));
     };
     let has_text = || -> NodeResult<bool> {
-        let read = || object.read(0, MAX_TEXT).before_change(&format!("read `{path}`"));
+        let read = || object.read(0, MAX_TEXT_BYTES).before_change(&format!("read `{path}`"));
         Ok(found.size == text.len() as u64 && read()? == text.as_bytes())
     };
     let has_owner = desired.owner.is_none() || state.owner == Some(found.owner);
     let has_group = desired.group.is_none() || state.group == Some(found.group);
     Ok(match found.kind {
         Kind::File if !has_text()? => Some("the content differs"),
-        Kind::File if !has_owner || !has_group => Some(OTHER_OWNER),
+        Kind::File if !has_owner || !has_group => Some(REASON_OWNER_DIFFERS),
         Kind::File if desired.mode.is_some_and(|mode| mode.bits() != found.mode) => {
-            Some(OTHER_MODE)
+            Some(REASON_MODE_DIFFERS)
         }
         Kind::File => None,
         Kind::Directory => {
@@ -229,13 +235,13 @@ fn difference(
 }
 
 /// Adds everything in the directory `above`.
-fn add_found(
+fn collect_entries(
     desired: &Desired,
     above: &str,
     depth: usize,
     found: &mut Vec<String>,
 ) -> NodeResult<()> {
-    let path = desired.at(above);
+    let path = desired.absolute_path(above);
     let path = path.trim_end_matches('/');
     if depth > MAX_DEPTH {
         return Err(unchanged(Diagnostic::at("purge", format!("`{path}` is too deep"))));
@@ -249,10 +255,10 @@ fn add_found(
             )));
         };
         let name = format!("{above}{name}");
-        match observe(&desired.at(&name))? {
+        match observe(&desired.absolute_path(&name))? {
             Some(_) if desired.keeps(&name) => found.push(name),
             Some(entry) if entry.kind == Kind::Directory => {
-                add_found(desired, &format!("{name}/"), depth + 1, found)?;
+                collect_entries(desired, &format!("{name}/"), depth + 1, found)?;
                 found.push(format!("{name}/"));
             }
             Some(_) => found.push(name),
@@ -264,7 +270,7 @@ fn add_found(
 
 /// Returns those of the undeclared files and directories that exist, and that neither `keep` nor
 /// another resource names.
-fn obsolete(desired: &Desired, undeclared: Vec<String>) -> NodeResult<Vec<String>> {
+fn obsolete_paths(desired: &Desired, undeclared: Vec<String>) -> NodeResult<Vec<String>> {
     let (spared, candidates): (Vec<String>, Vec<String>) =
         undeclared.into_iter().partition(|name| desired.keeps(name));
     if candidates.is_empty() {

@@ -100,7 +100,11 @@ fn user_change(desired: &Desired, checked: &State, found: &ObservedUser) -> User
     let login = checked.login;
     UserChange {
         id: desired.uid.map(|uid| uid.0).filter(|uid| *uid != found.uid),
-        group: desired.group.as_ref().filter(|group| !found.is_in(group)).map(PrimaryGroup::text),
+        group: desired
+            .group
+            .as_ref()
+            .filter(|group| !found.has_primary_group(group))
+            .map(PrimaryGroup::text),
         join,
         leave,
         comment: other(desired.comment.as_ref(), &found.comment),

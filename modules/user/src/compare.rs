@@ -12,7 +12,7 @@ use crate::desired::Desired;
 use crate::primary::PrimaryGroup;
 use crate::state::{ObservedUser, State};
 
-const NEW: &str = "set on creation";
+const REASON_NEW_USER: &str = "set on creation";
 
 /// Returns the differences, or an empty list if the node is as desired.
 ///
@@ -24,9 +24,9 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         protect_root(desired)?;
     }
     let changes = match (desired.ensure, &state.user) {
-        (Presence::Absent, found) => absent(desired, state, found.is_some())?,
+        (Presence::Absent, found) => removal_changes(desired, state, found.is_some())?,
         (Presence::Present, None) => {
-            let mut changes = vec![ensure(desired, "does not exist")?];
+            let mut changes = vec![ensure_change(desired, "does not exist")?];
             changes.extend(differences(desired, state, None)?);
             changes
         }
@@ -59,13 +59,13 @@ fn protect_root(desired: &Desired) -> NodeResult<()> {
     ))
 }
 
-fn absent(desired: &Desired, state: &State, is_there: bool) -> NodeResult<Vec<Change>> {
+fn removal_changes(desired: &Desired, state: &State, is_there: bool) -> NodeResult<Vec<Change>> {
     let mut changes = Vec::new();
     if is_there {
-        changes.push(ensure(desired, "exists")?);
+        changes.push(ensure_change(desired, "exists")?);
     }
     if !state.home_users.is_empty() || state.home_is_foreign {
-        return Err(unchanged(protect_home(desired, &state.home_users)));
+        return Err(unchanged(home_removal_error(desired, &state.home_users)));
     }
     if state.has_home == Some(true) {
         let reason = "exists; it is removed with all its contents";
@@ -75,7 +75,7 @@ fn absent(desired: &Desired, state: &State, is_there: bool) -> NodeResult<Vec<Ch
 }
 
 /// Returns the error for a home directory that cannot be removed.
-fn protect_home(desired: &Desired, users: &[String]) -> Diagnostic {
+fn home_removal_error(desired: &Desired, users: &[String]) -> Diagnostic {
     let home = desired.managed_home().unwrap_or_default();
     match users {
         [] => Diagnostic::at(
@@ -91,7 +91,7 @@ fn protect_home(desired: &Desired, users: &[String]) -> Diagnostic {
     }
 }
 
-fn ensure(desired: &Desired, reason: &str) -> NodeResult<Change> {
+fn ensure_change(desired: &Desired, reason: &str) -> NodeResult<Change> {
     let other = match desired.ensure {
         Presence::Present => Presence::Absent,
         Presence::Absent => Presence::Present,
@@ -106,45 +106,50 @@ fn differences(
     found: Option<&ObservedUser>,
 ) -> NodeResult<Vec<Change>> {
     let mut changes = vec![
-        plain("uid", desired.uid.map(|uid| uid.0), found.map(|found| found.uid), "the id differs")?,
-        primary(desired.group.as_ref(), found)?,
-        own_group(desired, state)?,
-        groups(desired, found)?,
-        plain(
+        plain_change(
+            "uid",
+            desired.uid.map(|uid| uid.0),
+            found.map(|found| found.uid),
+            "the id differs",
+        )?,
+        primary_group_change(desired.group.as_ref(), found)?,
+        own_group_change(desired, state)?,
+        groups_change(desired, found)?,
+        plain_change(
             "comment",
             desired.comment.as_deref(),
             found.map(|found| found.comment.as_str()),
             "the comment differs",
         )?,
-        plain(
+        plain_change(
             "home",
             desired.home.as_ref().map(|home| home.0.as_str()),
             found.map(|found| found.home.as_str()),
             "the home directory differs",
         )?,
-        plain(
+        plain_change(
             "shell",
             desired.shell.as_ref().map(|shell| shell.0.as_str()),
             found.map(|found| found.shell.as_str()),
             "the shell differs",
         )?,
-        missing_home(state)?,
-        expires(desired, state, found)?,
-        locked(desired, state, found)?,
-        password(desired, state, found)?,
+        missing_home_change(state)?,
+        expiry_change(desired, state, found)?,
+        lock_change(desired, state, found)?,
+        password_change(desired, state, found)?,
     ];
     let ages =
         state.login.filter(|_| found.is_some()).map(|login| login.password_ages.attributes());
     for (index, (attribute, declared)) in desired.password_ages.attributes().into_iter().enumerate()
     {
         let own = ages.and_then(|ages| ages[index].1);
-        changes.push(plain(attribute, declared, own, "the number of days differs")?);
+        changes.push(plain_change(attribute, declared, own, "the number of days differs")?);
     }
     Ok(changes.into_iter().flatten().collect())
 }
 
 /// Compares an attribute by its plain value.
-fn plain<T: PartialEq + Into<Value>>(
+fn plain_change<T: PartialEq + Into<Value>>(
     attribute: &str,
     declared: Option<T>,
     found: Option<T>,
@@ -154,17 +159,17 @@ fn plain<T: PartialEq + Into<Value>>(
     if found.as_ref() == Some(&declared) {
         return Ok(None);
     }
-    let reason = if found.is_some() { reason } else { NEW };
+    let reason = if found.is_some() { reason } else { REASON_NEW_USER };
     Change::new(attribute, found.map(Into::into), Some(declared.into()), reason).map(Some)
 }
 
 /// Compares the primary group by id or by name, as it is declared.
-fn primary(
+fn primary_group_change(
     declared: Option<&PrimaryGroup>,
     found: Option<&ObservedUser>,
 ) -> NodeResult<Option<Change>> {
     let Some(declared) = declared else { return Ok(None) };
-    if found.is_some_and(|found| found.is_in(declared)) {
+    if found.is_some_and(|found| found.has_primary_group(declared)) {
         return Ok(None);
     }
     let before = found.map(|found| match (declared, &found.group) {
@@ -174,13 +179,13 @@ fn primary(
     let reason = if found.is_some() {
         "the primary group differs; files in the home directory get it too"
     } else {
-        NEW
+        REASON_NEW_USER
     };
     Change::new("group", before, Some(json!(declared)), reason).map(Some)
 }
 
 /// Reports an existing group with the name of a new user, since it becomes the primary group.
-fn own_group(desired: &Desired, state: &State) -> NodeResult<Option<Change>> {
+fn own_group_change(desired: &Desired, state: &State) -> NodeResult<Option<Change>> {
     let reason = "the group already exists and becomes the primary group";
     state
         .has_own_group
@@ -204,13 +209,13 @@ pub fn membership(desired: &Desired, found: Option<&ObservedUser>) -> (Vec<Strin
     (join, local.iter().filter(is_left).cloned().collect())
 }
 
-fn groups(desired: &Desired, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
+fn groups_change(desired: &Desired, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
     let (join, leave) = membership(desired, found);
     if join.is_empty() && leave.is_empty() {
         return Ok(None);
     }
     let mut reason = match (found.is_some(), join.len(), leave.len()) {
-        (false, ..) => NEW.to_owned(),
+        (false, ..) => REASON_NEW_USER.to_owned(),
         (true, join, 0) => format!("{join} missing"),
         (true, 0, leave) => format!("{leave} not declared"),
         (true, join, leave) => format!("{join} missing, {leave} not declared"),
@@ -242,7 +247,7 @@ fn sorted<'g>(groups: impl Iterator<Item = &'g String>) -> Vec<String> {
     groups.cloned().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn missing_home(state: &State) -> NodeResult<Option<Change>> {
+fn missing_home_change(state: &State) -> NodeResult<Option<Change>> {
     match state.has_home {
         Some(false) => Change::new(
             "manage_home",
@@ -255,7 +260,7 @@ fn missing_home(state: &State) -> NodeResult<Option<Change>> {
     }
 }
 
-fn expires(
+fn expiry_change(
     desired: &Desired,
     state: &State,
     found: Option<&ObservedUser>,
@@ -263,7 +268,7 @@ fn expires(
     let own = state.login.map(|login| login.expires).filter(|_| found.is_some());
     match desired.expires {
         Some(declared) if own != Some(declared) => {
-            let reason = if found.is_some() { "the expiry date differs" } else { NEW };
+            let reason = if found.is_some() { "the expiry date differs" } else { REASON_NEW_USER };
             Change::new("expires", own.map(|own| json!(own)), Some(json!(declared)), reason)
                 .map(Some)
         }
@@ -271,7 +276,7 @@ fn expires(
     }
 }
 
-fn locked(
+fn lock_change(
     desired: &Desired,
     state: &State,
     found: Option<&ObservedUser>,
@@ -282,7 +287,7 @@ fn locked(
         return Ok(None);
     }
     let reason = match (found.is_some(), declared) {
-        (false, _) => NEW,
+        (false, _) => REASON_NEW_USER,
         (true, true) => "the account accepts a password",
         (true, false) => "the account is locked",
     };
@@ -291,7 +296,7 @@ fn locked(
 }
 
 /// Compares the password hash. The change shows neither the old nor the new hash.
-fn password(
+fn password_change(
     desired: &Desired,
     state: &State,
     found: Option<&ObservedUser>,
@@ -299,7 +304,7 @@ fn password(
     if desired.password_hash.is_none() || state.has_password == Some(true) {
         return Ok(None);
     }
-    let reason = if found.is_some() { "the password hash differs" } else { NEW };
+    let reason = if found.is_some() { "the password hash differs" } else { REASON_NEW_USER };
     Change::new("password_hash", None, None, reason).map(Some)
 }
 

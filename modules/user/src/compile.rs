@@ -14,7 +14,7 @@ use crate::primary::PrimaryGroup;
 use crate::validate;
 
 /// Asset slot of the password hash, and its attribute.
-const PASSWORD: &str = "password_hash";
+const PASSWORD_SLOT: &str = "password_hash";
 
 /// Attributes that determine claims and effects, read and checked.
 pub struct DeclaredIdentity {
@@ -62,7 +62,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     if ensure == Presence::Absent {
         // Their values do not matter. The two excluded attributes have defaults, which mean the
         // same as omitting them.
-        for name in validate::MEANINGLESS
+        for name in validate::MEANINGLESS_WHEN_ABSENT
             .into_iter()
             .filter(|name| !matches!(*name, "membership" | "system"))
         {
@@ -71,7 +71,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
             }
         }
     }
-    let has_password = parameters.has(PASSWORD)?;
+    let has_password = parameters.has(PASSWORD_SLOT)?;
     let desired = Desired {
         name,
         ensure,
@@ -97,7 +97,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     validate::check(&desired)?;
     let compiled = Compiled::new(desired);
     Ok(if has_password {
-        compiled.asset(PASSWORD, AssetSource::Parameter(PASSWORD.into()), PASSWORD)
+        compiled.asset(PASSWORD_SLOT, AssetSource::Parameter(PASSWORD_SLOT.into()), PASSWORD_SLOT)
     } else {
         compiled
     })
@@ -106,7 +106,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
 /// Stores the name of the password hash.
 pub fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
     match (slot, &mut desired.password_hash) {
-        (PASSWORD, Some(hash)) => {
+        (PASSWORD_SLOT, Some(hash)) => {
             hash.assign(asset);
             Ok(())
         }

@@ -13,7 +13,7 @@ pub enum Expiry {
 }
 
 /// Last day that a manifest can name, 9999-12-31.
-const LAST: u32 = 2_932_896;
+const LAST_DAY: u32 = 2_932_896;
 
 impl Expiry {
     /// Converts the day that the host returns for an account.
@@ -29,14 +29,14 @@ impl Expiry {
             text.len() == 10 && text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
         let mut parts = text.splitn(3, '-').filter(|_| is_plain);
         let mut next = || parts.next()?.parse::<u32>().ok();
-        let day = days(next()?, next()?, next()?)?;
+        let day = days_since_epoch(next()?, next()?, next()?)?;
         // A day that does not exist, such as 2030-02-30, converts to another one.
         (Self::Day(day).to_string() == text).then_some(Self::Day(day))
     }
 }
 
 /// Returns the days from 1970-01-01 to a date of the Gregorian calendar.
-fn days(year: u32, month: u32, day: u32) -> Option<u32> {
+fn days_since_epoch(year: u32, month: u32, day: u32) -> Option<u32> {
     if !(1970..=9999).contains(&year) || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
         return None;
     }
@@ -49,7 +49,7 @@ fn days(year: u32, month: u32, day: u32) -> Option<u32> {
 }
 
 /// Returns year, month and day for a number of days since 1970-01-01.
-fn date(days: u32) -> (u32, u32, u32) {
+fn date_from_days(days: u32) -> (u32, u32, u32) {
     let whole = days + 719_468;
     let (era, of_era) = (whole / 146_097, whole % 146_097);
     let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
@@ -64,9 +64,9 @@ impl std::fmt::Display for Expiry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Never => f.write_str("never"),
-            Self::Day(days) if *days > LAST => write!(f, "day {days}"),
+            Self::Day(days) if *days > LAST_DAY => write!(f, "day {days}"),
             Self::Day(days) => {
-                let (year, month, day) = date(*days);
+                let (year, month, day) = date_from_days(*days);
                 write!(f, "{year:04}-{month:02}-{day:02}")
             }
         }
@@ -113,7 +113,7 @@ mod tests {
             ("2000-02-29", 11_016),
             ("2024-12-31", 20_088),
             ("2030-06-30", 22_095),
-            ("9999-12-31", LAST),
+            ("9999-12-31", LAST_DAY),
         ] {
             assert_eq!(Expiry::parse(text), Some(Expiry::Day(day)), "{text}");
             assert_eq!(Expiry::Day(day).to_string(), text);

@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 use crate::Desired;
 
 /// Maximum length of a field in an account file, in bytes.
-const MAX_BYTES: usize = 255;
+const MAX_FIELD_BYTES: usize = 255;
 
 /// Permissions of a new home directory. Only the user has access, as account tools do it.
-const MODE: u32 = 0o700;
+const HOME_MODE: u32 = 0o700;
 
 /// Path of a home directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ macro_rules! path_attribute {
 
             fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
                 let path = String::from_value(attribute, value)?;
-                if is_path(&path) { Ok(Self(path)) } else { Err(no_path(attribute)) }
+                if is_path(&path) { Ok(Self(path)) } else { Err(invalid_path_error(attribute)) }
             }
         }
     };
@@ -49,11 +49,13 @@ path_attribute!(Shell);
 pub fn is_path(path: &str) -> bool {
     let Some(rest) = path.strip_prefix('/') else { return false };
     let is_normal = rest.is_empty() || rest.split('/').all(|part| !matches!(part, "" | "." | ".."));
-    is_normal && path.len() <= MAX_BYTES && !path.contains(|c: char| c == ':' || c.is_control())
+    is_normal
+        && path.len() <= MAX_FIELD_BYTES
+        && !path.contains(|c: char| c == ':' || c.is_control())
 }
 
 /// Returns the error for an invalid path.
-pub fn no_path(attribute: &str) -> Diagnostic {
+pub fn invalid_path_error(attribute: &str) -> Diagnostic {
     Diagnostic::at(attribute, format!("`{attribute}` is not a valid path for an account")).hint(
         "write an absolute path without `.`, `..`, double or trailing slashes, `:` and control characters, at most 255 bytes",
     )
@@ -84,7 +86,7 @@ fn open(home: &str) -> NodeResult<files::Object> {
 pub fn make(home: &str, owner: u32, group: u32, progress: &mut Progress) -> NodeResult<()> {
     let handle = open(home)?;
     progress.harmless("inspect the home directory", handle.observe(Detail::empty()))?;
-    let attributes = Attributes { owner: Some(owner), group: Some(group), mode: Some(MODE) };
+    let attributes = Attributes { owner: Some(owner), group: Some(group), mode: Some(HOME_MODE) };
     progress.stepwise("create the home directory", handle.make_directory(attributes))
 }
 

@@ -8,13 +8,13 @@ use runtime_sdk::{
 };
 
 /// Reason for ordering a user after its groups.
-const AFTER_GROUPS: &str = "a user is applied after its groups";
+const REASON_AFTER_GROUPS: &str = "a user is applied after its groups";
 
 /// Reason for ordering a removed user before the removed groups.
-const BEFORE_GROUPS: &str = "users are removed before groups";
+const REASON_BEFORE_GROUPS: &str = "users are removed before groups";
 
 /// Reason for ordering the group with a removed user's name after the user.
-const OWN_GROUP: &str = "removing a user can also remove the group with the same name";
+const REASON_OWN_GROUP: &str = "removing a user can also remove the group with the same name";
 
 /// Returns the order of one user relative to the declared groups.
 pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
@@ -63,42 +63,48 @@ impl UserEffects {
             peer.claims.iter().any(|claim| claim.domain == "group" && claim.key == *group)
         };
         let has_primary = joins.iter().any(|group| !is_membership(group));
-        Some(Self { name: user.key.clone(), is_removed: does(user, "delete"), joins, has_primary })
+        Some(Self {
+            name: user.key.clone(),
+            is_removed: has_action(user, "delete"),
+            joins,
+            has_primary,
+        })
     }
 
     fn edge(&self, id: &ResourceId, peer: &Peer) -> DefinitionResult<Option<Edge>> {
         let managed = |effect: &&Effect| {
-            effect.domain == "group" && (does(effect, "create") || does(effect, "delete"))
+            effect.domain == "group"
+                && (has_action(effect, "create") || has_action(effect, "delete"))
         };
         let Some(group) = peer.effects.iter().find(managed) else { return Ok(None) };
-        let goes_away = does(group, "delete");
+        let goes_away = has_action(group, "delete");
         let is_joined = self.joins.contains(&group.key);
         let is_own = group.key == self.name && !self.has_primary;
         match (self.is_removed, goes_away) {
-            (true, true) => Ok(Some(Edge::after(&peer.id, id, BEFORE_GROUPS))),
+            (true, true) => Ok(Some(Edge::after(&peer.id, id, REASON_BEFORE_GROUPS))),
             (true, false) if group.key == self.name => {
-                Ok(Some(Edge::after(&peer.id, id, OWN_GROUP)))
+                Ok(Some(Edge::after(&peer.id, id, REASON_OWN_GROUP)))
             }
             (true, false) => Ok(None),
-            (false, true) if is_joined => Err(joins_absent(&peer.id).into()),
-            (false, false) if is_joined => Ok(Some(Edge::after(id, &peer.id, AFTER_GROUPS))),
-            (false, true) if is_own => Err(own_name(&peer.id).into()),
-            (false, false) if is_own => Ok(Some(Edge::after(id, &peer.id, AFTER_GROUPS))),
+            (false, true) if is_joined => Err(absent_group_error(&peer.id).into()),
+            (false, false) if is_joined => Ok(Some(Edge::after(id, &peer.id, REASON_AFTER_GROUPS))),
+            (false, true) if is_own => Err(own_group_error(&peer.id).into()),
+            (false, false) if is_own => Ok(Some(Edge::after(id, &peer.id, REASON_AFTER_GROUPS))),
             (false, _) => Ok(None),
         }
     }
 }
 
-fn does(effect: &Effect, action: &str) -> bool {
+fn has_action(effect: &Effect, action: &str) -> bool {
     effect.actions.iter().any(|own| own == action)
 }
 
-fn joins_absent(group: &ResourceId) -> Diagnostic {
+fn absent_group_error(group: &ResourceId) -> Diagnostic {
     Diagnostic::new(format!("the user joins `{group}`, which is declared absent"))
         .hint("declare the group present, or remove it from `group` and `groups`")
 }
 
-fn own_name(group: &ResourceId) -> Diagnostic {
+fn own_group_error(group: &ResourceId) -> Diagnostic {
     let message = format!(
         "the primary group defaults to the group with the user's name, which `{group}` declares absent"
     );

@@ -105,7 +105,7 @@ impl From<accounts::User> for ObservedUser {
 
 impl ObservedUser {
     /// Returns true if `group` is the primary group.
-    pub fn is_in(&self, group: &PrimaryGroup) -> bool {
+    pub fn has_primary_group(&self, group: &PrimaryGroup) -> bool {
         match group {
             PrimaryGroup::Id(id) => self.gid == *id,
             PrimaryGroup::Name(name) => self.group.as_deref() == Some(name.0.as_str()),
@@ -205,7 +205,7 @@ pub fn safety(desired: &Desired) -> NodeResult<Safety> {
     }
     let Some(found) = find(desired)? else { return Ok(safety) };
     let stays = desired.uid.is_none_or(|uid| uid.0 == found.uid)
-        && desired.group.as_ref().is_none_or(|group| found.is_in(group));
+        && desired.group.as_ref().is_none_or(|group| found.has_primary_group(group));
     if !stays && home::is_path(&found.home) {
         safety.affected_paths.push(found.home.into_bytes());
     }

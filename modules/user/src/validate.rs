@@ -14,11 +14,10 @@ use crate::primary::PrimaryGroup;
 /// large.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// Maximum length of a comment, in bytes.
-const MAX_COMMENT: usize = 255;
+const MAX_COMMENT_BYTES: usize = 255;
 
 /// Attributes that have no effect when `ensure` is `absent`.
-pub const MEANINGLESS: [&str; 14] = [
+pub const MEANINGLESS_WHEN_ABSENT: [&str; 14] = [
     "uid",
     "group",
     "groups",
@@ -52,7 +51,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     check(desired)?;
     let mut semantics =
         Semantics::new(desired.identity().footprint(), TIMEOUT).capability("accounts.read");
-    for right in rights(desired) {
+    for right in required_permissions(desired) {
         semantics = semantics.capability(right);
     }
     match &desired.password_hash {
@@ -64,7 +63,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     }
 }
 
-fn rights(desired: &Desired) -> Vec<&'static str> {
+fn required_permissions(desired: &Desired) -> Vec<&'static str> {
     let mut rights = match desired.ensure {
         Presence::Present => vec!["accounts.create", "accounts.modify"],
         Presence::Absent => vec!["accounts.delete"],
@@ -90,15 +89,27 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
             .as_ref()
             .filter(|group| !group.is_valid())
             .map(|_| PrimaryGroup::refusal("group")),
-        desired.groups.as_deref().and_then(wrong_groups),
+        desired.groups.as_deref().and_then(check_groups),
         desired
             .groups
             .as_ref()
             .zip(desired.group.as_ref())
-            .and_then(|(groups, primary)| primary_among(groups, primary)),
-        desired.comment.as_deref().filter(|comment| !is_comment(comment)).map(|_| no_comment()),
-        desired.home.as_ref().filter(|home| !is_path(&home.0)).map(|_| home::no_path("home")),
-        desired.shell.as_ref().filter(|shell| !is_path(&shell.0)).map(|_| home::no_path("shell")),
+            .and_then(|(groups, primary)| check_primary_not_listed(groups, primary)),
+        desired
+            .comment
+            .as_deref()
+            .filter(|comment| !is_comment(comment))
+            .map(|_| invalid_comment_error()),
+        desired
+            .home
+            .as_ref()
+            .filter(|home| !is_path(&home.0))
+            .map(|_| home::invalid_path_error("home")),
+        desired
+            .shell
+            .as_ref()
+            .filter(|shell| !is_path(&shell.0))
+            .map(|_| home::invalid_path_error("shell")),
         desired.password_ages.refusal(),
     ];
     match errors.into_iter().flatten().next() {
@@ -139,7 +150,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
         ages.warning.is_some(),
         ages.inactive.is_some(),
     ];
-    let meaningless = MEANINGLESS.iter().zip(parameters).find(|(_, is_set)| *is_set);
+    let meaningless = MEANINGLESS_WHEN_ABSENT.iter().zip(parameters).find(|(_, is_set)| *is_set);
     match (ensure, meaningless) {
         (Presence::Absent, Some((name, _))) => return Err(meaningless_attribute(name).into()),
         (Presence::Absent, None) if desired.home.is_some() && !desired.manage_home => {
@@ -166,7 +177,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
     }
 }
 
-fn wrong_groups(groups: &[AccountName]) -> Option<Diagnostic> {
+fn check_groups(groups: &[AccountName]) -> Option<Diagnostic> {
     if groups.iter().any(|group| !group.is_valid()) {
         return Some(AccountName::refusal("groups"));
     }
@@ -175,7 +186,7 @@ fn wrong_groups(groups: &[AccountName]) -> Option<Diagnostic> {
         .then(|| Diagnostic::at("groups", "`groups` is not sorted, or contains a duplicate"))
 }
 
-fn primary_among(groups: &[AccountName], primary: &PrimaryGroup) -> Option<Diagnostic> {
+fn check_primary_not_listed(groups: &[AccountName], primary: &PrimaryGroup) -> Option<Diagnostic> {
     let is_among = matches!(primary, PrimaryGroup::Name(name) if groups.contains(name));
     let message = "`groups` contains the primary group";
     is_among.then(|| {
@@ -185,10 +196,10 @@ fn primary_among(groups: &[AccountName], primary: &PrimaryGroup) -> Option<Diagn
 }
 
 fn is_comment(comment: &str) -> bool {
-    comment.len() <= MAX_COMMENT && !comment.contains(|c: char| c == ':' || c.is_control())
+    comment.len() <= MAX_COMMENT_BYTES && !comment.contains(|c: char| c == ':' || c.is_control())
 }
 
-fn no_comment() -> Diagnostic {
+fn invalid_comment_error() -> Diagnostic {
     Diagnostic::at("comment", "`comment` is not valid for an account")
         .hint("write at most 255 bytes, without `:` and control characters")
 }

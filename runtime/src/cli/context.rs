@@ -66,7 +66,7 @@ impl Environment {
             state_home: directory("XDG_STATE_HOME"),
             cache_home: directory(if cfg!(windows) { "LOCALAPPDATA" } else { "XDG_CACHE_HOME" }),
             cache_dir: directory("RUNTIME_CACHE_DIR"),
-            policy: present(Path::new(POLICY_PATH)),
+            policy: unless_missing(Path::new(POLICY_PATH)),
             stderr_is_terminal: std::io::stderr().is_terminal(),
             stdout_colour: AutoStream::choice(&std::io::stdout()) != ColorChoice::Never,
             stderr_colour: AutoStream::choice(&std::io::stderr()) != ColorChoice::Never,
@@ -100,7 +100,7 @@ fn is_root() -> bool {
 
 /// Returns `path`, unless it certainly does not exist. A policy that cannot be read must not count
 /// as missing.
-fn present(path: &Path) -> Option<PathBuf> {
+fn unless_missing(path: &Path) -> Option<PathBuf> {
     match std::fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => None,
         _ => Some(path.to_owned()),
@@ -286,8 +286,8 @@ mod tests {
     fn dangling_policy_link_counts_as_present() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("policy.hcl");
-        assert_eq!(present(&path), None);
+        assert_eq!(unless_missing(&path), None);
         std::os::unix::fs::symlink("nowhere", &path).unwrap();
-        assert_eq!(present(&path), Some(path));
+        assert_eq!(unless_missing(&path), Some(path));
     }
 }

@@ -103,7 +103,7 @@ impl CommandOutput {
     /// Writes the result of `command` and returns the exit code.
     pub fn finish(&self, command: &str, result: Result<CommandResult, CliError>) -> Exit {
         let exit = self.with_streams(|streams| match &result {
-            Ok(answer) => streams.answer(command, answer, self.options),
+            Ok(answer) => streams.write_result(command, answer, self.options),
             Err(error) => streams.error(command, error, self.options),
         });
         match self.with_streams(|streams| streams.failed.take()) {
@@ -136,7 +136,12 @@ fn palette(colour: bool) -> Palette {
 }
 
 impl OutputStreams {
-    fn answer(&mut self, command: &str, answer: &CommandResult, options: OutputOptions) -> Exit {
+    fn write_result(
+        &mut self,
+        command: &str,
+        answer: &CommandResult,
+        options: OutputOptions,
+    ) -> Exit {
         if options.json {
             let exit = answer.exit;
             self.record(
@@ -188,7 +193,7 @@ impl OutputStreams {
         }
         line += "}\n";
         self.next_sequence += 1;
-        self.stdout_text(&ascii_controls(&line));
+        self.stdout_text(&escape_controls(&line));
     }
 
     fn stdout_text(&mut self, text: &str) {
@@ -207,7 +212,7 @@ impl OutputStreams {
 /// Escapes control characters in a JSON record. JSON allows DEL, C1 and bidi controls in strings,
 /// but terminals interpret some of them. They never occur outside of strings, so the JSON stays
 /// valid.
-fn ascii_controls(line: &str) -> String {
+fn escape_controls(line: &str) -> String {
     let escaped = |c: char| {
         c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect::<String>()
     };

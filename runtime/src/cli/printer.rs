@@ -28,7 +28,7 @@ pub fn render(error: &CliError, palette: &Palette) -> String {
         &error.to_string(),
         "  ",
     );
-    for problem in problems(error) {
+    for problem in policy_problems(error) {
         lines.extend(paragraph(" ", &problem.to_string(), "    "));
         lines.extend(
             problem
@@ -74,7 +74,7 @@ pub fn fields(error: &CliError) -> Json {
     let causes: Vec<String> = causes(error).map(ToString::to_string).collect();
     let mut fields =
         json!({ "message": error.to_string(), "causes": causes, "hint": error.hint() });
-    let problems = problems(error);
+    let problems = policy_problems(error);
     if !problems.is_empty() {
         fields["problems"] = problems.iter().map(problem_fields).collect();
     }
@@ -105,7 +105,7 @@ fn hint_label(indent: &str, palette: &Palette) -> String {
 }
 
 /// Returns the errors in the text of a policy.
-fn problems(error: &CliError) -> &[PolicyProblem] {
+fn policy_problems(error: &CliError) -> &[PolicyProblem] {
     match error {
         #[cfg(target_os = "linux")]
         CliError::Node(NodeError::Policy(policy)) => policy.problems(),

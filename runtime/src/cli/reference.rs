@@ -9,7 +9,7 @@ use super::args::CommandLine;
 use super::exit::Exit;
 
 /// Width of the help texts, in characters.
-const WIDTH: usize = 100;
+const HELP_WIDTH_CHARS: usize = 100;
 
 /// Indentation of the description of an option in the long help.
 const DESCRIPTION_INDENT: &str = "          ";
@@ -111,7 +111,7 @@ impl OptionGroups {
 
 impl CommandHelp {
     fn new(name: &str, command: &clap::Command) -> Self {
-        let help = command.clone().term_width(WIDTH).render_long_help().to_string();
+        let help = command.clone().term_width(HELP_WIDTH_CHARS).render_long_help().to_string();
         let mut sections: Vec<HelpSection> = Vec::new();
         for line in help.lines().map(|line| format!("{}\n", line.trim_end())) {
             let continues = line == "\n" || line.starts_with(DESCRIPTION_INDENT);

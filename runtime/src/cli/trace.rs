@@ -13,7 +13,8 @@ use super::error::CliError;
 pub(super) const LOG_VARIABLE: &str = "RUNTIME_LOG";
 
 /// This project's crates, and the messages of modules.
-const TARGETS: [&str; 4] = ["runtime", "host_functions", "component_build", "guest"];
+const LOG_TARGETS: [&str; 5] =
+    ["runtime", "host_access", "host_functions", "component_build", "guest"];
 
 /// Starts the log. `RUNTIME_LOG` adds every host call.
 ///
@@ -32,7 +33,7 @@ pub(super) fn start(options: OutputOptions, environment: &Environment) -> Result
         (None, _) => LevelFilter::DEBUG,
     };
     // The report already has the messages of modules.
-    let targets = TARGETS.into_iter().filter(|target| *target != "guest" || format.is_some());
+    let targets = LOG_TARGETS.into_iter().filter(|target| *target != "guest" || format.is_some());
     let log = tracing_subscriber::registry()
         .with(Targets::new().with_targets(targets.map(|target| (target, level))));
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use lsp_types::{CompletionItem, CompletionItemKind, Documentation, MarkupContent, MarkupKind};
-use runtime_controller::manifest::{SOURCE, names_in};
+use runtime_controller::manifest::{SOURCE_ATTRIBUTE, names_in};
 use runtime_controller::{DraftChecker, manifest_tests};
 use runtime_language::functions;
 use runtime_model::description::{Attribute, AttributeType, Description};
@@ -15,7 +15,7 @@ use super::documents::Documents;
 use super::outline::DeclaredName;
 
 /// Types of variables.
-const TYPES: [&str; 9] =
+const VARIABLE_TYPES: [&str; 9] =
     ["string", "number", "integer", "bool", "any", "list", "map", "object", "optional"];
 
 /// Names that the manifests around a position declare.
@@ -28,7 +28,7 @@ pub(super) struct CompletionNames<'d> {
 
 impl CompletionNames<'_> {
     /// Returns what a role declares of a kind: its `var` or its `output`.
-    fn of_role(&self, name: &str, kind: &str) -> Vec<String> {
+    fn declared_by_role(&self, name: &str, kind: &str) -> Vec<String> {
         let role = self.outline.iter().find(|item| item.is("role", name));
         let items = role.map(|role| self.documents.outline_of_role(role)).unwrap_or_default();
         items
@@ -116,8 +116,9 @@ fn names_of_block(
         return manifest_tests::names_in(innermost).iter().map(|name| plain(name)).collect();
     }
     if let [BlockHeader { name: "role", labels }] = blocks {
-        let variables = labels.first().map(|role| names.of_role(role, "var")).unwrap_or_default();
-        return [SOURCE, FOR_EACH, "meta"]
+        let variables =
+            labels.first().map(|role| names.declared_by_role(role, "var")).unwrap_or_default();
+        return [SOURCE_ATTRIBUTE, FOR_EACH, "meta"]
             .into_iter()
             .chain(variables.iter().map(String::as_str))
             .map(plain)
@@ -126,7 +127,9 @@ fn names_of_block(
     if let Some(names) = names_in(innermost) {
         return names.map(plain).collect();
     }
-    let Some((description, block)) = described(blocks, drafts) else { return Vec::new() };
+    let Some((description, block)) = enclosing_description(blocks, drafts) else {
+        return Vec::new();
+    };
     let attributes = description.attributes_of(block).iter().map(|attribute| CompletionItem {
         insert_text: Some(format!("{} = ", attribute.name)),
         ..item(
@@ -146,7 +149,7 @@ fn names_of_block(
 }
 
 /// Returns the description of the type around a position, and the name of the child block there.
-pub(super) fn described<'d, 'b>(
+pub(super) fn enclosing_description<'d, 'b>(
     blocks: &'b [BlockHeader<'_>],
     drafts: &'d mut DraftChecker,
 ) -> Option<(&'d Description, Option<&'b str>)> {
@@ -163,7 +166,7 @@ pub(super) fn attribute<'d>(
     name: &str,
     drafts: &'d mut DraftChecker,
 ) -> Option<&'d Attribute> {
-    let (description, block) = described(blocks, drafts)?;
+    let (description, block) = enclosing_description(blocks, drafts)?;
     runtime_model::description::find_attribute(description.attributes_of(block), name)
 }
 
@@ -175,13 +178,13 @@ fn values(
 ) -> Vec<CompletionItem> {
     let plain = |word: &str| item(word, CompletionItemKind::ENUM_MEMBER, "", "");
     match (blocks.last().map(|block| block.name), name) {
-        (Some("variable"), "type") => return TYPES.into_iter().map(plain).collect(),
+        (Some("variable"), "type") => return VARIABLE_TYPES.into_iter().map(plain).collect(),
         (Some("manifest" | "meta"), "removed") => {
             return ["keep", "delete"].into_iter().map(plain).collect();
         }
         _ => {}
     }
-    let ensure = described(blocks, drafts)
+    let ensure = enclosing_description(blocks, drafts)
         .and_then(|(description, _)| description.ensure.clone())
         .filter(|_| name == "ensure");
     if let Some(ensure) = ensure {
@@ -215,7 +218,9 @@ fn members(
                 .and_then(Json::as_object);
             members.into_iter().flat_map(|members| members.keys()).map(|name| plain(name)).collect()
         }
-        ["role", role] => names.of_role(role, "output").iter().map(|name| plain(name)).collect(),
+        ["role", role] => {
+            names.declared_by_role(role, "output").iter().map(|name| plain(name)).collect()
+        }
         [kind] => {
             let declared = names.outline.iter().filter(|item| item.reference[0] == *kind);
             declared.map(|declared| plain(&declared.reference[1])).collect()

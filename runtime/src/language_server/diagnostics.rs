@@ -54,7 +54,7 @@ pub(super) fn of(
 }
 
 /// Blocks that only a policy has.
-const OF_POLICY: [&str; 6] = ["module", "secret", "provider", "health", "builtins", "deny"];
+const POLICY_BLOCKS: [&str; 6] = ["module", "secret", "provider", "health", "builtins", "deny"];
 
 /// Returns the errors in a file. The kind of the file follows from its name and content.
 fn check(
@@ -77,7 +77,7 @@ fn check(
         Ok((body, _)) => body,
         Err(errors) => return errors,
     };
-    let is_of_policy = body.blocks().any(|block| OF_POLICY.contains(&block.ident.as_str()));
+    let is_of_policy = body.blocks().any(|block| POLICY_BLOCKS.contains(&block.ident.as_str()));
     let has_variables = body.blocks().next().is_none();
     if !name.ends_with(".hcl") || is_of_policy || has_variables {
         return Diagnostics::default();

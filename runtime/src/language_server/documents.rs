@@ -14,13 +14,13 @@ use runtime_controller::manifest::Repository;
 use super::outline::{DeclaredName, outline};
 
 /// Manifest of a directory whose files belong together.
-const MAIN: &str = "main.hcl";
+const MAIN_MANIFEST: &str = "main.hcl";
 
 /// Maximum number of lines of a declaration that a hover shows.
-const MAX_LINES: usize = 12;
+const MAX_HOVER_LINES: usize = 12;
 
 /// Characters that an address contains as they are.
-const PLAIN: &AsciiSet =
+const URI_ENCODE_SET: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 #[derive(Default)]
@@ -60,13 +60,15 @@ impl Documents {
     pub(super) fn outline_of_role(&self, role: &DeclaredName) -> Vec<DeclaredName> {
         let source = role.source.as_deref().unwrap_or_default();
         let directory = match Repository::parse(source) {
-            Ok(Some((repository, directory))) => Path::new(&repository.copy()).join(directory),
+            Ok(Some((repository, directory))) => {
+                Path::new(&repository.copy_directory()).join(directory)
+            }
             _ => PathBuf::from(source),
         };
-        self.outline(&role.path.with_file_name(directory).join(MAIN))
+        self.outline(&role.path.with_file_name(directory).join(MAIN_MANIFEST))
     }
 
-    /// Returns the lines that declare a name, at most [`MAX_LINES`].
+    /// Returns the lines that declare a name, at most [`MAX_HOVER_LINES`].
     pub(super) fn declaration(&self, item: &DeclaredName) -> Option<String> {
         let text = self.text(&item.path)?;
         let start = text.get(..item.start)?.rfind('\n').map_or(0, |newline| newline + 1);
@@ -75,9 +77,12 @@ impl Documents {
             |line: &&str| line.trim().is_empty() || line.len() - line.trim_start().len() > indent;
         let mut lines = text[start..].lines();
         let first = lines.next()?;
-        let inner: Vec<&str> = lines.by_ref().take_while(is_inside).take(MAX_LINES).collect();
-        let end =
-            if first.trim_end().ends_with('{') && inner.len() < MAX_LINES { "\n}" } else { "" };
+        let inner: Vec<&str> = lines.by_ref().take_while(is_inside).take(MAX_HOVER_LINES).collect();
+        let end = if first.trim_end().ends_with('{') && inner.len() < MAX_HOVER_LINES {
+            "\n}"
+        } else {
+            ""
+        };
         let inner: String =
             inner.iter().filter(|_| !end.is_empty()).map(|line| format!("\n{line}")).collect();
         Some(format!("{}{inner}{end}", first.trim_start()))
@@ -97,7 +102,7 @@ impl Documents {
 /// Returns the manifest that contains a file: its directory if it has a `main.hcl`, or else the
 /// file.
 pub(super) fn manifest_of(path: &Path) -> PathBuf {
-    match path.parent().filter(|directory| directory.join(MAIN).is_file()) {
+    match path.parent().filter(|directory| directory.join(MAIN_MANIFEST).is_file()) {
         Some(directory) => directory.to_owned(),
         None => path.to_owned(),
     }
@@ -126,7 +131,7 @@ pub(super) fn path_of(uri: &Uri) -> Option<PathBuf> {
 pub(super) fn uri_of(path: &Path) -> Option<Uri> {
     let path = path.to_str()?.replace('\\', "/");
     let separator = if path.starts_with('/') { "" } else { "/" };
-    Uri::from_str(&format!("file://{separator}{}", utf8_percent_encode(&path, PLAIN))).ok()
+    Uri::from_str(&format!("file://{separator}{}", utf8_percent_encode(&path, URI_ENCODE_SET))).ok()
 }
 
 /// Returns the offset of a position, in bytes.
@@ -156,7 +161,7 @@ pub(super) fn position(text: &str, offset: usize) -> Position {
 }
 
 /// Returns the range of a whole text.
-pub(super) fn whole(text: &str) -> Range {
+pub(super) fn full_range(text: &str) -> Range {
     Range { start: Position::default(), end: position(text, text.len()) }
 }
 

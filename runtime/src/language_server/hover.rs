@@ -4,14 +4,14 @@ use lsp_types::{Hover, HoverContents, MarkupContent, MarkupKind};
 use runtime_controller::DraftChecker;
 use runtime_language::functions;
 
-use super::completion::{attribute, described};
+use super::completion::{attribute, enclosing_description};
 use super::cursor::{BlockHeader, Cursor, CursorPosition};
 
-/// Returns the documentation of the word at a position. `after` is the text after the word, and
+/// Returns the documentation of the word at a position. `text_after` is the text after the word, and
 /// `declaration` that of the item which the word refers to.
 pub(super) fn hover(
     cursor: &Cursor<'_>,
-    after: &str,
+    text_after: &str,
     declaration: Option<String>,
     drafts: &mut DraftChecker,
 ) -> Option<Hover> {
@@ -24,13 +24,13 @@ pub(super) fn hover(
             Some(attribute) => {
                 format!("`{}`: {}\n\n{}", attribute.name, attribute.attribute_type, attribute.doc)
             }
-            None => described(&cursor.blocks, drafts)?.0.block(word)?.doc.clone(),
+            None => enclosing_description(&cursor.blocks, drafts)?.0.block(word)?.doc.clone(),
         },
         CursorPosition::Label(BlockHeader { name: "resource", labels }) if labels.is_empty() => {
             drafts.describe(word)?.summary.clone()
         }
         CursorPosition::Value(_) => match cursor.path.as_slice() {
-            [] if after.trim_start().starts_with('(') => functions::find(word)
+            [] if text_after.trim_start().starts_with('(') => functions::find(word)
                 .map(|function| format!("`{}`\n\n{}", function.signature(), function.doc))?,
             [type_name, _] => {
                 let description = drafts.describe(type_name)?;

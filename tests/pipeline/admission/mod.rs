@@ -312,7 +312,7 @@ fn admit_rejects_other_schema_version() {
     let error = admission_error(|catalog| {
         catalog.modules.values_mut().for_each(|module| module.schema_version = 7)
     });
-    assert!(matches!(error, AdmissionError::OtherModule { .. }), "{error:?}");
+    assert!(matches!(error, AdmissionError::ModuleMismatch { .. }), "{error:?}");
     assert!(!error.is_refusal());
 }
 
@@ -349,7 +349,7 @@ fn admit_rejects_renamed_component() {
     let hint = error.hint().unwrap();
     let allowing = runtime_policy::parse(hint.split_once('\n').unwrap().1, builtins::ALL).unwrap();
     let error = admit_with(&catalog, file_component(), &allowing).err().unwrap();
-    assert!(matches!(error, AdmissionError::OtherModule { .. }), "{error:?}");
+    assert!(matches!(error, AdmissionError::ModuleMismatch { .. }), "{error:?}");
 }
 
 #[test]

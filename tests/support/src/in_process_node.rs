@@ -1,4 +1,4 @@
-//! A scratch node on which the pipeline runs in the test process, through [`runtime::pipeline`].
+//! A scratch node on which the pipeline runs in the test process, through `runtime_node`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -436,9 +436,9 @@ impl Recorder {
 }
 
 impl RunObserver for Recorder {
-    fn begun(&self, _total: usize) {}
+    fn run_started(&self, _total: usize) {}
 
-    fn resource(&self, report: &ResourceReport) {
+    fn resource_finished(&self, report: &ResourceReport) {
         self.ended.lock().expect("the mutex is not poisoned").push(report.id.to_string());
     }
 }

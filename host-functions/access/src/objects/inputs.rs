@@ -7,12 +7,12 @@ use super::{MAX_NAME, NamePattern};
 use crate::path_pattern::PathPattern;
 
 /// Directories that `PATH` may have without a grant.
-const PROGRAMS: [&str; 6] =
+const DEFAULT_PATH_DIRECTORIES: [&str; 6] =
     ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
 /// Variables that make some program load code or read other settings. In policy, only their full
 /// names match them.
-const LOADERS: [&str; 30] = [
+const CODE_LOADING_VARIABLES: [&str; 30] = [
     "LD_*",
     "GCONV_PATH",
     "PATH",
@@ -104,7 +104,9 @@ impl EnvironmentVariable {
     pub fn is_harmless(&self) -> bool {
         let Some(value) = self.value.as_deref() else { return false };
         match self.name.as_str() {
-            "PATH" => value.split(':').all(|directory| PROGRAMS.contains(&directory)),
+            "PATH" => {
+                value.split(':').all(|directory| DEFAULT_PATH_DIRECTORIES.contains(&directory))
+            }
             "DEBIAN_FRONTEND" => value == "noninteractive",
             "COLUMNS" => value.bytes().all(|byte| byte.is_ascii_digit()),
             "TZ" => consists_of(value, "_+-/") && !value.starts_with('/'),
@@ -128,7 +130,7 @@ impl EnvironmentVariable {
     fn is_allowed_by(&self, pattern: &NamePattern) -> bool {
         let is_named = |names: &NamePattern| {
             names.as_str() == self.name
-                || (!matches(&LOADERS, &self.name) && names.matches(&self.name))
+                || (!matches(&CODE_LOADING_VARIABLES, &self.name) && names.matches(&self.name))
         };
         match (pattern.split_assignment(), &self.value) {
             (None, value) => {

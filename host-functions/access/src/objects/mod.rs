@@ -198,14 +198,14 @@ impl Domain {
 }
 
 /// Kernel parameters whose value is a program that the kernel runs as root.
-const RUN_BY_KERNEL: [&str; 4] =
+const PROGRAM_PARAMETERS: [&str; 4] =
     ["kernel.core_pattern", "kernel.modprobe", "kernel.hotplug", "kernel.poweroff_cmd"];
 
 /// Returns true if a pattern with `*` must not match the object, because changing it lets others
 /// run programs as root.
 pub(crate) fn needs_exact_pattern(domain: Domain, name: &str) -> bool {
     domain == Domain::Parameter
-        && (RUN_BY_KERNEL.contains(&name) || name.starts_with("fs.binfmt_misc."))
+        && (PROGRAM_PARAMETERS.contains(&name) || name.starts_with("fs.binfmt_misc."))
 }
 
 /// Key of an effect on any program.

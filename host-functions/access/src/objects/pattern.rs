@@ -11,7 +11,7 @@ use crate::path_pattern::PathPattern;
 pub const MAX_ARGUMENTS: usize = 256;
 
 /// Maximum size of the pattern of one argument, in bytes. It is that of an argument in Linux.
-pub const MAX_ARGUMENT: usize = 128 << 10;
+pub const MAX_ARGUMENT_BYTES: usize = 128 << 10;
 
 /// Error for an invalid name pattern or command line pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -29,7 +29,7 @@ pub enum NamePatternError {
     #[error("a command line pattern must not exceed {MAX_ARGUMENTS} elements")]
     TooMany,
     /// The pattern of an argument is too long.
-    #[error("the pattern of an argument must not exceed {MAX_ARGUMENT} bytes")]
+    #[error("the pattern of an argument must not exceed {MAX_ARGUMENT_BYTES} bytes")]
     LongArgument,
     /// The program is not an absolute path.
     #[error("a command line pattern must start with `*` or the absolute path of a program")]
@@ -157,7 +157,7 @@ impl ArgumentsPattern {
         }
         let mut elements = vec![texts[0].parse()?];
         for text in &texts[1..] {
-            if text.len() > MAX_ARGUMENT {
+            if text.len() > MAX_ARGUMENT_BYTES {
                 return Err(NamePatternError::LongArgument);
             }
             // An argument may be empty or have several lines, unlike a name.

@@ -1,5 +1,5 @@
-//! Checks a call on such an object against the resource's effects, then the module's requests,
-//! then the policy grant.
+//! Checks a call on an object of a [`Domain`] against the resource's effects, then the module's
+//! requests, then the policy grant.
 
 use super::pattern::words;
 use super::{ANY, Domain, HostInterface, ProgramInputs};
@@ -19,12 +19,12 @@ pub(crate) fn permit(
     name: &str,
 ) -> Result<(), DenialRule> {
     check_effects(context, domain, verb, name)?;
-    permit_granted(context, domain, verb, name)
+    permit_without_effects(context, domain, verb, name)
 }
 
 /// Checks as [`permit`] does, but without the effects. For objects that a declaration implies
 /// without naming them.
-pub(crate) fn permit_granted(
+pub(crate) fn permit_without_effects(
     context: &AuthorizationContext<'_>,
     domain: Domain,
     verb: &'static str,

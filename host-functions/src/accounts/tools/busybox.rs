@@ -10,12 +10,12 @@ use crate::error::HostCallError;
 
 const SET_AGES: &str = "limit the age of a password";
 
-/// Returns the commands for `job`, in order.
+/// Returns the commands for `account_change`, in order.
 ///
 /// # Errors
 /// Fails with `unsupported` if busybox cannot make the change.
-pub(super) fn steps(job: &AccountChange<'_>) -> Result<Vec<ToolCommand>, HostCallError> {
-    match job {
+pub(super) fn steps(account_change: &AccountChange<'_>) -> Result<Vec<ToolCommand>, HostCallError> {
+    match account_change {
         AccountChange::CreateUser { name, user } => create_user(name, user),
         AccountChange::ChangeUser { name, change, login, .. } => change_user(name, change, *login),
         AccountChange::DeleteUser { name } => Ok(vec![ToolCommand::new("deluser", [*name])]),
@@ -154,9 +154,9 @@ mod tests {
     use super::*;
     use crate::accounts::entry::{PasswordAges, User};
 
-    fn lines(job: &AccountChange<'_>) -> Result<Vec<String>, HostCallError> {
+    fn lines(account_change: &AccountChange<'_>) -> Result<Vec<String>, HostCallError> {
         let line = |step: &ToolCommand| format!("{} {}", step.tool, step.arguments.join(" "));
-        steps(job).map(|steps| steps.iter().map(line).collect())
+        steps(account_change).map(|steps| steps.iter().map(line).collect())
     }
 
     const UNLOCKED: Login = Login {
@@ -207,13 +207,13 @@ mod tests {
     #[test]
     fn unsupported_change_names_required_package() {
         let change = UserChange { shell: Some("/bin/sh".into()), ..UserChange::default() };
-        let job = AccountChange::ChangeUser {
+        let account_change = AccountChange::ChangeUser {
             name: "web",
             change: &change,
             now: &now(),
             login: UNLOCKED,
         };
-        let error = lines(&job).unwrap_err().to_string();
+        let error = lines(&account_change).unwrap_err().to_string();
         assert_eq!(
             error,
             "busybox cannot change the shell of a user: install the package `shadow` on this node"
@@ -250,12 +250,12 @@ mod tests {
             ..UserChange::default()
         };
         let expected = ["addgroup web x", "delgroup web y", "passwd -l web"];
-        let job = AccountChange::ChangeUser {
+        let account_change = AccountChange::ChangeUser {
             name: "web",
             change: &change,
             now: &now(),
             login: UNLOCKED,
         };
-        assert_eq!(lines(&job).unwrap(), expected);
+        assert_eq!(lines(&account_change).unwrap(), expected);
     }
 }

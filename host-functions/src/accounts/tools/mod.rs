@@ -19,7 +19,7 @@ use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Directories beneath the root that may contain the tools.
-const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];
+const TOOL_DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];
 
 /// Family of account tools.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,17 +76,17 @@ pub(super) enum AccountChange<'j> {
 }
 
 /// Runs the tools beneath `root` that make the change, before `deadline`. `hash` is the new
-/// password hash, if the job sets one.
+/// password hash, if the change sets one.
 pub(super) fn perform(
     root: &Root,
-    job: &AccountChange<'_>,
+    account_change: &AccountChange<'_>,
     hash: Option<&Zeroizing<Vec<u8>>>,
     deadline: Instant,
 ) -> Result<(), HostCallError> {
     let family = family(root)?;
     let steps = match family {
-        ToolFamily::Shadow => shadow::steps(job),
-        ToolFamily::Busybox => busybox::steps(job)?,
+        ToolFamily::Shadow => shadow::steps(account_change),
+        ToolFamily::Busybox => busybox::steps(account_change)?,
     };
     let mut changed = false;
     for step in &steps {

@@ -16,7 +16,7 @@ use rustix::fs::{MemfdFlags, Mode, OFlags};
 use rustix::process::Signal;
 use zeroize::Zeroizing;
 
-use super::{DIRECTORIES, NO_PASSWORD, ToolCommand, ToolFamily};
+use super::{NO_PASSWORD, TOOL_DIRECTORIES, ToolCommand, ToolFamily};
 use crate::error::HostCallError;
 use crate::processes::native::own_root;
 use crate::system_tool::{self, SYSTEM_PATH};
@@ -25,17 +25,17 @@ use crate::tree::resolve::PathTarget;
 use crate::tree::root::Root;
 
 /// Maximum size of the error output kept from a tool, in bytes.
-const MAX_STDERR: usize = 4096;
+const MAX_STDERR_BYTES: usize = 4096;
 
 /// Maximum size of the output kept from a tool, in bytes. A group can have thousands of members.
-const MAX_STDOUT: usize = 1 << 20;
+const MAX_STDOUT_BYTES: usize = 1 << 20;
 
 /// Time between two checks for the exit of a tool.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns the path of a tool beneath the root, or `None` if it does not exist.
 pub(super) fn find(root: &Root, tool: &str) -> Result<Option<String>, HostCallError> {
-    for directory in DIRECTORIES {
+    for directory in TOOL_DIRECTORIES {
         let path = format!("{directory}/{tool}");
         if let PathTarget::Opened { .. } = resolve::open(root, path.as_bytes(), OFlags::PATH)? {
             return Ok(Some(path));
@@ -101,14 +101,14 @@ fn command(root: &Root, path: &str) -> Result<Command, HostCallError> {
         let directory = rustix::fs::openat(root.fd(), ".", flags, Mode::empty());
         let directory = directory
             .map_err(|errno| HostCallError::system(errno, "opening the root of the node"))?;
-        enter(&mut command, directory);
+        chroot_before_exec(&mut command, directory);
     }
     Ok(command)
 }
 
 /// Makes the program start with `directory` as its root.
 #[allow(unsafe_code, reason = "only a function that runs in the child can change its root")]
-fn enter(command: &mut Command, directory: OwnedFd) {
+fn chroot_before_exec(command: &mut Command, directory: OwnedFd) {
     let enter = move || {
         rustix::process::fchdir(directory.as_fd())?;
         own_root::enter()?;
@@ -163,8 +163,8 @@ fn run(
     let read = |file: &File, limit| read_head(file, limit).map_err(failed);
     Ok(AccountToolOutput {
         status,
-        stdout: read(&stdout, MAX_STDOUT)?,
-        stderr: read(&stderr, MAX_STDERR)?,
+        stdout: read(&stdout, MAX_STDOUT_BYTES)?,
+        stderr: read(&stderr, MAX_STDERR_BYTES)?,
     })
 }
 
@@ -231,7 +231,7 @@ mod tests {
     fn long_error_output_is_truncated() {
         let finished = run(shell("head -c 1000000 /dev/zero >&2"), "sh", None, soon()).unwrap();
         assert!(finished.status.success());
-        assert_eq!(finished.stderr.len(), MAX_STDERR);
+        assert_eq!(finished.stderr.len(), MAX_STDERR_BYTES);
     }
 
     #[test]

@@ -4,9 +4,9 @@ use super::{AccountChange, NO_PASSWORD, ToolCommand};
 use crate::accounts::change::{GroupChange, NewGroup, NewUser, UserChange};
 use crate::accounts::entry::{Group, Login, Password, PasswordAges, User};
 
-/// Returns the commands for `job`, in order.
-pub(super) fn steps(job: &AccountChange<'_>) -> Vec<ToolCommand> {
-    match job {
+/// Returns the commands for `account_change`, in order.
+pub(super) fn steps(account_change: &AccountChange<'_>) -> Vec<ToolCommand> {
+    match account_change {
         AccountChange::CreateUser { name, user } => create_user(name, user),
         AccountChange::ChangeUser { name, change, now, login } => {
             change_user(name, change, now, *login)
@@ -37,7 +37,7 @@ impl Arguments {
         }
     }
 
-    fn of(mut self, tool: &'static str, name: &str) -> ToolCommand {
+    fn into_command(mut self, tool: &'static str, name: &str) -> ToolCommand {
         self.0.push(name.to_owned());
         ToolCommand::new(tool, self.0)
     }
@@ -52,21 +52,21 @@ fn create_user(name: &str, user: &NewUser) -> Vec<ToolCommand> {
     arguments.flag("--user-group", user.group.is_none());
     arguments.flag("--no-user-group", user.group.is_some());
     arguments.value("--gid", user.group.as_ref());
-    arguments.value("--groups", joined(&user.groups));
+    arguments.value("--groups", comma_separated(&user.groups));
     arguments.value("--comment", user.comment.as_ref());
     arguments.value("--home-dir", user.home.as_ref());
     arguments.flag(if user.make_home { "--create-home" } else { "--no-create-home" }, true);
     arguments.value("--shell", user.shell.as_ref());
     arguments.value("--expiredate", user.expires);
     arguments.value("--password", (user.password.is_none() && !user.locked).then_some(NO_PASSWORD));
-    let mut steps = vec![arguments.of("useradd", name)];
+    let mut steps = vec![arguments.into_command("useradd", name)];
     if user.system && user.expires.is_some() {
         // `useradd --system` ignores the date.
         let mut arguments = Arguments::default();
         arguments.value("--expiredate", user.expires);
-        steps.push(arguments.of("usermod", name));
+        steps.push(arguments.into_command("usermod", name));
     }
-    steps.extend(ages(name, user.ages));
+    steps.extend(set_ages_command(name, user.ages));
     steps.extend(user.password.as_ref().map(|_| ToolCommand::password(name, user.locked)));
     steps
 }
@@ -82,7 +82,7 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
         groups.sort_unstable();
         groups.dedup();
         arguments.value("--groups", Some(groups.join(",")));
-    } else if let Some(join) = joined(&change.join) {
+    } else if let Some(join) = comma_separated(&change.join) {
         arguments.flag("--append", true);
         arguments.value("--groups", Some(join));
     }
@@ -104,9 +104,9 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
     }
     let mut steps = Vec::new();
     if !arguments.0.is_empty() {
-        steps.push(arguments.of("usermod", name));
+        steps.push(arguments.into_command("usermod", name));
     }
-    steps.extend(ages(name, change.ages));
+    steps.extend(set_ages_command(name, change.ages));
     // A password field without a hash counts as locked, but nobody locked the account. A new hash
     // therefore unlocks it unless the change locks it explicitly.
     let stays_locked = login.locked && login.password == Password::Hash;
@@ -119,23 +119,23 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
     steps
 }
 
-/// Sets the ages of the password, if there are any to set.
-fn ages(name: &str, ages: PasswordAges) -> Option<ToolCommand> {
+/// Returns the command that sets the ages of the password, if there are any to set.
+fn set_ages_command(name: &str, ages: PasswordAges) -> Option<ToolCommand> {
     let mut arguments = Arguments::default();
     arguments.value("--mindays", ages.minimum);
     arguments.value("--maxdays", ages.maximum);
     arguments.value("--warndays", ages.warning);
     arguments.value("--inactive", ages.inactive);
-    (!ages.is_empty()).then(|| arguments.of("chage", name))
+    (!ages.is_empty()).then(|| arguments.into_command("chage", name))
 }
 
 fn create_group(name: &str, group: &NewGroup) -> Vec<ToolCommand> {
     let mut arguments = Arguments::default();
     arguments.flag("--system", group.system);
     arguments.value("--gid", group.id);
-    let mut steps = vec![arguments.of("groupadd", name)];
+    let mut steps = vec![arguments.into_command("groupadd", name)];
     if !group.members.is_empty() {
-        steps.push(members(name, &group.members));
+        steps.push(set_members_command(name, &group.members));
     }
     steps
 }
@@ -148,16 +148,16 @@ fn change_group(name: &str, change: &GroupChange, _now: &Group) -> Vec<ToolComma
             ["--gid".to_owned(), id.to_string(), name.to_owned()],
         ));
     }
-    steps.extend(change.members.as_deref().map(|list| members(name, list)));
+    steps.extend(change.members.as_deref().map(|list| set_members_command(name, list)));
     steps
 }
 
-/// Sets the members with `gpasswd`, because older releases of `groupmod` have no option for them.
-fn members(name: &str, members: &[String]) -> ToolCommand {
+/// Uses `gpasswd`, because older releases of `groupmod` have no option for the members.
+fn set_members_command(name: &str, members: &[String]) -> ToolCommand {
     ToolCommand::new("gpasswd", ["--members".to_owned(), members.join(","), name.to_owned()])
 }
 
-fn joined(groups: &[String]) -> Option<String> {
+fn comma_separated(groups: &[String]) -> Option<String> {
     (!groups.is_empty()).then(|| groups.join(","))
 }
 
@@ -165,7 +165,7 @@ fn joined(groups: &[String]) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn lines(job: &AccountChange<'_>) -> Vec<String> {
+    fn lines(account_change: &AccountChange<'_>) -> Vec<String> {
         let line = |step: &ToolCommand| {
             let password = match &step.password {
                 Some(line) => {
@@ -175,7 +175,7 @@ mod tests {
             };
             format!("{} {}{password}", step.tool, step.arguments.join(" "))
         };
-        steps(job).iter().map(line).collect()
+        steps(account_change).iter().map(line).collect()
     }
 
     fn user(groups: &[&str]) -> User {

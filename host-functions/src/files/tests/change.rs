@@ -161,7 +161,7 @@ fn invalid_arguments_are_rejected() {
         );
     }
     assert_error!(
-        attempt.stage(handle, &vec![0; super::super::MAX_INLINE + 1]),
+        attempt.stage(handle, &vec![0; super::super::MAX_INLINE_BYTES + 1]),
         HostCallError::TooLarge(_)
     );
     for (target, long) in

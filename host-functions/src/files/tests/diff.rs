@@ -3,7 +3,7 @@
 use host_access::{AssetName, Phase, Sensitivity};
 
 use crate::files::FileContent;
-use crate::files::diff::{MAX_DIFF, TextDiff, text_diff};
+use crate::files::diff::{MAX_DIFF_BYTES, TextDiff, text_diff};
 use crate::testing::{TestAttempt, all_permissions, digest_of, stranger};
 
 fn diff(attempt: &mut TestAttempt, path: &str, after: &[u8]) -> Option<TextDiff> {
@@ -53,7 +53,7 @@ fn long_diff_is_truncated() {
     let after = b"x\n".repeat(100_000);
     let mut attempt = TestAttempt::with_assets(all_permissions("file.a"), &[&after]);
     let Some(TextDiff::Unified(text)) = diff(&mut attempt, "/f", &after) else { panic!() };
-    assert!(text.len() < MAX_DIFF + 100);
+    assert!(text.len() < MAX_DIFF_BYTES + 100);
     assert!(text.ends_with("more lines\n"), "{}", &text[text.len() - 40..]);
 }
 

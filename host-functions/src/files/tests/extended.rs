@@ -111,22 +111,26 @@ fn replaced_file_ignores_default_access_list() {
 }
 
 /// `cap_net_raw` for everyone who runs the file, in the kernel's format.
-const CAPABILITY: [u8; 20] = [1, 0, 0, 2, 0, 0x20, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+const NET_RAW_CAPABILITY: [u8; 20] =
+    [1, 0, 0, 2, 0, 0x20, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 
 #[test]
 fn replaced_file_keeps_capabilities() {
     let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
-    set(&attempt, "/f", "security.capability", &CAPABILITY);
+    set(&attempt, "/f", "security.capability", &NET_RAW_CAPABILITY);
     attempt.put("/f", b"new").unwrap();
-    assert_eq!(get(&attempt, "/f", "security.capability").as_deref(), Some(&CAPABILITY[..]));
+    assert_eq!(
+        get(&attempt, "/f", "security.capability").as_deref(),
+        Some(&NET_RAW_CAPABILITY[..])
+    );
 
     let all = all_permissions("file.a");
     let mut grant = Grant::clone(&all.grant);
     grant.files.setuid = false;
     let mut stranger = TestAttempt::with(Permissions { grant: Arc::new(grant), ..all });
     stranger.write("/f", b"old");
-    set(&stranger, "/f", "security.capability", &CAPABILITY);
+    set(&stranger, "/f", "security.capability", &NET_RAW_CAPABILITY);
     assert_error!(stranger.put("/f", b"new"), HostCallError::Denied(_));
     assert_eq!(std::fs::read(stranger.host("/f")).unwrap(), b"old");
 }
@@ -135,19 +139,22 @@ fn replaced_file_keeps_capabilities() {
 fn only_new_owner_clears_capabilities() {
     let mut attempt = TestAttempt::new();
     attempt.write("/f", b"x");
-    set(&attempt, "/f", "security.capability", &CAPABILITY);
+    set(&attempt, "/f", "security.capability", &NET_RAW_CAPABILITY);
     let handle = attempt.observed("/f");
     attempt.write_in_place(handle, b"new").unwrap();
     attempt
         .context
         .set_attributes(handle.borrow(), crate::testing::attributes(None, None, Some(0o750)))
         .unwrap();
-    assert_eq!(get(&attempt, "/f", "security.capability").as_deref(), Some(&CAPABILITY[..]));
+    assert_eq!(
+        get(&attempt, "/f", "security.capability").as_deref(),
+        Some(&NET_RAW_CAPABILITY[..])
+    );
     for desired in [
         crate::testing::attributes(None, Some(7), None),
         crate::testing::attributes(Some(12), None, Some(0o750)),
     ] {
-        set(&attempt, "/f", "security.capability", &CAPABILITY);
+        set(&attempt, "/f", "security.capability", &NET_RAW_CAPABILITY);
         attempt.observe(handle).unwrap();
         attempt.context.set_attributes(handle.borrow(), desired).unwrap();
         assert_eq!(get(&attempt, "/f", "security.capability"), None);
@@ -161,7 +168,7 @@ fn observation_reports_capability_loss() {
         let before = TestAttempt::new();
         before.write("/f", b"x");
         before.write("/plain", b"x");
-        set(&before, "/f", "security.capability", &CAPABILITY);
+        set(&before, "/f", "security.capability", &NET_RAW_CAPABILITY);
         let mut sets = rustix::thread::capabilities(None).unwrap();
         sets.effective.remove(rustix::thread::CapabilitySet::SETFCAP);
         rustix::thread::set_capabilities(None, sets).unwrap();

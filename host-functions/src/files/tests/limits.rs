@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::time::{Duration, Instant};
 
-use host_access::{MAX_NAME, MAX_PATH, Permissions};
+use host_access::{MAX_NAME, MAX_PATH_BYTES, Permissions};
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 
 use crate::bindings::runtime::host::files::HostObject as _;
@@ -23,12 +23,12 @@ fn longest_file_name_is_supported() {
     let handle = attempt.observed(&path);
     attempt
         .context
-        .make_symlink(handle.borrow(), vec![b'x'; MAX_PATH - 1], attributes(None, None, None))
+        .make_symlink(handle.borrow(), vec![b'x'; MAX_PATH_BYTES - 1], attributes(None, None, None))
         .unwrap();
     assert_eq!(attempt.names("/"), [name]);
     assert_eq!(
         attempt.observe(handle).unwrap().unwrap().target.map(|target| target.len()),
-        Some(MAX_PATH - 1)
+        Some(MAX_PATH_BYTES - 1)
     );
     attempt.context.remove(handle.borrow(), false).unwrap();
     attempt.context.make_directory(handle.borrow(), attributes(None, None, None)).unwrap();
@@ -66,14 +66,14 @@ fn longest_path_is_supported() {
     let mut directory = rustix::fs::open(attempt.directory.path(), flags, Mode::empty()).unwrap();
     let mut path = String::new();
     let name = "d".repeat(MAX_NAME - 1);
-    for _ in 0..MAX_PATH / (MAX_NAME + 1) {
+    for _ in 0..MAX_PATH_BYTES / (MAX_NAME + 1) {
         mkdirat(&directory, &name, Mode::RWXU).unwrap();
         directory = openat(&directory, &name, flags, Mode::empty()).unwrap();
         path = format!("{path}/{name}");
     }
-    let last = "f".repeat(MAX_PATH - 1 - path.len());
+    let last = "f".repeat(MAX_PATH_BYTES - 1 - path.len());
     path = format!("{path}/{last}");
-    assert_eq!(path.len(), MAX_PATH);
+    assert_eq!(path.len(), MAX_PATH_BYTES);
     for content in [&b"old"[..], b"new"] {
         attempt.put(&path, content).unwrap();
         let handle = attempt.open(&path).unwrap();
@@ -85,7 +85,7 @@ fn longest_path_is_supported() {
     let file = openat(&directory, &last, OFlags::RDONLY, Mode::empty()).unwrap();
     assert_eq!(rustix::fs::fstat(&file).unwrap().st_size, 3);
     assert_error!(
-        attempt.open(&format!("/{}", "d/".repeat(MAX_PATH))).map(|_| ()),
+        attempt.open(&format!("/{}", "d/".repeat(MAX_PATH_BYTES))).map(|_| ()),
         HostCallError::TooLarge(_)
     );
 }
@@ -121,7 +121,8 @@ fn non_utf8_names_are_supported() {
 }
 
 /// Digest of 4 GiB of zeros followed by `end`.
-const DIGEST: &str = "sha256:318e01702cd7413290bc5004d33f5a0bc296ca51e70ed23a0c41922589640900";
+const SPARSE_FILE_DIGEST: &str =
+    "sha256:318e01702cd7413290bc5004d33f5a0bc296ca51e70ed23a0c41922589640900";
 
 #[test]
 fn files_over_4_gib_are_supported() {
@@ -133,7 +134,10 @@ fn files_over_4_gib_are_supported() {
     assert!(file.metadata().unwrap().blocks() < 1_000);
     let handle = attempt.open("/f").unwrap();
     let observed = attempt.digest(handle).unwrap().unwrap();
-    assert_eq!((observed.size, observed.digest.as_deref()), ((4 << 30) + 3, Some(DIGEST)));
+    assert_eq!(
+        (observed.size, observed.digest.as_deref()),
+        ((4 << 30) + 3, Some(SPARSE_FILE_DIGEST))
+    );
     assert_eq!(attempt.context.read(handle.borrow(), (4 << 30) - 1, 100).unwrap(), b"\0end");
     let staged = attempt.stage(handle, b"small").unwrap();
     attempt.commit(staged).unwrap();

@@ -1,5 +1,5 @@
-//! Tests content from sensitive values. The host writes it, and the guest learns only if the file
-//! contains it.
+//! Tests content from sensitive values. The host writes it, and the guest learns only whether the
+//! file contains it.
 
 use std::os::unix::fs::PermissionsExt as _;
 

@@ -43,10 +43,10 @@ const OFFLINE_ENVIRONMENT: &[(&str, &str)] = &[
 
 /// Output format of dpkg-query: name, architecture, version, and dpkg's three status fields, on
 /// one line.
-const FORMAT: &str = "-f=${Package}\\t${Architecture}\\t${Version}\\t${db:Status-Want}\\t${db:Status-Eflag}\\t${db:Status-Status}\\n";
+const QUERY_FORMAT: &str = "-f=${Package}\\t${Architecture}\\t${Version}\\t${db:Status-Want}\\t${db:Status-Eflag}\\t${db:Status-Status}\\n";
 
 /// Options for every call of apt-get.
-const QUIET: [&str; 9] = [
+const APT_GET_OPTIONS: [&str; 9] = [
     "-q",
     "-y",
     "-o",
@@ -63,7 +63,7 @@ pub(super) struct Apt;
 
 impl Driver for Apt {
     fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
-        let invocation = ToolInvocation::new(ToolMode::Read, DPKG_QUERY, &["-W", FORMAT]);
+        let invocation = ToolInvocation::new(ToolMode::Read, DPKG_QUERY, &["-W", QUERY_FORMAT]);
         let finished = tools.run(&invocation)?;
         let mut table = match finished.code {
             Some(0) => parse::table(&finished.text())?,
@@ -79,7 +79,7 @@ impl Driver for Apt {
         let states =
             tools.root().read_file(EXTENDED_STATES.0, EXTENDED_STATES.1)?.unwrap_or_default();
         let states = String::from_utf8_lossy(&states).into_owned();
-        let automatic = parse::automatic(&states);
+        let automatic = parse::automatic_packages(&states);
         table.mark_automatic(|package| {
             let of = automatic.get(package.name.as_str());
             of.is_some_and(|of| {
@@ -95,20 +95,20 @@ impl Driver for Apt {
         subjects: &[PackageName],
     ) -> Result<Vec<PackageOffer>, HostCallError> {
         let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["policy", "--"])
-            .and(subjects.iter().map(word));
+            .and(subjects.iter().map(package_argument));
         let finished = tools.run(&invocation)?;
         // apt-cache fails if it knows none of the packages, and omits single packages that it does
         // not know.
         let mut offers = parse::policy(&finished.text());
         if finished.code != Some(0)
-            && !finished.everything().contains("No packages found")
-            && !is_unknown(&finished)
+            && !finished.combined_output().contains("No packages found")
+            && !is_unknown_package(&finished)
         {
             return Err(finished.failure("apt-cache"));
         }
         Ok(subjects
             .iter()
-            .map(|subject| offers.remove(&word(subject)).unwrap_or_default())
+            .map(|subject| offers.remove(&package_argument(subject)).unwrap_or_default())
             .collect())
     }
 
@@ -126,8 +126,8 @@ impl Driver for Apt {
         _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         let invocation =
-            ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install(transaction));
-        simulated(tools, invocation.and(words(transaction)))
+            ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install_options(transaction));
+        run_simulation(tools, invocation.and(package_arguments(transaction)))
     }
 
     fn execute(
@@ -136,20 +136,24 @@ impl Driver for Apt {
         transaction: &Transaction,
         steps: &[TransactionStep],
     ) -> Result<(), HostCallError> {
-        mark(tools, "unhold", of(transaction, PackageVerb::Unhold))?;
+        mark(tools, "unhold", packages_with_verb(transaction, PackageVerb::Unhold))?;
         if transaction.changes.iter().any(changes_versions) {
             let mut invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &[])
                 .and(lock_timeout(tools))
-                .and(install(transaction));
+                .and(install_options(transaction));
             if steps.iter().all(|step| step.after.is_some()) {
                 // The simulation removes no package, so the real transaction must not either. The
                 // packages may have changed since.
                 invocation = invocation.and(["--no-remove"]);
             }
-            changed_in(tools, invocation.and(words(transaction)), environment(transaction))?;
+            run_change_with_environment(
+                tools,
+                invocation.and(package_arguments(transaction)),
+                environment(transaction),
+            )?;
         }
-        purge_rest(tools, transaction)?;
-        mark(tools, "hold", of(transaction, PackageVerb::Hold))
+        purge_separately(tools, transaction)?;
+        mark(tools, "hold", packages_with_verb(transaction, PackageVerb::Hold))
     }
 
     fn mark_manual(
@@ -157,7 +161,7 @@ impl Driver for Apt {
         tools: &dyn Tools,
         subjects: &[PackageName],
     ) -> Result<(), HostCallError> {
-        mark(tools, "manual", subjects.iter().map(word).collect())
+        mark(tools, "manual", subjects.iter().map(package_argument).collect())
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
@@ -168,14 +172,14 @@ impl Driver for Apt {
             &["-q", "-o", "APT::Update::Error-Mode=any"],
         )
         .and(lock_timeout(tools));
-        changed(tools, invocation.and(["update"]))
+        run_change(tools, invocation.and(["update"]))
     }
 
     fn index(&self) -> PackageIndex {
         let sources = &["/etc/apt/sources.list", "/etc/apt/sources.list.d"];
         PackageIndex {
             directories: &["/var/lib/apt/lists"],
-            dated: FetchTimeSource::Directory,
+            time_source: FetchTimeSource::Directory,
             sources,
         }
     }
@@ -212,8 +216,8 @@ impl Driver for Apt {
         transaction: &Transaction,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         let invocation =
-            ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install(transaction));
-        simulated(tools, invocation.and(["--", path]))
+            ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install_options(transaction));
+        run_simulation(tools, invocation.and(["--", path]))
     }
 
     fn execute_file(
@@ -224,8 +228,12 @@ impl Driver for Apt {
     ) -> Result<(), HostCallError> {
         let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &[])
             .and(lock_timeout(tools))
-            .and(install(transaction));
-        changed_in(tools, invocation.and(["--no-remove", "--", path]), environment(transaction))
+            .and(install_options(transaction));
+        run_change_with_environment(
+            tools,
+            invocation.and(["--no-remove", "--", path]),
+            environment(transaction),
+        )
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -238,9 +246,9 @@ impl Driver for Apt {
 }
 
 /// Returns the arguments of a transaction, without the packages.
-fn install(transaction: &Transaction) -> Vec<&'static str> {
+fn install_options(transaction: &Transaction) -> Vec<&'static str> {
     let has = |verb: PackageVerb| transaction.changes.iter().any(|change| change.verb == verb);
-    let mut arguments = QUIET.to_vec();
+    let mut arguments = APT_GET_OPTIONS.to_vec();
     arguments.extend(match transaction.configuration_files {
         ConfigurationFiles::Keep => {
             ["-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold"]
@@ -268,21 +276,21 @@ fn install(transaction: &Transaction) -> Vec<&'static str> {
 }
 
 /// Returns `--` and one argument for each change.
-fn words(transaction: &Transaction) -> Vec<String> {
+fn package_arguments(transaction: &Transaction) -> Vec<String> {
     let changes = transaction.changes.iter().filter(|change| changes_versions(change));
-    std::iter::once("--".to_owned()).chain(changes.map(change_word)).collect()
+    std::iter::once("--".to_owned()).chain(changes.map(change_argument)).collect()
 }
 
 /// Formats a change as `NAME:ARCHITECTURE=VERSION`. A `-` at the end means removal.
-fn change_word(change: &PackageChange) -> String {
-    let mut word = word(&change.subject);
+fn change_argument(change: &PackageChange) -> String {
+    let mut word = package_argument(&change.subject);
     if let Some(version) = &change.version {
         word = format!("{word}={version}");
     }
     if change.verb.removes() { word + "-" } else { word }
 }
 
-fn word(subject: &PackageName) -> String {
+fn package_argument(subject: &PackageName) -> String {
     match &subject.architecture {
         Some(architecture) if architecture != "all" => format!("{}:{architecture}", subject.name),
         _ => subject.name.clone(),
@@ -294,7 +302,7 @@ fn lock_timeout(tools: &dyn Tools) -> [String; 2] {
     ["-o".to_owned(), format!("DPkg::Lock::Timeout={left}")]
 }
 
-fn simulated(
+fn run_simulation(
     tools: &dyn Tools,
     mut invocation: ToolInvocation,
 ) -> Result<Vec<TransactionStep>, HostCallError> {
@@ -302,7 +310,7 @@ fn simulated(
     let finished = tools.run(&invocation)?;
     match finished.code {
         Some(0) => parse::simulation(&finished.text()),
-        _ if is_unknown(&finished) => Err(HostCallError::NotFound),
+        _ if is_unknown_package(&finished) => Err(HostCallError::NotFound),
         _ => Err(finished.failure("apt-get")),
     }
 }
@@ -311,18 +319,18 @@ fn environment(transaction: &Transaction) -> &'static [(&'static str, &'static s
     if transaction.start_services { ENVIRONMENT } else { OFFLINE_ENVIRONMENT }
 }
 
-fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
-    changed_in(tools, invocation, ENVIRONMENT)
+fn run_change(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+    run_change_with_environment(tools, invocation, ENVIRONMENT)
 }
 
-fn changed_in(
+fn run_change_with_environment(
     tools: &dyn Tools,
     mut invocation: ToolInvocation,
     environment: &'static [(&'static str, &'static str)],
 ) -> Result<(), HostCallError> {
     invocation.environment = environment;
     let mut finished = tools.run(&invocation)?;
-    if finished.everything().contains("dpkg was interrupted") {
+    if finished.combined_output().contains("dpkg was interrupted") {
         // apt refuses all changes until this is done. If a package's script fails again, the
         // second attempt reports it.
         let mut configure = ToolInvocation::new(
@@ -336,7 +344,7 @@ fn changed_in(
     }
     match finished.code {
         Some(0) => Ok(()),
-        _ if finished.everything().contains("Could not get lock") => {
+        _ if finished.combined_output().contains("Could not get lock") => {
             Err(HostCallError::Busy(finished.failure("apt-get").to_string()))
         }
         _ => Err(finished.failure("apt-get")),
@@ -344,33 +352,39 @@ fn changed_in(
 }
 
 /// Returns true if a package or version is not in the index.
-fn is_unknown(finished: &ToolOutput) -> bool {
-    let output = finished.everything();
+fn is_unknown_package(finished: &ToolOutput) -> bool {
+    let output = finished.combined_output();
     ["E: Unable to locate package", "was not found", "has no installation candidate"]
         .iter()
         .any(|words| output.contains(words))
 }
 
 /// Purges packages separately if the transaction also removes others without purging them.
-fn purge_rest(tools: &dyn Tools, transaction: &Transaction) -> Result<(), HostCallError> {
-    let of =
+fn purge_separately(tools: &dyn Tools, transaction: &Transaction) -> Result<(), HostCallError> {
+    let changes_with =
         |verb: PackageVerb| transaction.changes.iter().filter(move |change| change.verb == verb);
-    if of(PackageVerb::Purge).next().is_none() || of(PackageVerb::Remove).next().is_none() {
+    if changes_with(PackageVerb::Purge).next().is_none()
+        || changes_with(PackageVerb::Remove).next().is_none()
+    {
         return Ok(());
     }
-    let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &QUIET)
+    let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &APT_GET_OPTIONS)
         .and(lock_timeout(tools))
         .and(["purge", "--"]);
-    changed(tools, invocation.and(of(PackageVerb::Purge).map(|change| word(&change.subject))))
+    run_change(
+        tools,
+        invocation
+            .and(changes_with(PackageVerb::Purge).map(|change| package_argument(&change.subject))),
+    )
 }
 
 /// Returns the packages to which the transaction applies this verb.
-fn of(transaction: &Transaction, verb: PackageVerb) -> Vec<String> {
+fn packages_with_verb(transaction: &Transaction, verb: PackageVerb) -> Vec<String> {
     transaction
         .changes
         .iter()
         .filter(|change| change.verb == verb)
-        .map(|change| word(&change.subject))
+        .map(|change| package_argument(&change.subject))
         .collect()
 }
 
@@ -378,5 +392,5 @@ fn mark(tools: &dyn Tools, action: &str, named: Vec<String>) -> Result<(), HostC
     if named.is_empty() {
         return Ok(());
     }
-    changed(tools, ToolInvocation::new(ToolMode::Change, APT_MARK, &[action, "--"]).and(named))
+    run_change(tools, ToolInvocation::new(ToolMode::Change, APT_MARK, &[action, "--"]).and(named))
 }

@@ -50,7 +50,7 @@ fn package(line: &str) -> Result<Option<Package>, HostCallError> {
 
 /// Parses apt's `extended_states`. Returns the names of automatically installed packages with
 /// their architectures.
-pub(super) fn automatic(text: &str) -> BTreeMap<&str, Vec<&str>> {
+pub(super) fn automatic_packages(text: &str) -> BTreeMap<&str, Vec<&str>> {
     let mut automatic: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for paragraph in text.split("\n\n") {
         let field =
@@ -206,7 +206,7 @@ mod tests {
     fn automatic_packages_have_architectures() {
         let text = "Package: lib\nArchitecture: amd64\nAuto-Installed: 1\n\nPackage: lib\nArchitecture: i386\nAuto-Installed: 1\n\n\
             Package: wanted\nArchitecture: amd64\nAuto-Installed: 0\n";
-        assert_eq!(automatic(text), BTreeMap::from([("lib", vec!["amd64", "i386"])]));
+        assert_eq!(automatic_packages(text), BTreeMap::from([("lib", vec!["amd64", "i386"])]));
     }
 
     #[test]

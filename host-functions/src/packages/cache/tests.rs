@@ -157,7 +157,7 @@ fn read_anew_bypasses_and_updates_cache() {
     // The version changes, but the cache is not invalidated.
     tools.version.set(2);
     let verify = |with_offers| {
-        cache.read_anew(&tools, PackageManager::Apt, &[subject(0)], with_offers).unwrap()
+        cache.read_uncached(&tools, PackageManager::Apt, &[subject(0)], with_offers).unwrap()
     };
     assert_eq!(
         versions_of(&verify(true), &subject(0)),
@@ -183,7 +183,7 @@ fn interrupted_read_is_not_cached() {
     assert_eq!(tools.ran(), (2, 2));
     cache.invalidate();
     tools.interrupts.set(Some(&cache));
-    cache.read_anew(&tools, PackageManager::Apt, &[subject(0)], false).unwrap();
+    cache.read_uncached(&tools, PackageManager::Apt, &[subject(0)], false).unwrap();
     read_versions(&cache, &tools, 0);
     assert_eq!(tools.ran(), (4, 3));
 }

@@ -14,14 +14,14 @@ use super::index::{FetchTimeSource, PackageIndex};
 use super::table::PackageTable;
 use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::transaction::changes_versions;
-use super::verify_transaction::{TransactionStep, removed_first};
+use super::verify_transaction::{TransactionStep, removals_before_install};
 use super::{PackageChange, PackageName, PackageOffer, PackageVerb, Transaction, rpm};
 use crate::error::HostCallError;
 
 const DNF: &[&str] = &["/usr/bin/dnf", "/usr/bin/dnf4", "/usr/bin/dnf5"];
 
 /// Directories that dnf writes to even when it only reads: caches, history and locks.
-const SCRATCH: &[&str] = &[
+const SCRATCH_DIRECTORIES: &[&str] = &[
     "/var/lib/rpm",
     "/usr/lib/sysimage/rpm",
     "/root",
@@ -34,7 +34,7 @@ const SCRATCH: &[&str] = &[
 
 /// Options to use the index without fetching a new one. They also keep unused dependencies and
 /// obsolete packages installed.
-const AS_IT_IS: [&str; 4] = [
+const NO_REFRESH_OR_CLEANUP_OPTIONS: [&str; 4] = [
     "--color=never",
     "--setopt=metadata_expire=-1",
     "--setopt=clean_requirements_on_remove=False",
@@ -42,7 +42,7 @@ const AS_IT_IS: [&str; 4] = [
 ];
 
 /// Option that allows dnf to remove conflicting packages.
-const ERASING: &str = "--allowerasing";
+const ALLOW_ERASING: &str = "--allowerasing";
 
 /// Driver for dnf.
 pub(super) struct Dnf;
@@ -76,12 +76,14 @@ impl Driver for Dnf {
         let format = "--qf=%{name}\t%{arch}\t%{epoch}:%{version}-%{release}\n";
         let invocation =
             ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "repoquery", format, "--"]);
-        let finished = tools.run(&invocation.and(subjects.iter().map(word)).scratch(SCRATCH))?;
+        let finished = tools.run(
+            &invocation.and(subjects.iter().map(package_argument)).scratch(SCRATCH_DIRECTORIES),
+        )?;
         if finished.code != Some(0) && !has_no_index(&finished) {
             return Err(finished.failure("dnf"));
         }
         let text = finished.text();
-        Ok(subjects.iter().map(|subject| offered(&text, subject)).collect())
+        Ok(subjects.iter().map(|subject| parse_offer(&text, subject)).collect())
     }
 
     fn simulate(
@@ -91,15 +93,16 @@ impl Driver for Dnf {
         _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         // The simulation may remove conflicting packages. `judge` checks these removals afterwards.
-        let options: Vec<_> = options(transaction).into_iter().chain([ERASING]).collect();
+        let options: Vec<_> = options(transaction).into_iter().chain([ALLOW_ERASING]).collect();
         let mut steps = Vec::new();
-        for (command, words) in installations(transaction) {
+        for (command, words) in install_commands(transaction) {
             let replaced =
                 |step: TransactionStep| TransactionStep { replaced: step.after.is_none(), ..step };
-            steps.extend(simulated(tools, &options, command, words)?.into_iter().map(replaced));
+            steps
+                .extend(run_simulation(tools, &options, command, words)?.into_iter().map(replaced));
         }
-        if let Some((command, words)) = removal(transaction, &steps) {
-            steps.extend(simulated(tools, &options, command, words)?);
+        if let Some((command, words)) = remove_command(transaction, &steps) {
+            steps.extend(run_simulation(tools, &options, command, words)?);
         }
         Ok(steps)
     }
@@ -111,15 +114,15 @@ impl Driver for Dnf {
         steps: &[TransactionStep],
     ) -> Result<(), HostCallError> {
         lock(tools, transaction, PackageVerb::Unhold, "delete")?;
-        let erasing = steps.iter().any(|step| step.replaced).then_some(ERASING);
+        let erasing = steps.iter().any(|step| step.replaced).then_some(ALLOW_ERASING);
         for (command, words) in
-            removal(transaction, steps).into_iter().chain(installations(transaction))
+            remove_command(transaction, steps).into_iter().chain(install_commands(transaction))
         {
             let invocation = ToolInvocation::new(ToolMode::Change, DNF, &["-y"])
-                .and(AS_IT_IS)
+                .and(NO_REFRESH_OR_CLEANUP_OPTIONS)
                 .and(options(transaction))
                 .and(erasing);
-            changed(tools, invocation.and([command, "--"]).and(words))?;
+            run_change(tools, invocation.and([command, "--"]).and(words))?;
         }
         lock(tools, transaction, PackageVerb::Hold, "add")
     }
@@ -132,17 +135,17 @@ impl Driver for Dnf {
     ) -> Result<(), HostCallError> {
         let invocation = |action| {
             ToolInvocation::new(ToolMode::Change, DNF, &["-q", "-C", "-y", "mark", action, "--"])
-                .and(subjects.iter().map(word))
+                .and(subjects.iter().map(package_argument))
         };
         if tools.run(&invocation("user"))?.code == Some(0) {
             Ok(())
         } else {
-            changed(tools, invocation("install"))
+            run_change(tools, invocation("install"))
         }
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(
+        run_change(
             tools,
             ToolInvocation::new(ToolMode::Fetch, DNF, &["-q", "-y", "--refresh", "makecache"]),
         )
@@ -154,7 +157,7 @@ impl Driver for Dnf {
         let sources = &["/etc/yum.repos.d", "/etc/dnf/dnf.conf"];
         PackageIndex {
             directories: &["/var/cache/dnf", "/var/cache/libdnf5"],
-            dated: FetchTimeSource::Files(&["primary.xml"]),
+            time_source: FetchTimeSource::Files(&["primary.xml"]),
             sources,
         }
     }
@@ -173,7 +176,7 @@ impl Driver for Dnf {
         path: &str,
         transaction: &Transaction,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        simulated(
+        run_simulation(
             tools,
             &options(transaction),
             command_for_file(transaction),
@@ -188,9 +191,9 @@ impl Driver for Dnf {
         transaction: &Transaction,
     ) -> Result<(), HostCallError> {
         let invocation = ToolInvocation::new(ToolMode::Change, DNF, &["-y"])
-            .and(AS_IT_IS)
+            .and(NO_REFRESH_OR_CLEANUP_OPTIONS)
             .and(options(transaction));
-        changed(tools, invocation.and([command_for_file(transaction), "--", path]))
+        run_change(tools, invocation.and([command_for_file(transaction), "--", path]))
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -216,22 +219,23 @@ fn command_for_file(transaction: &Transaction) -> &'static str {
 }
 
 /// Returns dnf's command that removes packages, with its arguments.
-fn removal(
+fn remove_command(
     transaction: &Transaction,
     steps: &[TransactionStep],
 ) -> Option<(&'static str, Vec<String>)> {
-    let words: Vec<String> = removed_first(transaction, steps).map(change_word).collect();
+    let words: Vec<String> =
+        removals_before_install(transaction, steps).map(change_argument).collect();
     (!words.is_empty()).then_some(("remove", words))
 }
 
 /// Returns dnf's commands that install packages, in order, each with its arguments.
-fn installations(transaction: &Transaction) -> Vec<(&'static str, Vec<String>)> {
+fn install_commands(transaction: &Transaction) -> Vec<(&'static str, Vec<String>)> {
     let of = |predicate: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
         transaction
             .changes
             .iter()
             .filter(|change| changes_versions(change) && predicate(change))
-            .map(change_word)
+            .map(change_argument)
             .collect()
     };
     let commands = [
@@ -251,7 +255,7 @@ fn installations(transaction: &Transaction) -> Vec<(&'static str, Vec<String>)> 
 
 /// Formats a package as `NAME-EPOCH:VERSION-RELEASE.ARCHITECTURE`, without the parts that the
 /// change does not set.
-fn change_word(change: &PackageChange) -> String {
+fn change_argument(change: &PackageChange) -> String {
     let version = change.version.as_ref().map(|version| format!("-{version}")).unwrap_or_default();
     let architecture = change
         .subject
@@ -262,8 +266,8 @@ fn change_word(change: &PackageChange) -> String {
     format!("{}{version}{architecture}", change.subject.name)
 }
 
-fn word(subject: &PackageName) -> String {
-    change_word(&PackageChange {
+fn package_argument(subject: &PackageName) -> String {
+    change_argument(&PackageChange {
         subject: subject.clone(),
         verb: PackageVerb::Install,
         version: None,
@@ -276,11 +280,11 @@ fn names(tools: &dyn Tools, options: &[&str]) -> Result<String, HostCallError> {
     let invocation =
         ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "repoquery", "--qf=%{name}\n"])
             .and(options.iter().copied());
-    Ok(tools.run(&invocation.scratch(SCRATCH))?.text().into_owned())
+    Ok(tools.run(&invocation.scratch(SCRATCH_DIRECTORIES))?.text().into_owned())
 }
 
 /// Returns the versions of a subject that the repositories offer.
-fn offered(text: &str, subject: &PackageName) -> PackageOffer {
+fn parse_offer(text: &str, subject: &PackageName) -> PackageOffer {
     let rows = text.lines().filter_map(|line| {
         let [name, architecture, version] = line.split('\t').collect::<Vec<_>>()[..] else {
             return None;
@@ -289,28 +293,29 @@ fn offered(text: &str, subject: &PackageName) -> PackageOffer {
             .architecture
             .as_deref()
             .is_none_or(|requested| requested == architecture || architecture == "noarch");
-        (name == subject.name && fits).then(|| rpm::plain(version))
+        (name == subject.name && fits).then(|| rpm::without_zero_epoch(version))
     });
     rpm::offer(rows.collect())
 }
 
 /// Returns true if dnf has never fetched the index that it needs.
 fn has_no_index(finished: &ToolOutput) -> bool {
-    let output = finished.everything();
+    let output = finished.combined_output();
     ["no cache for", "Cache-only enabled", "Cannot find"].iter().any(|words| output.contains(words))
 }
 
-fn simulated(
+fn run_simulation(
     tools: &dyn Tools,
     options: &[&str],
     command: &str,
     words: Vec<String>,
 ) -> Result<Vec<TransactionStep>, HostCallError> {
     let invocation = ToolInvocation::new(ToolMode::Read, DNF, &["-C", "--assumeno"])
-        .and(AS_IT_IS)
+        .and(NO_REFRESH_OR_CLEANUP_OPTIONS)
         .and(options.iter().copied());
-    let finished = tools.run(&invocation.and([command, "--"]).and(words).scratch(SCRATCH))?;
-    let output = finished.everything();
+    let finished =
+        tools.run(&invocation.and([command, "--"]).and(words).scratch(SCRATCH_DIRECTORIES))?;
+    let output = finished.combined_output();
     if output.contains("Operation aborted") || finished.code == Some(0) {
         return table::steps(&finished.text());
     }
@@ -322,7 +327,7 @@ fn simulated(
     }
 }
 
-fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+fn run_change(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
     let finished = tools.run(&invocation)?;
     match finished.code {
         Some(0) => Ok(()),
@@ -363,7 +368,7 @@ fn lock(
         &ToolInvocation::new(ToolMode::Change, DNF, &["-q", "-C", "versionlock", action, "--"])
             .and(named),
     )?;
-    let output = finished.everything();
+    let output = finished.combined_output();
     match finished.code {
         Some(0) => Ok(()),
         _ if output.contains("No such command") || output.contains("Unknown argument") => {

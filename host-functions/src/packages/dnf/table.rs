@@ -59,7 +59,7 @@ pub(super) fn steps(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
             steps.push(TransactionStep {
                 name: row[0].to_owned(),
                 architecture: Some(row[1].to_owned()),
-                after: installs.then(|| rpm::plain(row[2])),
+                after: installs.then(|| rpm::without_zero_epoch(row[2])),
                 ..TransactionStep::default()
             });
             row.clear();

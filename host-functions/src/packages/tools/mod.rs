@@ -29,13 +29,13 @@ use crate::systemd::Systemd;
 use crate::tree::root::Root;
 
 /// Maximum size of a program's output on one stream, in bytes.
-pub(crate) const MAX_OUTPUT: usize = 64 * 1024 * 1024;
+pub(crate) const MAX_OUTPUT_BYTES: usize = 64 * 1024 * 1024;
 
 /// Time that a program gets to remove its lock file after SIGTERM.
-const GRACE: Duration = Duration::from_secs(5);
+const SIGTERM_GRACE: Duration = Duration::from_secs(5);
 
 /// Time limit for moving a program to its own scope.
-const SCOPE_TIME: Duration = Duration::from_secs(5);
+const SCOPE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Access of a program to the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,7 +105,7 @@ impl ToolOutput {
     }
 
     /// Returns the output of both streams as text.
-    pub(crate) fn everything(&self) -> String {
+    pub(crate) fn combined_output(&self) -> String {
         format!(
             "{}\n{}",
             String::from_utf8_lossy(&self.stdout),
@@ -234,7 +234,7 @@ impl NodeTools<'_> {
                 return Err(error);
             }
         };
-        if !watcher.until(self.deadline, || must_finish && self.interrupt.is_urgent()) {
+        if !watcher.wait_for_exit(self.deadline, || must_finish && self.interrupt.is_urgent()) {
             if must_finish {
                 let message = format!(
                     "`{}` is still at work (process {}); the next run waits for it",
@@ -245,7 +245,7 @@ impl NodeTools<'_> {
             }
             terminate(
                 &mut child,
-                if invocation.mode == ToolMode::Fetch { GRACE } else { Duration::ZERO },
+                if invocation.mode == ToolMode::Fetch { SIGTERM_GRACE } else { Duration::ZERO },
             );
             return Err(HostCallError::Deadline);
         }
@@ -256,9 +256,9 @@ impl NodeTools<'_> {
         // available output.
         watcher.drain();
         let ChildWatcher { stdout, stderr, .. } = watcher;
-        if stdout.cut || stderr.cut {
+        if stdout.is_truncated || stderr.is_truncated {
             let message = format!(
-                "the output of `{}` exceeds the limit of {MAX_OUTPUT} bytes",
+                "the output of `{}` exceeds the limit of {MAX_OUTPUT_BYTES} bytes",
                 invocation.name()
             );
             return Err(HostCallError::TooLarge(message));
@@ -279,7 +279,7 @@ impl NodeTools<'_> {
         if self.root.is_system() && self.systemd.is_init() {
             let name = format!("runtime-packages-{}.scope", child.id());
             if let Err(error) =
-                self.systemd.start_scope(&name, child.id(), Instant::now() + SCOPE_TIME)
+                self.systemd.start_scope(&name, child.id(), Instant::now() + SCOPE_TIMEOUT)
             {
                 tracing::warn!(%error, "the package manager stays in the control group of this process");
             }
@@ -300,13 +300,13 @@ impl OutputFiles {
         Ok(Self { stdout: file()?, stderr: file()? })
     }
 
-    /// Returns the last `MAX_OUTPUT` bytes of each.
+    /// Returns the last `MAX_OUTPUT_BYTES` bytes of each.
     fn read(self) -> std::io::Result<(Vec<u8>, Vec<u8>)> {
         let last = |mut file: File| {
             let end = file.metadata()?.len();
-            file.seek(SeekFrom::Start(end.saturating_sub(MAX_OUTPUT as u64)))?;
+            file.seek(SeekFrom::Start(end.saturating_sub(MAX_OUTPUT_BYTES as u64)))?;
             let mut bytes = Vec::new();
-            file.take(MAX_OUTPUT as u64).read_to_end(&mut bytes).map(|_| bytes)
+            file.take(MAX_OUTPUT_BYTES as u64).read_to_end(&mut bytes).map(|_| bytes)
         };
         Ok((last(self.stdout)?, last(self.stderr)?))
     }

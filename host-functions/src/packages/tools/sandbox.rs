@@ -15,7 +15,7 @@ use crate::tree::root::Root;
 /// Root and file system access of a program.
 pub(super) struct ToolSandbox {
     /// Path of the root. A file descriptor would still refer to the outer mount namespace.
-    path: CString,
+    root_path: CString,
     identity: FileIdentity,
     is_system: bool,
     mode: ToolMode,
@@ -24,7 +24,7 @@ pub(super) struct ToolSandbox {
 
 impl ToolSandbox {
     pub(super) fn of(root: &Root, invocation: &ToolInvocation) -> std::io::Result<Self> {
-        let path = CString::new(root.path().as_os_str().as_bytes())?;
+        let root_path = CString::new(root.path().as_os_str().as_bytes())?;
         let scratch = invocation
             .scratch
             .iter()
@@ -32,7 +32,7 @@ impl ToolSandbox {
             .map(|(number, directory)| ScratchOverlay::of(number, directory))
             .collect::<Result<_, _>>()?;
         Ok(Self {
-            path,
+            root_path,
             identity: root.identity(),
             is_system: root.is_system(),
             mode: invocation.mode,
@@ -48,11 +48,11 @@ impl ToolSandbox {
             rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
         }
         if self.mode == ToolMode::Read {
-            read_only()?;
+            remount_read_only()?;
         }
         if !self.is_system || self.mode == ToolMode::Read {
             // `ENOENT` would look like a missing program.
-            rustix::process::chdir(self.path.as_c_str()).map_err(|_| Errno::STALE)?;
+            rustix::process::chdir(self.root_path.as_c_str()).map_err(|_| Errno::STALE)?;
             if FileIdentity::of(&rustix::fs::stat(c".")?) != self.identity {
                 return Err(Errno::STALE);
             }
@@ -72,7 +72,7 @@ impl ToolSandbox {
 }
 
 /// Makes all file systems read-only for this process, in its own mount namespace.
-fn read_only() -> Result<(), Errno> {
+fn remount_read_only() -> Result<(), Errno> {
     nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS)
         .map_err(|errno| Errno::from_raw_os_error(errno as i32))?;
     let private =

@@ -9,23 +9,23 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
-use super::MAX_OUTPUT;
+use super::MAX_OUTPUT_BYTES;
 use crate::system_tool;
 
-/// Interval between checks if the caller gives up.
+/// Interval between checks whether the caller gives up.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Output stream of a program.
 pub(super) struct OutputPipe<F> {
     file: Option<F>,
     pub bytes: Vec<u8>,
-    pub cut: bool,
+    pub is_truncated: bool,
 }
 
 impl<F: Read + AsFd> OutputPipe<F> {
     fn of(file: Option<F>) -> Result<Self, Errno> {
         file.iter().try_for_each(system_tool::set_nonblocking)?;
-        Ok(Self { file, bytes: Vec::new(), cut: false })
+        Ok(Self { file, bytes: Vec::new(), is_truncated: false })
     }
 
     /// Reads the available output.
@@ -35,9 +35,9 @@ impl<F: Read + AsFd> OutputPipe<F> {
             match file.read(&mut block) {
                 Ok(0) => self.file = None,
                 Ok(read) => {
-                    let room = MAX_OUTPUT.saturating_sub(self.bytes.len()).min(read);
+                    let room = MAX_OUTPUT_BYTES.saturating_sub(self.bytes.len()).min(read);
                     self.bytes.extend_from_slice(&block[..room]);
-                    self.cut |= room < read;
+                    self.is_truncated |= room < read;
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => return,
@@ -67,7 +67,7 @@ impl ChildWatcher {
 
     /// Reads output until the program exits. Returns false if `deadline` passes first, or if the
     /// caller gives up.
-    pub(super) fn until(&mut self, deadline: Instant, gives_up: impl Fn() -> bool) -> bool {
+    pub(super) fn wait_for_exit(&mut self, deadline: Instant, gives_up: impl Fn() -> bool) -> bool {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() || gives_up() {

@@ -5,21 +5,21 @@
 
 use std::cmp::Ordering;
 
-use super::{by_number, split_while};
+use super::{compare_numbers, split_while};
 
-/// Suffixes in ascending order. Those before [`BEFORE_NONE`] are older than a version without a
+/// Suffixes in ascending order. Those before [`PRERELEASE_SUFFIX_COUNT`] are older than a version without a
 /// suffix.
 const SUFFIXES: [&str; 9] = ["alpha", "beta", "pre", "rc", "cvs", "svn", "git", "hg", "p"];
-const BEFORE_NONE: usize = 4;
+const PRERELEASE_SUFFIX_COUNT: usize = 4;
 
 /// Compares two versions.
 pub fn compare(left: &str, right: &str) -> Ordering {
     let (left, right) = (Version::of(left), Version::of(right));
-    numbers(&left.numbers, &right.numbers)
+    compare_number_lists(&left.numbers, &right.numbers)
         .then_with(|| left.letter.cmp(&right.letter))
-        .then_with(|| suffixes(&left.suffixes, &right.suffixes))
+        .then_with(|| compare_suffixes(&left.suffixes, &right.suffixes))
         .then_with(|| left.commit.cmp(&right.commit))
-        .then_with(|| revisions(left.revision, right.revision))
+        .then_with(|| compare_revisions(left.revision, right.revision))
         // Invalid versions also need an order.
         .then_with(|| left.rest.cmp(right.rest))
 }
@@ -49,10 +49,10 @@ impl<'v> Version<'v> {
             revision: None,
             rest: &[],
         };
-        let (first, mut rest) = digits(text.as_bytes());
+        let (first, mut rest) = split_digits(text.as_bytes());
         version.numbers.push(first);
         while rest.first() == Some(&b'.') {
-            let (number, after) = digits(&rest[1..]);
+            let (number, after) = split_digits(&rest[1..]);
             version.numbers.push(number);
             rest = after;
         }
@@ -60,7 +60,7 @@ impl<'v> Version<'v> {
             version.letter = Some(rest[0]);
             rest = &rest[1..];
         }
-        while let Some((suffix, after)) = suffix(rest) {
+        while let Some((suffix, after)) = parse_suffix(rest) {
             version.suffixes.push(suffix);
             rest = after;
         }
@@ -69,7 +69,7 @@ impl<'v> Version<'v> {
             (version.commit, rest) = (Some(commit), after);
         }
         if let Some(revision) = rest.strip_prefix(b"-r") {
-            let (revision, after) = digits(revision);
+            let (revision, after) = split_digits(revision);
             (version.revision, rest) = (Some(revision), after);
         }
         version.rest = rest;
@@ -77,21 +77,21 @@ impl<'v> Version<'v> {
     }
 }
 
-fn digits(text: &[u8]) -> (&[u8], &[u8]) {
+fn split_digits(text: &[u8]) -> (&[u8], &[u8]) {
     split_while(text, |byte| byte.is_ascii_digit())
 }
 
 /// Parses `_NAME` with an optional number. Returns the suffix and the remaining text.
-fn suffix(text: &[u8]) -> Option<(Suffix<'_>, &[u8])> {
+fn parse_suffix(text: &[u8]) -> Option<(Suffix<'_>, &[u8])> {
     let (name, rest) = split_while(text.strip_prefix(b"_")?, |byte| byte.is_ascii_lowercase());
     let rank = SUFFIXES.iter().position(|suffix| suffix.as_bytes() == name)?;
-    let (number, rest) = digits(rest);
+    let (number, rest) = split_digits(rest);
     Some(((rank, number), rest))
 }
 
 /// Compares the numbers between dots. If one of them starts with a zero, both compare like decimal
 /// fractions. The first number always compares as an integer.
-fn numbers(left: &[&[u8]], right: &[&[u8]]) -> Ordering {
+fn compare_number_lists(left: &[&[u8]], right: &[&[u8]]) -> Ordering {
     for at in 0..left.len().max(right.len()) {
         let order = match (left.get(at), right.get(at)) {
             (Some(left), Some(right))
@@ -99,7 +99,7 @@ fn numbers(left: &[&[u8]], right: &[&[u8]]) -> Ordering {
             {
                 left.cmp(right)
             }
-            (Some(left), Some(right)) => by_number(left, right),
+            (Some(left), Some(right)) => compare_numbers(left, right),
             (left, right) => left.is_some().cmp(&right.is_some()),
         };
         if order != Ordering::Equal {
@@ -109,14 +109,16 @@ fn numbers(left: &[&[u8]], right: &[&[u8]]) -> Ordering {
     Ordering::Equal
 }
 
-fn suffixes(left: &[Suffix<'_>], right: &[Suffix<'_>]) -> Ordering {
+fn compare_suffixes(left: &[Suffix<'_>], right: &[Suffix<'_>]) -> Ordering {
     // The end of a version ranks between the suffixes of pre-releases and those of later changes.
-    let rank =
-        |suffix: Option<&Suffix<'_>>| suffix.map_or(2 * BEFORE_NONE, |(rank, _)| 2 * rank + 1);
+    let rank = |suffix: Option<&Suffix<'_>>| {
+        suffix.map_or(2 * PRERELEASE_SUFFIX_COUNT, |(rank, _)| 2 * rank + 1)
+    };
     for at in 0..left.len().max(right.len()) {
         let (left, right) = (left.get(at), right.get(at));
-        let order =
-            rank(left).cmp(&rank(right)).then_with(|| by_number(number_of(left), number_of(right)));
+        let order = rank(left)
+            .cmp(&rank(right))
+            .then_with(|| compare_numbers(suffix_number(left), suffix_number(right)));
         if order != Ordering::Equal {
             return order;
         }
@@ -125,14 +127,14 @@ fn suffixes(left: &[Suffix<'_>], right: &[Suffix<'_>]) -> Ordering {
 }
 
 /// Compares revisions. A missing one is older than any other.
-fn revisions(left: Option<&[u8]>, right: Option<&[u8]>) -> Ordering {
+fn compare_revisions(left: Option<&[u8]>, right: Option<&[u8]>) -> Ordering {
     match (left, right) {
-        (Some(left), Some(right)) => by_number(left, right),
+        (Some(left), Some(right)) => compare_numbers(left, right),
         (left, right) => left.is_some().cmp(&right.is_some()),
     }
 }
 
-fn number_of<'v>(suffix: Option<&Suffix<'v>>) -> &'v [u8] {
+fn suffix_number<'v>(suffix: Option<&Suffix<'v>>) -> &'v [u8] {
     suffix.map_or(&[], |(_, number)| number)
 }
 

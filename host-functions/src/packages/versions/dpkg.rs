@@ -3,19 +3,20 @@
 
 use std::cmp::Ordering;
 
-use super::{by_number, epoch, split_while};
+use super::{compare_numbers, split_epoch, split_while};
 
 /// Compares two versions.
 pub fn compare(left: &str, right: &str) -> Ordering {
-    let ((left_epoch, left), (right_epoch, right)) = (epoch(left), epoch(right));
-    let ((left, left_revision), (right, right_revision)) = (revision(left), revision(right));
-    by_number(left_epoch, right_epoch)
-        .then_with(|| part(left, right))
-        .then_with(|| part(left_revision, right_revision))
+    let ((left_epoch, left), (right_epoch, right)) = (split_epoch(left), split_epoch(right));
+    let ((left, left_revision), (right, right_revision)) =
+        (split_revision(left), split_revision(right));
+    compare_numbers(left_epoch, right_epoch)
+        .then_with(|| compare_part(left, right))
+        .then_with(|| compare_part(left_revision, right_revision))
 }
 
 /// Splits a version into the upstream version and the revision, which follows the last `-`.
-fn revision(version: &[u8]) -> (&[u8], &[u8]) {
+fn split_revision(version: &[u8]) -> (&[u8], &[u8]) {
     match version.iter().rposition(|byte| *byte == b'-') {
         Some(hyphen) => (&version[..hyphen], &version[hyphen + 1..]),
         None => (version, &[]),
@@ -23,7 +24,7 @@ fn revision(version: &[u8]) -> (&[u8], &[u8]) {
 }
 
 /// Compares runs of non-digits by weight and runs of digits as numbers, in turn.
-fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
+fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     while !left.is_empty() || !right.is_empty() {
         let ((left_text, left_rest), (right_text, right_rest)) = (
             split_while(left, |byte| !byte.is_ascii_digit()),
@@ -33,7 +34,8 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
             split_while(left_rest, |byte| byte.is_ascii_digit()),
             split_while(right_rest, |byte| byte.is_ascii_digit()),
         );
-        let order = text(left_text, right_text).then_with(|| by_number(left_number, right_number));
+        let order = compare_non_digits(left_text, right_text)
+            .then_with(|| compare_numbers(left_number, right_number));
         if order != Ordering::Equal {
             return order;
         }
@@ -42,7 +44,7 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     Ordering::Equal
 }
 
-fn text(left: &[u8], right: &[u8]) -> Ordering {
+fn compare_non_digits(left: &[u8], right: &[u8]) -> Ordering {
     let longest = left.len().max(right.len());
     let weights = |text: &[u8], at: usize| weight(text.get(at).copied());
     (0..longest)

@@ -17,18 +17,18 @@ fn split_while(text: &[u8], part: impl Fn(u8) -> bool) -> (&[u8], &[u8]) {
 }
 
 /// Compares two runs of digits as numbers of any length.
-fn by_number(left: &[u8], right: &[u8]) -> Ordering {
-    let (left, right) = (without_zeros(left), without_zeros(right));
+fn compare_numbers(left: &[u8], right: &[u8]) -> Ordering {
+    let (left, right) = (without_leading_zeros(left), without_leading_zeros(right));
     left.len().cmp(&right.len()).then_with(|| left.cmp(right))
 }
 
-fn without_zeros(digits: &[u8]) -> &[u8] {
+fn without_leading_zeros(digits: &[u8]) -> &[u8] {
     split_while(digits, |byte| byte == b'0').1
 }
 
 /// Splits a version into epoch and rest, at the first `:`. A missing epoch is empty, which counts
 /// as zero.
-fn epoch(version: &str) -> (&[u8], &[u8]) {
+fn split_epoch(version: &str) -> (&[u8], &[u8]) {
     let bytes = version.as_bytes();
     match bytes.iter().position(|byte| *byte == b':') {
         Some(colon) if bytes[..colon].iter().all(u8::is_ascii_digit) => {

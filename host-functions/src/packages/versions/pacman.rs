@@ -8,21 +8,24 @@
 
 use std::cmp::Ordering;
 
-use super::rpm::release;
-use super::{by_number, epoch, split_while};
+use super::rpm::split_release;
+use super::{compare_numbers, split_epoch, split_while};
 
 /// Compares two versions. Ignores the release if one of them has none.
 pub fn compare(left: &str, right: &str) -> Ordering {
-    let ((left_epoch, left), (right_epoch, right)) = (epoch(left), epoch(right));
-    let ((left, left_release), (right, right_release)) = (release(left), release(right));
+    let ((left_epoch, left), (right_epoch, right)) = (split_epoch(left), split_epoch(right));
+    let ((left, left_release), (right, right_release)) =
+        (split_release(left), split_release(right));
     let releases = || match (left_release, right_release) {
-        (Some(left), Some(right)) => part(left, right),
+        (Some(left), Some(right)) => compare_part(left, right),
         _ => Ordering::Equal,
     };
-    by_number(left_epoch, right_epoch).then_with(|| part(left, right)).then_with(releases)
+    compare_numbers(left_epoch, right_epoch)
+        .then_with(|| compare_part(left, right))
+        .then_with(releases)
 }
 
-fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
+fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     if left == right {
         return Ordering::Equal;
     }
@@ -45,19 +48,22 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
         if right_part.is_empty() {
             return if numeric { Ordering::Greater } else { Ordering::Less };
         }
-        let order =
-            if numeric { by_number(left_part, right_part) } else { left_part.cmp(right_part) };
+        let order = if numeric {
+            compare_numbers(left_part, right_part)
+        } else {
+            left_part.cmp(right_part)
+        };
         if order != Ordering::Equal {
             return order;
         }
         (left, right) = (left_rest, right_rest);
     }
-    rest(left, right)
+    compare_remainder(left, right)
 }
 
 /// Compares the rest of one version with the end of the other. Letters are older than the end, and
 /// everything else is newer.
-fn rest(left: &[u8], right: &[u8]) -> Ordering {
+fn compare_remainder(left: &[u8], right: &[u8]) -> Ordering {
     let letters = |rest: &[u8]| rest.first().is_some_and(u8::is_ascii_alphabetic);
     match (left.is_empty(), right.is_empty()) {
         (true, true) => Ordering::Equal,

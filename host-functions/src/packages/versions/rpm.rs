@@ -3,21 +3,24 @@
 
 use std::cmp::Ordering;
 
-use super::{by_number, epoch, split_while};
+use super::{compare_numbers, split_epoch, split_while};
 
 /// Compares two versions. Ignores the release if one of them has none.
 pub fn compare(left: &str, right: &str) -> Ordering {
-    let ((left_epoch, left), (right_epoch, right)) = (epoch(left), epoch(right));
-    let ((left, left_release), (right, right_release)) = (release(left), release(right));
+    let ((left_epoch, left), (right_epoch, right)) = (split_epoch(left), split_epoch(right));
+    let ((left, left_release), (right, right_release)) =
+        (split_release(left), split_release(right));
     let releases = || match (left_release, right_release) {
-        (Some(left), Some(right)) => part(left, right),
+        (Some(left), Some(right)) => compare_part(left, right),
         _ => Ordering::Equal,
     };
-    by_number(left_epoch, right_epoch).then_with(|| part(left, right)).then_with(releases)
+    compare_numbers(left_epoch, right_epoch)
+        .then_with(|| compare_part(left, right))
+        .then_with(releases)
 }
 
 /// Splits a version into version and release, at the last `-`.
-pub(super) fn release(version: &[u8]) -> (&[u8], Option<&[u8]>) {
+pub(super) fn split_release(version: &[u8]) -> (&[u8], Option<&[u8]>) {
     match version.iter().rposition(|byte| *byte == b'-') {
         Some(hyphen) => (&version[..hyphen], Some(&version[hyphen + 1..])),
         None => (version, None),
@@ -25,7 +28,7 @@ pub(super) fn release(version: &[u8]) -> (&[u8], Option<&[u8]>) {
 }
 
 /// Compares two texts like rpmvercmp.
-fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
+fn compare_part(mut left: &[u8], mut right: &[u8]) -> Ordering {
     let separator = |byte: u8| !byte.is_ascii_alphanumeric() && byte != b'~' && byte != b'^';
     loop {
         (left, right) = (split_while(left, separator).1, split_while(right, separator).1);
@@ -42,7 +45,7 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
             (None, None) => return Ordering::Equal,
             (None, _) => return Ordering::Less,
             (_, None) => return Ordering::Greater,
-            (Some(first), Some(_)) => match segment(*first, &mut left, &mut right) {
+            (Some(first), Some(_)) => match compare_next_segment(*first, &mut left, &mut right) {
                 Ordering::Equal => {}
                 order => return order,
             },
@@ -52,7 +55,7 @@ fn part(mut left: &[u8], mut right: &[u8]) -> Ordering {
 
 /// Removes one run of digits or letters from each text and compares the two. `first`, the first
 /// byte of `left`, selects the kind.
-fn segment(first: u8, left: &mut &[u8], right: &mut &[u8]) -> Ordering {
+fn compare_next_segment(first: u8, left: &mut &[u8], right: &mut &[u8]) -> Ordering {
     let numeric = first.is_ascii_digit();
     let kind = |byte: u8| if numeric { byte.is_ascii_digit() } else { byte.is_ascii_alphabetic() };
     let ((left_part, left_rest), (right_part, right_rest)) =
@@ -62,7 +65,7 @@ fn segment(first: u8, left: &mut &[u8], right: &mut &[u8]) -> Ordering {
         return if numeric { Ordering::Greater } else { Ordering::Less };
     }
     (*left, *right) = (left_rest, right_rest);
-    if numeric { by_number(left_part, right_part) } else { left_part.cmp(right_part) }
+    if numeric { compare_numbers(left_part, right_part) } else { left_part.cmp(right_part) }
 }
 
 #[cfg(test)]

@@ -17,16 +17,16 @@ use super::spec::{
 use super::{control_group, tree};
 
 /// Time for a program to end after SIGTERM.
-const REPORT_GRACE: Duration = Duration::from_secs(5);
+const SIGTERM_GRACE: Duration = Duration::from_secs(5);
 
 /// Time for leftover processes to end by themselves, such as the last one of a pipeline.
-const GRACE: Duration = Duration::from_millis(500);
+const LEFTOVER_GRACE: Duration = Duration::from_millis(500);
 
 /// Interval between checks for leftover processes.
-const STEP: Duration = Duration::from_millis(5);
+const LEFTOVER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Maximum size of a message about a failed start, in bytes.
-const MAX_FAILURE: usize = 16 * 1024;
+const MAX_FAILURE_BYTES: usize = 16 * 1024;
 
 /// Waits for the end of `launched` and of everything that it started.
 pub(super) fn watch(
@@ -40,10 +40,11 @@ pub(super) fn watch(
     let mut streams = [
         CapturePipe::new(stdout, limit)?,
         CapturePipe::new(stderr, limit)?,
-        CapturePipe::new(failures, MAX_FAILURE)?,
+        CapturePipe::new(failures, MAX_FAILURE_BYTES)?,
     ];
-    let mut status = status.map(|status| CapturePipe::new(status, MAX_FAILURE)).transpose()?;
-    let outcome = until_ended(&mut streams, (child, handle.as_fd()), host, deadline);
+    let mut status =
+        status.map(|status| CapturePipe::new(status, MAX_FAILURE_BYTES)).transpose()?;
+    let outcome = wait_for_exit(&mut streams, (child, handle.as_fd()), host, deadline);
     let mut ended = None;
     let mut left_processes = false;
     if outcome == WatchOutcome::Ended {
@@ -57,7 +58,7 @@ pub(super) fn watch(
         if let Some(group) = &spec.control_group {
             control_group::kill_all(group);
         }
-        tree::end().map_err(|processes| HelperError::Living { processes })?;
+        tree::kill_descendants().map_err(|processes| HelperError::Living { processes })?;
     }
     streams.iter_mut().chain(&mut status).for_each(CapturePipe::read);
     let [stdout, stderr, failures] = streams;
@@ -100,7 +101,7 @@ enum WatchOutcome {
     HostGone,
 }
 
-fn until_ended(
+fn wait_for_exit(
     streams: &mut [CapturePipe; 3],
     child: (Pid, BorrowedFd<'_>),
     host: BorrowedFd<'_>,
@@ -120,7 +121,8 @@ fn until_ended(
             }
             // The program leads its own process group.
             let _ = kill_process_group(child.0, Signal::TERM);
-            (deadline, listens) = (deadline.min(Instant::now() + REPORT_GRACE), PollFlags::empty());
+            (deadline, listens) =
+                (deadline.min(Instant::now() + SIGTERM_GRACE), PollFlags::empty());
         }
         if child_ended {
             return WatchOutcome::Ended;
@@ -131,14 +133,14 @@ fn until_ended(
     }
 }
 
-/// Returns true if the leftover processes end by themselves within `GRACE`.
+/// Returns true if the leftover processes end by themselves within `LEFTOVER_GRACE`.
 fn wait_for_leftovers(streams: &mut [CapturePipe; 3], deadline: Instant) -> bool {
-    let until = deadline.min(Instant::now() + GRACE);
+    let until = deadline.min(Instant::now() + LEFTOVER_GRACE);
     while tree::reap(None).more {
         if Instant::now() >= until {
             return false;
         }
-        let [] = wait(streams, [], STEP);
+        let [] = wait(streams, [], LEFTOVER_POLL_INTERVAL);
         // A stream that is always ready makes this a busy loop, but only until the time above.
     }
     true
@@ -170,7 +172,7 @@ fn wait<const N: usize>(
                         && rest.next().is_some_and(|polled| !polled.revents().is_empty());
                 }
             }
-            Err(_) => std::thread::sleep(STEP),
+            Err(_) => std::thread::sleep(LEFTOVER_POLL_INTERVAL),
         }
     }
     for (stream, _) in streams.iter_mut().zip(ready).filter(|(_, ready)| *ready) {
@@ -204,7 +206,7 @@ impl CapturePipe {
             let Some(end) = &self.end else { return };
             match rustix::io::read(end, &mut buffer[..]) {
                 Ok(0) => self.end = None,
-                Ok(length) => self.keep(&buffer[..length]),
+                Ok(length) => self.append_up_to_limit(&buffer[..length]),
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return,
                 Err(_) => self.end = None,
@@ -212,7 +214,7 @@ impl CapturePipe {
         }
     }
 
-    fn keep(&mut self, bytes: &[u8]) {
+    fn append_up_to_limit(&mut self, bytes: &[u8]) {
         let room = self.limit.saturating_sub(self.captured.len()).min(bytes.len());
         self.captured.extend_from_slice(&bytes[..room]);
         self.cut |= room < bytes.len();

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 use host_access::text::truncate;
 
 /// Maximum time to wait for the end of a group's processes.
-const REPORT_GRACE: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prefix of all group names of this program.
-const PREFIX: &str = "runtime-";
+const GROUP_NAME_PREFIX: &str = "runtime-";
 
 /// Mount points of version 2: the first if it is used alone, the second if version 1 is used as
 /// well.
-const MOUNTS: [&str; 2] = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"];
+const CGROUP2_MOUNT_POINTS: [&str; 2] = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"];
 
 /// Control group of this program. Its path is relative to the cgroup mount, such as
 /// `/system.slice/x.service/runtime-0123`.
@@ -37,10 +37,10 @@ pub enum ControlGroupError {
         path: String,
     },
     /// The operating system returned an error.
-    #[error("{doing} control group `{path}`")]
+    #[error("{failed_step} control group `{path}`")]
     System {
         /// Step that failed.
-        doing: &'static str,
+        failed_step: &'static str,
         /// Path of the group, relative to the mount.
         path: String,
         /// Cause of the failure.
@@ -49,7 +49,7 @@ pub enum ControlGroupError {
     },
     /// Processes in the group survived SIGKILL.
     #[error("processes in control group `{path}` survived SIGKILL")]
-    Living {
+    ProcessesSurvived {
         /// Path of the group, relative to the mount.
         path: String,
     },
@@ -62,7 +62,7 @@ impl ControlGroup {
     pub fn below_current(name: &str) -> Option<Self> {
         let mount = mount()?;
         let ours = own_group()?;
-        let path = format!("{}/{PREFIX}{name}", ours.trim_end_matches('/'));
+        let path = format!("{}/{GROUP_NAME_PREFIX}{name}", ours.trim_end_matches('/'));
         let group = Self { mount, path };
         let parent = group.directory().parent()?.to_owned();
         rustix::fs::access(&parent, rustix::fs::Access::WRITE_OK).is_ok().then_some(group)
@@ -75,7 +75,7 @@ impl ControlGroup {
         let usual = path.starts_with('/')
             && !path.split('/').any(|part| part == "..")
             && !path.contains('\0');
-        if !usual || last.strip_prefix(PREFIX).is_none_or(str::is_empty) {
+        if !usual || last.strip_prefix(GROUP_NAME_PREFIX).is_none_or(str::is_empty) {
             return Err(ControlGroupError::Name { path: truncate(path, 80) });
         }
         Ok(mount().map(|mount| Self { mount, path: path.to_owned() }))
@@ -99,7 +99,7 @@ impl ControlGroup {
     pub fn make(&self) -> Result<(), ControlGroupError> {
         match std::fs::create_dir(self.directory()) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                Err(self.failed("creating", error))
+                Err(self.system_error("creating", error))
             }
             _ => Ok(()),
         }
@@ -115,7 +115,7 @@ impl ControlGroup {
         reason = "this is the interface that runs programs; a control group is a directory"
     )]
     pub fn end(&self) -> Result<(), ControlGroupError> {
-        let until = Instant::now() + REPORT_GRACE;
+        let until = Instant::now() + KILL_TIMEOUT;
         loop {
             kill_all(&self.directory());
             match remove(&self.directory()) {
@@ -123,15 +123,15 @@ impl ControlGroup {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
                 Err(_) if Instant::now() < until => std::thread::sleep(Duration::from_millis(2)),
                 Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
-                    return Err(ControlGroupError::Living { path: self.path.clone() });
+                    return Err(ControlGroupError::ProcessesSurvived { path: self.path.clone() });
                 }
-                Err(error) => return Err(self.failed("removing", error)),
+                Err(error) => return Err(self.system_error("removing", error)),
             }
         }
     }
 
-    fn failed(&self, doing: &'static str, source: io::Error) -> ControlGroupError {
-        ControlGroupError::System { doing, path: self.path.clone(), source }
+    fn system_error(&self, failed_step: &'static str, source: io::Error) -> ControlGroupError {
+        ControlGroupError::System { failed_step, path: self.path.clone(), source }
     }
 }
 
@@ -142,7 +142,7 @@ pub(super) fn kill_all(directory: &Path) {
     if std::fs::write(directory.join("cgroup.kill"), "1").is_ok() {
         return;
     }
-    for_each_below(directory, &kill_all);
+    for_each_subgroup(directory, &kill_all);
     let Ok(list) = std::fs::read_to_string(directory.join("cgroup.procs")) else { return };
     for pid in list.lines().filter_map(|line| rustix::process::Pid::from_raw(line.parse().ok()?)) {
         // The process may have ended already.
@@ -156,7 +156,7 @@ pub(super) fn kill_all(directory: &Path) {
     reason = "this is the interface that runs programs; a control group is a directory"
 )]
 fn remove(directory: &Path) -> io::Result<()> {
-    for_each_below(directory, &|below| drop(remove(below)));
+    for_each_subgroup(directory, &|below| drop(remove(below)));
     std::fs::remove_dir(directory)
 }
 
@@ -166,7 +166,7 @@ fn remove(directory: &Path) -> io::Result<()> {
     clippy::disallowed_methods,
     reason = "this is the interface that runs programs; a control group is a directory"
 )]
-fn for_each_below(directory: &Path, work: &dyn Fn(&Path)) {
+fn for_each_subgroup(directory: &Path, work: &dyn Fn(&Path)) {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     entries
         .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
@@ -178,7 +178,7 @@ fn mount() -> Option<PathBuf> {
         rustix::fs::statfs(*path)
             .is_ok_and(|stat| u64::try_from(stat.f_type).is_ok_and(|kind| kind == 0x6367_7270))
     };
-    MOUNTS.into_iter().find(is_version_2).map(PathBuf::from)
+    CGROUP2_MOUNT_POINTS.into_iter().find(is_version_2).map(PathBuf::from)
 }
 
 /// Returns the version 2 group of this process.

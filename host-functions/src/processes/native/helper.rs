@@ -49,7 +49,7 @@ fn serve() -> io::Result<()> {
 /// that the host was started with.
 #[allow(unsafe_code, reason = "file descriptors by number")]
 #[allow(clippy::disallowed_methods, reason = "the kernel's own list of this process's files")]
-fn keep_files() -> io::Result<()> {
+fn set_close_on_exec() -> io::Result<()> {
     for entry in std::fs::read_dir("/proc/self/fd")? {
         let number: Option<RawFd> = entry?.file_name().to_str().and_then(|name| name.parse().ok());
         let Some(number) = number.filter(|number| *number > 2) else { continue };
@@ -66,7 +66,7 @@ fn keep_files() -> io::Result<()> {
 
 fn run(spec: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, HelperError> {
     let deadline = Instant::now() + spec.timeout;
-    keep_files().map_err(|error| HelperError::other("closing inherited files", error))?;
+    set_close_on_exec().map_err(|error| HelperError::other("closing inherited files", error))?;
     // This only fails if the process already leads a group, which keeps it just as separate.
     let _ = setsid();
     set_child_subreaper(Some(getpid()))

@@ -58,7 +58,7 @@ pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError>
     let (stderr, stderr_end) = pipe()?;
     let (failures, failures_end) = pipe()?;
     let (status, status_end) = pipe()?;
-    let stdin = input(&spec.stdin)
+    let stdin = in_memory_file(&spec.stdin)
         .map_err(|error| HelperError::other("storing the program's input", error))?;
     let ends = ChildPipes {
         stdin,
@@ -75,16 +75,16 @@ pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError>
     let watch = is_watching.then(confine::FileWatch::new).transpose()?;
     let has_namespace = match (&confined, &spec.root) {
         (None, None) => false,
-        (Some(_), _) => separate_processes()
+        (Some(_), _) => unshare_pid_namespace()
             .map(|()| true)
             .map_err(|errno| HelperError::confine("creating a process namespace", errno))?,
         // See `own_root::enter` for containers that forbid namespaces.
-        (None, Some(_)) => separate_processes().is_ok(),
+        (None, Some(_)) => unshare_pid_namespace().is_ok(),
     };
-    let child = in_child(|| match confined {
-        Some((view, users)) => first_of_namespace(spec, ends, view, users, watch.as_ref()),
-        None if has_namespace => first_in_root(spec, ends),
-        None => program(spec, ends, StartLocation::Here),
+    let child = fork_and_run(|| match confined {
+        Some((view, users)) => run_confined_init(spec, ends, view, users, watch.as_ref()),
+        None if has_namespace => run_init_in_root(spec, ends),
+        None => exec_program(spec, ends, StartLocation::CurrentRoot),
     })?;
     let handle = pidfd_open(child, PidfdFlags::empty())
         .map_err(|errno| HelperError::other("watching the program", errno))?;
@@ -100,13 +100,13 @@ pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError>
 }
 
 /// Gives the next children of this process their own process namespace.
-fn separate_processes() -> nix::Result<()> {
+fn unshare_pid_namespace() -> nix::Result<()> {
     nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWPID)
 }
 
 /// Runs `child` in a new process, which ends afterwards.
 #[allow(unsafe_code, reason = "fork: this process has one thread, so its child may do anything")]
-fn in_child(child: impl FnOnce()) -> Result<Pid, HelperError> {
+fn fork_and_run(child: impl FnOnce()) -> Result<Pid, HelperError> {
     // SAFETY: the helper never starts a thread.
     match unsafe { nix::unistd::fork() }
         .map_err(|errno| HelperError::other("creating a process", errno))?
@@ -124,7 +124,7 @@ fn in_child(child: impl FnOnce()) -> Result<Pid, HelperError> {
 }
 
 /// Returns an in-memory file with these bytes, positioned at its start.
-fn input(bytes: &[u8]) -> io::Result<File> {
+fn in_memory_file(bytes: &[u8]) -> io::Result<File> {
     let mut file = File::from(memfd_create("stdin", MemfdFlags::CLOEXEC)?);
     file.write_all(bytes)?;
     file.rewind()?;
@@ -133,7 +133,7 @@ fn input(bytes: &[u8]) -> io::Result<File> {
 
 /// Replaces this process with the program. Returns only if that fails, after reporting the
 /// failure.
-fn program(spec: &ProcessSpec, ends: ChildPipes, location: StartLocation<'_>) {
+fn exec_program(spec: &ProcessSpec, ends: ChildPipes, location: StartLocation<'_>) {
     let failures = ends.failures.as_fd().try_clone_to_owned();
     let Err(failure) = start(spec, ends, location);
     if let Ok(failures) = failures {
@@ -144,7 +144,7 @@ fn program(spec: &ProcessSpec, ends: ChildPipes, location: StartLocation<'_>) {
 /// Root in which a program starts.
 enum StartLocation<'a> {
     /// This process's own root, or only a changed one.
-    Here,
+    CurrentRoot,
     /// Another root, which this process has already entered.
     Root,
     /// Private copy of the node, which this process has already entered.
@@ -178,7 +178,7 @@ impl ConfinedStatus {
 /// Runs as the first process of the program's namespaces. Sets up the confinement, starts the
 /// program, reaps leftover processes, and reports the exit status. When this process ends, the
 /// kernel kills all others in the namespace.
-fn first_of_namespace(
+fn run_confined_init(
     spec: &ProcessSpec,
     ends: ChildPipes,
     view: &PrivateCopy,
@@ -187,7 +187,7 @@ fn first_of_namespace(
 ) {
     let pair = || confine::pair().map_err(|errno| HelperError::other("creating a pipe", errno));
     let opens = view.known_secret_files.as_deref().and_then(confine::OpenWatch::new);
-    let prepared = follow_parent(ends.failures.as_fd())
+    let prepared = die_with_parent(ends.failures.as_fd())
         .and_then(|()| confine::enclose(spec.root.as_deref(), view, watch, opens.as_ref()))
         .and_then(|enclosure| Ok((enclosure, pair()?)));
     let (enclosure, (offer, listener)) = match prepared {
@@ -199,7 +199,7 @@ fn first_of_namespace(
     };
     let (confinement, processes) =
         (Confinement { view, enclosure, users, offer }, confine::ProcessListWatch::new());
-    match in_child(|| program(spec, ends, StartLocation::Copy(confinement))) {
+    match fork_and_run(|| exec_program(spec, ends, StartLocation::Copy(confinement))) {
         Ok(child) => {
             drop(failures);
             let blocked = listener.answer(child, enclosure.open_sockets(view));
@@ -227,8 +227,8 @@ fn first_of_namespace(
 }
 
 /// Runs as the first process of a program that may change its own root, but nothing outside of it.
-fn first_in_root(spec: &ProcessSpec, ends: ChildPipes) {
-    let prepared = follow_parent(ends.failures.as_fd())
+fn run_init_in_root(spec: &ProcessSpec, ends: ChildPipes) {
+    let prepared = die_with_parent(ends.failures.as_fd())
         .and_then(|()| join_group(spec))
         .and_then(|()| enter_root(spec));
     if let Err(failure) = prepared {
@@ -237,7 +237,7 @@ fn first_in_root(spec: &ProcessSpec, ends: ChildPipes) {
     let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else {
         return;
     };
-    match in_child(|| program(spec, ends, StartLocation::Root)) {
+    match fork_and_run(|| exec_program(spec, ends, StartLocation::Root)) {
         Ok(child) => {
             drop(failures);
             await_program(child, status, ConfinedStatus::of);
@@ -294,7 +294,7 @@ fn report_failure(to: OwnedFd, failure: &HelperError) {
 }
 
 /// Makes the kernel kill this process when its parent ends.
-fn follow_parent(failures: BorrowedFd<'_>) -> Result<(), HelperError> {
+fn die_with_parent(failures: BorrowedFd<'_>) -> Result<(), HelperError> {
     set_parent_process_death_signal(Some(Signal::KILL))
         .map_err(|errno| HelperError::other("linking the program to its helper", errno))?;
     // The parent may have ended just before. Then the other end of the pipe is closed.
@@ -320,9 +320,9 @@ fn start(
     // In its own session, the program has no terminal, and its signals to a group reach nobody
     // else.
     rustix::process::setsid().map_err(|errno| failed("creating a session", errno))?;
-    follow_parent(ends.failures.as_fd())?;
+    die_with_parent(ends.failures.as_fd())?;
     match &location {
-        StartLocation::Here => {
+        StartLocation::CurrentRoot => {
             join_group(spec)?;
             enter_root(spec)?;
         }
@@ -333,7 +333,7 @@ fn start(
         }
     }
     become_user(spec.identity.as_ref())?;
-    follow_parent(ends.failures.as_fd())?;
+    die_with_parent(ends.failures.as_fd())?;
     // The private socket of systemd does not work from another process namespace.
     let use_bus =
         matches!(location, StartLocation::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
@@ -349,12 +349,12 @@ fn start(
     })?;
     let mut command = Command::new(&spec.program);
     command.env_clear().envs(use_bus).stdin(ends.stdin).stdout(ends.stdout).stderr(ends.stderr);
-    command.args(spec.arguments.iter().map(|argument| os(argument)));
-    command.envs(spec.environment.iter().map(|(name, value)| (name, os(value))));
+    command.args(spec.arguments.iter().map(|argument| as_os_str(argument)));
+    command.envs(spec.environment.iter().map(|(name, value)| (name, as_os_str(value))));
     Err(HelperError::start(starting(&spec.program), command.exec()))
 }
 
-fn os(bytes: &[u8]) -> &std::ffi::OsStr {
+fn as_os_str(bytes: &[u8]) -> &std::ffi::OsStr {
     std::os::unix::ffi::OsStrExt::from_bytes(bytes)
 }
 

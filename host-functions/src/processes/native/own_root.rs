@@ -13,7 +13,7 @@ use rustix::thread::{CapabilitySet, remove_capability_from_bounding_set};
 
 /// Capabilities that package scripts need. None of them reaches the kernel, devices, mounts or
 /// processes of the node.
-const WITHIN_ROOT: CapabilitySet = CapabilitySet::AUDIT_WRITE
+const PACKAGE_SCRIPT_CAPABILITIES: CapabilitySet = CapabilitySet::AUDIT_WRITE
     .union(CapabilitySet::CHOWN)
     .union(CapabilitySet::DAC_OVERRIDE)
     .union(CapabilitySet::FOWNER)
@@ -57,7 +57,7 @@ fn enter_namespace() -> Result<(), Errno> {
 
 /// Limits the capabilities of the program that this process becomes.
 pub(crate) fn limit_rights() -> Result<(), Errno> {
-    drop_all_but(WITHIN_ROOT)
+    drop_all_but(PACKAGE_SCRIPT_CAPABILITIES)
 }
 
 /// Ensures that no program of this process gets a capability that is not in `retained`.

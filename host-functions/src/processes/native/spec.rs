@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 use super::view::PrivateCopy;
 
 /// Maximum size of each of the two parts of a spec or report, in bytes.
-const MAX_PART: u64 = 32 * 1024 * 1024;
+const MAX_PART_BYTES: u64 = 32 * 1024 * 1024;
 
 /// Bytes that may be sensitive. Their memory is wiped on drop.
 pub type SensitiveBytes = Zeroizing<Vec<u8>>;
@@ -217,7 +217,7 @@ impl ProcessSpec {
 
     pub(super) fn read(from: &mut impl Read) -> io::Result<Self> {
         let head: SpecHead = read_head(from)?;
-        let mut left = MAX_PART;
+        let mut left = MAX_PART_BYTES;
         let arguments = head
             .arguments
             .iter()
@@ -280,7 +280,7 @@ pub(super) fn read_report(from: &mut impl Read) -> io::Result<Result<ProcessRepo
         Ok(head) => head,
         Err(failure) => return Ok(Err(failure)),
     };
-    let mut left = MAX_PART;
+    let mut left = MAX_PART_BYTES;
     let stdout = read_bytes(from, head.stdout, &mut left)?;
     let stderr = read_bytes(from, head.stderr, &mut left)?;
     let ReportHead {
@@ -314,7 +314,8 @@ fn read_head<T: for<'a> Deserialize<'a>>(from: &mut impl Read) -> io::Result<T> 
     let mut length = [0; 8];
     from.read_exact(&mut length)?;
     let length = u64::from_le_bytes(length);
-    let text = read_bytes(from, usize::try_from(length).unwrap_or(usize::MAX), &mut { MAX_PART })?;
+    let text =
+        read_bytes(from, usize::try_from(length).unwrap_or(usize::MAX), &mut { MAX_PART_BYTES })?;
     Ok(serde_json::from_slice(&text)?)
 }
 

@@ -12,11 +12,11 @@ use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process
 
 /// Maximum time to kill a process tree. A process that hangs in the kernel cannot end before the
 /// kernel releases it.
-const REPORT_GRACE: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of rounds that stop processes before killing them. Each round finds the forks of
 /// the previous one.
-const MAX_ROUNDS: usize = 50;
+const MAX_STOP_ROUNDS: usize = 50;
 
 /// Result of reaping children.
 pub(super) struct ReapResult {
@@ -45,9 +45,9 @@ pub(super) fn reap(of: Option<Pid>) -> ReapResult {
 ///
 /// # Errors
 /// Returns the number of processes that are still alive.
-pub(super) fn end() -> Result<(), usize> {
-    let until = Instant::now() + REPORT_GRACE;
-    stop();
+pub(super) fn kill_descendants() -> Result<(), usize> {
+    let until = Instant::now() + KILL_TIMEOUT;
+    stop_descendants();
     loop {
         let living = descendants();
         for pid in &living {
@@ -65,9 +65,9 @@ pub(super) fn end() -> Result<(), usize> {
     }
 }
 
-fn stop() {
+fn stop_descendants() {
     let mut stopped = BTreeSet::new();
-    for _ in 0..MAX_ROUNDS {
+    for _ in 0..MAX_STOP_ROUNDS {
         let new: Vec<Pid> =
             descendants().into_iter().filter(|pid| stopped.insert(pid.as_raw_nonzero())).collect();
         if new.is_empty() {

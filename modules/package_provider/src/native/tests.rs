@@ -15,7 +15,7 @@ impl NativeManager for FullManager {
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("noarch", "all")];
     const OFFERS: OfferedOptions =
-        OfferedOptions { recommends: true, start_services: false, files: Some(".deb") };
+        OfferedOptions { recommends: true, start_services: false, file_extension: Some(".deb") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         if desired.name == "refused" {

@@ -19,7 +19,7 @@ pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
     let readers = fields.iter().map(|field| reader(field, visibility));
     let exports = fields.iter().filter(|field| field.options.exported.is_some()).map(export);
     let idents: Vec<_> = fields.iter().map(|field| field.ident).collect();
-    let whole = fields.iter().map(whole);
+    let whole = fields.iter().map(read_expression);
     let ensure = fields.iter().find_map(vocabulary);
     Ok(quote! {
         impl #name {
@@ -83,11 +83,13 @@ fn fields(input: &DeriveInput) -> syn::Result<Vec<AttributeField<'_>>> {
         .named
         .iter()
         .filter_map(|field| field.ident.as_ref().map(|ident| AttributeField::parse(field, ident)));
-    collect(fields)
+    collect_or_combine_errors(fields)
 }
 
 /// Returns all values, or one error that combines all errors.
-fn collect<T>(results: impl Iterator<Item = syn::Result<T>>) -> syn::Result<Vec<T>> {
+fn collect_or_combine_errors<T>(
+    results: impl Iterator<Item = syn::Result<T>>,
+) -> syn::Result<Vec<T>> {
     let mut values = Vec::new();
     let mut errors: Option<syn::Error> = None;
     for result in results {
@@ -237,7 +239,7 @@ fn reader(field: &AttributeField<'_>, visibility: &syn::Visibility) -> TokenStre
 }
 
 /// Generates the expression for a field in `read`, which reads all fields.
-fn whole(field: &AttributeField<'_>) -> TokenStream {
+fn read_expression(field: &AttributeField<'_>) -> TokenStream {
     let ident = field.ident;
     match &field.kind {
         FieldKind::Block(ty, BlockShape::Required) => {

@@ -7,7 +7,7 @@ use syn::spanned::Spanned as _;
 use syn::{Attribute, LitBool, LitStr, Token};
 
 /// All option names, for the error about an unknown one.
-const WORDS: &str = "`alias`, `block`, `checksum_of`, `default`, `destructive`, `ensure`, `exported`, `identity`, `name`, `nullable`, `required`, \
+const OPTION_NAMES: &str = "`alias`, `block`, `checksum_of`, `default`, `destructive`, `ensure`, `exported`, `identity`, `name`, `nullable`, `required`, \
                      `sensitive` or `source`";
 
 /// The options of a field, with their positions for errors.
@@ -35,38 +35,40 @@ impl Options {
         for attribute in
             attributes.iter().filter(|attribute| attribute.path().is_ident("attribute"))
         {
-            attribute.parse_nested_meta(|meta| options.take(&meta))?;
+            attribute.parse_nested_meta(|meta| options.parse_option(&meta))?;
         }
         Ok(options)
     }
 
-    fn take(&mut self, meta: &ParseNestedMeta<'_>) -> syn::Result<()> {
+    fn parse_option(&mut self, meta: &ParseNestedMeta<'_>) -> syn::Result<()> {
         let word = meta.path.get_ident().map(ToString::to_string).unwrap_or_default();
         match word.as_str() {
-            "name" => once(&mut self.name, meta, meta.value()?.parse()?),
+            "name" => set_once(&mut self.name, meta, meta.value()?.parse()?),
             "alias" => {
                 self.aliases.push(meta.value()?.parse()?);
                 Ok(())
             }
-            "identity" => once(&mut self.identity, meta, meta.path.span()),
-            "exported" => once(&mut self.exported, meta, meta.path.span()),
-            "source" => once(&mut self.source, meta, meta.path.span()),
-            "destructive" => once(&mut self.destructive, meta, meta.path.span()),
-            "required" => once(&mut self.required, meta, meta.path.span()),
-            "ensure" => once(&mut self.ensure, meta, meta.path.span()),
-            "block" => once(&mut self.block, meta, meta.path.span()),
-            "checksum_of" => once(&mut self.checksum_of, meta, meta.value()?.parse()?),
+            "identity" => set_once(&mut self.identity, meta, meta.path.span()),
+            "exported" => set_once(&mut self.exported, meta, meta.path.span()),
+            "source" => set_once(&mut self.source, meta, meta.path.span()),
+            "destructive" => set_once(&mut self.destructive, meta, meta.path.span()),
+            "required" => set_once(&mut self.required, meta, meta.path.span()),
+            "ensure" => set_once(&mut self.ensure, meta, meta.path.span()),
+            "block" => set_once(&mut self.block, meta, meta.path.span()),
+            "checksum_of" => set_once(&mut self.checksum_of, meta, meta.value()?.parse()?),
             "default" => {
-                once(&mut self.default, meta, (meta.path.span(), expression(meta.value()?)?))
+                set_once(&mut self.default, meta, (meta.path.span(), expression(meta.value()?)?))
             }
-            "sensitive" => once(&mut self.sensitive, meta, (meta.path.span(), yes_or_no(meta)?)),
-            "nullable" => once(&mut self.nullable, meta, (meta.path.span(), yes_or_no(meta)?)),
-            _ => Err(meta.error(format!("unknown option: expected one of {WORDS}"))),
+            "sensitive" => {
+                set_once(&mut self.sensitive, meta, (meta.path.span(), parse_flag(meta)?))
+            }
+            "nullable" => set_once(&mut self.nullable, meta, (meta.path.span(), parse_flag(meta)?)),
+            _ => Err(meta.error(format!("unknown option: expected one of {OPTION_NAMES}"))),
         }
     }
 }
 
-fn once<T>(place: &mut Option<T>, meta: &ParseNestedMeta<'_>, value: T) -> syn::Result<()> {
+fn set_once<T>(place: &mut Option<T>, meta: &ParseNestedMeta<'_>, value: T) -> syn::Result<()> {
     match place.replace(value) {
         None => Ok(()),
         Some(_) => Err(meta.error("duplicate option")),
@@ -74,7 +76,7 @@ fn once<T>(place: &mut Option<T>, meta: &ParseNestedMeta<'_>, value: T) -> syn::
 }
 
 /// Parses `word`, `word = true` or `word = false`.
-fn yes_or_no(meta: &ParseNestedMeta<'_>) -> syn::Result<bool> {
+fn parse_flag(meta: &ParseNestedMeta<'_>) -> syn::Result<bool> {
     if meta.input.peek(Token![=]) { Ok(meta.value()?.parse::<LitBool>()?.value) } else { Ok(true) }
 }
 

@@ -85,8 +85,10 @@ fn one_of_words(input: &DeriveInput, variants: &[&Variant]) -> syn::Result<Token
 
 fn union(input: &DeriveInput, variants: &[&Variant]) -> syn::Result<TokenStream> {
     let name = &input.ident;
-    let types =
-        variants.iter().map(|variant| inner(variant)).collect::<syn::Result<Vec<&Type>>>()?;
+    let types = variants
+        .iter()
+        .map(|variant| payload_type(variant))
+        .collect::<syn::Result<Vec<&Type>>>()?;
     let constructors = variants.iter().map(|variant| &variant.ident);
     Ok(quote! {
         impl ::runtime_sdk::AttributeType for #name {
@@ -115,7 +117,7 @@ fn union(input: &DeriveInput, variants: &[&Variant]) -> syn::Result<TokenStream>
     })
 }
 
-fn inner(variant: &Variant) -> syn::Result<&Type> {
+fn payload_type(variant: &Variant) -> syn::Result<&Type> {
     match &variant.fields {
         Fields::Unnamed(fields) if fields.unnamed.len() == 1 => Ok(&fields.unnamed[0].ty),
         _ => {

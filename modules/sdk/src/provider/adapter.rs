@@ -75,14 +75,14 @@ fn parameters<T: ProviderDefinition>(
     desired: &str,
     options: &str,
 ) -> NodeResult<(T::Desired, T::Options)> {
-    Ok((decoded(desired)?, decoded(options)?))
+    Ok((decode(desired)?, decode(options)?))
 }
 
-fn decoded<D: DeserializeOwned>(text: &str) -> NodeResult<D> {
+fn decode<D: DeserializeOwned>(text: &str) -> NodeResult<D> {
     Ok(json::parse(text)?)
 }
 
-fn text<V: Serialize>(answer: NodeResult<V>) -> Result<String, ProviderError> {
+fn encode_result<V: Serialize>(answer: NodeResult<V>) -> Result<String, ProviderError> {
     let canonical = answer.and_then(|value| Ok(json::canonical(&value)?));
     canonical.map_err(to_provider_error)
 }
@@ -99,7 +99,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         options: String,
         context: ProviderContext,
     ) -> Result<String, ProviderError> {
-        text(
+        encode_result(
             parameters::<T>(&desired, &options)
                 .and_then(|(desired, options)| T::inspect(&desired, &options, &context)),
         )
@@ -110,7 +110,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         options: String,
         context: ProviderContext,
     ) -> Result<String, ProviderError> {
-        text(
+        encode_result(
             parameters::<T>(&desired, &options)
                 .and_then(|(desired, options)| T::read(&desired, &options, &context)),
         )
@@ -123,7 +123,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         context: ProviderContext,
     ) -> Result<Outcome, ProviderError> {
         outcome(parameters::<T>(&desired, &options).and_then(|(desired, options)| {
-            let current: T::Observation = decoded(&current)?;
+            let current: T::Observation = decode(&current)?;
             T::apply(&desired, &options, &current, &context)
         }))
     }

@@ -7,15 +7,15 @@ use runtime_model::digest::TypedDigest;
 use tar::{EntryType, Header};
 
 use super::error::{ArchiveError, BundleError, excerpt};
-use super::limits::{MAX_ASSET, MAX_INDEX, MAX_MEMBERS};
-use super::oci::LAYOUT;
+use super::limits::{MAX_ASSET_BYTES, MAX_INDEX_BYTES, MAX_MEMBERS};
+use super::oci::LAYOUT_CONTENT;
 use super::source::ReadAt;
 
 /// Block size of a tar archive, in bytes.
-pub(super) const BLOCK: u64 = 512;
+pub(super) const BLOCK_BYTES: u64 = 512;
 
-const ZEROS: [u8; BLOCK as usize] = [0; BLOCK as usize];
-const BLOBS: &str = "blobs/sha256/";
+const ZERO_BLOCK: [u8; BLOCK_BYTES as usize] = [0; BLOCK_BYTES as usize];
+const BLOB_PREFIX: &str = "blobs/sha256/";
 const INDEX_NAME: &str = "index.json";
 const LAYOUT_NAME: &str = "oci-layout";
 
@@ -39,7 +39,7 @@ impl MemberName {
     /// Returns the name as written in the archive.
     pub(super) fn text(self) -> String {
         match self {
-            Self::Blob(digest) => format!("{BLOBS}{}", digest.hex()),
+            Self::Blob(digest) => format!("{BLOB_PREFIX}{}", digest.hex()),
             Self::Index => INDEX_NAME.to_owned(),
             Self::Layout => LAYOUT_NAME.to_owned(),
         }
@@ -49,15 +49,15 @@ impl MemberName {
         match std::str::from_utf8(bytes).ok()? {
             INDEX_NAME => Some(Self::Index),
             LAYOUT_NAME => Some(Self::Layout),
-            other => BlobDigest::from_hex(other.strip_prefix(BLOBS)?).ok().map(Self::Blob),
+            other => BlobDigest::from_hex(other.strip_prefix(BLOB_PREFIX)?).ok().map(Self::Blob),
         }
     }
 
-    fn cap(self) -> u64 {
+    fn max_bytes(self) -> u64 {
         match self {
-            Self::Blob(_) => MAX_ASSET,
-            Self::Index => MAX_INDEX,
-            Self::Layout => LAYOUT.len() as u64,
+            Self::Blob(_) => MAX_ASSET_BYTES,
+            Self::Index => MAX_INDEX_BYTES,
+            Self::Layout => LAYOUT_CONTENT.len() as u64,
         }
     }
 }
@@ -79,7 +79,7 @@ pub(super) struct BundleMember {
 }
 
 /// Returns the only valid header for a member of this name and size.
-pub(super) fn header(name: MemberName, size: u64) -> [u8; BLOCK as usize] {
+pub(super) fn header(name: MemberName, size: u64) -> [u8; BLOCK_BYTES as usize] {
     let mut header = Header::new_ustar();
     let text = name.text();
     // The longest name has 77 of the 100 bytes of the field.
@@ -101,12 +101,12 @@ pub(super) fn header(name: MemberName, size: u64) -> [u8; BLOCK as usize] {
 /// Returns true if the bytes start like a bundle. Use it for messages only: it validates nothing
 /// else.
 pub fn looks_like_bundle(bytes: &[u8]) -> bool {
-    bytes.starts_with(BLOBS.as_bytes())
+    bytes.starts_with(BLOB_PREFIX.as_bytes())
 }
 
 /// Returns the number of zero bytes that fill the last block of content of `size` bytes.
 pub(super) fn padding(size: u64) -> u64 {
-    size.next_multiple_of(BLOCK) - size
+    size.next_multiple_of(BLOCK_BYTES) - size
 }
 
 /// Reads the archive from the first to the last byte, and returns its members.
@@ -117,11 +117,11 @@ pub(super) fn scan(source: &dyn ReadAt) -> Result<Vec<BundleMember>, BundleError
     let mut scan = ArchiveScanner { source, offset: 0, members: Vec::new() };
     scan.refuse_text()?;
     loop {
-        let block = scan.block("the end of the archive")?;
-        if block == ZEROS {
-            return scan.end();
+        let block = scan.peek_block("the end of the archive")?;
+        if block == ZERO_BLOCK {
+            return scan.check_end();
         }
-        scan.member(&block)?;
+        scan.scan_member(&block)?;
     }
 }
 
@@ -144,8 +144,8 @@ impl ArchiveScanner<'_> {
     /// Rejects a text file, such as a manifest, with an error that says so. The header of a real
     /// member is never plain text, because zeros fill it up.
     fn refuse_text(&self) -> Result<(), BundleError> {
-        let mut block = [0; BLOCK as usize];
-        let start = &mut block[..self.remaining().min(BLOCK) as usize];
+        let mut block = [0; BLOCK_BYTES as usize];
+        let start = &mut block[..self.remaining().min(BLOCK_BYTES) as usize];
         read_at(self.source, start, 0)?;
         if is_text(start) && !looks_like_bundle(start) {
             self.refuse(ArchiveError::Text)
@@ -155,46 +155,52 @@ impl ArchiveScanner<'_> {
     }
 
     /// Reads the block at the current offset without advancing.
-    fn block(&self, expected: &'static str) -> Result<[u8; BLOCK as usize], BundleError> {
-        if self.remaining() < BLOCK {
+    fn peek_block(
+        &self,
+        expected: &'static str,
+    ) -> Result<[u8; BLOCK_BYTES as usize], BundleError> {
+        if self.remaining() < BLOCK_BYTES {
             return self.refuse(ArchiveError::Truncated { expected });
         }
-        let mut block = [0; BLOCK as usize];
+        let mut block = [0; BLOCK_BYTES as usize];
         read_at(self.source, &mut block, self.offset)?;
         Ok(block)
     }
 
-    fn member(&mut self, block: &[u8; BLOCK as usize]) -> Result<(), BundleError> {
+    fn scan_member(&mut self, block: &[u8; BLOCK_BYTES as usize]) -> Result<(), BundleError> {
         let (name, size) = self.parse_header(block)?;
         if self.members.len() == MAX_MEMBERS {
             return self.refuse(ArchiveError::TooMany { cap: MAX_MEMBERS });
         }
         self.check_order(name)?;
-        self.offset += BLOCK;
+        self.offset += BLOCK_BYTES;
         let padding = padding(size);
         if self.remaining() < size + padding {
             return self.refuse(ArchiveError::Truncated { expected: "the content of a member" });
         }
         self.members.push(BundleMember { name, span: ByteRange { offset: self.offset, size } });
         self.offset += size;
-        let mut fill = [0; BLOCK as usize];
+        let mut fill = [0; BLOCK_BYTES as usize];
         let fill = &mut fill[..padding as usize];
         read_at(self.source, fill, self.offset)?;
-        if *fill != ZEROS[..fill.len()] {
+        if *fill != ZERO_BLOCK[..fill.len()] {
             return self.refuse(ArchiveError::Padding { name: name.text() });
         }
         self.offset += padding;
         Ok(())
     }
 
-    fn parse_header(&self, block: &[u8; BLOCK as usize]) -> Result<(MemberName, u64), BundleError> {
+    fn parse_header(
+        &self,
+        block: &[u8; BLOCK_BYTES as usize],
+    ) -> Result<(MemberName, u64), BundleError> {
         let header = Header::from_byte_slice(block);
         if header.as_ustar().is_none() && header.as_gnu().is_none() {
-            return self.refuse(not_tar(block));
+            return self.refuse(not_tar_error(block));
         }
         let raw = header.as_old().name;
         let raw = raw.split(|byte| *byte == 0).next().unwrap_or_default();
-        if let Some(error) = wrong_kind(header.entry_type(), raw) {
+        if let Some(error) = entry_type_error(header.entry_type(), raw) {
             return self.refuse(error);
         }
         let Some(name) = MemberName::parse(raw) else {
@@ -203,11 +209,11 @@ impl ArchiveScanner<'_> {
         let Ok(size) = header.entry_size() else {
             return self.refuse(ArchiveError::Header { name: name.text() });
         };
-        if size > name.cap() {
+        if size > name.max_bytes() {
             return self.refuse(ArchiveError::TooLarge {
                 name: name.text(),
                 size,
-                cap: name.cap(),
+                cap: name.max_bytes(),
             });
         }
         if self::header(name, size) != *block {
@@ -231,12 +237,12 @@ impl ArchiveScanner<'_> {
 
     /// Checks the end of the archive. The current block is zero. A second one must follow, then
     /// the end of the file.
-    fn end(mut self) -> Result<Vec<BundleMember>, BundleError> {
-        self.offset += BLOCK;
-        if self.block("the end of the archive")? != ZEROS {
+    fn check_end(mut self) -> Result<Vec<BundleMember>, BundleError> {
+        self.offset += BLOCK_BYTES;
+        if self.peek_block("the end of the archive")? != ZERO_BLOCK {
             return self.refuse(ArchiveError::End);
         }
-        self.offset += BLOCK;
+        self.offset += BLOCK_BYTES;
         match self.remaining() {
             0 => Ok(self.members),
             count => self.refuse(ArchiveError::Trailing { count }),
@@ -255,7 +261,7 @@ pub(super) fn read_at(
         .map_err(|source| BundleError::Io { action: "read the bundle", source })
 }
 
-fn wrong_kind(kind: EntryType, name: &[u8]) -> Option<ArchiveError> {
+fn entry_type_error(kind: EntryType, name: &[u8]) -> Option<ArchiveError> {
     let name = excerpt(name);
     match kind {
         EntryType::Regular => None,
@@ -280,14 +286,14 @@ fn is_text(start: &[u8]) -> bool {
     !whole.is_empty() && !whole.chars().any(|c| c.is_control() && !matches!(c, '\n' | '\r' | '\t'))
 }
 
-fn not_tar(block: &[u8]) -> ArchiveError {
-    const SIGNATURES: [(&[u8], &str); 4] = [
+fn not_tar_error(block: &[u8]) -> ArchiveError {
+    const COMPRESSION_SIGNATURES: [(&[u8], &str); 4] = [
         (b"\x1f\x8b", "gzip"),
         (b"\x28\xb5\x2f\xfd", "zstd"),
         (b"\xfd7zXZ\0", "xz"),
         (b"BZh", "bzip2"),
     ];
-    SIGNATURES
+    COMPRESSION_SIGNATURES
         .iter()
         .find(|(magic, _)| block.starts_with(magic))
         .map_or(ArchiveError::NotTar, |(_, with)| ArchiveError::Compressed { with })

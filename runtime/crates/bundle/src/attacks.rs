@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use runtime_model::digest::{AssetDigest, ComponentDigest};
 
-use super::archive::BLOCK;
+use super::archive::BLOCK_BYTES;
 use super::error::{ArchiveError, BundleError, ReferenceError};
 use super::samples::{
     SampleMember, bundle, bundle_of, catalog_of, component, open, put_together, take_apart,
@@ -222,7 +222,7 @@ fn trailing_bytes_are_rejected() {
         let error = open(&[good.clone(), vec![0; extra]].concat()).unwrap_err();
         assert_eq!(archive_error(error), ArchiveError::Trailing { count: extra as u64 });
     }
-    let error = open(&good[..good.len() - BLOCK as usize]).unwrap_err();
+    let error = open(&good[..good.len() - BLOCK_BYTES as usize]).unwrap_err();
     assert!(matches!(archive_error(error), ArchiveError::Truncated { .. }));
 }
 

@@ -20,7 +20,7 @@ pub(super) enum CanonicalMismatch {
 /// Returns the first difference.
 pub(super) fn check(bytes: &[u8], catalog: &Catalog) -> Result<(), CanonicalMismatch> {
     let mut rest = bytes;
-    pieces(catalog, &mut |expected| {
+    write_chunks(catalog, &mut |expected| {
         let same =
             || rest.iter().zip(expected).take_while(|(found, expected)| found == expected).count();
         rest = rest
@@ -34,7 +34,7 @@ pub(super) fn check(bytes: &[u8], catalog: &Catalog) -> Result<(), CanonicalMism
 /// Returns the canonical form of `catalog`.
 pub(super) fn write(catalog: &Catalog) -> Result<Vec<u8>, CanonicalMismatch> {
     let mut bytes = Vec::new();
-    pieces(catalog, &mut |piece| {
+    write_chunks(catalog, &mut |piece| {
         bytes.extend_from_slice(piece);
         Ok(())
     })?;
@@ -44,7 +44,7 @@ pub(super) fn write(catalog: &Catalog) -> Result<Vec<u8>, CanonicalMismatch> {
 /// Receiver of the pieces of the canonical form.
 type ChunkSink<'s> = &'s mut dyn FnMut(&[u8]) -> Result<(), CanonicalMismatch>;
 
-fn pieces(catalog: &Catalog, sink: ChunkSink<'_>) -> Result<(), CanonicalMismatch> {
+fn write_chunks(catalog: &Catalog, sink: ChunkSink<'_>) -> Result<(), CanonicalMismatch> {
     // All fields are listed in alphabetical order, so that the compiler reports a forgotten new
     // field.
     let Catalog {
@@ -64,63 +64,71 @@ fn pieces(catalog: &Catalog, sink: ChunkSink<'_>) -> Result<(), CanonicalMismatc
         target_facts,
     } = catalog;
     let mut writer = CanonicalWriter(sink);
-    writer.text(r#"{"assets":{"#)?;
-    writer.each(assets.iter(), |writer, (digest, asset)| {
-        writer.piece(digest)?;
-        writer.text(":")?;
-        writer.piece(asset)
+    writer.write_text(r#"{"assets":{"#)?;
+    writer.write_separated(assets.iter(), |writer, (digest, asset)| {
+        writer.write_value(digest)?;
+        writer.write_text(":")?;
+        writer.write_value(asset)
     })?;
-    writer.text("}")?;
-    writer.member("audience", audience)?;
-    writer.member("catalog_version", catalog_version)?;
-    writer.list("edges", edges)?;
-    host.iter().try_for_each(|host| writer.member("host", host))?;
-    writer.member("language_version", language_version)?;
-    writer.member("modules", modules)?;
-    writer.member("node_secrets", node_secrets)?;
-    writer.member("owner", owner)?;
+    writer.write_text("}")?;
+    writer.write_member("audience", audience)?;
+    writer.write_member("catalog_version", catalog_version)?;
+    writer.write_list_member("edges", edges)?;
+    host.iter().try_for_each(|host| writer.write_member("host", host))?;
+    writer.write_member("language_version", language_version)?;
+    writer.write_member("modules", modules)?;
+    writer.write_member("node_secrets", node_secrets)?;
+    writer.write_member("owner", owner)?;
     if !providers.is_empty() {
-        writer.member("providers", providers)?;
+        writer.write_member("providers", providers)?;
     }
-    writer.list("resources", resources)?;
-    writer.list("secrets", secrets)?;
-    writer.member("serial", serial)?;
-    writer.member("target_facts", target_facts)?;
-    writer.text("}")
+    writer.write_list_member("resources", resources)?;
+    writer.write_list_member("secrets", secrets)?;
+    writer.write_member("serial", serial)?;
+    writer.write_member("target_facts", target_facts)?;
+    writer.write_text("}")
 }
 
 struct CanonicalWriter<'s>(ChunkSink<'s>);
 
 impl CanonicalWriter<'_> {
-    fn text(&mut self, text: &str) -> Result<(), CanonicalMismatch> {
+    fn write_text(&mut self, text: &str) -> Result<(), CanonicalMismatch> {
         self.0(text.as_bytes())
     }
 
-    fn piece<T: Serialize>(&mut self, value: &T) -> Result<(), CanonicalMismatch> {
-        self.text(&canonical::text_of_read(value).map_err(CanonicalMismatch::Json)?)
+    fn write_value<T: Serialize>(&mut self, value: &T) -> Result<(), CanonicalMismatch> {
+        self.write_text(&canonical::text_of_parsed(value).map_err(CanonicalMismatch::Json)?)
     }
 
     /// Writes an object member other than the first.
-    fn member<T: Serialize>(&mut self, name: &str, value: &T) -> Result<(), CanonicalMismatch> {
-        self.text(&format!(",\"{name}\":"))?;
-        self.piece(value)
+    fn write_member<T: Serialize>(
+        &mut self,
+        name: &str,
+        value: &T,
+    ) -> Result<(), CanonicalMismatch> {
+        self.write_text(&format!(",\"{name}\":"))?;
+        self.write_value(value)
     }
 
     /// Writes an object member whose value is a list, item by item.
-    fn list<T: Serialize>(&mut self, name: &str, items: &[T]) -> Result<(), CanonicalMismatch> {
-        self.text(&format!(",\"{name}\":["))?;
-        self.each(items.iter(), |writer, item| writer.piece(item))?;
-        self.text("]")
+    fn write_list_member<T: Serialize>(
+        &mut self,
+        name: &str,
+        items: &[T],
+    ) -> Result<(), CanonicalMismatch> {
+        self.write_text(&format!(",\"{name}\":["))?;
+        self.write_separated(items.iter(), |writer, item| writer.write_value(item))?;
+        self.write_text("]")
     }
 
-    fn each<I: Iterator>(
+    fn write_separated<I: Iterator>(
         &mut self,
         items: I,
         mut one: impl FnMut(&mut Self, I::Item) -> Result<(), CanonicalMismatch>,
     ) -> Result<(), CanonicalMismatch> {
         for (index, item) in items.enumerate() {
             if index > 0 {
-                self.text(",")?;
+                self.write_text(",")?;
             }
             one(self, item)?;
         }

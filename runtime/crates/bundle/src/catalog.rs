@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::canonical::{self, CanonicalMismatch};
 use super::error::excerpt;
 use super::invariants;
-use super::limits::{MAX_CATALOG, MAX_JSON_DEPTH};
+use super::limits::{MAX_CATALOG_BYTES, MAX_JSON_DEPTH};
 
 /// Error for an invalid catalog.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -96,27 +96,27 @@ struct Versions {
 /// fields.
 pub fn parse(bytes: &[u8]) -> Result<Catalog, CatalogError> {
     let catalog = parse_within_limits(bytes)?;
-    canonical::check(bytes, &catalog).map_err(not_canonical)?;
+    canonical::check(bytes, &catalog).map_err(not_canonical_error)?;
     invariants::check(&catalog)?;
     Ok(catalog)
 }
 
-fn not_canonical(difference: CanonicalMismatch) -> CatalogError {
+fn not_canonical_error(difference: CanonicalMismatch) -> CatalogError {
     match difference {
         CanonicalMismatch::At(offset) => CatalogError::NotCanonical { offset },
-        CanonicalMismatch::Json(error) => syntax(error),
+        CanonicalMismatch::Json(error) => syntax_error(error),
     }
 }
 
 fn parse_within_limits(bytes: &[u8]) -> Result<Catalog, CatalogError> {
-    if bytes.len() as u64 > MAX_CATALOG {
-        return Err(CatalogError::TooLarge { size: bytes.len() as u64, cap: MAX_CATALOG });
+    if bytes.len() as u64 > MAX_CATALOG_BYTES {
+        return Err(CatalogError::TooLarge { size: bytes.len() as u64, cap: MAX_CATALOG_BYTES });
     }
-    check_text(bytes)?;
-    let versions: Versions = serde_json::from_slice(bytes).map_err(syntax)?;
+    check_depth_and_integers(bytes)?;
+    let versions: Versions = serde_json::from_slice(bytes).map_err(syntax_error)?;
     check_version("catalog", versions.catalog_version, CATALOG_VERSION)?;
     check_version("language", versions.language_version, LANGUAGE_VERSION)?;
-    serde_json::from_slice(bytes).map_err(syntax)
+    serde_json::from_slice(bytes).map_err(syntax_error)
 }
 
 /// Returns the canonical JSON of `catalog`, which [`parse`] converts back to an equal catalog.
@@ -124,7 +124,7 @@ fn parse_within_limits(bytes: &[u8]) -> Result<Catalog, CatalogError> {
 /// # Errors
 /// If the catalog is inconsistent, too large, or has a number that canonical JSON cannot hold.
 pub fn encode(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
-    let bytes = canonical::write(catalog).map_err(not_canonical)?;
+    let bytes = canonical::write(catalog).map_err(not_canonical_error)?;
     if parse_within_limits(&bytes)? != *catalog {
         return Err(CatalogError::rule(
             "a number",
@@ -143,13 +143,13 @@ fn check_version(what: &'static str, found: u64, known: u32) -> Result<(), Catal
     }
 }
 
-fn syntax(error: serde_json::Error) -> CatalogError {
+fn syntax_error(error: serde_json::Error) -> CatalogError {
     CatalogError::Syntax { reason: excerpt(error.to_string().as_bytes()) }
 }
 
 /// Checks the nesting and the integers of a text in one pass, without recursion. Does not check
 /// that it is JSON.
-fn check_text(bytes: &[u8]) -> Result<(), CatalogError> {
+fn check_depth_and_integers(bytes: &[u8]) -> Result<(), CatalogError> {
     let (mut depth, mut offset) = (0_usize, 0);
     while offset < bytes.len() {
         match bytes[offset] {
@@ -160,7 +160,7 @@ fn check_text(bytes: &[u8]) -> Result<(), CatalogError> {
             b'[' | b'{' => depth += 1,
             b']' | b'}' => depth = depth.saturating_sub(1),
             b'0'..=b'9' => {
-                let number = number(&bytes[offset..]);
+                let number = leading_number(&bytes[offset..]);
                 check_integer(number, offset)?;
                 offset += number.len() - 1;
             }
@@ -182,7 +182,7 @@ fn skip_string(bytes: &[u8], start: usize) -> usize {
 }
 
 /// Returns the digits, point and exponent at the start of `bytes`.
-fn number(bytes: &[u8]) -> &[u8] {
+fn leading_number(bytes: &[u8]) -> &[u8] {
     let is_part = |byte: &u8| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-');
     &bytes[..bytes.iter().take_while(|byte| is_part(byte)).count()]
 }

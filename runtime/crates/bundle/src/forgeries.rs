@@ -65,7 +65,7 @@ fn with_manifest(manifest: &[u8], blobs: &[&[u8]]) -> Vec<u8> {
     let mut entries: Vec<_> = blobs.iter().map(|content| blob(content)).collect();
     entries.push(blob(manifest));
     entries.push(document(MemberName::Index, &oci::render_index(named)));
-    entries.push(document(MemberName::Layout, oci::LAYOUT));
+    entries.push(document(MemberName::Layout, oci::LAYOUT_CONTENT));
     sort(&mut entries);
     put_together(&entries)
 }

@@ -11,7 +11,7 @@ use runtime_model::digest::{AssetDigest, ComponentDigest};
 use runtime_model::expression::Expression;
 
 use super::invariants::check;
-use super::limits::MAX_ASSET;
+use super::limits::MAX_ASSET_BYTES;
 use super::samples::{assets, catalog_of, component, resource};
 
 /// Returns a catalog with two resources, `motd` before `issue`.
@@ -134,7 +134,7 @@ fn assets_must_match_references() {
     let unnamed = error_after(|catalog| deferred(catalog, "other"));
     assert!(unnamed.ends_with("the source `other` is not one of its attributes"), "{unnamed}");
     let large = error_after(|catalog| {
-        catalog.assets.values_mut().for_each(|asset| asset.size = MAX_ASSET + 1)
+        catalog.assets.values_mut().for_each(|asset| asset.size = MAX_ASSET_BYTES + 1)
     });
     assert!(large.ends_with("it exceeds the limit of 8589934591 bytes"), "{large}");
 }

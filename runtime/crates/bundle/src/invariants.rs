@@ -21,10 +21,10 @@ use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::key::Key;
 
 use super::catalog::CatalogError;
-use super::limits::{MAX_ASSET, MAX_EDGES, MAX_RESOURCES};
+use super::limits::{MAX_ASSET_BYTES, MAX_EDGES, MAX_RESOURCES};
 
 /// Maximum length of names that [`check_word`] checks, in bytes.
-const MAX_WORD: usize = 127;
+const MAX_WORD_BYTES: usize = 127;
 
 /// Checks all rules. Returns the first violation.
 pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
@@ -60,7 +60,7 @@ fn check_unique(catalog: &Catalog) -> Result<BTreeMap<&ResourceId, usize>, Catal
     let mut order = BTreeMap::new();
     for (position, resource) in catalog.resources.iter().enumerate() {
         if order.insert(&resource.id, position).is_some() {
-            return Err(refuse(resource, "it is declared twice"));
+            return Err(rule_error(resource, "it is declared twice"));
         }
     }
     Ok(order)
@@ -156,15 +156,15 @@ fn check_assets(catalog: &Catalog) -> Result<(), CatalogError> {
     for resource in &catalog.resources {
         let digests = asset_digests(resource);
         if let Some(missing) = digests.iter().find(|digest| !catalog.assets.contains_key(*digest)) {
-            return Err(refuse(resource, &format!("its asset `{missing}` is not in `assets`")));
+            return Err(rule_error(resource, &format!("its asset `{missing}` is not in `assets`")));
         }
         named.extend(digests);
     }
     for (digest, asset) in &catalog.assets {
-        if asset.size > MAX_ASSET {
+        if asset.size > MAX_ASSET_BYTES {
             return Err(CatalogError::rule(
                 format!("asset `{digest}`"),
-                format!("it exceeds the limit of {MAX_ASSET} bytes"),
+                format!("it exceeds the limit of {MAX_ASSET_BYTES} bytes"),
             ));
         }
         if !named.contains(digest) {
@@ -194,7 +194,7 @@ fn check_exports(
             _ => {}
         });
         if let Some(unknown) = unknown {
-            return Err(refuse(
+            return Err(rule_error(
                 resource,
                 &format!("it reads `{unknown}`, which is not in the catalog"),
             ));
@@ -205,24 +205,24 @@ fn check_exports(
 
 fn check_resource(resource: &Resource) -> Result<(), CatalogError> {
     if resource.source.line == 0 || resource.source.column == 0 {
-        return Err(refuse(resource, "the line and column of its source must be at least 1"));
+        return Err(rule_error(resource, "the line and column of its source must be at least 1"));
     }
     check_timeout(resource, resource.timeout_ms.unwrap_or(1))?;
-    check_ascends(resource, "claims", &resource.claims)?;
-    check_ascends(resource, "effects", &resource.effects)?;
-    check_ascends(resource, "affected paths", &resource.affected_paths)?;
+    check_ascending(resource, "claims", &resource.claims)?;
+    check_ascending(resource, "effects", &resource.effects)?;
+    check_ascending(resource, "affected paths", &resource.affected_paths)?;
     resource.claims.iter().try_for_each(|claim| check_claim(resource, claim))?;
     resource.effects.iter().try_for_each(|effect| check_effect(resource, effect))?;
     resource.affected_paths.iter().try_for_each(|path| check_path(resource, path))?;
     if let Some(problem) = resource.health.iter().find_map(Health::problem) {
-        return Err(refuse(resource, problem));
+        return Err(rule_error(resource, problem));
     }
     if resource
         .control
         .as_ref()
         .is_some_and(|control| control.if_.is_none() && control.unless.is_none())
     {
-        return Err(refuse(resource, "its `control` is empty"));
+        return Err(rule_error(resource, "its `control` is empty"));
     }
     match &resource.state {
         CatalogState::Compiled { semantics, .. } => check_semantics(resource, semantics),
@@ -232,7 +232,7 @@ fn check_resource(resource: &Resource) -> Result<(), CatalogError> {
                 resource.footprint() == Footprint::default() && resource.providers.is_none();
             match is_empty && resource.control.as_deref().is_some_and(Control::always_skips) {
                 true => Ok(()),
-                false => Err(refuse(
+                false => Err(rule_error(
                     resource,
                     "a skipped state needs a constant `control`, and no claims, effects or providers",
                 )),
@@ -247,12 +247,12 @@ fn check_deferred(
     blocks: &[DeferredBlock],
 ) -> Result<(), CatalogError> {
     if blocks.len() > MAX_CHILD_BLOCKS {
-        return Err(refuse(resource, &format!("it has more than {MAX_CHILD_BLOCKS} blocks")));
+        return Err(rule_error(resource, &format!("it has more than {MAX_CHILD_BLOCKS} blocks")));
     }
     for block in blocks {
         check_word(resource, "block", &block.name)?;
         if block.label.as_deref().is_some_and(|label| !is_label(label)) {
-            return Err(refuse(
+            return Err(rule_error(
                 resource,
                 &format!("a block `{}` has an invalid label: {LABEL_RULE}", block.name),
             ));
@@ -264,7 +264,7 @@ fn check_deferred(
     match sources.keys().find(|path| !names_attribute(resource, path)) {
         Some(path) => {
             let path: String = truncate(path, 80);
-            Err(refuse(resource, &format!("the source `{path}` is not one of its attributes")))
+            Err(rule_error(resource, &format!("the source `{path}` is not one of its attributes")))
         }
         None => Ok(()),
     }
@@ -282,12 +282,12 @@ fn names_attribute(resource: &Resource, path: &str) -> bool {
 
 fn check_semantics(resource: &Resource, semantics: &Semantics) -> Result<(), CatalogError> {
     check_timeout(resource, semantics.timeout_ms)?;
-    check_ascends(resource, "capabilities", &semantics.capabilities)?;
-    check_ascends(resource, "assets", &semantics.assets)?;
-    check_ascends(resource, "prerequisites", &semantics.prerequisites)?;
+    check_ascending(resource, "capabilities", &semantics.capabilities)?;
+    check_ascending(resource, "assets", &semantics.assets)?;
+    check_ascending(resource, "prerequisites", &semantics.prerequisites)?;
     for capability in &semantics.capabilities {
         let Some((interface, action)) = capability.split_once('.') else {
-            return Err(refuse(
+            return Err(rule_error(
                 resource,
                 &format!("the capability `{capability}` must have the form INTERFACE.ACTION"),
             ));
@@ -302,7 +302,7 @@ fn check_timeout(resource: &Resource, timeout_ms: u64) -> Result<(), CatalogErro
     if (1..=MAX_TIMEOUT_MS).contains(&timeout_ms) {
         return Ok(());
     }
-    Err(refuse(resource, &format!("its timeout must be between 1 and {MAX_TIMEOUT_MS} ms")))
+    Err(rule_error(resource, &format!("its timeout must be between 1 and {MAX_TIMEOUT_MS} ms")))
 }
 
 fn check_claim(resource: &Resource, claim: &Claim) -> Result<(), CatalogError> {
@@ -317,9 +317,9 @@ fn check_claim(resource: &Resource, claim: &Claim) -> Result<(), CatalogError> {
 fn check_effect(resource: &Resource, effect: &Effect) -> Result<(), CatalogError> {
     check_domain(resource, &effect.domain)?;
     if effect.actions.is_empty() {
-        return Err(refuse(resource, "an effect has no actions"));
+        return Err(rule_error(resource, "an effect has no actions"));
     }
-    check_ascends(resource, "actions", &effect.actions)?;
+    check_ascending(resource, "actions", &effect.actions)?;
     effect.actions.iter().try_for_each(|action| check_word(resource, "action", action))?;
     if effect.domain == "path" {
         check_path(resource, &effect.key)
@@ -337,7 +337,7 @@ fn check_domain(resource: &Resource, domain: &str) -> Result<(), CatalogError> {
         Some((owner, word)) if owner == resource.id.type_name.as_str() => {
             check_word(resource, "domain", word)
         }
-        _ => Err(refuse(
+        _ => Err(rule_error(
             resource,
             &format!(
                 "unknown domain `{domain}`: expected a domain of the host or of its resource type"
@@ -348,7 +348,7 @@ fn check_domain(resource: &Resource, domain: &str) -> Result<(), CatalogError> {
 
 fn check_key(resource: &Resource, key: &Key) -> Result<(), CatalogError> {
     if key.0.is_empty() || key.0.contains(&0) {
-        return Err(refuse(
+        return Err(rule_error(
             resource,
             "the key of a claim or effect is empty or contains a NUL byte",
         ));
@@ -367,31 +367,35 @@ fn check_path(resource: &Resource, path: &Key) -> Result<(), CatalogError> {
     if absolute && (is_root || (whole.len() > 1 && parts.all(plain))) {
         return Ok(());
     }
-    Err(refuse(resource, &format!("`{path}` is not a normalized absolute path")))
+    Err(rule_error(resource, &format!("`{path}` is not a normalized absolute path")))
 }
 
 /// Accepts lower-case letters, digits, `_` and `-`.
 fn check_word(resource: &Resource, what: &str, word: &str) -> Result<(), CatalogError> {
     let plain = word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-'));
-    if plain && !word.is_empty() && word.len() <= MAX_WORD {
+    if plain && !word.is_empty() && word.len() <= MAX_WORD_BYTES {
         return Ok(());
     }
     let word: String = truncate(word, 80);
-    Err(refuse(resource, &format!("`{word}` is not a valid {what}")))
+    Err(rule_error(resource, &format!("`{word}` is not a valid {what}")))
 }
 
-fn check_ascends<T: Ord>(resource: &Resource, what: &str, items: &[T]) -> Result<(), CatalogError> {
-    if ascends(items) {
+fn check_ascending<T: Ord>(
+    resource: &Resource,
+    what: &str,
+    items: &[T],
+) -> Result<(), CatalogError> {
+    if is_ascending(items) {
         Ok(())
     } else {
-        Err(refuse(resource, &format!("its {what} are out of order or contain a duplicate")))
+        Err(rule_error(resource, &format!("its {what} are out of order or contain a duplicate")))
     }
 }
 
-fn ascends<T: Ord>(items: &[T]) -> bool {
+fn is_ascending<T: Ord>(items: &[T]) -> bool {
     items.windows(2).all(|pair| pair[0] < pair[1])
 }
 
-fn refuse(resource: &Resource, rule: &str) -> CatalogError {
+fn rule_error(resource: &Resource, rule: &str) -> CatalogError {
     CatalogError::rule(format!("resource `{}`", resource.id), rule)
 }

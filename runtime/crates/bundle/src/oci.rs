@@ -12,7 +12,7 @@ use super::error::{DocumentError, excerpt};
 use super::limits::{MAX_ASSETS, MAX_COMPONENTS};
 
 /// Complete content of `oci-layout`.
-pub(super) const LAYOUT: &[u8] = br#"{"imageLayoutVersion":"1.0.0"}"#;
+pub(super) const LAYOUT_CONTENT: &[u8] = br#"{"imageLayoutVersion":"1.0.0"}"#;
 
 /// Artifact type in the OCI manifest.
 pub const ARTIFACT_TYPE: &str = "application/vnd.runtime.bundle.v1";
@@ -123,7 +123,7 @@ pub(super) fn parse_index(bytes: &[u8]) -> Result<BlobReference<BlobDigest>, Doc
     let reference = BlobReference { digest: manifest.digest, size: manifest.size };
     check_field("artifactType", &manifest.artifact_type, ARTIFACT_TYPE)?;
     check_field("mediaType", &manifest.media_type, MANIFEST_TYPE)?;
-    check_same(bytes, &render_index(reference))?;
+    check_same_bytes(bytes, &render_index(reference))?;
     Ok(reference)
 }
 
@@ -151,16 +151,16 @@ pub(super) fn parse_manifest(bytes: &[u8]) -> Result<OciManifest, DocumentError>
     check_layers(&document.layers)?;
     let manifest = OciManifest {
         catalog: BlobReference { digest: document.config.digest, size: document.config.size },
-        components: parts(&document.layers, LayerType::Component),
-        assets: parts(&document.layers, LayerType::Asset),
-        secrets: parts(&document.layers, LayerType::Secrets).first().copied(),
+        components: references_of_type(&document.layers, LayerType::Component),
+        assets: references_of_type(&document.layers, LayerType::Asset),
+        secrets: references_of_type(&document.layers, LayerType::Secrets).first().copied(),
     };
     let secret_layers =
         document.layers.iter().filter(|layer| layer.media_type == LayerType::Secrets).count();
     check_count("secrets layers", secret_layers, 1)?;
     check_count("components", manifest.components.len(), MAX_COMPONENTS)?;
     check_count("assets", manifest.assets.len(), MAX_ASSETS)?;
-    check_same(bytes, &render_manifest(&manifest))?;
+    check_same_bytes(bytes, &render_manifest(&manifest))?;
     Ok(manifest)
 }
 
@@ -172,7 +172,10 @@ fn layer<K>(media_type: LayerType, part: &BlobReference<TypedDigest<K>>) -> Laye
     }
 }
 
-fn parts<K>(layers: &[LayerDescriptor], kind: LayerType) -> Vec<BlobReference<TypedDigest<K>>> {
+fn references_of_type<K>(
+    layers: &[LayerDescriptor],
+    kind: LayerType,
+) -> Vec<BlobReference<TypedDigest<K>>> {
     let of_kind = layers.iter().filter(|layer| layer.media_type == kind);
     of_kind
         .map(|layer| BlobReference {
@@ -203,7 +206,7 @@ fn check_field(
 }
 
 /// Checks that both are the same bytes.
-pub(super) fn check_same(found: &[u8], expected: &[u8]) -> Result<(), DocumentError> {
+pub(super) fn check_same_bytes(found: &[u8], expected: &[u8]) -> Result<(), DocumentError> {
     match first_difference(found, expected) {
         Some(offset) => Err(DocumentError::NotCanonical { offset }),
         None => Ok(()),

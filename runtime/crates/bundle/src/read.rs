@@ -13,10 +13,12 @@ use runtime_model::secret::Secrets;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use super::archive::{BLOCK, BlobDigest, BundleMember, ByteRange, MemberName, read_at, scan};
+use super::archive::{BLOCK_BYTES, BlobDigest, BundleMember, ByteRange, MemberName, read_at, scan};
 use super::error::{BundleError, DocumentError, ReferenceError};
-use super::limits::{MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_MANIFEST, MAX_SECRETS};
-use super::oci::{self, BlobReference, LAYOUT, OciManifest};
+use super::limits::{
+    MAX_BUNDLE_BYTES, MAX_CATALOG_BYTES, MAX_COMPONENT_BYTES, MAX_MANIFEST_BYTES, MAX_SECRETS_BYTES,
+};
+use super::oci::{self, BlobReference, LAYOUT_CONTENT, OciManifest};
 use super::source::{FileSource, ReadAhead, ReadAt};
 use super::{catalog, secrets};
 
@@ -24,7 +26,7 @@ use super::{catalog, secrets};
 pub(super) const COMPONENT_PREAMBLE: &[u8; 8] = b"\0asm\x0d\0\x01\0";
 
 /// Buffer size for reading assets, in bytes.
-const CHUNK: usize = 128 << 10;
+const READ_BUFFER_BYTES: usize = 128 << 10;
 
 /// An open bundle with valid structure and digests. Cheap to clone.
 ///
@@ -65,8 +67,8 @@ impl Bundle {
     }
 
     fn from_source(source: Box<dyn ReadAt>) -> Result<Self, BundleError> {
-        if source.len() > MAX_BUNDLE {
-            return Err(BundleError::TooLarge { size: source.len(), cap: MAX_BUNDLE });
+        if source.len() > MAX_BUNDLE_BYTES {
+            return Err(BundleError::TooLarge { size: source.len(), cap: MAX_BUNDLE_BYTES });
         }
         let ahead = ReadAhead::new(&*source);
         let members = scan(&ahead)?;
@@ -110,7 +112,7 @@ impl Bundle {
         // The index has one block. Two of `oci-layout` and two empty ones follow.
         let block = read_span(
             source,
-            ByteRange { offset: source.len().checked_sub(5 * BLOCK)?, size: BLOCK },
+            ByteRange { offset: source.len().checked_sub(5 * BLOCK_BYTES)?, size: BLOCK_BYTES },
         )
         .ok()?;
         let index = oci::parse_index(block.split(|byte| *byte == 0).next()?).ok()?;
@@ -173,7 +175,7 @@ impl Bundle {
 
     /// Returns the size of an asset, in bytes.
     pub fn asset_size(&self, digest: AssetDigest) -> Result<u64, BundleError> {
-        self.span(digest).map(|span| span.size)
+        self.asset_range(digest).map(|span| span.size)
     }
 
     /// Returns a reader for the bytes of an asset, which checks the digest while reading.
@@ -181,7 +183,7 @@ impl Bundle {
     /// If the file changed since it was opened, the last read fails with
     /// [`io::ErrorKind::InvalidData`]. The caller must then discard everything that it read.
     pub fn asset_reader(&self, digest: AssetDigest) -> Result<AssetReader, BundleError> {
-        let span = self.span(digest)?;
+        let span = self.asset_range(digest)?;
         Ok(AssetReader {
             bundle: self.clone(),
             digest,
@@ -191,7 +193,7 @@ impl Bundle {
         })
     }
 
-    fn span(&self, digest: AssetDigest) -> Result<ByteRange, BundleError> {
+    fn asset_range(&self, digest: AssetDigest) -> Result<ByteRange, BundleError> {
         self.inner.assets.get(&digest).copied().ok_or(BundleError::NoSuchAsset(digest))
     }
 
@@ -287,7 +289,7 @@ fn read_documents(
     members: &[BundleMember],
 ) -> Result<(BundleDigest, OciManifest), BundleError> {
     let layout = read_document(source, members, MemberName::Layout)?;
-    oci::check_same(&layout, LAYOUT)
+    oci::check_same_bytes(&layout, LAYOUT_CONTENT)
         .map_err(|source| BundleError::Document { document: "oci-layout", source })?;
     let index = read_document(source, members, MemberName::Index)?;
     let named = oci::parse_index(&index)
@@ -317,8 +319,8 @@ fn read_manifest(
     named: BlobReference<BlobDigest>,
 ) -> Result<Vec<u8>, BundleError> {
     let span = find_blob(members, "OCI manifest", named.digest, named.size)?;
-    if span.size > MAX_MANIFEST {
-        let source = DocumentError::TooLarge { size: span.size, cap: MAX_MANIFEST };
+    if span.size > MAX_MANIFEST_BYTES {
+        let source = DocumentError::TooLarge { size: span.size, cap: MAX_MANIFEST_BYTES };
         return Err(BundleError::Document { document: "OCI manifest", source });
     }
     read_blob(source, "OCI manifest", named.digest, span)
@@ -349,12 +351,12 @@ impl BlobRanges {
                 .transpose()?,
         };
         if let Some(part) = &manifest.secrets {
-            check_cap("secrets layer", part.digest, part.size, MAX_SECRETS)?;
+            check_cap("secrets layer", part.digest, part.size, MAX_SECRETS_BYTES)?;
             blobs.check_secrets_layer_is_distinct(part.digest)?;
         }
-        check_cap("catalog", catalog.digest, catalog.size, MAX_CATALOG)?;
+        check_cap("catalog", catalog.digest, catalog.size, MAX_CATALOG_BYTES)?;
         for part in &manifest.components {
-            check_cap("component", part.digest, part.size, MAX_COMPONENT)?;
+            check_cap("component", part.digest, part.size, MAX_COMPONENT_BYTES)?;
         }
         blobs.check_all_referenced(members, digest, manifest)?;
         Ok(blobs)
@@ -520,7 +522,8 @@ fn check_blob<K>(
     span: ByteRange,
 ) -> Result<(), BundleError> {
     let mut hasher = Sha256::new();
-    let chunk = |left: u64| usize::try_from(left).unwrap_or(CHUNK).min(CHUNK);
+    let chunk =
+        |left: u64| usize::try_from(left).unwrap_or(READ_BUFFER_BYTES).min(READ_BUFFER_BYTES);
     let mut buffer = vec![0; chunk(span.size)];
     let (mut offset, mut left) = (span.offset, span.size);
     while left > 0 {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 
-use super::limits::{MAX_ASSET, MAX_COMPONENT};
+use super::limits::{MAX_ASSET_BYTES, MAX_COMPONENT_BYTES};
 use super::samples::{self, assets, bundle_of, component};
 use super::{AssetContent, AssetFile, Bundle, BundleAsset, WriteError, catalog, write};
 
@@ -116,9 +116,9 @@ fn write_rejects_unreadable_parts() {
     let error = bundle_of(b"{}", &[core_module], &[]).unwrap_err();
     assert!(matches!(error, WriteError::NotComponent { .. }), "{error}");
     let mut large = assets(&[b""]);
-    large[0].size = MAX_ASSET + 1;
+    large[0].size = MAX_ASSET_BYTES + 1;
     assert!(matches!(bundle_of(b"{}", &[], &large).unwrap_err(), WriteError::TooLarge { .. }));
-    let large = component(&vec![0; MAX_COMPONENT as usize - 7]);
+    let large = component(&vec![0; MAX_COMPONENT_BYTES as usize - 7]);
     assert!(matches!(bundle_of(b"{}", &[&large], &[]).unwrap_err(), WriteError::TooLarge { .. }));
     assert!(bundle_of(b"{}", &[&large[..large.len() - 1]], &[]).is_ok());
 }

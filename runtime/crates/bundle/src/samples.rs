@@ -12,7 +12,7 @@ use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 use serde_json::json;
 use tar::Header;
 
-use super::archive::{BLOCK, padding, scan};
+use super::archive::{BLOCK_BYTES, padding, scan};
 use super::catalog;
 use super::error::BundleError;
 use super::read::{Bundle, COMPONENT_PREAMBLE};
@@ -160,7 +160,7 @@ pub(super) fn take_apart(bytes: &[u8]) -> Vec<SampleMember> {
     let entry = |member: super::archive::BundleMember| {
         let start = member.span.offset as usize;
         SampleMember {
-            header: Header::from_byte_slice(&bytes[start - BLOCK as usize..start]).clone(),
+            header: Header::from_byte_slice(&bytes[start - BLOCK_BYTES as usize..start]).clone(),
             content: bytes[start..start + member.span.size as usize].to_vec(),
         }
     };
@@ -175,6 +175,6 @@ pub(super) fn put_together(entries: &[SampleMember]) -> Vec<u8> {
         bytes.extend(&entry.content);
         bytes.resize(bytes.len() + padding(entry.content.len() as u64) as usize, 0);
     }
-    bytes.resize(bytes.len() + 2 * BLOCK as usize, 0);
+    bytes.resize(bytes.len() + 2 * BLOCK_BYTES as usize, 0);
     bytes
 }

@@ -12,8 +12,8 @@ use serde_json::Value as Json;
 use zeroize::Zeroizing;
 
 use super::error::DocumentError;
-use super::limits::MAX_SECRETS;
-use super::oci::check_same;
+use super::limits::MAX_SECRETS_BYTES;
+use super::oci::check_same_bytes;
 
 /// Length of the salt, in bytes.
 pub const SALT_BYTES: usize = 32;
@@ -68,8 +68,8 @@ struct Document {
 /// # Errors
 /// If the layer is invalid. The error omits the parser's message, which would quote the content.
 pub(super) fn parse(bytes: &[u8]) -> Result<Secrets, DocumentError> {
-    if bytes.len() as u64 > MAX_SECRETS {
-        return Err(DocumentError::TooLarge { size: bytes.len() as u64, cap: MAX_SECRETS });
+    if bytes.len() as u64 > MAX_SECRETS_BYTES {
+        return Err(DocumentError::TooLarge { size: bytes.len() as u64, cap: MAX_SECRETS_BYTES });
     }
     let wrong = |reason: &str| DocumentError::Syntax { reason: reason.to_owned() };
     let document: Document =
@@ -88,7 +88,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Secrets, DocumentError> {
         .map(value)
         .collect::<Result<Secrets, runtime_model::ids::NameError>>();
     let values = values.map_err(|_| wrong("`values` contains an invalid secret slot"))?;
-    check_same(bytes, &render(&values, &document.salt))?;
+    check_same_bytes(bytes, &render(&values, &document.salt))?;
     Ok(values)
 }
 
@@ -141,10 +141,10 @@ mod tests {
             let error = parse(form.as_bytes()).unwrap_err();
             assert!(!format!("{error} {error:?}").contains("hunter"), "{error:?}");
         }
-        let size = MAX_SECRETS + 1;
+        let size = MAX_SECRETS_BYTES + 1;
         assert_eq!(
             parse(&vec![b' '; size as usize]),
-            Err(DocumentError::TooLarge { size, cap: MAX_SECRETS })
+            Err(DocumentError::TooLarge { size, cap: MAX_SECRETS_BYTES })
         );
     }
 

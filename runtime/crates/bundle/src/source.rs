@@ -25,7 +25,7 @@ pub(super) trait ReadAt: Send + Sync {
 }
 
 /// Number of bytes that [`ReadAhead`] reads at once.
-const AHEAD: usize = 32 << 10;
+const READ_AHEAD_BYTES: usize = 32 << 10;
 
 /// Serves small reads at ascending offsets with few system calls.
 pub(super) struct ReadAhead<'s> {
@@ -36,7 +36,7 @@ pub(super) struct ReadAhead<'s> {
 
 impl<'s> ReadAhead<'s> {
     pub(super) fn new(source: &'s dyn ReadAt) -> Self {
-        Self { source, last: Mutex::new((0, Vec::with_capacity(AHEAD).into())) }
+        Self { source, last: Mutex::new((0, Vec::with_capacity(READ_AHEAD_BYTES).into())) }
     }
 }
 
@@ -46,12 +46,13 @@ impl ReadAt for ReadAhead<'_> {
     }
 
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        if buffer.len() >= AHEAD {
+        if buffer.len() >= READ_AHEAD_BYTES {
             return self.source.read_exact_at(buffer, offset);
         }
         let (start, bytes) = &mut *self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if offset < *start || offset + buffer.len() as u64 > *start + bytes.len() as u64 {
-            bytes.resize(self.len().saturating_sub(offset).min(AHEAD as u64) as usize, 0);
+            bytes
+                .resize(self.len().saturating_sub(offset).min(READ_AHEAD_BYTES as u64) as usize, 0);
             *start = offset;
             self.source.read_exact_at(bytes, offset).inspect_err(|_| bytes.clear())?;
         }

@@ -10,16 +10,17 @@ use std::sync::Arc;
 use runtime_model::digest::{AssetDigest, BundleDigest, CatalogDigest, ComponentDigest};
 use sha2::{Digest as _, Sha256};
 
-use super::archive::{BLOCK, BlobDigest, MemberName, header, padding};
+use super::archive::{BLOCK_BYTES, BlobDigest, MemberName, header, padding};
 use super::limits::{
-    MAX_ASSET, MAX_ASSETS, MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_COMPONENTS, MAX_SECRETS,
+    MAX_ASSET_BYTES, MAX_ASSETS, MAX_BUNDLE_BYTES, MAX_CATALOG_BYTES, MAX_COMPONENT_BYTES,
+    MAX_COMPONENTS, MAX_SECRETS_BYTES,
 };
-use super::oci::{self, BlobReference, LAYOUT, OciManifest};
+use super::oci::{self, BlobReference, LAYOUT_CONTENT, OciManifest};
 use super::read::COMPONENT_PREAMBLE;
 use super::secrets::SecretLayer;
 
 /// Buffer size for copying assets, in bytes.
-const CHUNK: usize = 128 << 10;
+const COPY_BUFFER_BYTES: usize = 128 << 10;
 
 /// Asset to add to a bundle.
 #[derive(Debug, Clone)]
@@ -137,9 +138,9 @@ pub fn write(
         Some(directory) if !directory.as_os_str().is_empty() => directory,
         _ => Path::new("."),
     };
-    let mut staged = new_file(directory, secrets.is_some())
+    let mut staged = create_temporary_file(directory, secrets.is_some())
         .map_err(failed("create a temporary file next to"))?;
-    let mut output = BufWriter::with_capacity(CHUNK, staged.as_file_mut());
+    let mut output = BufWriter::with_capacity(COPY_BUFFER_BYTES, staged.as_file_mut());
     parts.write_to(&mut BundleOutput { writer: &mut output, path })?;
     output.flush().map_err(failed("write"))?;
     drop(output);
@@ -161,7 +162,7 @@ pub fn write_temporary(
     let failed =
         |action| move |source| WriteError::Io { action, path: directory.to_owned(), source };
     let file = tempfile::tempfile_in(directory).map_err(failed("create a temporary file in"))?;
-    let mut output = BufWriter::with_capacity(CHUNK, &file);
+    let mut output = BufWriter::with_capacity(COPY_BUFFER_BYTES, &file);
     parts.write_to(&mut BundleOutput { writer: &mut output, path: directory })?;
     output.flush().map_err(failed("write a temporary file in"))?;
     drop(output);
@@ -182,7 +183,7 @@ pub fn measure(
 
 /// Creates a temporary file in `directory`. A `private` file has mode 0600, any other the default
 /// permissions.
-fn new_file(directory: &Path, private: bool) -> io::Result<tempfile::NamedTempFile> {
+fn create_temporary_file(directory: &Path, private: bool) -> io::Result<tempfile::NamedTempFile> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(".bundle-").suffix(".tmp");
     #[cfg(unix)]
@@ -225,20 +226,20 @@ pub(super) struct BundleOutput<'a> {
 }
 
 impl BundleOutput<'_> {
-    fn put(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
+    fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
         let failed =
             |source| WriteError::Io { action: "write", path: self.path.to_owned(), source };
         self.writer.write_all(bytes).map_err(failed)
     }
 
-    fn member(&mut self, name: MemberName, bytes: &[u8]) -> Result<(), WriteError> {
-        self.put(&header(name, bytes.len() as u64))?;
-        self.put(bytes)?;
+    fn write_member(&mut self, name: MemberName, bytes: &[u8]) -> Result<(), WriteError> {
+        self.write_bytes(&header(name, bytes.len() as u64))?;
+        self.write_bytes(bytes)?;
         self.pad(bytes.len() as u64)
     }
 
     fn pad(&mut self, size: u64) -> Result<(), WriteError> {
-        self.put(&[0; BLOCK as usize][..padding(size) as usize])
+        self.write_bytes(&[0; BLOCK_BYTES as usize][..padding(size) as usize])
     }
 }
 
@@ -249,7 +250,7 @@ impl<'a> BundleParts<'a> {
         assets: &'a [BundleAsset],
         secrets: Option<&'a SecretLayer>,
     ) -> Result<Self, WriteError> {
-        check_size("the catalog", catalog.len() as u64, MAX_CATALOG)?;
+        check_size("the catalog", catalog.len() as u64, MAX_CATALOG_BYTES)?;
         let catalog_digest = CatalogDigest::of(catalog);
         let mut blobs = BTreeMap::from([(
             BlobDigest::from_bytes(*catalog_digest.bytes()),
@@ -264,7 +265,7 @@ impl<'a> BundleParts<'a> {
         let index = oci::render_index(BlobReference { digest, size: manifest.len() as u64 });
         blobs.insert(digest, BlobSource::Manifest(manifest));
         let parts = Self { blobs, index, digest: BundleDigest::from_bytes(*digest.bytes()) };
-        check_size("the bundle", parts.size(), MAX_BUNDLE)?;
+        check_size("the bundle", parts.size(), MAX_BUNDLE_BYTES)?;
         Ok(parts)
     }
 
@@ -274,23 +275,26 @@ impl<'a> BundleParts<'a> {
 
     /// Returns the size of the whole archive, in bytes.
     fn size(&self) -> u64 {
-        let member = |size: u64| BLOCK + size.next_multiple_of(BLOCK);
+        let member = |size: u64| BLOCK_BYTES + size.next_multiple_of(BLOCK_BYTES);
         let blobs: u64 = self.blobs.values().map(|blob| member(blob.size())).sum();
-        blobs + member(self.index.len() as u64) + member(LAYOUT.len() as u64) + 2 * BLOCK
+        blobs
+            + member(self.index.len() as u64)
+            + member(LAYOUT_CONTENT.len() as u64)
+            + 2 * BLOCK_BYTES
     }
 
     pub(super) fn write_to(&self, output: &mut BundleOutput<'_>) -> Result<(), WriteError> {
         for (digest, blob) in &self.blobs {
             let name = MemberName::Blob(*digest);
             match blob {
-                BlobSource::Bytes(bytes) => output.member(name, bytes)?,
-                BlobSource::Manifest(bytes) => output.member(name, bytes)?,
+                BlobSource::Bytes(bytes) => output.write_member(name, bytes)?,
+                BlobSource::Manifest(bytes) => output.write_member(name, bytes)?,
                 BlobSource::Asset(asset) => write_asset(output, name, asset)?,
             }
         }
-        output.member(MemberName::Index, &self.index)?;
-        output.member(MemberName::Layout, LAYOUT)?;
-        output.put(&[0; 2 * BLOCK as usize])
+        output.write_member(MemberName::Index, &self.index)?;
+        output.write_member(MemberName::Layout, LAYOUT_CONTENT)?;
+        output.write_bytes(&[0; 2 * BLOCK_BYTES as usize])
     }
 }
 
@@ -310,7 +314,7 @@ fn add_components<'a>(
 ) -> Result<Vec<BlobReference<ComponentDigest>>, WriteError> {
     let mut references = BTreeMap::new();
     for (digest, bytes) in components {
-        check_size(format!("the component `{digest}`"), bytes.len() as u64, MAX_COMPONENT)?;
+        check_size(format!("the component `{digest}`"), bytes.len() as u64, MAX_COMPONENT_BYTES)?;
         if !bytes.starts_with(COMPONENT_PREAMBLE) || ComponentDigest::of(bytes) != *digest {
             return Err(WriteError::NotComponent { digest: *digest });
         }
@@ -327,7 +331,7 @@ fn add_assets<'a>(
 ) -> Result<Vec<BlobReference<AssetDigest>>, WriteError> {
     let mut references = BTreeMap::new();
     for asset in assets {
-        check_size(format_args!("the asset `{}`", asset.digest), asset.size, MAX_ASSET)?;
+        check_size(format_args!("the asset `{}`", asset.digest), asset.size, MAX_ASSET_BYTES)?;
         // The same asset may occur twice, or have the bytes of a component.
         let blob = blobs
             .entry(BlobDigest::from_bytes(*asset.digest.bytes()))
@@ -346,7 +350,7 @@ fn add_secrets<'a>(
     layer: &'a SecretLayer,
 ) -> Result<BlobReference<BlobDigest>, WriteError> {
     let bytes = layer.bytes();
-    check_size("the secrets layer", bytes.len() as u64, MAX_SECRETS)?;
+    check_size("the secrets layer", bytes.len() as u64, MAX_SECRETS_BYTES)?;
     let digest = BlobDigest::of(bytes);
     blobs.insert(digest, BlobSource::Bytes(bytes));
     Ok(BlobReference { digest, size: bytes.len() as u64 })
@@ -357,7 +361,7 @@ fn write_asset(
     name: MemberName,
     asset: &BundleAsset,
 ) -> Result<(), WriteError> {
-    output.put(&header(name, asset.size))?;
+    output.write_bytes(&header(name, asset.size))?;
     match &asset.content {
         AssetContent::Bytes(bytes) => copy_asset(output, asset, bytes.as_slice(), None)?,
         AssetContent::File(file) => {
@@ -379,7 +383,11 @@ fn copy_asset(
     let changed =
         || WriteError::AssetChanged { digest: asset.digest, from: from.map(Path::to_owned) };
     let mut hasher = Sha256::new();
-    let mut buffer = vec![0; usize::try_from(asset.size).unwrap_or(CHUNK).clamp(1, CHUNK)];
+    let mut buffer =
+        vec![
+            0;
+            usize::try_from(asset.size).unwrap_or(COPY_BUFFER_BYTES).clamp(1, COPY_BUFFER_BYTES)
+        ];
     let mut written = 0;
     loop {
         let count = match content.read(&mut buffer) {
@@ -396,7 +404,7 @@ fn copy_asset(
             return Err(changed());
         }
         hasher.update(&buffer[..count]);
-        output.put(&buffer[..count])?;
+        output.write_bytes(&buffer[..count])?;
     }
     let same =
         written == asset.size && AssetDigest::from_bytes(hasher.finalize().into()) == asset.digest;

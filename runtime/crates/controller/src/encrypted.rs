@@ -36,7 +36,7 @@ pub(super) fn decrypt(
         let output = command
             .stdin(Stdio::inherit())
             .output()
-            .map_err(|error| failed(not_started(&error)))?;
+            .map_err(|error| failed(spawn_error_message(&error)))?;
         let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         Ok(if output.status.success() { Ok(output) } else { Err(stderr) })
     };
@@ -56,7 +56,7 @@ pub(super) fn decrypt(
 }
 
 /// Returns the reason why a program of the user did not start.
-pub(super) fn not_started(error: &io::Error) -> String {
+pub(super) fn spawn_error_message(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::NotFound {
         "it is not installed".to_owned()
     } else {

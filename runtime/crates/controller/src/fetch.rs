@@ -13,30 +13,30 @@ use runtime_engine::on_large_stack;
 use runtime_language::diagnostic::Diagnostics;
 use runtime_model::digest::AssetDigest;
 
-use crate::encrypted::not_started;
+use crate::encrypted::spawn_error_message;
 use crate::error::ControllerError;
 use crate::manifest::{
-    COPIES, LOCK, Lock, Locked, ManifestDirectory, Repository, digest, repositories,
+    COPIES_DIRECTORY, LOCK_FILE, Lock, Locked, ManifestDirectory, Repository, digest, repositories,
 };
 use crate::preparation::{ParsedManifest, Preparation};
 use crate::request::CompileRequest;
 use crate::sources::{AcquireError, DownloadProgress};
 
 /// Command of git that writes the files of a commit as a tar archive.
-const EXPORT: &str = "archive --format=tar";
+const GIT_ARCHIVE_COMMAND: &str = "archive --format=tar";
 
 /// Attributes that keep all files as they were committed. Others could make the digest depend on
 /// the machine.
-const AS_COMMITTED: &str =
+const VERBATIM_GIT_ATTRIBUTES: &str =
     "* -export-subst -export-ignore -text -eol -ident -filter -working-tree-encoding\n";
 
 /// Maximum size of the files in a repository, in bytes.
-const MAX_SIZE: u64 = 1 << 30;
+const MAX_REPOSITORY_BYTES: u64 = 1 << 30;
 
 const MAX_REPOSITORIES: usize = 200;
 
 /// Maximum size of the list of files in a repository, in bytes.
-const MAX_LIST: u64 = 4 << 20;
+const MAX_LISTING_BYTES: u64 = 4 << 20;
 
 /// A repository with its current commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub fn fetch(
         let is_new = known.is_none() || lock.check(repository, &files).is_err();
         let (locked, left_out) = match known {
             Some(locked) if !is_new => (locked, Vec::new()),
-            known => copy(repository, known.as_ref(), &directory).map_err(failed)?,
+            known => copy_repository(repository, known.as_ref(), &directory).map_err(failed)?,
         };
         fetched.push(FetchedRepository {
             source: repository.source(),
@@ -149,12 +149,12 @@ pub fn pin(
 
 /// Copies a repository at its locked commit, or else at the newest one. Also returns what the copy
 /// leaves out.
-fn copy(
+fn copy_repository(
     repository: &Repository,
     locked: Option<&Locked>,
     directory: &Path,
 ) -> Result<(Locked, Vec<String>), String> {
-    let copies = directory.join(COPIES);
+    let copies = directory.join(COPIES_DIRECTORY);
     let io = |error: std::io::Error| format!("cannot write to `{}`: {error}", copies.display());
     create_copies_directory(directory).map_err(io)?;
     let staging = tempfile::Builder::new().prefix(".new-").tempdir_in(&copies).map_err(io)?;
@@ -182,22 +182,24 @@ fn copy(
     let commit =
         commit.map_err(|_| format!("the repository has no branch, tag or commit `{name}`"))?;
     let commit = String::from_utf8_lossy(&commit).trim().to_owned();
-    let left_out = left_out(&list(&git_dir, &commit)?);
+    let left_out = links_and_submodules(&list_tree(&git_dir, &commit)?);
     fs::create_dir_all(clone.join("info"))
-        .and_then(|()| fs::write(clone.join("info/attributes"), AS_COMMITTED))
+        .and_then(|()| fs::write(clone.join("info/attributes"), VERBATIM_GIT_ATTRIBUTES))
         .map_err(io)?;
     fs::create_dir(&new).map_err(io)?;
     unpack(&git_dir, &commit, &new)?;
     let files = ManifestDirectory::open(staging.path()).map_err(io)?;
     let digest = digest("files", &files).map_err(|error| error.describe())?;
     if let Some(locked) = locked.filter(|locked| locked.digest != digest) {
-        let reason =
-            format!("commit {commit} has the digest {digest}, but `{LOCK}` has {}", locked.digest);
+        let reason = format!(
+            "commit {commit} has the digest {digest}, but `{LOCK_FILE}` has {}",
+            locked.digest
+        );
         return Err(format!("{reason}. To accept it, add `--update`"));
     }
     // The old copy is replaced only now, so that a failed download or digest check leaves it
     // intact.
-    let destination = directory.join(repository.copy());
+    let destination = directory.join(repository.copy_directory());
     if destination.exists() {
         fs::rename(&destination, staging.path().join("old")).map_err(io)?;
     }
@@ -209,7 +211,7 @@ fn copy(
 /// followed.
 fn create_copies_directory(directory: &Path) -> std::io::Result<()> {
     let mut path = directory.to_owned();
-    for name in COPIES.split('/') {
+    for name in COPIES_DIRECTORY.split('/') {
         path.push(name);
         if path.is_symlink() {
             return Err(std::io::Error::other(format!("`{}` is a symbolic link", path.display())));
@@ -224,16 +226,16 @@ fn create_copies_directory(directory: &Path) -> std::io::Result<()> {
 }
 
 /// Returns the entries of a commit. A few trees that contain each other have billions.
-fn list(git_dir: &str, commit: &str) -> Result<Vec<u8>, String> {
-    let child = command()
+fn list_tree(git_dir: &str, commit: &str) -> Result<Vec<u8>, String> {
+    let child = git_command()
         .args([git_dir, "ls-tree", "-r", "-t", "-z", commit])
         .stdout(Stdio::piped())
         .spawn();
-    let mut child = OwnedChild(child.map_err(|error| not_started(&error))?);
+    let mut child = OwnedChild(child.map_err(|error| spawn_error_message(&error))?);
     let mut list = Vec::new();
     let output = child.0.stdout.take().ok_or("it has no output")?;
-    output.take(MAX_LIST + 1).read_to_end(&mut list).map_err(|error| error.to_string())?;
-    if list.len() as u64 > MAX_LIST {
+    output.take(MAX_LISTING_BYTES + 1).read_to_end(&mut list).map_err(|error| error.to_string())?;
+    if list.len() as u64 > MAX_LISTING_BYTES {
         return Err("the repository has too many files".to_owned());
     }
     if child.0.wait().is_ok_and(|status| status.success()) {
@@ -244,7 +246,7 @@ fn list(git_dir: &str, commit: &str) -> Result<Vec<u8>, String> {
 }
 
 /// Returns the symbolic links and submodules in the output of `git ls-tree -z`.
-fn left_out(list: &[u8]) -> Vec<String> {
+fn links_and_submodules(list: &[u8]) -> Vec<String> {
     let list = String::from_utf8_lossy(list);
     let entries = list.split('\0').filter_map(|entry| entry.split_once('\t'));
     let is_left_out =
@@ -254,9 +256,14 @@ fn left_out(list: &[u8]) -> Vec<String> {
 
 /// Writes the files of a commit to a directory, without links.
 fn unpack(git_dir: &str, commit: &str, directory: &Path) -> Result<(), String> {
-    let mut command = command();
-    command.args(["-c", "core.autocrlf=false"]).arg(git_dir).args(EXPORT.split(' ')).arg(commit);
-    let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| not_started(&error))?;
+    let mut command = git_command();
+    command
+        .args(["-c", "core.autocrlf=false"])
+        .arg(git_dir)
+        .args(GIT_ARCHIVE_COMMAND.split(' '))
+        .arg(commit);
+    let mut child =
+        command.stdout(Stdio::piped()).spawn().map_err(|error| spawn_error_message(&error))?;
     let Some(output) = child.stdout.take() else { return Err("it has no output".to_owned()) };
     let mut archive = tar::Archive::new(output);
     let mut size = 0;
@@ -264,10 +271,10 @@ fn unpack(git_dir: &str, commit: &str, directory: &Path) -> Result<(), String> {
         for entry in entries {
             let mut entry = entry?;
             size += entry.size();
-            if size > MAX_SIZE {
+            if size > MAX_REPOSITORY_BYTES {
                 return Err(std::io::Error::other(format!(
                     "it is larger than {} MiB",
-                    MAX_SIZE >> 20
+                    MAX_REPOSITORY_BYTES >> 20
                 )));
             }
             let is_plain =
@@ -289,7 +296,7 @@ fn unpack(git_dir: &str, commit: &str, directory: &Path) -> Result<(), String> {
 }
 
 /// Returns `git` without transports that run other programs, and without questions for passwords.
-fn command() -> Command {
+fn git_command() -> Command {
     let mut command = Command::new("git");
     command
         .env("GIT_ALLOW_PROTOCOL", "https:ssh:file")
@@ -299,10 +306,10 @@ fn command() -> Command {
 }
 
 fn git(arguments: &[&str]) -> Result<Vec<u8>, String> {
-    let output = command()
+    let output = git_command()
         .args(arguments)
         .output()
-        .map_err(|error| format!("`git`: {}", not_started(&error)))?;
+        .map_err(|error| format!("`git`: {}", spawn_error_message(&error)))?;
     let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     match output.status.success() {
         true => Ok(output.stdout),
@@ -312,7 +319,7 @@ fn git(arguments: &[&str]) -> Result<Vec<u8>, String> {
 }
 
 fn write_lock(directory: &Path, lock: &Lock) -> Result<(), String> {
-    let path = directory.join(LOCK);
+    let path = directory.join(LOCK_FILE);
     let text = serde_json::to_string_pretty(lock).map_err(|error| error.to_string())? + "\n";
     if fs::read_to_string(&path).is_ok_and(|old| old == text) {
         return Ok(());

@@ -14,14 +14,14 @@ use serde_json::Value as Json;
 use sha2::{Digest as _, Sha256};
 
 use crate::manifest::{FileError, Files, ManifestDirectory};
-use crate::preparation::{HOSTS, directory_name, manifest_directory, read};
+use crate::preparation::{HOSTS_FILE, directory_name, manifest_directory, read};
 use crate::request::CompileRequest;
 use crate::sources::{Acquire, AcquireError, AcquiredSource, LocalSources};
 
 /// Something that a compilation has read. Paths start at the manifest's directory. Roles come
 /// first, because they make other directories readable.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Question {
+pub(crate) enum InputQuery {
     Role(String),
     /// A directory beside the manifest's own from which sources may come.
     SourceDirectory(String),
@@ -38,24 +38,24 @@ type AnswerDigest = [u8; 32];
 /// Questions of one compilation, with their answers. A question that got two answers is there
 /// twice.
 #[derive(Debug, Default)]
-pub(crate) struct InputRecorder(Mutex<BTreeSet<(Question, AnswerDigest)>>);
+pub(crate) struct InputRecorder(Mutex<BTreeSet<(InputQuery, AnswerDigest)>>);
 
 impl InputRecorder {
-    pub(crate) fn record(&self, question: Question, answer: AnswerDigest) {
+    pub(crate) fn record(&self, question: InputQuery, answer: AnswerDigest) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).insert((question, answer));
     }
 
     /// Records the fact at `path` of all `facts`.
     pub(crate) fn record_fact(&self, path: &[String], facts: &Json) {
         let value = path.iter().try_fold(facts, |value, name| value.as_object()?.get(name));
-        self.record(Question::Fact(path.to_vec()), of_fact(value));
+        self.record(InputQuery::Fact(path.to_vec()), digest_of_fact(value));
     }
 
     /// Returns the paths of the files whose content was read.
     pub(crate) fn files_read(&self) -> Vec<String> {
         let answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let path = |(question, _): &(Question, _)| {
-            if let Question::Content(path) = question { Some(path.clone()) } else { None }
+        let path = |(question, _): &(InputQuery, _)| {
+            if let InputQuery::Content(path) = question { Some(path.clone()) } else { None }
         };
         answers.iter().filter_map(path).collect()
     }
@@ -63,7 +63,7 @@ impl InputRecorder {
     /// Returns the encoded questions, and the digest of all answers.
     pub(crate) fn finish(&self) -> (String, [u8; 32]) {
         let answers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let questions: Vec<&Question> = answers.iter().map(|(question, _)| question).collect();
+        let questions: Vec<&InputQuery> = answers.iter().map(|(question, _)| question).collect();
         let digest =
             answers.iter().fold(Sha256::new(), |digest, (_, answer)| digest.chain_update(answer));
         (
@@ -74,7 +74,7 @@ impl InputRecorder {
 }
 
 /// Returns the digest of the options of `request`, and of the files that they name. `None` if one
-/// of those is a pipe, or an inventory that a program makes.
+/// of those is not a readable regular file, or if the hosts are not in an `.hcl` file.
 #[expect(clippy::disallowed_methods, reason = "looks at files from the command line")]
 pub fn request_digest(request: &CompileRequest) -> Option<[u8; 32]> {
     // The pattern names every field, so that a new one cannot be forgotten.
@@ -101,7 +101,7 @@ pub fn request_digest(request: &CompileRequest) -> Option<[u8; 32]> {
         return None;
     }
     let directory = std::path::absolute(manifest_directory(manifest)).ok()?;
-    let usual_hosts = Some(directory.join(HOSTS))
+    let usual_hosts = Some(directory.join(HOSTS_FILE))
         .filter(|path| hosts.is_none() && path.symlink_metadata().is_ok());
     let name = directory_name(manifest);
     let paths = name
@@ -132,7 +132,7 @@ pub fn answers_digest(
     questions: &str,
     fact: &dyn Fn(&[String]) -> Option<Json>,
 ) -> Option<[u8; 32]> {
-    let questions: Vec<Question> = serde_json::from_str(questions).ok()?;
+    let questions: Vec<InputQuery> = serde_json::from_str(questions).ok()?;
     #[expect(
         clippy::disallowed_methods,
         reason = "the directory of the manifest is relative to the working directory"
@@ -140,7 +140,7 @@ pub fn answers_digest(
     let directory = std::path::absolute(manifest_directory(&request.manifest)).ok()?;
     let mut settings = request.sources.clone();
     for question in &questions {
-        if let Question::SourceDirectory(sibling) = question {
+        if let InputQuery::SourceDirectory(sibling) = question {
             settings.directories.push(directory.join(sibling));
         }
     }
@@ -149,37 +149,39 @@ pub fn answers_digest(
     let mut digest = Sha256::new();
     for question in &questions {
         digest.update(match question {
-            Question::Role(path) => of_result(&files.add_role(path), |()| [0; 32]),
-            Question::SourceDirectory(_) => [0; 32],
-            Question::Content(path) => of_content(&files, path),
-            Question::Exists(path) => of_result(&files.exists(path), of_debug),
-            Question::Listing(path) => of_result(&files.list(path), of_debug),
-            Question::Source(path) => *sources.acquire(path).ok()?.digest.bytes(),
-            Question::PackedSource(path) => *sources.pack(path).ok()?.digest.bytes(),
-            Question::Fact(path) => of_fact(fact(path).as_ref()),
+            InputQuery::Role(path) => digest_of_result(&files.add_role(path), |()| [0; 32]),
+            InputQuery::SourceDirectory(_) => [0; 32],
+            InputQuery::Content(path) => digest_of_content(&files, path),
+            InputQuery::Exists(path) => digest_of_result(&files.exists(path), digest_of_debug),
+            InputQuery::Listing(path) => digest_of_result(&files.list(path), digest_of_debug),
+            InputQuery::Source(path) => *sources.acquire(path).ok()?.digest.bytes(),
+            InputQuery::PackedSource(path) => *sources.pack(path).ok()?.digest.bytes(),
+            InputQuery::Fact(path) => digest_of_fact(fact(path).as_ref()),
         });
     }
     Some(digest.finalize().into())
 }
 
-fn of_debug(value: &impl std::fmt::Debug) -> AnswerDigest {
+fn digest_of_debug(value: &impl std::fmt::Debug) -> AnswerDigest {
     Sha256::digest(format!("{value:?}")).into()
 }
 
-fn of_fact(value: Option<&Json>) -> AnswerDigest {
-    of_debug(&value.map(Json::to_string))
+fn digest_of_fact(value: Option<&Json>) -> AnswerDigest {
+    digest_of_debug(&value.map(Json::to_string))
 }
 
 /// An error is an answer too: `try` and optional files go on after it.
-fn of_result<T>(
+fn digest_of_result<T>(
     result: &Result<T, FileError>,
     digest: impl FnOnce(&T) -> AnswerDigest,
 ) -> AnswerDigest {
     // The second round keeps a file from having the digest of an error.
-    result.as_ref().map_or_else(|error| of_debug(&of_debug(&error.describe())), digest)
+    result
+        .as_ref()
+        .map_or_else(|error| digest_of_debug(&digest_of_debug(&error.describe())), digest)
 }
 
-fn of_content(files: &ManifestDirectory, path: &str) -> AnswerDigest {
+fn digest_of_content(files: &ManifestDirectory, path: &str) -> AnswerDigest {
     let hash = |mut file: Box<dyn Read + Send>| {
         let (mut digest, mut buffer) = (Sha256::new(), [0; 8192]);
         loop {
@@ -189,7 +191,7 @@ fn of_content(files: &ManifestDirectory, path: &str) -> AnswerDigest {
             }
         }
     };
-    of_result(&files.open(path).and_then(hash), |digest| *digest)
+    digest_of_result(&files.open(path).and_then(hash), |digest| *digest)
 }
 
 /// The files beside a manifest. Records which of them are read.
@@ -216,21 +218,21 @@ impl RecordedFiles {
         })
     }
 
-    fn recorded<T>(
+    fn record_result<T>(
         &self,
-        question: Question,
+        question: InputQuery,
         result: Result<T, FileError>,
         digest: impl FnOnce(&T) -> AnswerDigest,
     ) -> Result<T, FileError> {
-        self.recorder.record(question, of_result(&result, digest));
+        self.recorder.record(question, digest_of_result(&result, digest));
         result
     }
 }
 
 impl Files for RecordedFiles {
     fn add_role(&self, directory: &str) -> Result<(), FileError> {
-        self.recorded(
-            Question::Role(directory.to_owned()),
+        self.record_result(
+            InputQuery::Role(directory.to_owned()),
             self.directory.add_role(directory),
             |()| [0; 32],
         )
@@ -241,25 +243,30 @@ impl Files for RecordedFiles {
             Some(text) => Ok(text.clone().into_bytes()),
             None => self.directory.read(path),
         };
-        self.recorded(Question::Content(path.to_owned()), content, |content| {
+        self.record_result(InputQuery::Content(path.to_owned()), content, |content| {
             Sha256::digest(content).into()
         })
     }
 
     fn open(&self, path: &str) -> Result<Box<dyn Read + Send>, FileError> {
-        self.recorder.record(Question::Content(path.to_owned()), of_content(&self.directory, path));
+        self.recorder
+            .record(InputQuery::Content(path.to_owned()), digest_of_content(&self.directory, path));
         self.directory.open(path)
     }
 
     fn exists(&self, path: &str) -> Result<bool, FileError> {
-        self.recorded(Question::Exists(path.to_owned()), self.directory.exists(path), of_debug)
+        self.record_result(
+            InputQuery::Exists(path.to_owned()),
+            self.directory.exists(path),
+            digest_of_debug,
+        )
     }
 
     fn list(&self, directory: &str) -> Result<Vec<String>, FileError> {
-        self.recorded(
-            Question::Listing(directory.to_owned()),
+        self.record_result(
+            InputQuery::Listing(directory.to_owned()),
             self.directory.list(directory),
-            of_debug,
+            digest_of_debug,
         )
     }
 }
@@ -277,13 +284,13 @@ impl Acquire for RecordedSources {
 
     fn local(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         self.inner.local(path).inspect(|source| {
-            self.recorder.record(Question::Source(path.to_owned()), *source.digest.bytes())
+            self.recorder.record(InputQuery::Source(path.to_owned()), *source.digest.bytes())
         })
     }
 
     fn directory(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         self.inner.directory(path).inspect(|source| {
-            self.recorder.record(Question::PackedSource(path.to_owned()), *source.digest.bytes())
+            self.recorder.record(InputQuery::PackedSource(path.to_owned()), *source.digest.bytes())
         })
     }
 

@@ -9,15 +9,15 @@ use runtime_engine::{CompileLimits, SubprocessJob};
 use runtime_language::jinja;
 use runtime_language::jinja::{RenderOutput, RenderRequest};
 
-const JOB: SubprocessJob = SubprocessJob { argument: "\u{1}jinja", max_input: 256 << 20 };
+const RENDER_JOB: SubprocessJob = SubprocessJob { argument: "\u{1}jinja", max_input: 256 << 20 };
 
 /// Time that all templates of a manifest may take together.
-const TOTAL_TIME: Duration = Duration::from_secs(120);
+const TOTAL_RENDER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Renders one template and returns the exit code, if `arguments` select the renderer. Call this in
 /// `main`.
 pub fn renderer(arguments: &[OsString]) -> Option<ExitCode> {
-    JOB.serve(arguments, |input| {
+    RENDER_JOB.serve(arguments, |input| {
         let request =
             serde_json::from_slice(input).map_err(|_| "the variables are too large".to_owned())?;
         serde_json::to_vec(&jinja::render(&request)).map_err(|error| error.to_string())
@@ -32,10 +32,10 @@ pub(super) fn render(request: &RenderRequest, spent: Duration) -> Result<RenderO
     let limits = CompileLimits {
         cpu_seconds: 20,
         memory_bytes: 512 << 20,
-        wall: TOTAL_TIME.saturating_sub(spent),
+        wall: TOTAL_RENDER_TIMEOUT.saturating_sub(spent),
     };
     let input = serde_json::to_vec(request).map_err(|error| error.to_string())?;
-    match JOB.run(limits, &input) {
+    match RENDER_JOB.run(limits, &input) {
         Some(output) => serde_json::from_slice(&output?).map_err(|error| error.to_string()),
         None => Ok(jinja::render(request)),
     }

@@ -76,7 +76,7 @@ pub fn compile_here(
 /// Compiles a manifest without writing a bundle.
 ///
 /// # Errors
-/// Same as [`compile`].
+/// Same as [`compile()`].
 pub fn validate(
     request: &CompileRequest,
     progress: Arc<dyn DownloadProgress>,

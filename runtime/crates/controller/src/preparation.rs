@@ -18,9 +18,9 @@ use runtime_model::ids::TypeName;
 use serde_json::Value as Json;
 
 use crate::compile::{AssetLocation, CompileInputs, CompiledAsset, CompiledManifest};
-use crate::encrypted::{decrypt, not_started};
+use crate::encrypted::{decrypt, spawn_error_message};
 use crate::error::ControllerError;
-use crate::inputs_trace::{InputRecorder, Question, RecordedFiles, RecordedSources};
+use crate::inputs_trace::{InputQuery, InputRecorder, RecordedFiles, RecordedSources};
 use crate::manifest;
 use crate::manifest::{Files, Host, Manifest, VariableInputs};
 use crate::manifest_tests::TestRun;
@@ -52,6 +52,8 @@ pub(super) struct ParsedManifest {
     pub(super) directory: PathBuf,
     /// True if the manifest may read facts. Templates cannot read them.
     reads_facts: bool,
+    /// They include the directories of roles beside the manifest's own.
+    files: Arc<RecordedFiles>,
     recorder: Arc<InputRecorder>,
 }
 
@@ -71,11 +73,10 @@ impl ParsedManifest {
         let name = of_directory.unwrap_or(name);
         let directory = manifest_directory(&request.manifest);
         let recorder = Arc::default();
-        let files = &*open_files(&directory, request, &recorder)?;
+        let files = open_files(&directory, request, &recorder)?;
         let texts = match is_directory {
-            true => manifest::texts_of("", files).map_err(|error| ControllerError::Directory {
-                path: directory.clone(),
-                reason: error.describe(),
+            true => manifest::texts_of("", &*files).map_err(|error| {
+                ControllerError::Directory { path: directory.clone(), reason: error.describe() }
             })?,
             false => match request.unsaved.get(&request.manifest) {
                 Some(text) => vec![(name.clone(), text.clone())],
@@ -90,15 +91,15 @@ impl ParsedManifest {
             text.match_indices("hosts").any(|(index, _)| !text[..index].ends_with('/'))
         };
         let reads_hosts = has_roles || texts.iter().any(|(_, text)| mentions(text));
-        let hosts = if request.hosts.is_some() || (reads_hosts && name != HOSTS) {
+        let hosts = if request.hosts.is_some() || (reads_hosts && name != HOSTS_FILE) {
             hosts(request.hosts.as_deref(), &directory)?
         } else {
             Vec::new()
         };
         let mut manifest =
             manifest::read_texts(&name, texts, &hosts).map_err(ControllerError::Manifest)?;
-        manifest::add_roles(&mut manifest, files);
-        Ok(Self { manifest, directory, reads_facts, recorder })
+        manifest::add_roles(&mut manifest, &*files);
+        Ok(Self { manifest, directory, reads_facts, files, recorder })
     }
 }
 
@@ -111,7 +112,10 @@ pub struct Preparation {
     /// Values from variable files.
     inputs: VariableInputs,
     /// True if the manifest may read facts. Templates cannot read them.
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only a node has own facts"))]
     reads_facts: bool,
+    /// They include the directories of roles beside the manifest's own.
+    files: Arc<RecordedFiles>,
     recorder: Arc<InputRecorder>,
     /// The engine has instance slots for one compilation at a time.
     compiling: Mutex<()>,
@@ -137,7 +141,7 @@ impl Preparation {
         request: &CompileRequest,
         engine: &Engine,
     ) -> Result<Self, ControllerError> {
-        let ParsedManifest { manifest, directory, reads_facts, recorder } =
+        let ParsedManifest { manifest, directory, reads_facts, files, recorder } =
             ParsedManifest::new(request)?;
         let modules = load_modules(engine, &request.modules, &manifest.types())?;
         let mut inputs = VariableInputs::default();
@@ -152,8 +156,9 @@ impl Preparation {
             let known = hosts(request.hosts.as_deref(), &directory)?;
             let host = known.iter().find(|host| host.name == *name).ok_or_else(|| {
                 let hint = suggest::one_of(name, known.iter().map(|host| host.name.as_str()));
-                let hint = hint
-                    .unwrap_or_else(|| format!("describe it in `{HOSTS}`, beside the manifest"));
+                let hint = hint.unwrap_or_else(|| {
+                    format!("describe it in `{HOSTS_FILE}`, beside the manifest")
+                });
                 ControllerError::Manifest(single_diagnostic(
                     Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint),
                 ))
@@ -168,6 +173,7 @@ impl Preparation {
             directory,
             inputs,
             reads_facts,
+            files,
             recorder,
             compiling,
         })
@@ -220,7 +226,7 @@ impl Preparation {
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<BundleContents, ControllerError> {
         let mut inputs = self.inputs.clone();
-        inputs.values_of(&format!("the test `{}`", run.name), run.variables.clone());
+        inputs.add_values(&format!("the test `{}`", run.name), run.variables.clone());
         run.node.clone().into_iter().for_each(|state| inputs.node_state(state));
         let packed = self.pack(inputs, run.facts.as_ref(), progress)?;
         packed.encode_catalog()?;
@@ -234,10 +240,9 @@ impl Preparation {
     /// Returns the errors in a manifest that somebody edits.
     pub(super) fn check(&self) -> Result<Diagnostics, ControllerError> {
         let mut inputs = self.inputs.clone();
-        inputs.draft();
-        let files = open_files(&self.directory, &self.request, &self.recorder)?;
-        let acquire = self.acquirer(&files, Arc::new(NoProgress))?;
-        self.with_sources(inputs, None, &files, &acquire, |sources| {
+        inputs.allow_missing_values();
+        let acquire = self.acquirer(Arc::new(NoProgress))?;
+        self.with_sources(inputs, None, &acquire, |sources| {
             crate::compile::check(Arc::clone(&self.manifest), sources)
         })
     }
@@ -249,15 +254,14 @@ impl Preparation {
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<Arc<Acquirer>, ControllerError> {
         let mut inputs = self.inputs.clone();
-        inputs.draft();
+        inputs.allow_missing_values();
         let facts = if let TargetFacts::File(path) = &self.request.facts {
             Some(read_facts(path)?)
         } else {
             None
         };
-        let files = open_files(&self.directory, &self.request, &self.recorder)?;
-        let acquire = self.acquirer(&files, progress)?;
-        self.with_sources(inputs, facts.as_ref(), &files, &acquire, |sources| {
+        let acquire = self.acquirer(progress)?;
+        self.with_sources(inputs, facts.as_ref(), &acquire, |sources| {
             crate::compile::check(Arc::clone(&self.manifest), sources)
         })?;
         Ok(acquire)
@@ -269,7 +273,6 @@ impl Preparation {
     )]
     fn acquirer(
         &self,
-        files: &RecordedFiles,
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<Arc<Acquirer>, ControllerError> {
         let directory = std::path::absolute(&self.directory)
@@ -277,9 +280,9 @@ impl Preparation {
         let mut settings = self.request.sources.clone();
         for sibling in self.manifest.sibling_directories() {
             settings.directories.push(directory.join(&sibling));
-            self.recorder.record(Question::SourceDirectory(sibling), [0; 32]);
+            self.recorder.record(InputQuery::SourceDirectory(sibling), [0; 32]);
         }
-        let lock = manifest::Lock::read(files).map_err(|reason| {
+        let lock = manifest::Lock::read(&*self.files).map_err(|reason| {
             ControllerError::Manifest(single_diagnostic(Diagnostic::general(reason)))
         })?;
         settings.pins = lock.downloads;
@@ -297,7 +300,6 @@ impl Preparation {
         &self,
         mut inputs: VariableInputs,
         facts: Option<&Json>,
-        files: &Arc<RecordedFiles>,
         acquire: &Arc<Acquirer>,
         run: impl FnOnce(&CompileInputs<'_>) -> Result<T, Diagnostics>,
     ) -> Result<T, ControllerError> {
@@ -309,7 +311,7 @@ impl Preparation {
         let sources = CompileInputs {
             inputs: &inputs,
             facts,
-            files: Arc::clone(files) as Arc<dyn Files>,
+            files: Arc::clone(&self.files) as Arc<dyn Files>,
             acquire: Arc::new(RecordedSources {
                 inner: Arc::clone(acquire) as Arc<dyn Acquire>,
                 recorder: Arc::clone(&self.recorder),
@@ -327,12 +329,11 @@ impl Preparation {
         facts: Option<&Json>,
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<BundleContents, ControllerError> {
-        let files = open_files(&self.directory, &self.request, &self.recorder)?;
-        let acquire = self.acquirer(&files, progress)?;
+        let acquire = self.acquirer(progress)?;
         let compile = |sources: &CompileInputs<'_>| {
             crate::compile::compile(Arc::clone(&self.manifest), sources)
         };
-        let mut compiled = self.with_sources(inputs, facts, &files, &acquire, compile)?;
+        let mut compiled = self.with_sources(inputs, facts, &acquire, compile)?;
         if let TargetFacts::Own(_) = self.request.facts {
             // The bundle stays on this machine. Facts such as free memory may change before the
             // run.
@@ -400,13 +401,13 @@ pub(super) fn manifest_directory(manifest: &Path) -> PathBuf {
 }
 
 /// Name of the file of hosts, beside a manifest.
-pub(super) const HOSTS: &str = "hosts.hcl";
+pub(super) const HOSTS_FILE: &str = "hosts.hcl";
 
 /// Reads a file of hosts: `explicit_path`, or `hosts.hcl` in `directory`, if it exists. Ansible's
 /// own program reads files with other endings.
 #[expect(clippy::disallowed_methods, reason = "runs `ansible-inventory`")]
 pub fn hosts(explicit_path: Option<&Path>, directory: &Path) -> Result<Vec<Host>, ControllerError> {
-    let usual = directory.join(HOSTS);
+    let usual = directory.join(HOSTS_FILE);
     let path = explicit_path.unwrap_or(&usual);
     if path.extension().is_none_or(|extension| extension != "hcl") {
         let failed = |reason: String| ControllerError::Inventory { path: path.to_owned(), reason };
@@ -415,7 +416,7 @@ pub fn hosts(explicit_path: Option<&Path>, directory: &Path) -> Result<Vec<Host>
             .arg(path)
             .env("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")
             .output();
-        let list = list.map_err(|error| failed(not_started(&error)))?;
+        let list = list.map_err(|error| failed(spawn_error_message(&error)))?;
         let words = || failed(String::from_utf8_lossy(&list.stderr).trim().to_owned());
         return manifest::hosts_of_inventory(&list.stdout)
             .ok()
@@ -469,16 +470,16 @@ fn read_facts(path: &Path) -> Result<Json, ControllerError> {
 }
 
 /// Maximum size of a component, a manifest or a file of facts from the command line, in bytes.
-const MAX_INPUT: u64 = 64 << 20;
+const MAX_INPUT_BYTES: u64 = 64 << 20;
 
 #[expect(clippy::disallowed_methods, reason = "reads files from the command line")]
 pub(super) fn read(path: &Path) -> Result<Vec<u8>, ControllerError> {
     let failed = |source| ControllerError::Input { path: path.to_owned(), source };
     let mut bytes = Vec::new();
     let file = File::open(path).map_err(failed)?;
-    file.take(MAX_INPUT + 1).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() as u64 > MAX_INPUT {
-        return Err(ControllerError::InputTooLarge { path: path.to_owned(), cap: MAX_INPUT });
+    file.take(MAX_INPUT_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > MAX_INPUT_BYTES {
+        return Err(ControllerError::InputTooLarge { path: path.to_owned(), cap: MAX_INPUT_BYTES });
     }
     Ok(bytes)
 }

@@ -28,18 +28,18 @@ struct AnswerLimits {
     minutes: u64,
 }
 
-const QUERY: AnswerLimits = AnswerLimits { memory: 64 << 20, minutes: 5 };
-const COPY: AnswerLimits = AnswerLimits { minutes: 60, ..QUERY };
+const QUERY_LIMITS: AnswerLimits = AnswerLimits { memory: 64 << 20, minutes: 5 };
+const COPY_LIMITS: AnswerLimits = AnswerLimits { minutes: 60, ..QUERY_LIMITS };
 
 /// A report of 100,000 resources fits.
-const PLAN: AnswerLimits = AnswerLimits { memory: 384 << 20, minutes: 60 };
-const APPLY: AnswerLimits = AnswerLimits { minutes: 24 * 60, ..PLAN };
+const PLAN_LIMITS: AnswerLimits = AnswerLimits { memory: 384 << 20, minutes: 60 };
+const APPLY_LIMITS: AnswerLimits = AnswerLimits { minutes: 24 * 60, ..PLAN_LIMITS };
 
 /// Bytes of a host's standard error that are kept.
-const MAX_STDERR: u64 = 64 << 10;
+const MAX_STDERR_BYTES: u64 = 64 << 10;
 
 /// Enters the directory of programs and bundles, and ends unless only root can write to it.
-const ENTER: &str = r#"umask 077; d=/var/cache/runtime/programs
+const ENTER_DIRECTORY_SCRIPT: &str = r#"umask 077; d=/var/cache/runtime/programs
 safe() { [ -n "$(find "$1" -maxdepth 0 ! -type l -user 0 ! -perm -020 ! -perm -002 2>/dev/null)" ]; }
 for p in ${d%/*} $d; do mkdir -p $p || exit 1; safe $p || { echo "error: other users than root can write to $p" >&2; exit 1; }; done
 cd $d || exit 1
@@ -47,10 +47,10 @@ trap 'rm -f new.$$' EXIT; trap 'exit 1' HUP INT PIPE TERM
 for old in new.*; do kill -0 "${old#new.}" 2>/dev/null || rm -f "$old"; done"#;
 
 /// Exit code of `ssh` if there is no connection.
-const NO_CONNECTION: i32 = 255;
+const EXIT_NO_CONNECTION: i32 = 255;
 
 /// Exit code of the script below if the host does not have the program.
-const NO_PROGRAM: i32 = 97;
+const EXIT_NO_PROGRAM: i32 = 97;
 
 /// Reason why a host has no report.
 #[derive(Debug, thiserror::Error)]
@@ -149,22 +149,22 @@ impl RemoteHost<'_> {
     /// first, if it does not have it.
     #[expect(clippy::disallowed_methods, reason = "reads this program")]
     pub fn query(&self, arguments: &[String]) -> Result<Output, RemoteError> {
-        let arguments = quoted(arguments);
+        let arguments = shell_quote(arguments);
         let OwnProgram { path, digest, .. } = self.program;
         let is_program =
             |file: &str| format!("safe {file} && [ \"$(sha256sum < {file})\" = \"{digest}  -\" ]");
         let run = format!("./program-{digest} {arguments} < /dev/null");
         let find = format!(
-            "if {}; then {run}; exit; fi; uname -sm; exit {NO_PROGRAM}",
+            "if {}; then {run}; exit; fi; uname -sm; exit {EXIT_NO_PROGRAM}",
             is_program(&format!("program-{digest}"))
         );
-        let mut output = self.run_script(&find, None, QUERY)?;
+        let mut output = self.run_script(&find, None, QUERY_LIMITS)?;
         if needs_password(&output) && self.sudo_password.is_some() {
             self.sends_password.set(true);
-            output = self.run_script(&find, None, QUERY)?;
+            output = self.run_script(&find, None, QUERY_LIMITS)?;
         }
-        if output.status.code() != Some(NO_PROGRAM) {
-            return checked(output);
+        if output.status.code() != Some(EXIT_NO_PROGRAM) {
+            return require_success(output);
         }
         let found =
             String::from_utf8_lossy(&output.stdout).trim().chars().take(80).collect::<String>();
@@ -178,7 +178,7 @@ impl RemoteHost<'_> {
         );
         let program =
             File::open(path).map_err(|source| RemoteError::Read { path: path.clone(), source })?;
-        checked(self.run_script(&copy, Some(program), COPY)?)
+        require_success(self.run_script(&copy, Some(program), COPY_LIMITS)?)
     }
 
     /// Runs `command` (`plan` or `apply`) with `bundle`, from its current position, and `options`.
@@ -189,13 +189,16 @@ impl RemoteHost<'_> {
         bundle: File,
         options: &[String],
     ) -> Result<RemoteRun, RemoteError> {
-        let (digest, options) = (&self.program.digest, quoted(options));
+        let (digest, options) = (&self.program.digest, shell_quote(options));
         let run = format!(
             "cat > new.$$ && ./program-{digest} {command} ./new.$$ --json {options} < /dev/null"
         );
-        let output =
-            self.run_script(&run, Some(bundle), if command == "plan" { PLAN } else { APPLY })?;
-        match result(&output.stdout) {
+        let output = self.run_script(
+            &run,
+            Some(bundle),
+            if command == "plan" { PLAN_LIMITS } else { APPLY_LIMITS },
+        )?;
+        match parse_report(&output.stdout) {
             Some(Ok(report)) if (report.mode == RunMode::Noop) != (command == "plan") => {
                 Err(RemoteError::Failed(format!(
                     "the report of the host does not belong to `{command}`"
@@ -210,13 +213,13 @@ impl RemoteHost<'_> {
     ///
     /// # Errors
     /// If no login works `within` this time. The host then takes the run back.
-    pub fn confirmed(
+    pub fn confirm_apply(
         &self,
         run: Result<RemoteRun, RemoteError>,
         within: Duration,
     ) -> Result<RemoteRun, RemoteError> {
         /// Time in which a restarted sshd takes over from the old one.
-        const PAUSE: Duration = Duration::from_secs(1);
+        const SSHD_RESTART_DELAY: Duration = Duration::from_secs(1);
         let (start, unconfirmed) =
             (Instant::now(), |error| RemoteError::Unconfirmed(Box::new(error)));
         let mut run = run.map_err(unconfirmed)?;
@@ -235,7 +238,7 @@ impl RemoteHost<'_> {
         };
         let fresh = RemoteHost { ssh: &ssh, sends_password: self.sends_password.clone(), ..*self };
         loop {
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(SSHD_RESTART_DELAY);
             match fresh.query(&["confirm".to_owned(), id.to_string()]) {
                 Ok(output) if output.status.success() => break,
                 Ok(output) => return Err(unconfirmed(failure(&output))),
@@ -248,7 +251,7 @@ impl RemoteHost<'_> {
         Ok(run)
     }
 
-    /// Runs a script as root after [`ENTER`], with `input` as its standard input. The file `new.$$`
+    /// Runs a script as root after [`ENTER_DIRECTORY_SCRIPT`], with `input` as its standard input. The file `new.$$`
     /// is removed at its end.
     #[expect(clippy::disallowed_methods, reason = "runs `ssh`")]
     fn run_script(
@@ -268,7 +271,7 @@ impl RemoteHost<'_> {
             "[ \"$(id -u)\" != 0 ] || exec sh -c \"$0\"; LC_ALL=C exec sudo {sudo} -- sh -c \"$0\""
         );
         // The C shells take no line end in an argument.
-        let script = format!("{}; {script}", ENTER.replace('\n', "; "));
+        let script = format!("{}; {script}", ENTER_DIRECTORY_SCRIPT.replace('\n', "; "));
         let mut command = Command::new(program);
         command.args(options).args([
             "-T",
@@ -287,7 +290,7 @@ impl RemoteHost<'_> {
         command
             .arg("--")
             .arg(self.destination)
-            .arg(format!("sh -c {}", quoted(&[as_root, script])));
+            .arg(format!("sh -c {}", shell_quote(&[as_root, script])));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let failed = |source| RemoteError::Ssh { program: program.to_owned(), source };
         let mut child = OwnedChild(command.spawn().map_err(failed)?);
@@ -314,7 +317,7 @@ impl RemoteHost<'_> {
             .map_err(|_| RemoteError::Silent(limits.minutes))?;
         let (stdout, stderr) = answer.ok_or(RemoteError::TooLarge)?.map_err(failed)?;
         let output = Output { status: child.0.wait().map_err(failed)?, stdout, stderr };
-        if output.status.code() == Some(NO_CONNECTION) && output.stdout.is_empty() {
+        if output.status.code() == Some(EXIT_NO_CONNECTION) && output.stdout.is_empty() {
             return Err(RemoteError::Connection(last_error_message(&output)));
         }
         Ok(output)
@@ -327,14 +330,14 @@ fn read_stderr(mut stderr: impl io::Read) -> Vec<u8> {
     // The exit status shows if the connection broke.
     let _ = stderr
         .by_ref()
-        .take(MAX_STDERR)
+        .take(MAX_STDERR_BYTES)
         .read_to_end(&mut bytes)
         .and_then(|_| io::copy(&mut stderr, &mut io::sink()));
     bytes
 }
 
 /// Quotes arguments for a shell.
-fn quoted(arguments: &[String]) -> String {
+fn shell_quote(arguments: &[String]) -> String {
     let quoted: Vec<String> =
         arguments.iter().map(|argument| format!("'{}'", argument.replace('\'', r"'\''"))).collect();
     quoted.join(" ")
@@ -348,7 +351,7 @@ fn failure(output: &Output) -> RemoteError {
     }
 }
 
-fn checked(output: Output) -> Result<Output, RemoteError> {
+fn require_success(output: Output) -> Result<Output, RemoteError> {
     if needs_password(&output) { Err(RemoteError::SudoPassword) } else { Ok(output) }
 }
 
@@ -372,7 +375,7 @@ fn last_error_message(output: &Output) -> String {
 }
 
 /// Returns the report in the records of a run, or its error. `None` if the last record is missing.
-fn result(records: &[u8]) -> Option<Result<Report, String>> {
+fn parse_report(records: &[u8]) -> Option<Result<Report, String>> {
     let mut resources: Vec<Json> = Vec::new();
     for line in records.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
         let mut record: Json = serde_json::from_slice(line).ok()?;
@@ -429,10 +432,10 @@ mod tests {
         let end =
             serde_json::json!({ "record": "result", "data": conclusion(&report) }).to_string();
         let lines: Vec<String> = resources.chain([end]).collect();
-        assert_eq!(result(lines.join("\n").as_bytes()).unwrap().unwrap(), report);
-        assert!(result(lines[0].as_bytes()).is_none(), "the connection broke");
+        assert_eq!(parse_report(lines.join("\n").as_bytes()).unwrap().unwrap(), report);
+        assert!(parse_report(lines[0].as_bytes()).is_none(), "the connection broke");
         let error_record =
             br#"{"record":"error","error":{"message":"no","causes":["why"],"hint":"ask"}}"#;
-        assert_eq!(result(error_record).unwrap().unwrap_err(), "no: why\nhint: ask");
+        assert_eq!(parse_report(error_record).unwrap().unwrap_err(), "no: why\nhint: ask");
     }
 }

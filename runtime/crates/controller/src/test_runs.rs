@@ -140,7 +140,7 @@ fn failures_of(
             if others.peek().is_none() {
                 return Ok(vec![format!("`{other}` is not declared")]);
             }
-            let earlier = others.find(|other| !follows(compiled.catalog, id, other));
+            let earlier = others.find(|other| !depends_on(compiled.catalog, id, other));
             return Ok(earlier
                 .map(|other| format!("`{id}` is not applied after `{other}`"))
                 .into_iter()
@@ -159,7 +159,7 @@ fn failures_of(
 }
 
 /// Returns true if a chain of dependencies leads from `first` to `id`.
-fn follows(catalog: &Catalog, id: &ResourceId, first: &ResourceId) -> bool {
+fn depends_on(catalog: &Catalog, id: &ResourceId, first: &ResourceId) -> bool {
     let (mut reached, mut next) = (BTreeSet::from([first]), vec![first]);
     while let Some(prerequisite) = next.pop() {
         for edge in catalog.edges.iter().filter(|edge| edge.prerequisite == *prerequisite) {

@@ -27,13 +27,13 @@ use super::cache::MAX_FILE_BYTES;
 use super::start::configuration;
 
 /// First argument that selects this role. The control character keeps it apart from all commands.
-const ARGUMENT: &str = "\u{1}attach-code";
+const ROLE_ARGUMENT: &str = "\u{1}attach-code";
 
 /// Last bytes of a program with attached code.
 const MAGIC: &[u8; 16] = b"runtime-code-002";
 
 /// This program's file, also after an upgrade has replaced it.
-const PROGRAM: &str = "/proc/self/exe";
+const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
 /// Level of zstd. Higher ones take much longer and gain little.
 const COMPRESSION_LEVEL: i32 = 15;
@@ -50,10 +50,10 @@ struct IndexEntry {
 const ENTRY_BYTES: usize = 48;
 
 /// Writes a copy of this program with attached code and returns the exit code, if `arguments` are
-/// `PROGRAM ARGUMENT OUTPUT`.
+/// `OWN_EXECUTABLE ROLE_ARGUMENT OUTPUT`.
 pub fn attach_code(arguments: &[OsString], builtins: Builtins) -> Option<ExitCode> {
     let [_, role, output] = arguments else { return None };
-    if role != ARGUMENT {
+    if role != ROLE_ARGUMENT {
         return None;
     }
     match attach(Path::new(output), builtins.0) {
@@ -68,7 +68,7 @@ pub fn attach_code(arguments: &[OsString], builtins: Builtins) -> Option<ExitCod
 #[expect(clippy::disallowed_methods, reason = "writes a program for the package, not on a node")]
 fn attach(output: &Path, builtins: &[Builtin]) -> io::Result<()> {
     let mut file = File::create(output)?;
-    let mut offset = io::copy(&mut File::open(PROGRAM)?, &mut file)?;
+    let mut offset = io::copy(&mut File::open(OWN_EXECUTABLE)?, &mut file)?;
     // With an explicit target, wasmtime uses no feature that this processor has and others lack.
     let mut configuration = configuration();
     let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
@@ -117,7 +117,8 @@ pub(super) fn load(
     digest: ComponentDigest,
 ) -> Option<Component> {
     static ATTACHED: OnceLock<Option<Mutex<AttachedCode>>> = OnceLock::new();
-    let open = || AttachedCode::open(Path::new(PROGRAM), builtins.0.len()).ok().map(Mutex::new);
+    let open =
+        || AttachedCode::open(Path::new(OWN_EXECUTABLE), builtins.0.len()).ok().map(Mutex::new);
     builtins.with_digest(&digest)?;
     let mut attached = ATTACHED.get_or_init(open).as_ref()?.lock().ok()?;
     let position = attached.index.iter().position(|entry| entry.digest == digest)?;
@@ -239,7 +240,7 @@ mod tests {
         let size = attached.program.metadata().unwrap().len();
         assert!(read_index(&attached.program, size - 1, 2).is_err(), "a truncated file");
         assert!(
-            AttachedCode::open(Path::new(PROGRAM), 2).is_err(),
+            AttachedCode::open(Path::new(OWN_EXECUTABLE), 2).is_err(),
             "this test has no attached code"
         );
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use wasmtime::{EngineWeak, Store, UpdateDeadline};
 
 /// Interval at which running guests check the clock.
-const TICK: Duration = Duration::from_millis(10);
+const TICK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Starts the thread that ticks for `engine`. The thread ends when the engine is dropped.
 pub(super) fn start_ticking(engine: EngineWeak) -> std::io::Result<()> {
@@ -13,7 +13,7 @@ pub(super) fn start_ticking(engine: EngineWeak) -> std::io::Result<()> {
         while let Some(engine) = engine.upgrade() {
             engine.increment_epoch();
             drop(engine);
-            std::thread::sleep(TICK);
+            std::thread::sleep(TICK_INTERVAL);
         }
     };
     std::thread::Builder::new().name("epoch".into()).stack_size(64 << 10).spawn(tick).map(drop)

@@ -151,7 +151,7 @@ impl<K: ComponentWorld> Component<K> {
         definition_deadline: Duration,
         is_builtin: bool,
     ) -> Result<Self, EngineError> {
-        let world = |source| EngineError::World { digest, source };
+        let world = |source| EngineError::IncompatibleWorld { digest, source };
         let loaded = Self(Arc::new(ComponentInner {
             wasmtime: code.engine().clone(),
             digest,
@@ -182,7 +182,7 @@ impl<K: ComponentWorld> Component<K> {
     }
 
     /// Returns true if `other` is a clone of this component.
-    pub(super) fn is(&self, other: &Self) -> bool {
+    pub(super) fn is_clone_of(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 

@@ -150,7 +150,7 @@ pub struct DerivedEdge {
     /// A reason for which [`EdgeReason::is_derived`] holds.
     pub reason: EdgeReason,
     /// Advice for the author of the manifest on how to avoid this order.
-    pub way_out: Option<String>,
+    pub cycle_hint: Option<String>,
 }
 
 /// Desired state as manifest tests see it. Debug output omits values.

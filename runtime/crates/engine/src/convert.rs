@@ -34,7 +34,7 @@ const MAX_JSON_DEPTH: usize = 64;
 const MAX_MESSAGE_CHARS: usize = 1_024;
 
 /// Maximum number of items in a list from a guest.
-const MAX_LIST: usize = 1_024;
+const MAX_LIST_ITEMS: usize = 1_024;
 
 /// Returns the canonical text of `json`.
 ///
@@ -325,7 +325,7 @@ pub(super) fn derived_edges(
                 wit::EdgeReason::Action(key) => EdgeReason::Action(message(&key)),
                 wit::EdgeReason::Refresh => EdgeReason::Refresh,
             },
-            way_out: edge.way_out.as_deref().map(message),
+            cycle_hint: edge.way_out.as_deref().map(message),
         };
         let DerivedEdge { prerequisite, dependent, .. } = &derived;
         if prerequisite != id && dependent != id {
@@ -455,8 +455,8 @@ pub(super) fn capability(from: wit::Capability) -> Capability {
 }
 
 pub(super) fn check_count(what: &str, count: usize) -> Result<(), String> {
-    if count > MAX_LIST {
-        Err(format!("{count} {what} exceed the limit of {MAX_LIST}"))
+    if count > MAX_LIST_ITEMS {
+        Err(format!("{count} {what} exceed the limit of {MAX_LIST_ITEMS}"))
     } else {
         Ok(())
     }

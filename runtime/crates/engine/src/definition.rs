@@ -137,6 +137,10 @@ impl<K: ComponentWorld> Session<K> {
 
     pub(super) fn broken(&self, message: String) -> GuestCallError {
         let module = self.component.module_name().to_string();
-        GuestCallError { module, function: self.function, fault: Fault::Answer { message } }
+        GuestCallError {
+            module,
+            function: self.function,
+            fault: Fault::ContractViolation { message },
+        }
     }
 }

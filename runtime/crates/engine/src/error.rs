@@ -23,25 +23,25 @@ pub enum EngineError {
         "compiling the component {digest} needs more than {limit}, which is unusual for its size: check its origin, \
          or split its large functions"
     )]
-    Costly {
+    CompileLimitExceeded {
         digest: ComponentDigest,
         /// The exceeded limit, such as `600 s of processor time`.
         limit: String,
     },
     /// The compiler process failed.
     #[error(
-        "cannot compile the component {digest}: {doing} failed; try again, with more free memory if necessary"
+        "cannot compile the component {digest}: {failed_step} failed; try again, with more free memory if necessary"
     )]
     Compiler {
         digest: ComponentDigest,
         /// Step that failed.
-        doing: &'static str,
+        failed_step: &'static str,
         #[source]
         source: std::io::Error,
     },
     /// Its imports or exports differ from the contract.
     #[error("the component {digest} is incompatible with `runtime:module@0.1.0`")]
-    World {
+    IncompatibleWorld {
         digest: ComponentDigest,
         #[source]
         source: wasmtime::Error,
@@ -107,7 +107,7 @@ pub enum Fault {
     Panic { message: String },
     /// The answer violates the contract.
     #[error("violated the contract: {message}")]
-    Answer { message: String },
+    ContractViolation { message: String },
 }
 
 impl Fault {
@@ -122,7 +122,7 @@ impl Fault {
             | Self::NotIdentity { .. }
             | Self::Trap { .. }
             | Self::Panic { .. }
-            | Self::Answer { .. } => None,
+            | Self::ContractViolation { .. } => None,
         }
     }
 
@@ -139,7 +139,7 @@ impl Fault {
             | Self::NotIdentity { .. }
             | Self::Trap { .. }
             | Self::Panic { .. }
-            | Self::Answer { .. } => None,
+            | Self::ContractViolation { .. } => None,
         }
     }
 }

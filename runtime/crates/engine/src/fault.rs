@@ -8,7 +8,7 @@ use wasmtime::Trap;
 use super::error::Fault;
 
 /// Maximum length of the description of a trap or panic, in bytes.
-const MAX_MESSAGE: usize = 300;
+const MAX_MESSAGE_BYTES: usize = 300;
 
 /// Returns the fault that ended a call. The call began at `started` with a deadline of `limit`.
 /// `exceeded` is the limit that the store recorded.
@@ -23,8 +23,9 @@ pub(super) fn classify(
     }
     if let Some(Panic(message)) = error.downcast_ref() {
         // A guest that was refused memory may panic. The refusal is the cause.
-        return exceeded
-            .unwrap_or_else(|| Fault::Panic { message: truncate(escape(message), MAX_MESSAGE) });
+        return exceeded.unwrap_or_else(|| Fault::Panic {
+            message: truncate(escape(message), MAX_MESSAGE_BYTES),
+        });
     }
     let trap = error.downcast_ref::<Trap>();
     if trap == Some(&Trap::Interrupt) || started.elapsed() >= limit && trap.is_none() {
@@ -38,5 +39,5 @@ pub(super) fn classify(
         return fault;
     }
     let message = trap.map_or_else(|| format!("{:#}", error.root_cause()), ToString::to_string);
-    Fault::Trap { message: truncate(escape(&message), MAX_MESSAGE) }
+    Fault::Trap { message: truncate(escape(&message), MAX_MESSAGE_BYTES) }
 }

@@ -30,7 +30,7 @@ pub(super) fn normalise(
     let effects = effects.into_iter().map(normal_effect).collect::<Result<BTreeSet<_>, _>>()?;
     let own = claims.into_iter().map(|claim| normal_claim(type_name, claim));
     let derived =
-        effects.iter().filter(|effect| is_claimed(effect)).map(|effect| Ok(claim_of(effect)));
+        effects.iter().filter(|effect| needs_claim(effect)).map(|effect| Ok(claim_of(effect)));
     Ok(Footprint {
         claims: own.chain(derived).collect::<Result<BTreeSet<_>, String>>()?.into_iter().collect(),
         affected_paths: affected_paths.into_iter().collect::<BTreeSet<_>>().into_iter().collect(),
@@ -39,7 +39,7 @@ pub(super) fn normalise(
 }
 
 /// Returns true if the effect needs an exclusive claim on its object.
-fn is_claimed(effect: &Effect) -> bool {
+fn needs_claim(effect: &Effect) -> bool {
     let changes = effect.actions.iter().any(|action| is_exclusive(action));
     changes && Domain::parse(&effect.domain).is_none_or(Domain::is_claimed)
 }
@@ -118,9 +118,10 @@ fn check_key(domain: Option<Domain>, key: &Key) -> Result<(), String> {
     }
 }
 
-/// Checks that `key` is an absolute path in normal form. With `tree`, it can end in `/**`.
-fn check_path(key: &Key, tree: bool) -> Result<(), String> {
-    let bytes = if tree { key.0.strip_suffix(b"/**").unwrap_or(&key.0) } else { &key.0 };
+/// Checks that `key` is an absolute path in normal form. With `allows_subtree`, it can end in
+/// `/**`.
+fn check_path(key: &Key, allows_subtree: bool) -> Result<(), String> {
+    let bytes = if allows_subtree { key.0.strip_suffix(b"/**").unwrap_or(&key.0) } else { &key.0 };
     let whole = bytes.is_empty() && key.0 == b"/**" || bytes == b"/";
     let parts_ok = || {
         bytes[1..]

@@ -28,7 +28,7 @@ use super::store::{LifecycleState, new_store};
 use super::{clock, convert, fault};
 
 /// Maximum number of changes or conflicts in one answer.
-const MAX_LIST: usize = 4_096;
+const MAX_LIST_ITEMS: usize = 4_096;
 
 /// Converts the remaining time of an attempt for its module, in milliseconds. Rounds down to whole
 /// seconds, so that equal checks have equal arguments.
@@ -127,12 +127,12 @@ impl Attempt {
         const FUNCTION: &str = "capabilities";
         self.prepare(FUNCTION, Phase::Inspect, None, &LifecycleContext::default())?;
         let answer = self.guest.call_capabilities(&mut self.store).await;
-        let offered = self.answer(FUNCTION, answer.map(Ok))?;
-        if offered.len() > MAX_LIST {
+        let offered = self.convert_answer(FUNCTION, answer.map(Ok))?;
+        if offered.len() > MAX_LIST_ITEMS {
             return Err(self
-                .broken(
+                .contract_violation(
                     FUNCTION,
-                    format!("{} capabilities exceed the limit of {MAX_LIST}", offered.len()),
+                    format!("{} capabilities exceed the limit of {MAX_LIST_ITEMS}", offered.len()),
                 )
                 .into());
         }
@@ -149,10 +149,10 @@ impl Attempt {
         let (desired, context) = self.prepare(FUNCTION, Phase::Inspect, Some(desired), reason)?;
         let guest = &self.guest;
         let answer = guest.call_inspect_safety(&mut self.store, &desired, &context).await;
-        let safety = self.answer(FUNCTION, answer)?;
+        let safety = self.convert_answer(FUNCTION, answer)?;
         let paths = safety.affected_paths;
         let claims = convert::footprint(self.module.type_name(), safety.claims, Vec::new(), paths);
-        let footprint = claims.map_err(|message| self.broken(FUNCTION, message))?;
+        let footprint = claims.map_err(|message| self.contract_violation(FUNCTION, message))?;
         Ok(NodeFootprint { claims: footprint.claims, affected_paths: footprint.affected_paths })
     }
 
@@ -202,10 +202,10 @@ impl Attempt {
         }
         let guest = &self.guest;
         let answer = guest.call_composition_conflicts(&mut self.store, &declared, &context).await;
-        let conflicts = self.answer(FUNCTION, answer)?;
+        let conflicts = self.convert_answer(FUNCTION, answer)?;
         let conflicts: Result<Vec<CompositionConflict>, String> =
-            conflicts.into_iter().take(MAX_LIST).map(translate::conflict).collect();
-        conflicts.map_err(|message| self.broken(FUNCTION, message).into())
+            conflicts.into_iter().take(MAX_LIST_ITEMS).map(translate::conflict).collect();
+        conflicts.map_err(|message| self.contract_violation(FUNCTION, message).into())
     }
 
     /// Compares the desired state with the node. Keeps the returned work for `apply`.
@@ -219,7 +219,7 @@ impl Attempt {
         let guest = &self.guest;
         let answer = guest.call_check(&mut self.store, &desired, &context).await;
         let (answer, exposed_secret) =
-            (self.answer(FUNCTION, answer)?, self.host().exposed_secret.take());
+            (self.convert_answer(FUNCTION, answer)?, self.host().exposed_secret.take());
         match answer {
             wit::CheckResult::InSync(_) if let Some(message) = exposed_secret => {
                 Err(LifecycleError::exposed(message).into())
@@ -239,12 +239,12 @@ impl Attempt {
             wit::CheckResult::NeedsApply(needed) => {
                 self.work = Some(needed.work);
                 self.deletes = needed.action == wit::Action::Delete;
-                if needed.planned.len() > MAX_LIST {
+                if needed.planned.len() > MAX_LIST_ITEMS {
                     return Err(self
-                        .broken(
+                        .contract_violation(
                             FUNCTION,
                             format!(
-                                "{} planned objects exceed the limit of {MAX_LIST}",
+                                "{} planned objects exceed the limit of {MAX_LIST_ITEMS}",
                                 needed.planned.len()
                             ),
                         )
@@ -260,7 +260,8 @@ impl Attempt {
                         .map(|text| convert::message(&text)),
                     prerequisite: needed.prerequisite.map(|text| convert::message(&text)),
                     handles_refresh: needed.handles_refresh,
-                    planned: planned.map_err(|message| self.broken(FUNCTION, message))?,
+                    planned: planned
+                        .map_err(|message| self.contract_violation(FUNCTION, message))?,
                     validation: needed.validation.map(translate::validation),
                     stable_id: needed
                         .stable_id
@@ -280,7 +281,7 @@ impl Attempt {
         let (_, context) = self.prepare(FUNCTION, Phase::Apply, None, reason)?;
         let guest = &self.guest;
         let answer = guest.work().call_apply(&mut self.store, work, &context).await;
-        let outcome = self.answer(FUNCTION, answer)?;
+        let outcome = self.convert_answer(FUNCTION, answer)?;
         let requires_outputs = !self.deletes;
         self.outcome(FUNCTION, outcome, requires_outputs)
     }
@@ -295,7 +296,7 @@ impl Attempt {
         let (_, context) = self.prepare(FUNCTION, Phase::Verify, None, reason)?;
         let guest = &self.guest;
         let answer = guest.work().call_verify(&mut self.store, work, &context).await;
-        match self.answer(FUNCTION, answer)? {
+        match self.convert_answer(FUNCTION, answer)? {
             wit::Verification::Converged(observed) => {
                 Ok(Verification::Converged(self.observed_state(FUNCTION, observed)?))
             }
@@ -321,7 +322,7 @@ impl Attempt {
         let guest = &self.guest;
         let answer =
             guest.call_recover_interrupted(&mut self.store, &desired, &operation, &context).await;
-        self.answer(FUNCTION, answer)
+        self.convert_answer(FUNCTION, answer)
     }
 
     /// Reacts to a change of a resource that this one subscribes to.
@@ -337,7 +338,7 @@ impl Attempt {
         let (desired, context) = self.prepare(FUNCTION, Phase::Apply, Some(desired), reason)?;
         let guest = &self.guest;
         let answer = guest.call_refresh(&mut self.store, &desired, &context).await;
-        let outcome = self.answer(FUNCTION, answer)?;
+        let outcome = self.convert_answer(FUNCTION, answer)?;
         self.outcome(FUNCTION, outcome, false)
     }
 
@@ -352,7 +353,7 @@ impl Attempt {
         let (desired, context) = self.prepare(FUNCTION, Phase::Perform, Some(desired), reason)?;
         let guest = &self.guest;
         let answer = guest.call_perform(&mut self.store, action, &desired, &context).await;
-        let outcome = self.answer(FUNCTION, answer)?;
+        let outcome = self.convert_answer(FUNCTION, answer)?;
         self.outcome(FUNCTION, wit::Outcome { outputs: None, ..outcome }, false)
     }
 
@@ -364,10 +365,11 @@ impl Attempt {
         const FUNCTION: &str = "read";
         let (_, context) =
             self.prepare(FUNCTION, Phase::Check, None, &LifecycleContext::default())?;
-        let prior = translate::prior(prior).map_err(|message| self.broken(FUNCTION, message))?;
+        let prior = translate::prior(prior)
+            .map_err(|message| self.contract_violation(FUNCTION, message))?;
         let guest = &self.guest;
         let answer = guest.call_read(&mut self.store, &prior, &context).await;
-        let outputs = self.answer(FUNCTION, answer)?;
+        let outputs = self.convert_answer(FUNCTION, answer)?;
         Ok(self.outputs(FUNCTION, outputs)?)
     }
 
@@ -375,7 +377,9 @@ impl Attempt {
         self.work.ok_or_else(|| GuestCallError {
             module: self.module.module_name().to_string(),
             function,
-            fault: Fault::Answer { message: "the last check found nothing to apply".into() },
+            fault: Fault::ContractViolation {
+                message: "the last check found nothing to apply".into(),
+            },
         })
     }
 
@@ -388,18 +392,19 @@ impl Attempt {
         reason: &LifecycleContext,
     ) -> Result<(String, wit::Context), GuestCallError> {
         if self.has_failed {
-            return Err(
-                self.broken(function, "the instance failed before and cannot be used again".into())
-            );
+            return Err(self.contract_violation(
+                function,
+                "the instance failed before and cannot be used again".into(),
+            ));
         }
         self.last_remaining_ms = milliseconds_left(self.remaining());
         let context = translate::context(self.last_remaining_ms, reason)
-            .map_err(|message| self.broken(function, message))?;
+            .map_err(|message| self.contract_violation(function, message))?;
         self.store.data_mut().host_mut().set_phase(phase);
         Ok((desired.map(|desired| desired.text().to_owned()).unwrap_or_default(), context))
     }
 
-    fn answer<R>(
+    fn convert_answer<R>(
         &mut self,
         function: &'static str,
         answer: wasmtime::Result<Result<R, wit::LifecycleError>>,
@@ -411,7 +416,7 @@ impl Attempt {
                     let attribute = error.diagnostic.attribute.as_ref().filter(|_| of_host.is_none() && self.host().adds_secret);
                     let hint = attribute
                         .map(|name| format!("it is about `{name}`: the reference of the type says what its values may contain"));
-                    let message = of_host.unwrap_or_else(|| host_functions::log::WITHHELD.to_owned());
+                    let message = of_host.unwrap_or_else(|| host_functions::log::WITHHELD_MESSAGE.to_owned());
                     (error.diagnostic.message, error.diagnostic.hint) = (message, hint);
                 }
                 error.into()
@@ -429,12 +434,12 @@ impl Attempt {
     }
 
     /// Ends the attempt like a trap, because an answer violates the contract.
-    fn broken(&mut self, function: &'static str, message: String) -> GuestCallError {
+    fn contract_violation(&mut self, function: &'static str, message: String) -> GuestCallError {
         self.has_failed = true;
         GuestCallError {
             module: self.module.module_name().to_string(),
             function,
-            fault: Fault::Answer { message },
+            fault: Fault::ContractViolation { message },
         }
     }
 
@@ -446,7 +451,7 @@ impl Attempt {
     ) -> Result<Option<CanonicalJson>, GuestCallError> {
         text.map(convert::parse_canonical_json)
             .transpose()
-            .map_err(|message| self.broken(function, message))
+            .map_err(|message| self.contract_violation(function, message))
     }
 
     fn changes(
@@ -454,14 +459,14 @@ impl Attempt {
         function: &'static str,
         from: Vec<wit::Change>,
     ) -> Result<Vec<GuestChange>, GuestCallError> {
-        if from.len() > MAX_LIST {
-            return Err(self.broken(
+        if from.len() > MAX_LIST_ITEMS {
+            return Err(self.contract_violation(
                 function,
-                format!("{} changes exceed the limit of {MAX_LIST}", from.len()),
+                format!("{} changes exceed the limit of {MAX_LIST_ITEMS}", from.len()),
             ));
         }
         let changes: Result<Vec<GuestChange>, String> =
             from.into_iter().map(translate::change).collect();
-        changes.map_err(|message| self.broken(function, message))
+        changes.map_err(|message| self.contract_violation(function, message))
     }
 }

@@ -13,11 +13,11 @@ pub(super) const WASM_STACK_BYTES: usize = 512 << 10;
 
 /// Maximum number of table elements of one instance. Function tables of modules have a few
 /// thousand.
-pub(super) const TABLE_ELEMENTS: usize = 100_000;
+pub(super) const MAX_TABLE_ELEMENTS: usize = 100_000;
 
 /// Maximum number of core instances, of memories and of tables of one component. Even composed
 /// components have far fewer.
-pub(super) const INSTANCES: usize = 64;
+pub(super) const MAX_CORE_INSTANCES: usize = 64;
 
 /// Tracks the usage of a store and refuses growth beyond its limits.
 pub(super) struct Limiter {
@@ -79,23 +79,23 @@ impl ResourceLimiter for Limiter {
         _: Option<usize>,
     ) -> wasmtime::Result<bool> {
         let total = self.table.saturating_add(desired.saturating_sub(current));
-        if total > TABLE_ELEMENTS {
-            return self.refuse(Fault::Table { limit: TABLE_ELEMENTS });
+        if total > MAX_TABLE_ELEMENTS {
+            return self.refuse(Fault::Table { limit: MAX_TABLE_ELEMENTS });
         }
         self.table = total;
         Ok(true)
     }
 
     fn instances(&self) -> usize {
-        INSTANCES
+        MAX_CORE_INSTANCES
     }
 
     fn tables(&self) -> usize {
-        INSTANCES
+        MAX_CORE_INSTANCES
     }
 
     fn memories(&self) -> usize {
-        INSTANCES
+        MAX_CORE_INSTANCES
     }
 }
 
@@ -118,6 +118,6 @@ mod tests {
     fn exceeding_memory_limit_ends_definition() {
         let mut limiter = Limiter::strict(100);
         assert!(limiter.memory_growing(0, 101, None).is_err());
-        assert!(limiter.table_growing(0, TABLE_ELEMENTS + 1, None).is_err());
+        assert!(limiter.table_growing(0, MAX_TABLE_ELEMENTS + 1, None).is_err());
     }
 }

@@ -11,7 +11,7 @@ use super::error::Fault;
 
 /// Function that reports a panic. It is the only import that definitions may call besides those
 /// that are linked.
-const PANIC: (&str, &str) = ("runtime:host/log@0.1.0", "panic");
+const PANIC_IMPORT: (&str, &str) = ("runtime:host/log@0.1.0", "panic");
 
 /// Placeholder for resources of interfaces that are not linked.
 struct UnlinkedResource;
@@ -36,7 +36,7 @@ pub(super) fn trap_other_imports<T: 'static>(
                 let mut interface = linker.instance(name)?;
                 for (item, export) in instance.exports(&engine) {
                     match export.ty {
-                        ComponentItem::ComponentFunc(_) if (name, item) == PANIC => {
+                        ComponentItem::ComponentFunc(_) if (name, item) == PANIC_IMPORT => {
                             interface.func_new(item, |_, _, arguments, _| match arguments {
                                 [Val::String(message)] => Err(Panic(message.clone()).into()),
                                 _ => Err(wasmtime::Error::msg("a panic without a message")),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use runtime_model::description::{
-    Attribute, AttributeType, Block, BlockKind, CONFIGURATION, Description, Selectors,
+    Attribute, AttributeType, Block, BlockKind, CONFIGURATION_BLOCK, Description, Selectors,
     is_secret_slot,
 };
 use runtime_model::instance_key::FOR_EACH;
@@ -184,7 +184,7 @@ fn check_selectors(description: &Description) -> Result<(), String> {
         Some((outer, inner)) => match description.block(outer) {
             Some(block) => {
                 block.kind != BlockKind::Single
-                    || outer == CONFIGURATION
+                    || outer == CONFIGURATION_BLOCK
                     || !comparable(&block.attributes, inner)
             }
             None => {
@@ -207,10 +207,10 @@ fn check_selectors(description: &Description) -> Result<(), String> {
         }
     }
     let of_block =
-        |name: &&String| !comparable(description.attributes_of(Some(CONFIGURATION)), name);
+        |name: &&String| !comparable(description.attributes_of(Some(CONFIGURATION_BLOCK)), name);
     if let Some(name) = configuration.iter().find(of_block) {
         return Err(format!(
-            "the selector `{name}` is not an attribute of the block `{CONFIGURATION}`, or is sensitive"
+            "the selector `{name}` is not an attribute of the block `{CONFIGURATION_BLOCK}`, or is sensitive"
         ));
     }
     let comparable = |name: &str| description.output(name).filter(|output| !output.sensitive);

@@ -17,7 +17,7 @@ use crate::value::Value;
 use crate::{Lowering, suggest};
 
 /// Blocks that can occur several times. [`BlockReader::content`] returns only the last one.
-const REPEATED: [&str; 3] = ["validation", "precondition", "health"];
+const REPEATABLE_BLOCKS: [&str; 3] = ["validation", "precondition", "health"];
 
 /// Parser for the blocks of one text. It collects errors and continues.
 pub struct BlockReader<'s> {
@@ -79,8 +79,10 @@ impl BlockReader<'_> {
                     let span = self.header(block);
                     if !allowed.blocks.contains(&name) {
                         self.unknown(&span, name, "block", allowed);
-                    } else if let Some(first) =
-                        found.blocks.insert(name, block).filter(|_| !REPEATED.contains(&name))
+                    } else if let Some(first) = found
+                        .blocks
+                        .insert(name, block)
+                        .filter(|_| !REPEATABLE_BLOCKS.contains(&name))
                     {
                         let first = self.header(first);
                         let error = Diagnostic::error(
@@ -156,8 +158,11 @@ impl BlockReader<'_> {
         let names = DeclaredNames::default();
         let span = self.span(attribute.value.span());
         let mut lowering = Lowering::new(self.source, &names);
-        let value =
-            if refers(&attribute.value) { None } else { Some(lowering.root(&attribute.value)) };
+        let value = if has_reference(&attribute.value) {
+            None
+        } else {
+            Some(lowering.root(&attribute.value))
+        };
         let errors = lowering.into_errors();
         if !errors.is_empty() {
             self.errors.extend(errors);
@@ -201,7 +206,7 @@ impl BlockReader<'_> {
 
 /// Returns true if the expression is clearly not a constant. The caller then does not lower it,
 /// because that would also report unknown names.
-fn refers(expression: &Hcl) -> bool {
+fn has_reference(expression: &Hcl) -> bool {
     match expression {
         Hcl::Variable(_) | Hcl::Traversal(_) | Hcl::FuncCall(_) | Hcl::ForExpr(_) => true,
         Hcl::StringTemplate(template) => {

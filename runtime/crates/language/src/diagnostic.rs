@@ -14,14 +14,14 @@ use super::source::SourceTexts;
 const MAX_MESSAGES: usize = 50;
 
 /// Maximum number of related locations shown for one message. The others are counted.
-const MAX_RELATED: usize = 4;
+const MAX_RELATED_SPANS: usize = 4;
 
 /// Maximum number of messages shown for one location. The others are counted, because the
 /// instances of a `for_each` share their errors.
-const MAX_PER_SPAN: usize = 3;
+const MAX_MESSAGES_PER_SPAN: usize = 3;
 
 /// Maximum length of a displayed source line, in characters.
-const MAX_LINE: usize = 160;
+const MAX_LINE_CHARS: usize = 160;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiagnosticSeverity {
@@ -131,21 +131,21 @@ impl Diagnostic {
             DiagnosticSeverity::Error => "error",
             DiagnosticSeverity::Warning => "warning",
         };
-        let width = self.gutter();
+        let width = self.gutter_width();
         // Writing to a string cannot fail.
         let _ = writeln!(out, "{heading}: {}", escape(&self.summary));
         if let Some(span) = &self.span {
             snippet(&mut out, sources, span, &self.label, '^', width);
         }
-        for (span, label) in self.related.iter().take(MAX_RELATED) {
+        for (span, label) in self.related.iter().take(MAX_RELATED_SPANS) {
             snippet(&mut out, sources, span, label, '-', width);
         }
-        if self.related.len() > MAX_RELATED {
+        if self.related.len() > MAX_RELATED_SPANS {
             let _ = writeln!(
                 out,
                 "{:width$} = note: and {} more places",
                 "",
-                self.related.len() - MAX_RELATED
+                self.related.len() - MAX_RELATED_SPANS
             );
         }
         for note in &self.notes {
@@ -158,7 +158,7 @@ impl Diagnostic {
     }
 
     /// Returns the width of the widest line number.
-    fn gutter(&self) -> usize {
+    fn gutter_width(&self) -> usize {
         let spans = self.span.iter().chain(self.related.iter().map(|(span, _)| span));
         spans.map(|span| span.line.to_string().len()).max().unwrap_or(1)
     }
@@ -175,7 +175,7 @@ fn snippet(
     let _ = writeln!(out, "{:width$}--> {}", "", escape(&span.to_string()));
     let Some(source) = sources.get(&span.file) else { return };
     let column = span.column.saturating_sub(1) as usize;
-    let (text, column) = window(&source.masked_line(span.line), column);
+    let (text, column) = visible_part(&source.masked_line(span.line), column);
     let length =
         (span.length as usize).clamp(1, text.chars().count().saturating_sub(column).max(1));
     let _ = writeln!(out, "{:width$} |", "");
@@ -188,9 +188,9 @@ fn snippet(
 
 /// Returns the visible part of a line, with one column for each character, and the new position of
 /// `column`.
-fn window(line: &str, column: usize) -> (String, usize) {
-    let start = if column < MAX_LINE * 3 / 4 { 0 } else { column - MAX_LINE / 2 };
-    let visible = line.chars().skip(start).take(MAX_LINE).map(|c| match c {
+fn visible_part(line: &str, column: usize) -> (String, usize) {
+    let start = if column < MAX_LINE_CHARS * 3 / 4 { 0 } else { column - MAX_LINE_CHARS / 2 };
+    let visible = line.chars().skip(start).take(MAX_LINE_CHARS).map(|c| match c {
         '\t' => ' ',
         c if needs_escape(c) => '\u{fffd}',
         c => c,
@@ -236,7 +236,7 @@ impl fmt::Display for Diagnostics {
             if printed == MAX_MESSAGES {
                 break;
             }
-            let printable = group.len().min(MAX_PER_SPAN).min(MAX_MESSAGES - printed);
+            let printable = group.len().min(MAX_MESSAGES_PER_SPAN).min(MAX_MESSAGES - printed);
             for diagnostic in &group[..printable] {
                 if printed > 0 {
                     f.write_char('\n')?;
@@ -304,7 +304,7 @@ mod tests {
         let (sources, source) = sources(&format!("{}HERE{}", "x".repeat(5000), "y".repeat(5000)));
         let text = Diagnostic::error(&source.span(5000..5004), "long").render(&sources);
         let lines: Vec<&str> = text.lines().collect();
-        assert!(lines.iter().all(|line| line.len() < MAX_LINE + 10), "{text}");
+        assert!(lines.iter().all(|line| line.len() < MAX_LINE_CHARS + 10), "{text}");
         assert_eq!(lines[3].find("HERE"), lines[4].find("^^^^"));
     }
 

@@ -163,12 +163,14 @@ fn indent(text: &str, offset: usize) -> &str {
 /// `indent` is the white space before the attribute.
 pub fn expression(value: &Json, indent: &str) -> String {
     let is_lines = |text: &&str| {
-        text.trim_end_matches('\n').contains('\n') && text.ends_with('\n') && !has_controls(text)
+        text.trim_end_matches('\n').contains('\n')
+            && text.ends_with('\n')
+            && !has_control_characters(text)
     };
     let heredoc = value.as_str().filter(is_lines).map(|text| heredoc(text, indent));
     heredoc
         .filter(|written| parse_constant(written).as_ref() == Some(value))
-        .unwrap_or_else(|| on_one_line(value))
+        .unwrap_or_else(|| single_line_expression(value))
 }
 
 /// Returns the value that a manifest gets from `written`. `None` if that is anything but one
@@ -182,16 +184,18 @@ fn parse_constant(written: &str) -> Option<Json> {
     }
 }
 
-fn on_one_line(value: &Json) -> String {
+fn single_line_expression(value: &Json) -> String {
     match value {
         Json::String(text) => quoted(text),
         Json::Array(items) => {
-            format!("[{}]", items.iter().map(on_one_line).collect::<Vec<_>>().join(", "))
+            format!("[{}]", items.iter().map(single_line_expression).collect::<Vec<_>>().join(", "))
         }
         Json::Object(fields) => {
             let fields: Vec<String> = fields
                 .iter()
-                .map(|(name, value)| format!("{} = {}", quoted(name), on_one_line(value)))
+                .map(|(name, value)| {
+                    format!("{} = {}", quoted(name), single_line_expression(value))
+                })
                 .collect();
             format!("{{ {} }}", fields.join(", "))
         }
@@ -199,7 +203,7 @@ fn on_one_line(value: &Json) -> String {
     }
 }
 
-fn has_controls(text: &str) -> bool {
+fn has_control_characters(text: &str) -> bool {
     text.chars().any(|c| c != '\n' && c != '\t' && needs_escape(c))
 }
 
@@ -211,7 +215,7 @@ fn heredoc(text: &str, indent: &str) -> String {
         .map(|rest| rest.len() - rest.trim_start_matches('1').len() + 1)
         .max();
     let end = format!("EOT{}", "1".repeat(longest.unwrap_or(0)));
-    let text = without_templates(text);
+    let text = escape_template_markers(text);
     // `<<-` removes the indentation that all lines share, so the text must not have any of its own.
     let is_flush = text.lines().any(|line| !line.is_empty() && !line.starts_with([' ', '\t']))
         && !text.contains('\t');
@@ -233,15 +237,16 @@ pub fn quoted(text: &str) -> String {
         Ok(Expression::String(parsed)) => parsed.as_str() == text,
         _ => false,
     };
-    let usual = Some(without_templates(&escaped(text, needs_escape))).filter(is_read_back);
+    let usual =
+        Some(escape_template_markers(&escape_chars(text, needs_escape))).filter(is_read_back);
     let strict = || {
-        Some(escaped(text, |c| !c.is_ascii_alphanumeric() && !matches!(c, ' ' | '/' | '.')))
+        Some(escape_chars(text, |c| !c.is_ascii_alphanumeric() && !matches!(c, ' ' | '/' | '.')))
             .filter(is_read_back)
     };
     usual.or_else(strict).expect("an escape stands for its character")
 }
 
-fn escaped(text: &str, is_special: impl Fn(char) -> bool) -> String {
+fn escape_chars(text: &str, is_special: impl Fn(char) -> bool) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {
         match c {
@@ -256,7 +261,7 @@ fn escaped(text: &str, is_special: impl Fn(char) -> bool) -> String {
 }
 
 /// Doubles the characters that would start an HCL template.
-fn without_templates(text: &str) -> String {
+fn escape_template_markers(text: &str) -> String {
     text.replace("${", "$${").replace("%{", "%%{")
 }
 

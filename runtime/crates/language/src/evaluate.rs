@@ -7,7 +7,7 @@
 //! Evaluating the remaining expression later gives the same value or error as evaluating the whole
 //! expression there. A part that may not be needed must therefore not fail early:
 //!
-//! - A branch with a deferred condition becomes `Kind::Fail` with its error.
+//! - A branch with a deferred condition becomes `ExpressionKind::Fail` with its error.
 //! - A failed member of a list or object becomes `ValueData::Failed`. It is an error only where it
 //!   is used.
 //!
@@ -29,8 +29,10 @@ use runtime_model::secret::{SECRET_FUNCTION, SecretValue};
 use serde_json::Value as Json;
 
 pub use self::limits::Budget;
-use self::selection::{check_part, selected};
-pub use self::selection::{has_controller_secret, may_drop_secret, selects_file, selects_secret};
+use self::selection::{check_part, check_selection};
+pub use self::selection::{
+    file_selection_error, has_controller_secret, may_drop_secret, secret_selection_error,
+};
 use super::diagnostic::Diagnostic;
 use super::value::{Marks, Taint, Value, ValueData, ValueError, check_deferred_weight};
 use super::{jinja, suggest};
@@ -43,7 +45,7 @@ pub const MAX_EVALUATION_DEPTH: u32 = 512;
 #[derive(Debug, Clone)]
 pub enum EvaluationError {
     /// The expression is invalid for its values. `try` and `can` catch this.
-    Wrong(Box<Diagnostic>),
+    Catchable(Box<Diagnostic>),
     /// Evaluation cannot continue because of a limit, a cycle or a file.
     Fatal(Box<Diagnostic>),
     /// A value that it reads failed, and the error was reported there.
@@ -53,7 +55,7 @@ pub enum EvaluationError {
 impl EvaluationError {
     /// Creates an error that `try` catches.
     pub fn catchable(span: &SourceSpan, summary: impl Into<String>) -> Self {
-        Self::Wrong(Box::new(Diagnostic::error(span, summary)))
+        Self::Catchable(Box::new(Diagnostic::error(span, summary)))
     }
 
     /// Creates an error that `try` does not catch.
@@ -61,7 +63,7 @@ impl EvaluationError {
         Self::Fatal(Box::new(Diagnostic::error(span, summary)))
     }
 
-    fn of_value(span: &SourceSpan, error: ValueError) -> Self {
+    fn from_value_error(span: &SourceSpan, error: ValueError) -> Self {
         match error {
             ValueError::Number => Self::catchable(span, error.to_string()),
             _ => Self::fatal(span, error.to_string()),
@@ -72,7 +74,7 @@ impl EvaluationError {
     #[must_use]
     pub fn map(self, change: impl FnOnce(Diagnostic) -> Diagnostic) -> Self {
         match self {
-            Self::Wrong(message) => Self::Wrong(Box::new(change(*message))),
+            Self::Catchable(message) => Self::Catchable(Box::new(change(*message))),
             Self::Fatal(message) => Self::Fatal(Box::new(change(*message))),
             Self::Reported => Self::Reported,
         }
@@ -140,7 +142,7 @@ pub trait EvaluationScope {
             expand: false,
         };
         let deferred = Value::deferred(Expression::new(kind, span), Marks::sensitive_at(span));
-        deferred.map_err(|error| EvaluationError::of_value(span, error))
+        deferred.map_err(|error| EvaluationError::from_value_error(span, error))
     }
 
     /// Returns the answer to a question about the node. `None` defers it to the node.
@@ -244,14 +246,21 @@ pub fn evaluate(
     scope: &dyn EvaluationScope,
     depth: u32,
 ) -> EvaluationResult {
-    Evaluator { scope, bound: Vec::new(), in_template: false, in_try: false, depth, binders: 0 }
-        .value(expression)
+    Evaluator {
+        scope,
+        bound: Vec::new(),
+        in_template: false,
+        in_try: false,
+        depth,
+        deferred_loop_depth: 0,
+    }
+    .value(expression)
 }
 
 /// Returns the value if none of its members failed.
-pub fn whole(value: Value) -> EvaluationResult {
+pub fn reject_failed_members(value: Value) -> EvaluationResult {
     match value.failures().first() {
-        Some(error) => Err(EvaluationError::Wrong(Box::new((*error).clone()))),
+        Some(error) => Err(EvaluationError::Catchable(Box::new((*error).clone()))),
         None => Ok(value),
     }
 }
@@ -266,7 +275,7 @@ struct Evaluator<'s> {
     depth: u32,
     /// Number of deferred loops around this point. It is part of their variable names, so that an
     /// inner loop does not shadow an outer one.
-    binders: u32,
+    deferred_loop_depth: u32,
 }
 
 impl Evaluator<'_> {
@@ -282,7 +291,9 @@ impl Evaluator<'_> {
         let value = self.kind(&expression.kind, &expression.span);
         self.depth -= 1;
         match value {
-            Ok(value) if matches!(value.data(), ValueData::Failed(_)) => whole(value),
+            Ok(value) if matches!(value.data(), ValueData::Failed(_)) => {
+                reject_failed_members(value)
+            }
             value => value,
         }
     }
@@ -291,7 +302,7 @@ impl Evaluator<'_> {
     /// only where the member is used.
     fn member(&mut self, expression: &Expression) -> EvaluationResult {
         match self.value(expression) {
-            Err(EvaluationError::Wrong(message)) => Ok(Value::failed(*message)),
+            Err(EvaluationError::Catchable(message)) => Ok(Value::failed(*message)),
             value => value,
         }
     }
@@ -317,7 +328,7 @@ impl Evaluator<'_> {
                 self.call(name, arguments, *expand, span)
             }
             ExpressionKind::If { condition, then, otherwise } => {
-                self.choice(condition, then, otherwise, span)
+                self.conditional(condition, then, otherwise, span)
             }
             ExpressionKind::Not(of) => self.not(of, span),
             ExpressionKind::Negate(of) => self.negate(of, span),
@@ -326,7 +337,7 @@ impl Evaluator<'_> {
             }
             ExpressionKind::List(items) => self.list(items, span),
             ExpressionKind::Object(members) => self.object(members, span),
-            ExpressionKind::For(each) => self.each(each, span),
+            ExpressionKind::For(each) => self.evaluate_for(each, span),
             ExpressionKind::Hidden(value) => self.secret_value(value, span),
             ExpressionKind::Secret(slot) => self.slot(slot, span),
             ExpressionKind::Fail(message) => {
@@ -342,19 +353,20 @@ impl Evaluator<'_> {
 
     /// Checks a new value, and charges its size to the budget.
     fn charge(&self, value: Result<Value, ValueError>, span: &SourceSpan) -> EvaluationResult {
-        let value = value.map_err(|error| EvaluationError::of_value(span, error))?;
+        let value = value.map_err(|error| EvaluationError::from_value_error(span, error))?;
         self.spend(value.weight() / 64, span)?;
         Ok(value)
     }
 
     /// Checks the size of the parts of a deferred expression before they are copied into it.
-    fn check_parts<'v>(
+    fn check_deferred_size<'v>(
         &self,
         parts: impl IntoIterator<Item = &'v Value>,
         span: &SourceSpan,
     ) -> Result<(), EvaluationError> {
         let weight = parts.into_iter().map(Value::weight).fold(0, u64::saturating_add);
-        check_deferred_weight(weight).map_err(|error| EvaluationError::of_value(span, error))
+        check_deferred_weight(weight)
+            .map_err(|error| EvaluationError::from_value_error(span, error))
     }
 
     /// Returns a value that the node computes by an expression of `kind`.
@@ -373,7 +385,7 @@ impl Evaluator<'_> {
                 marks.join(&value.marks());
                 Ok(value.to_expression(&expression.span))
             }
-            Err(EvaluationError::Wrong(message)) => {
+            Err(EvaluationError::Catchable(message)) => {
                 let span = message.span.as_ref().unwrap_or(&expression.span);
                 Ok(Expression::new(ExpressionKind::Fail(message.summary.clone()), span))
             }
@@ -422,7 +434,7 @@ impl Evaluator<'_> {
         match of.data() {
             ValueData::Object(members) => match members.get(name) {
                 Some(member) => Ok(member.clone().marked(of.own_marks())),
-                None => Err(self.no_member(&of, name, span)),
+                None => Err(self.missing_member_error(&of, name, span)),
             },
             ValueData::Resource(resource) => {
                 Ok(self.export(resource, name, span)?.marked(of.own_marks()))
@@ -466,7 +478,7 @@ impl Evaluator<'_> {
                     of: Box::new(of.to_expression(span)),
                     key: Box::new(at.to_expression(&key.span)),
                 };
-                selected(of, at.marks().taint(), span)?;
+                check_selection(of, at.marks().taint(), span)?;
                 return self.deferred(kind, span, marks);
             }
             (ValueData::List(items), ValueData::Number(number)) => {
@@ -490,19 +502,19 @@ impl Evaluator<'_> {
         };
         match (found, of.data()) {
             (Ok(value), _) => {
-                Ok(selected(value.clone().marked(of.own_marks()), at.marks().taint(), span)?
+                Ok(check_selection(value.clone().marked(of.own_marks()), at.marks().taint(), span)?
                     .marked(&marks))
             }
             (Err(_), ValueData::Object(members))
                 if let ExpressionKind::Group(group) = &written.kind =>
             {
-                Err(no_instance(group, members.keys(), &at, &key.span))
+                Err(missing_instance_error(group, members.keys(), &at, &key.span))
             }
             (Err(_), ValueData::Object(_))
                 if let ValueData::Text(name) = at.data()
                     && !at.marks().is_sensitive() =>
             {
-                Err(self.no_member(&of, name, &key.span))
+                Err(self.missing_member_error(&of, name, &key.span))
             }
             (Err(message), _) => Err(EvaluationError::catchable(&key.span, message)),
         }
@@ -510,9 +522,14 @@ impl Evaluator<'_> {
 
     /// Returns the error for a missing member. Suggests a similar key, unless the keys are
     /// sensitive or nobody sees the error.
-    fn no_member(&self, object: &Value, name: &str, span: &SourceSpan) -> EvaluationError {
+    fn missing_member_error(
+        &self,
+        object: &Value,
+        name: &str,
+        span: &SourceSpan,
+    ) -> EvaluationError {
         /// Steps that the comparison with one key costs.
-        const STEPS: u64 = 16;
+        const STEPS_PER_KEY: u64 = 16;
         let failure = EvaluationError::catchable(
             span,
             format!("the object has no member `{}`", escape(&truncate(name, 200))),
@@ -521,7 +538,7 @@ impl Evaluator<'_> {
             return failure;
         }
         let members = object.ordered_members();
-        if let Err(limit) = self.spend(STEPS * members.len() as u64, span) {
+        if let Err(limit) = self.spend(STEPS_PER_KEY * members.len() as u64, span) {
             return limit;
         }
         failure.map(|message| {
@@ -537,7 +554,7 @@ impl Evaluator<'_> {
 
 /// Returns the error for a key without an instance. Suggests similar keys only if the requested
 /// key is not sensitive.
-fn no_instance<'k>(
+fn missing_instance_error<'k>(
     group: &ResourceId,
     keys: impl Iterator<Item = &'k String> + Clone,
     at: &Value,

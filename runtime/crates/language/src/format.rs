@@ -7,7 +7,7 @@ pub mod tokens;
 use tokens::{Token, TokenKind, tokens};
 
 /// Spaces of one level.
-const INDENT: usize = 2;
+const INDENT_SPACES: usize = 2;
 
 /// A line of the text, or several with a heredoc.
 struct FormattedLine {
@@ -42,25 +42,25 @@ fn lines(tokens: &[Token<'_>]) -> Vec<FormattedLine> {
             tokens.split(|token| token.kind == TokenKind::NewLine).next().unwrap_or_default();
         let (tokens, comment) = match tokens {
             [rest @ .., last] if last.kind == TokenKind::LineComment && !rest.is_empty() => {
-                (rest, Some(joined(&[*last])))
+                (rest, Some(join_tokens(&[*last])))
             }
             all => (all, None),
         };
-        let mut opened = open_brackets(tokens);
+        let mut opened = bracket_balance(tokens);
         while opened < 0
             && let Some(level) = levels.pop()
         {
             levels.extend(Some(level + opened).filter(|left| *left > 0));
             opened = (level + opened).min(0);
         }
-        let indent = if tokens.is_empty() { 0 } else { levels.len() * INDENT };
+        let indent = if tokens.is_empty() { 0 } else { levels.len() * INDENT_SPACES };
         levels.extend((opened > 0).then_some(opened));
         let equals = tokens.iter().position(|token| token.text == "=");
-        let equals = equals.filter(|index| *index > 0 && open_brackets(&tokens[*index..]) == 0);
+        let equals = equals.filter(|index| *index > 0 && bracket_balance(&tokens[*index..]) == 0);
         let (name, assignment) = tokens.split_at(equals.unwrap_or(tokens.len()));
         FormattedLine {
-            text: " ".repeat(indent) + &joined(name),
-            assignment: equals.map(|_| joined(assignment)),
+            text: " ".repeat(indent) + &join_tokens(name),
+            assignment: equals.map(|_| join_tokens(assignment)),
             comment,
         }
     };
@@ -68,7 +68,7 @@ fn lines(tokens: &[Token<'_>]) -> Vec<FormattedLine> {
 }
 
 /// Returns the number of opening brackets, less that of closing ones.
-fn open_brackets(tokens: &[Token<'_>]) -> isize {
+fn bracket_balance(tokens: &[Token<'_>]) -> isize {
     tokens.iter().map(|token| isize::from(token.opens()) - isize::from(token.closes())).sum()
 }
 
@@ -86,7 +86,7 @@ fn append_column(lines: &mut [FormattedLine], take: impl Fn(&mut FormattedLine) 
 }
 
 /// Returns the text of tokens with the right spaces.
-fn joined(tokens: &[Token<'_>]) -> String {
+fn join_tokens(tokens: &[Token<'_>]) -> String {
     let mut text = String::new();
     for (index, token) in tokens.iter().enumerate() {
         let before = index

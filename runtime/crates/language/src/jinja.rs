@@ -29,7 +29,7 @@ use self::object::{JinjaResult, JinjaValue};
 use self::statements::Interpreter;
 
 /// Maximum number of steps of a template.
-const FUEL: u64 = 2_000_000;
+const MAX_FUEL: u64 = 2_000_000;
 
 /// A template with its variables.
 #[derive(Serialize, Deserialize)]
@@ -96,8 +96,10 @@ fn render_counting(request: &RenderRequest, fuel: &mut u64) -> Result<String, Re
         .includes
         .iter()
         .filter_map(|(name, source)| Some((name.as_str(), source.as_deref()?)));
-    let sources: Vec<_> =
-        included.chain([("", body)]).map(|(name, source)| (name, normalise(source))).collect();
+    let sources: Vec<_> = included
+        .chain([("", body)])
+        .map(|(name, source)| (name, normalise_line_ends(source)))
+        .collect();
     let mut templates: BTreeMap<&str, Option<ParsedTemplate<'_>>> =
         request.includes.keys().map(|name| (name.as_str(), None)).collect();
     let line_in_file =
@@ -117,7 +119,7 @@ fn render_counting(request: &RenderRequest, fuel: &mut u64) -> Result<String, Re
     let (name, line) = interpreter.position;
     result.map_err(|detail| {
         interpreter
-            .needed
+            .missing_template
             .map_or_else(|| invalid(name, line_in_file(name, line), &detail), RenderError::Needs)
     })
 }
@@ -191,7 +193,7 @@ fn finish(output: &JinjaValue, template: &str) -> JinjaResult<String> {
 }
 
 /// Returns the source with Unix line ends.
-fn normalise(source: &str) -> String {
+fn normalise_line_ends(source: &str) -> String {
     source.replace("\r\n", "\n").replace('\r', "\n")
 }
 

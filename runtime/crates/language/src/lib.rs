@@ -1,7 +1,7 @@
 //! The expression language: converts HCL text to expressions, and expressions to values.
 //!
 //! It does not know resource types, and prints nothing. It opens no files: the caller
-//! provides them through [`evaluate::Scope`]. docs/reference/language.md is its manual.
+//! provides them through [`evaluate::EvaluationScope`]. docs/reference/language.md is its manual.
 
 pub mod blocks;
 pub mod diagnostic;

@@ -18,7 +18,7 @@ use super::value::Value;
 use super::{functions, number, suggest};
 
 /// Maximum number of steps of a reference such as `a.b.c`.
-pub(super) const MAX_STEPS: usize = 32;
+pub(super) const MAX_REFERENCE_STEPS: usize = 32;
 
 /// Converts the expressions of one source text and collects their errors.
 pub struct Lowering<'s> {
@@ -28,7 +28,7 @@ pub struct Lowering<'s> {
     /// Names bound by enclosing `for` expressions.
     pub(super) bound: Vec<String>,
     /// Resource whose block is being read.
-    pub(super) here: Option<ResourceId>,
+    pub(super) current_resource: Option<ResourceId>,
     /// True inside a resource with `for_each`.
     pub(super) each: bool,
     /// True in lists of a `meta` block, where a role is an address.
@@ -43,7 +43,7 @@ impl<'s> Lowering<'s> {
             source,
             names: Some(names),
             bound: Vec::new(),
-            here: None,
+            current_resource: None,
             each: false,
             roles: false,
             errors: Vec::new(),
@@ -56,7 +56,7 @@ impl<'s> Lowering<'s> {
             source,
             names: None,
             bound: Vec::new(),
-            here: None,
+            current_resource: None,
             each: false,
             roles: false,
             errors: Vec::new(),
@@ -67,7 +67,7 @@ impl<'s> Lowering<'s> {
     /// attributes, and can use `each` only if it has `for_each`.
     pub fn within(&mut self, resource: &ResourceId) {
         self.each = self.names.is_some_and(|names| names.groups.contains(resource));
-        self.here = Some(resource.clone());
+        self.current_resource = Some(resource.clone());
     }
 
     /// Accepts `each` from now on.
@@ -93,28 +93,30 @@ impl<'s> Lowering<'s> {
     /// Converts the value of a resource's attribute. It can be the address of another resource, or
     /// contain addresses.
     pub fn attribute(&mut self, expression: &hcl::Expression) -> Expression {
-        let lowered = self.holding_addresses(expression);
+        let lowered = self.expression_with_addresses(expression);
         self.check_depth(lowered)
     }
 
     /// Converts an expression in which an address can be the value or a member. Operators and
     /// functions do not accept addresses.
-    fn holding_addresses(&mut self, expression: &hcl::Expression) -> Expression {
+    fn expression_with_addresses(&mut self, expression: &hcl::Expression) -> Expression {
         let span = self.span(expression.span());
         let kind = match expression {
-            hcl::Expression::Parenthesis(inner) => return self.holding_addresses(inner.inner()),
+            hcl::Expression::Parenthesis(inner) => {
+                return self.expression_with_addresses(inner.inner());
+            }
             hcl::Expression::Traversal(traversal) => match self.bare_address(traversal) {
                 Some(address) => ExpressionKind::Address(address),
                 None => return self.expression(expression),
             },
             hcl::Expression::Array(items) => ExpressionKind::List(
-                items.iter().map(|item| self.holding_addresses(item)).collect(),
+                items.iter().map(|item| self.expression_with_addresses(item)).collect(),
             ),
-            hcl::Expression::Object(object) => self.object(object, Self::holding_addresses),
+            hcl::Expression::Object(object) => self.object(object, Self::expression_with_addresses),
             hcl::Expression::Conditional(choice) => ExpressionKind::If {
                 condition: self.boxed(&choice.cond_expr),
-                then: Box::new(self.holding_addresses(&choice.true_expr)),
-                otherwise: Box::new(self.holding_addresses(&choice.false_expr)),
+                then: Box::new(self.expression_with_addresses(&choice.true_expr)),
+                otherwise: Box::new(self.expression_with_addresses(&choice.false_expr)),
             },
             _ => return self.expression(expression),
         };

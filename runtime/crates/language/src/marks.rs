@@ -37,7 +37,7 @@ pub struct Marks {
     resources: Option<Arc<BTreeSet<ResourceId>>>,
     sensitive: bool,
     /// Place that has made the value sensitive.
-    origin: Option<Arc<SourceSpan>>,
+    sensitive_origin: Option<Arc<SourceSpan>>,
     taint: Taint,
     file: FileUse,
     /// True if a host has picked the value by a key of its choice.
@@ -57,12 +57,16 @@ impl Marks {
 
     /// Returns the mark of a value that the manifest makes sensitive at `origin`.
     pub fn sensitive_at(origin: &SourceSpan) -> Self {
-        Self { origin: Some(Arc::new(origin.clone())), ..Self::sensitive() }
+        Self { sensitive_origin: Some(Arc::new(origin.clone())), ..Self::sensitive() }
     }
 
     /// Adds the place that has made the value sensitive to a message.
     pub fn explain(&self, message: Diagnostic) -> Diagnostic {
-        match self.origin.as_deref().filter(|origin| message.span.as_ref() != Some(origin)) {
+        match self
+            .sensitive_origin
+            .as_deref()
+            .filter(|origin| message.span.as_ref() != Some(origin))
+        {
             Some(origin) => message.related(origin, "it is sensitive because of this"),
             None => message,
         }
@@ -110,14 +114,15 @@ impl Marks {
     }
 
     /// Returns the types of those resources.
-    pub fn modules(&self) -> BTreeSet<&TypeName> {
+    pub fn resource_types(&self) -> BTreeSet<&TypeName> {
         self.resources().map(|id| &id.type_name).collect()
     }
 
     /// Adds the marks of `other`.
     pub fn join(&mut self, other: &Marks) {
         self.sensitive |= other.sensitive;
-        self.origin = self.origin.take().or_else(|| other.origin.clone());
+        self.sensitive_origin =
+            self.sensitive_origin.take().or_else(|| other.sensitive_origin.clone());
         self.taint = self.taint.max(other.taint);
         self.file = self.file.max(other.file);
         self.is_picked |= other.is_picked;
@@ -130,6 +135,6 @@ impl Marks {
     }
 
     pub(super) fn without_sensitivity(&self) -> Self {
-        Self { sensitive: false, origin: None, ..self.clone() }
+        Self { sensitive: false, sensitive_origin: None, ..self.clone() }
     }
 }

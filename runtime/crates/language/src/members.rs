@@ -10,7 +10,7 @@
 use hcl_edit::Ident;
 
 /// Maximum number of open contexts. The parser allows fewer.
-const MAX_LEVELS: usize = 256;
+const MAX_OPEN_CONTEXTS: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ContainerKind {
@@ -23,7 +23,7 @@ pub(super) enum ContainerKind {
 ///
 /// # Errors
 /// The byte offset of a part that has no end, or that only the full parser can read.
-pub(super) fn of_objects(text: &str, kind: ContainerKind) -> Result<usize, usize> {
+pub(super) fn count_in_objects(text: &str, kind: ContainerKind) -> Result<usize, usize> {
     let outermost = if kind == ContainerKind::Body {
         SyntaxContext::Body { in_value: false }
     } else {
@@ -86,52 +86,52 @@ impl<'t> MemberScanner<'t> {
     fn code(&mut self) -> Result<(), usize> {
         match self.rest().as_bytes() {
             // The line end is not skipped, because it can end a value.
-            [b'#', ..] | [b'/', b'/', ..] => self.pass_to("\n"),
+            [b'#', ..] | [b'/', b'/', ..] => self.skip_to("\n"),
             [b'/', b'*', ..] => {
-                self.pass(2);
-                self.pass_to("*/");
-                self.pass(2);
+                self.skip(2);
+                self.skip_to("*/");
+                self.skip(2);
             }
             [b'"', ..] => self.enter(1, SyntaxContext::Quoted)?,
             [b'<', b'<', ..] => self.enter_heredoc()?,
-            [b'{', ..] => self.enter(1, self.braces())?,
+            [b'{', ..] => self.enter(1, self.context_in_braces())?,
             [b'[' | b'(', ..] => self.enter(1, SyntaxContext::Expression)?,
             [b'}' | b']' | b')', ..] => self.leave(1)?,
-            [b'=' | b':', ..] => self.member(),
+            [b'=' | b':', ..] => self.read_separator(),
             [b'\n', ..] => self.end_line(),
-            _ => self.pass(1),
+            _ => self.skip(1),
         }
         Ok(())
     }
 
     /// Returns the context inside braces that begin here.
-    fn braces(&self) -> SyntaxContext<'t> {
+    fn context_in_braces(&self) -> SyntaxContext<'t> {
         match self.level() {
             SyntaxContext::Body { in_value: false } => SyntaxContext::Body { in_value: false },
             _ => SyntaxContext::Expression,
         }
     }
 
-    fn member(&mut self) {
+    fn read_separator(&mut self) {
         match self.levels.last_mut() {
             Some((SyntaxContext::Body { in_value }, _)) => *in_value = true,
             _ => self.members += 1,
         }
-        self.pass(1);
+        self.skip(1);
     }
 
     fn end_line(&mut self) {
         if let Some((SyntaxContext::Body { in_value }, _)) = self.levels.last_mut() {
             *in_value = false;
         }
-        self.pass(1);
+        self.skip(1);
     }
 
     fn quoted(&mut self) -> Result<(), usize> {
         match self.rest().as_bytes() {
-            [b'\\', _, ..] => self.pass(2),
+            [b'\\', _, ..] => self.skip(2),
             [b'"', ..] => self.leave(1)?,
-            _ => self.interpolated()?,
+            _ => self.read_template_part()?,
         }
         Ok(())
     }
@@ -139,13 +139,13 @@ impl<'t> MemberScanner<'t> {
     fn heredoc(&mut self, name: &str) -> Result<(), usize> {
         match end_of_heredoc(self.rest(), name) {
             Some(end) => self.leave(end),
-            None => self.interpolated(),
+            None => self.read_template_part(),
         }
     }
 
     /// Reads the parts that strings and heredocs have in common. Fails at `%{`, because the text
     /// between two directives can end in ways that only the parser follows.
-    fn interpolated(&mut self) -> Result<(), usize> {
+    fn read_template_part(&mut self) -> Result<(), usize> {
         match self.rest().as_bytes() {
             [b'%', b'{', ..] => Err(self.at),
             _ => self.text(),
@@ -154,9 +154,9 @@ impl<'t> MemberScanner<'t> {
 
     fn text(&mut self) -> Result<(), usize> {
         match self.rest().as_bytes() {
-            [b'$', b'$', b'{', ..] | [b'%', b'%', b'{', ..] => self.pass(3),
+            [b'$', b'$', b'{', ..] | [b'%', b'%', b'{', ..] => self.skip(3),
             [b'$' | b'%', b'{', ..] => self.enter(2, SyntaxContext::Expression)?,
-            _ => self.pass(1),
+            _ => self.skip(1),
         }
         Ok(())
     }
@@ -175,10 +175,10 @@ impl<'t> MemberScanner<'t> {
 
     fn enter(&mut self, length: usize, level: SyntaxContext<'t>) -> Result<(), usize> {
         self.levels.push((level, self.at));
-        if self.levels.len() > MAX_LEVELS {
+        if self.levels.len() > MAX_OPEN_CONTEXTS {
             return Err(self.at);
         }
-        self.pass(length);
+        self.skip(length);
         Ok(())
     }
 
@@ -187,12 +187,12 @@ impl<'t> MemberScanner<'t> {
             return Err(self.at);
         }
         self.levels.pop();
-        self.pass(length);
+        self.skip(length);
         Ok(())
     }
 
     /// Skips `length` bytes, and the rest of the last character.
-    fn pass(&mut self, length: usize) {
+    fn skip(&mut self, length: usize) {
         let end = self.at + length;
         self.at = (end..)
             .find(|end| self.text.is_char_boundary(*end) || *end > self.text.len())
@@ -201,7 +201,7 @@ impl<'t> MemberScanner<'t> {
     }
 
     /// Skips to the next `end`, or to the end of the text.
-    fn pass_to(&mut self, end: &str) {
+    fn skip_to(&mut self, end: &str) {
         self.at = self.rest().find(end).map_or(self.text.len(), |found| self.at + found);
     }
 }
@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     fn in_body(text: &str) -> usize {
-        of_objects(text, ContainerKind::Body)
+        count_in_objects(text, ContainerKind::Body)
             .unwrap_or_else(|at| panic!("not followed from {at} on: {text}"))
     }
 
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!(in_body("a = <<E\nE2\nE\nb = { c = 1 }\n"), 1);
         assert_eq!(in_body("a = \"${ { b = 1, c = 2 }.b }\"\n"), 2);
         let template = "a = b { c = d } ${ { e = 1 }.e } %{ if { f = 1 }.f }=\"%{ endif }";
-        assert_eq!(of_objects(template, ContainerKind::Template), Ok(2));
+        assert_eq!(count_in_objects(template, ContainerKind::Template), Ok(2));
     }
 
     #[test]
@@ -270,9 +270,9 @@ mod tests {
             ("a = 1 <<<E\nf\nE\n", 6),
             ("a = \"%{ if true }\"%{ endif }\"\n", 5),
             ("a = <<E\n%{ if true }\nE\n%{ endif }\nE\n", 8),
-            (&deep, MAX_LEVELS - 1),
+            (&deep, MAX_OPEN_CONTEXTS - 1),
         ] {
-            assert_eq!(of_objects(text, ContainerKind::Body), Err(at), "{text}");
+            assert_eq!(count_in_objects(text, ContainerKind::Body), Err(at), "{text}");
         }
     }
 
@@ -331,7 +331,7 @@ mod tests {
         let mut members = MemberCounter::default();
         visit(&mut members);
         // After an error there is no count to compare.
-        if let Ok(counted) = of_objects(text, kind) {
+        if let Ok(counted) = count_in_objects(text, kind) {
             prop_assert!(counted >= members.0, "{} of {}: {}", counted, members.0, text);
         }
         Ok(())

@@ -10,7 +10,7 @@ use runtime_model::secret::SECRET_FUNCTION;
 use serde_json::Value as Json;
 
 use super::evaluate::{
-    Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, whole,
+    Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, reject_failed_members,
 };
 use super::functions::{self, FunctionBody};
 use super::value::Value;
@@ -37,7 +37,7 @@ pub trait NodeScope {
     fn query(&self, query: NodeQuery, subject: &str) -> Result<Json, String>;
 }
 
-/// A fully known value. Debug output shows only its type.
+/// A fully known value. Debug output shows only its type and whether it is sensitive.
 #[derive(Clone, PartialEq)]
 pub struct NodeValue {
     /// The value with its marks.
@@ -50,7 +50,7 @@ pub struct NodeValue {
 
 impl fmt::Debug for NodeValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settled")
+        f.debug_struct("NodeValue")
             .field("json", &RedactedJson(&self.json))
             .field("sensitive", &self.sensitive)
             .finish()
@@ -75,7 +75,7 @@ pub fn evaluate_on_node(
 ) -> Result<NodeValue, NodeEvaluationError> {
     let on_node = NodeScopeAdapter(scope);
     let value = evaluate(expression, &on_node, 0)
-        .and_then(whole)
+        .and_then(reject_failed_members)
         .map_err(|failure| to_error(failure, expression))?;
     let sensitive = value.marks().is_sensitive();
     let json = value
@@ -90,11 +90,13 @@ fn error(span: &SourceSpan, summary: &str) -> NodeEvaluationError {
 
 fn to_error(failure: EvaluationError, expression: &Expression) -> NodeEvaluationError {
     match failure {
-        EvaluationError::Wrong(message) | EvaluationError::Fatal(message) => NodeEvaluationError {
-            summary: message.summary,
-            span: message.span.unwrap_or_else(|| expression.span.clone()),
-            hint: message.hint,
-        },
+        EvaluationError::Catchable(message) | EvaluationError::Fatal(message) => {
+            NodeEvaluationError {
+                summary: message.summary,
+                span: message.span.unwrap_or_else(|| expression.span.clone()),
+                hint: message.hint,
+            }
+        }
         EvaluationError::Reported => {
             error(&expression.span, "a value that the expression reads failed")
         }
@@ -154,18 +156,18 @@ impl EvaluationScope for NodeScopeAdapter<'_> {
 pub enum NodeExpressionError {
     /// The function is unknown, or reads files.
     #[error("the function `{}` is not available on the node", _0.escape_debug())]
-    Function(String),
+    UnavailableFunction(String),
     #[error("a call of `{0}` has the wrong number of arguments")]
     Arguments(&'static str),
     /// The argument of `secret` is not a literal name.
     #[error("the argument of `secret` must be the name of a secret, as a constant")]
-    Secret,
+    InvalidSecretName,
     /// The argument of a question such as `path_exists` is not literal, or invalid.
     #[error("the argument of `{0}` must be a valid constant")]
-    Query(&'static str),
+    InvalidQueryArgument(&'static str),
     /// A sensitive value in plain text. Catalogs never contain one.
     #[error("the expression contains a sensitive value in plain text")]
-    Hidden,
+    PlainSensitiveValue,
     /// No enclosing expression binds the name.
     #[error("the name `{}` is not defined", _0.escape_debug())]
     Unbound(String),
@@ -184,15 +186,17 @@ fn check<'e>(
         ExpressionKind::Iterator(name) if !bound.contains(&name.as_str()) => {
             return Err(NodeExpressionError::Unbound(name.clone()));
         }
-        ExpressionKind::Hidden(_) => return Err(NodeExpressionError::Hidden),
+        ExpressionKind::Hidden(_) => return Err(NodeExpressionError::PlainSensitiveValue),
         ExpressionKind::Call { name, arguments, expand } if name == SECRET_FUNCTION => {
             return match arguments.as_slice() {
                 [Expression { kind: ExpressionKind::Literal(Json::String(name)), .. }]
                     if !expand =>
                 {
-                    name.parse::<SecretName>().map(drop).map_err(|_| NodeExpressionError::Secret)
+                    name.parse::<SecretName>()
+                        .map(drop)
+                        .map_err(|_| NodeExpressionError::InvalidSecretName)
                 }
-                _ => Err(NodeExpressionError::Secret),
+                _ => Err(NodeExpressionError::InvalidSecretName),
             };
         }
         ExpressionKind::Call { name, arguments, expand }
@@ -201,14 +205,14 @@ fn check<'e>(
             return subject
                 .filter(|_| !expand)
                 .map(drop)
-                .ok_or(NodeExpressionError::Query(query.as_str()));
+                .ok_or(NodeExpressionError::InvalidQueryArgument(query.as_str()));
         }
         ExpressionKind::Call { name, arguments, expand } => {
-            let function =
-                functions::find(name).ok_or_else(|| NodeExpressionError::Function(name.clone()))?;
+            let function = functions::find(name)
+                .ok_or_else(|| NodeExpressionError::UnavailableFunction(name.clone()))?;
             if matches!(function.run, FunctionBody::Special(special) if special.needs_controller())
             {
-                return Err(NodeExpressionError::Function(name.clone()));
+                return Err(NodeExpressionError::UnavailableFunction(name.clone()));
             }
             function
                 .check_count(arguments.len(), *expand)
@@ -364,7 +368,7 @@ mod tests {
             json!(["literal", "1:1+1", 1]),
             json!(["fact", "1:1+1", "a"]),
         ] {
-            assert_eq!(checked(call(bad)), Err(NodeExpressionError::Secret));
+            assert_eq!(checked(call(bad)), Err(NodeExpressionError::InvalidSecretName));
         }
     }
 
@@ -379,7 +383,7 @@ mod tests {
         ] {
             assert_eq!(
                 check_node_expression(&expression(call(bad))),
-                Err(NodeExpressionError::Query("path_exists"))
+                Err(NodeExpressionError::InvalidQueryArgument("path_exists"))
             );
         }
     }
@@ -413,8 +417,11 @@ mod tests {
         );
         assert_eq!(checked(json!(["splat", "a:1:1+1", fact, "x", it])), Ok(()));
         let call = |name| json!(["list", "a:1:1+1", ["call", "1:1+1", name, fact, fact]]);
-        assert_eq!(checked(call("file")), Err(NodeExpressionError::Function("file".into())));
-        assert_eq!(checked(call("no")), Err(NodeExpressionError::Function("no".into())));
+        assert_eq!(
+            checked(call("file")),
+            Err(NodeExpressionError::UnavailableFunction("file".into()))
+        );
+        assert_eq!(checked(call("no")), Err(NodeExpressionError::UnavailableFunction("no".into())));
         assert_eq!(checked(call("upper")), Err(NodeExpressionError::Arguments("upper")));
     }
 }

@@ -4,7 +4,7 @@
 use serde_json::{Number, Value as Json};
 
 /// Largest whole number in either direction: 2^53.
-pub const MAX_WHOLE: u64 = 1 << 53;
+pub const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
 /// Error message for a number that cannot be represented.
 pub const TOO_LARGE: &str = "the number must be from -2^53 to 2^53";
@@ -12,7 +12,7 @@ pub const TOO_LARGE: &str = "the number must be from -2^53 to 2^53";
 /// Checks that a number is finite and at most 2^53 in either direction. Negative zero becomes
 /// zero.
 pub fn check(number: f64) -> Result<f64, &'static str> {
-    if !number.is_finite() || number.abs() > MAX_WHOLE as f64 {
+    if !number.is_finite() || number.abs() > MAX_EXACT_INTEGER as f64 {
         return Err(TOO_LARGE);
     }
     Ok(if number == 0.0 { 0.0 } else { number })
@@ -30,8 +30,8 @@ pub fn to_json(number: f64) -> Result<Json, &'static str> {
 
 /// Converts a number from JSON. Whole numbers are checked before they can be rounded.
 pub fn from_json(number: &Number) -> Result<f64, &'static str> {
-    let is_too_large = number.as_u64().is_some_and(|whole| whole > MAX_WHOLE)
-        || number.as_i64().is_some_and(|whole| whole.unsigned_abs() > MAX_WHOLE);
+    let is_too_large = number.as_u64().is_some_and(|whole| whole > MAX_EXACT_INTEGER)
+        || number.as_i64().is_some_and(|whole| whole.unsigned_abs() > MAX_EXACT_INTEGER);
     if is_too_large {
         return Err(TOO_LARGE);
     }

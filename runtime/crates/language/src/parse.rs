@@ -17,11 +17,11 @@ use super::members::{self, ContainerKind};
 use super::source::{SourceText, SourceTexts};
 
 /// Maximum size of a source text, in bytes. Enough for some hundred thousand declarations.
-pub const MAX_SOURCE: usize = 16 << 20;
+pub const MAX_SOURCE_BYTES: usize = 16 << 20;
 
 /// Maximum number of members in all objects of a text. An object with ten times as many takes
 /// hours to parse.
-const MAX_MEMBERS: usize = 100_000;
+const MAX_OBJECT_MEMBERS: usize = 100_000;
 
 /// Parses a file. Also returns its text, for further messages.
 pub fn file(source: &Arc<SourceText>) -> Result<(Body, SourceTexts), Diagnostics> {
@@ -89,8 +89,8 @@ pub fn template(source: &SourceText) -> Result<Template, Box<Diagnostic>> {
 }
 
 fn check_size(source: &SourceText) -> Result<(), Box<Diagnostic>> {
-    if source.text().len() > MAX_SOURCE {
-        let summary = format!("`{}` is larger than {} MiB", source.name(), MAX_SOURCE >> 20);
+    if source.text().len() > MAX_SOURCE_BYTES {
+        let summary = format!("`{}` is larger than {} MiB", source.name(), MAX_SOURCE_BYTES >> 20);
         return Err(Box::new(Diagnostic::general(summary)));
     }
     Ok(())
@@ -99,20 +99,24 @@ fn check_size(source: &SourceText) -> Result<(), Box<Diagnostic>> {
 fn check_members(source: &SourceText, kind: ContainerKind) -> Result<(), Box<Diagnostic>> {
     // Each member needs one of these characters. Most texts have too few of them to exceed the
     // limit.
-    if source.text().bytes().filter(|byte| matches!(byte, b'=' | b':')).count() <= MAX_MEMBERS {
+    if source.text().bytes().filter(|byte| matches!(byte, b'=' | b':')).count()
+        <= MAX_OBJECT_MEMBERS
+    {
         return Ok(());
     }
-    match members::of_objects(source.text(), kind) {
-        Ok(members) if members <= MAX_MEMBERS => Ok(()),
+    match members::count_in_objects(source.text(), kind) {
+        Ok(members) if members <= MAX_OBJECT_MEMBERS => Ok(()),
         Ok(_) => {
-            let summary =
-                format!("the objects in `{}` have more than {MAX_MEMBERS} members", source.name());
+            let summary = format!(
+                "the objects in `{}` have more than {MAX_OBJECT_MEMBERS} members",
+                source.name()
+            );
             let hint = "read large tables with `jsondecode(file(\"...\"))`, and move large texts to separate files".to_owned();
             Err(Box::new(Diagnostic::general(summary).hint(hint)))
         }
         Err(offset) => {
             let summary = format!(
-                "cannot parse this part of a text with more than {MAX_MEMBERS} `=` and `:`"
+                "cannot parse this part of a text with more than {MAX_OBJECT_MEMBERS} `=` and `:`"
             );
             let hint = "close this part; a text of this size cannot have `%{` in strings and heredocs, or empty heredocs";
             Err(Box::new(
@@ -208,25 +212,28 @@ mod tests {
 
     #[test]
     fn only_object_members_are_limited() {
-        let blocks = "x \"y\" {\n  a = 1\n  b = 2\n  c = 3\n}\n".repeat(MAX_MEMBERS / 2);
+        let blocks = "x \"y\" {\n  a = 1\n  b = 2\n  c = 3\n}\n".repeat(MAX_OBJECT_MEMBERS / 2);
         assert_eq!(
             body(&SourceText::new("site.hcl", blocks.clone())).unwrap().len(),
-            MAX_MEMBERS / 2
+            MAX_OBJECT_MEMBERS / 2
         );
-        let objects = format!("{blocks}z = [{}]\n", "{ a = 1 }, ".repeat(MAX_MEMBERS + 1));
+        let objects = format!("{blocks}z = [{}]\n", "{ a = 1 }, ".repeat(MAX_OBJECT_MEMBERS + 1));
         assert!(
             error_of(objects).contains("the objects in `site.hcl` have more than 100000 members")
         );
         let open = error_of(format!("{blocks}z = {{\n  a = 1\n"));
         assert!(open.contains("cannot parse this part"), "{open}");
-        assert!(open.contains(&format!("line: {}, column: 5", MAX_MEMBERS / 2 * 5 + 1)), "{open}");
+        assert!(
+            open.contains(&format!("line: {}, column: 5", MAX_OBJECT_MEMBERS / 2 * 5 + 1)),
+            "{open}"
+        );
     }
 
     #[test]
     fn templates_have_same_member_limit() {
-        let text = "a = 1\n".repeat(MAX_MEMBERS + 1);
+        let text = "a = 1\n".repeat(MAX_OBJECT_MEMBERS + 1);
         assert!(template(&SourceText::new("a.tpl", text.clone())).is_ok());
-        let objects = format!("{text}${{[{}]}}", "{ a = 1 }, ".repeat(MAX_MEMBERS + 1));
+        let objects = format!("{text}${{[{}]}}", "{ a = 1 }, ".repeat(MAX_OBJECT_MEMBERS + 1));
         let error = template(&SourceText::new("a.tpl", objects)).expect_err("it is refused");
         assert!(
             error.summary.contains("the objects in `a.tpl` have more than 100000 members"),

@@ -8,12 +8,12 @@ use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 
 use super::diagnostic::Diagnostic;
-use super::lower::{Lowering, MAX_STEPS};
+use super::lower::{Lowering, MAX_REFERENCE_STEPS};
 use super::names::{DeclaredNames, HOST_MEMBERS, host_member, local_of, output as output_name};
 use super::number;
 
 /// Name of the element in a splat. No identifier can have this name.
-const ELEMENT: &str = "*";
+const SPLAT_ELEMENT_NAME: &str = "*";
 
 type TraversalSteps<'t> = &'t [Decorated<TraversalOperator>];
 
@@ -25,28 +25,30 @@ impl Lowering<'_> {
         steps: TraversalSteps<'_>,
         span: &SourceSpan,
     ) -> Expression {
-        if steps.len() > MAX_STEPS {
-            let error =
-                Diagnostic::error(span, format!("the reference has more than {MAX_STEPS} parts"));
+        if steps.len() > MAX_REFERENCE_STEPS {
+            let error = Diagnostic::error(
+                span,
+                format!("the reference has more than {MAX_REFERENCE_STEPS} parts"),
+            );
             return Expression { kind: self.fail(error), span: span.clone() };
         }
         let hcl::Expression::Variable(name) = root else {
             let base = self.expression(root);
-            return self.steps(base, steps);
+            return self.apply_steps(base, steps);
         };
         let name_span = self.span(name.span());
-        match self.root_name(name.as_str(), &name_span, steps, span) {
+        match self.resolve_root_name(name.as_str(), &name_span, steps, span) {
             Ok((kind, taken)) => {
                 let end = taken.checked_sub(1).and_then(|last| steps[last].value().span());
-                let base = Expression { kind, span: self.extended(root, end) };
-                self.steps(base, &steps[taken..])
+                let base = Expression { kind, span: self.span_through(root, end) };
+                self.apply_steps(base, &steps[taken..])
             }
             Err(error) => Expression { kind: self.fail(*error), span: span.clone() },
         }
     }
 
     /// Resolves a first word. Returns its expression and the number of steps that belong to it.
-    fn root_name(
+    fn resolve_root_name(
         &mut self,
         name: &str,
         at: &SourceSpan,
@@ -98,7 +100,7 @@ impl Lowering<'_> {
                 Err(Box::new(error.hint(format!("write `{name}.NAME`"))))
             }
             ("each", member) if self.each => {
-                each(member, whole).map(|part| (ExpressionKind::Each(part), 1))
+                each_part(member, whole).map(|part| (ExpressionKind::Each(part), 1))
             }
             ("each", _) => Err(Box::new(names.unknown_root(at, name, &self.bound))),
             // Paths are relative to the manifest or role that contains them.
@@ -118,7 +120,7 @@ impl Lowering<'_> {
                 },
                 None => Ok((ExpressionKind::Literal(names.hosts.clone().into()), 0)),
             },
-            ("role", _) => role(names, steps, whole),
+            ("role", _) => resolve_role(names, steps, whole),
             _ if names.resources.contains_key(name) || steps.len() >= 2 => {
                 self.export(name, steps, at, whole)
             }
@@ -149,7 +151,7 @@ impl Lowering<'_> {
             return Err(Box::new(names.unknown_resource(whole, &id)));
         }
         if names.groups.contains(&id) {
-            return group(id, steps.get(1), whole);
+            return resolve_instance_group(id, steps.get(1), whole);
         }
         if let Some(TraversalOperator::Index(_)) = steps.get(1).map(Decorated::value) {
             let error = Diagnostic::error(
@@ -162,7 +164,7 @@ impl Lowering<'_> {
             let error = Diagnostic::error(whole, format!("the resource `{id}` is not a value"));
             return Err(Box::new(error.hint(super::lower::address_hint(&id))));
         };
-        if self.here.as_ref() == Some(&id) {
+        if self.current_resource.as_ref() == Some(&id) {
             let error =
                 Diagnostic::error(whole, format!("`{id}` reads its own attribute `{attribute}`"));
             return Err(Box::new(error.hint(
@@ -194,7 +196,7 @@ impl Lowering<'_> {
     }
 
     /// Applies the steps to `base`.
-    fn steps(&mut self, mut base: Expression, steps: TraversalSteps<'_>) -> Expression {
+    fn apply_steps(&mut self, mut base: Expression, steps: TraversalSteps<'_>) -> Expression {
         for (index, step) in steps.iter().enumerate() {
             let span = base.span.clone();
             let kind = match step.value() {
@@ -215,7 +217,7 @@ impl Lowering<'_> {
                         .count();
                     let end = index + 1 + attributes;
                     let splat = self.splat(base, &steps[index + 1..end]);
-                    return self.steps(splat, &steps[end..]);
+                    return self.apply_steps(splat, &steps[end..]);
                 }
             };
             base = Expression { kind, span };
@@ -225,17 +227,22 @@ impl Lowering<'_> {
 
     fn splat(&mut self, base: Expression, each: TraversalSteps<'_>) -> Expression {
         let span = base.span.clone();
-        let element = Expression::new(ExpressionKind::Iterator(ELEMENT.to_owned()), &span);
-        let each = Box::new(self.steps(element, each));
+        let element =
+            Expression::new(ExpressionKind::Iterator(SPLAT_ELEMENT_NAME.to_owned()), &span);
+        let each = Box::new(self.apply_steps(element, each));
         Expression {
-            kind: ExpressionKind::Splat { of: Box::new(base), name: ELEMENT.to_owned(), each },
+            kind: ExpressionKind::Splat {
+                of: Box::new(base),
+                name: SPLAT_ELEMENT_NAME.to_owned(),
+                each,
+            },
             span,
         }
     }
 
     fn legacy_index(&mut self, base: Expression, position: u64) -> ExpressionKind {
         let span = base.span.clone();
-        let key = if position <= number::MAX_WHOLE { json!(position) } else { Json::Null };
+        let key = if position <= number::MAX_EXACT_INTEGER { json!(position) } else { Json::Null };
         ExpressionKind::Index {
             of: Box::new(base),
             key: Box::new(Expression::new(ExpressionKind::Literal(key), &span)),
@@ -243,7 +250,11 @@ impl Lowering<'_> {
     }
 
     /// Returns the span from the start of `root` to `end`.
-    fn extended(&self, root: &hcl::Expression, end: Option<std::ops::Range<usize>>) -> SourceSpan {
+    fn span_through(
+        &self,
+        root: &hcl::Expression,
+        end: Option<std::ops::Range<usize>>,
+    ) -> SourceSpan {
         let start = root.span().unwrap_or(0..0);
         let end = end.map_or(start.end, |end| end.end.max(start.end));
         self.source.span(start.start..end)
@@ -251,7 +262,7 @@ impl Lowering<'_> {
 }
 
 /// Resolves `role.NAME.OUTPUT`. Returns its expression and the number of steps that belong to it.
-fn role(
+fn resolve_role(
     names: &DeclaredNames,
     steps: TraversalSteps<'_>,
     whole: &SourceSpan,
@@ -322,7 +333,7 @@ pub fn role_address(traversal: &hcl::Traversal) -> Option<ResourceId> {
 }
 
 /// Returns the part of `each` that `member` names.
-fn each(member: Option<&str>, whole: &SourceSpan) -> Result<EachPart, Box<Diagnostic>> {
+fn each_part(member: Option<&str>, whole: &SourceSpan) -> Result<EachPart, Box<Diagnostic>> {
     let summary = match member {
         Some("key") => return Ok(EachPart::Key),
         Some("value") => return Ok(EachPart::Value),
@@ -336,7 +347,7 @@ fn each(member: Option<&str>, whole: &SourceSpan) -> Result<EachPart, Box<Diagno
 
 /// Resolves a reference to a resource with `for_each`. Returns its expression and the number of
 /// steps that belong to it. `[*]` reads all instances.
-fn group(
+fn resolve_instance_group(
     id: ResourceId,
     next: Option<&Decorated<TraversalOperator>>,
     whole: &SourceSpan,

@@ -114,8 +114,8 @@ pub fn conceal(
 pub fn to_node_expression(value: &Value, sensitive: bool, span: &SourceSpan) -> Expression {
     let sensitive = sensitive || value.own_marks().is_sensitive();
     match value.data() {
-        _ if value.is_known() => value.residual_within(span, sensitive),
-        _ if sensitive => marked(value.residual_within(span, true), span),
+        _ if value.is_known() => value.to_expression_within(span, sensitive),
+        _ if sensitive => wrap_in_sensitive(value.to_expression_within(span, true), span),
         ValueData::List(items) => {
             let items = items.iter().map(|item| to_node_expression(item, false, span)).collect();
             Expression::new(ExpressionKind::List(items), span)
@@ -129,11 +129,11 @@ pub fn to_node_expression(value: &Value, sensitive: bool, span: &SourceSpan) -> 
                 .map(|(name, member)| (key(name), to_node_expression(member, false, span)));
             Expression::new(ExpressionKind::Object(members.collect()), span)
         }
-        _ => value.residual_within(span, false),
+        _ => value.to_expression_within(span, false),
     }
 }
 
-/// Returns the value of an expression from [`travelling`] with a slot for each sensitive part.
+/// Returns the value of an expression from [`to_node_expression`] with a slot for each sensitive part.
 /// `None` if another part is known only on the node. Claims can follow from such a value, because
 /// they depend on no secret.
 pub fn outline(expression: &Expression) -> Option<Json> {
@@ -155,7 +155,7 @@ pub fn outline(expression: &Expression) -> Option<Json> {
     }
 }
 
-fn marked(expression: Expression, span: &SourceSpan) -> Expression {
+fn wrap_in_sensitive(expression: Expression, span: &SourceSpan) -> Expression {
     match &expression.kind {
         ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => {
             expression

@@ -9,7 +9,7 @@ use runtime_model::expression::SourceSpan;
 
 /// Distance in bytes between two positions with a known character count. Keeps spans in long lines
 /// cheap.
-const STRIDE: usize = 32;
+const CHAR_COUNT_STRIDE_BYTES: usize = 32;
 
 /// A source text. It can hold sensitive values, so debug output shows only its name.
 pub struct SourceText {
@@ -17,14 +17,14 @@ pub struct SourceText {
     text: String,
     /// Byte offset of the start of each line.
     lines: Vec<usize>,
-    /// Number of characters before each multiple of [`STRIDE`].
+    /// Number of characters before each multiple of [`CHAR_COUNT_STRIDE_BYTES`].
     character_counts: Vec<u32>,
     /// Byte ranges that are not shown.
     hidden: Mutex<Vec<Range<usize>>>,
 }
 
 /// Replacement for a character that is not shown.
-const HIDDEN: char = '\u{2022}';
+const MASK_CHAR: char = '\u{2022}';
 
 impl fmt::Debug for SourceText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,7 +39,7 @@ impl SourceText {
         let bytes = text.as_bytes();
         let lines = std::iter::once(0).chain(memchr_newlines(bytes)).collect();
         let mut character_counts = vec![0];
-        for block in bytes.chunks(STRIDE) {
+        for block in bytes.chunks(CHAR_COUNT_STRIDE_BYTES) {
             character_counts
                 .push(character_counts[character_counts.len() - 1] + count_characters(block));
         }
@@ -65,7 +65,7 @@ impl SourceText {
         let hidden = self.hidden.lock().unwrap_or_else(PoisonError::into_inner);
         let is_hidden = |at: usize| hidden.iter().any(|range| range.contains(&(start + at)));
         line.char_indices()
-            .map(|(at, c)| if is_hidden(at) && !c.is_whitespace() { HIDDEN } else { c })
+            .map(|(at, c)| if is_hidden(at) && !c.is_whitespace() { MASK_CHAR } else { c })
             .collect()
     }
 
@@ -103,9 +103,9 @@ impl SourceText {
     }
 
     fn characters_before(&self, offset: usize) -> u32 {
-        let block = offset / STRIDE;
+        let block = offset / CHAR_COUNT_STRIDE_BYTES;
         self.character_counts[block]
-            + count_characters(&self.text.as_bytes()[block * STRIDE..offset])
+            + count_characters(&self.text.as_bytes()[block * CHAR_COUNT_STRIDE_BYTES..offset])
     }
 }
 

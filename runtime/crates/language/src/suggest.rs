@@ -1,13 +1,13 @@
 //! Suggestions for unknown names.
 
 /// Minimum similarity of a suggested name.
-const LIKENESS: f64 = 0.75;
+const MIN_SIMILARITY: f64 = 0.75;
 
 /// Maximum length of a compared name, in bytes. Comparison takes quadratic time.
-const MAX_COMPARED: usize = 64;
+const MAX_COMPARED_BYTES: usize = 64;
 
 /// Maximum number of names in a hint.
-const MAX_LISTED: usize = 24;
+const MAX_LISTED_NAMES: usize = 24;
 
 /// Returns a hint with the most similar candidate, if one is similar enough. The first of equals
 /// is preferred.
@@ -15,12 +15,12 @@ pub fn did_you_mean<'c>(
     name: &str,
     candidates: impl IntoIterator<Item = &'c str>,
 ) -> Option<String> {
-    closest(name, candidates).map(proposed)
+    closest(name, candidates).map(suggestion_hint)
 }
 
 /// Returns the most similar candidate, if one is similar enough.
 pub fn closest<'c>(name: &str, candidates: impl IntoIterator<Item = &'c str>) -> Option<&'c str> {
-    most_like(candidates, |candidate| likeness(name, candidate))
+    most_similar(candidates, |candidate| similarity(name, candidate))
 }
 
 /// Returns a hint with the most similar candidate, or with a list of all candidates if none is
@@ -39,35 +39,41 @@ pub fn one_of_addresses<'c>(
     separator: char,
     candidates: impl IntoIterator<Item = &'c str> + Clone,
 ) -> Option<String> {
-    let closest = most_like(candidates.clone(), |candidate| {
-        likeness_of_addresses(address, candidate, separator)
+    let closest = most_similar(candidates.clone(), |candidate| {
+        address_similarity(address, candidate, separator)
     });
-    closest.map(proposed).or_else(|| listed(candidates))
+    closest.map(suggestion_hint).or_else(|| listed(candidates))
 }
 
-fn proposed(candidate: &str) -> String {
+fn suggestion_hint(candidate: &str) -> String {
     format!("did you mean `{candidate}`?")
 }
 
 /// Returns a hint that lists the candidates.
 pub fn listed<'c>(candidates: impl IntoIterator<Item = &'c str> + Clone) -> Option<String> {
     let all = candidates.clone().into_iter().count();
-    let names: Vec<String> =
-        candidates.into_iter().take(MAX_LISTED).map(|candidate| format!("`{candidate}`")).collect();
-    let more =
-        if all > MAX_LISTED { format!(" and {} more", all - MAX_LISTED) } else { String::new() };
+    let names: Vec<String> = candidates
+        .into_iter()
+        .take(MAX_LISTED_NAMES)
+        .map(|candidate| format!("`{candidate}`"))
+        .collect();
+    let more = if all > MAX_LISTED_NAMES {
+        format!(" and {} more", all - MAX_LISTED_NAMES)
+    } else {
+        String::new()
+    };
     (!names.is_empty()).then(|| format!("known here: {}{more}", names.join(", ")))
 }
 
-fn most_like<'c>(
+fn most_similar<'c>(
     candidates: impl IntoIterator<Item = &'c str>,
-    likeness: impl Fn(&str) -> f64,
+    similarity: impl Fn(&str) -> f64,
 ) -> Option<&'c str> {
     let mut best: Option<(f64, &str)> = None;
     for candidate in candidates {
-        let likeness = likeness(candidate);
-        if likeness >= LIKENESS && best.is_none_or(|(most, _)| likeness > most) {
-            best = Some((likeness, candidate));
+        let similarity = similarity(candidate);
+        if similarity >= MIN_SIMILARITY && best.is_none_or(|(most, _)| similarity > most) {
+            best = Some((similarity, candidate));
         }
     }
     best.map(|(_, candidate)| candidate)
@@ -75,8 +81,8 @@ fn most_like<'c>(
 
 /// Returns the similarity of two names, from 0 to 1. A common beginning counts more than a common
 /// end.
-fn likeness(left: &str, right: &str) -> f64 {
-    if left.len().max(right.len()) > MAX_COMPARED {
+fn similarity(left: &str, right: &str) -> f64 {
+    if left.len().max(right.len()) > MAX_COMPARED_BYTES {
         return 0.0;
     }
     strsim::jaro_winkler(&left.to_lowercase(), &right.to_lowercase())
@@ -84,14 +90,14 @@ fn likeness(left: &str, right: &str) -> f64 {
 
 /// Returns the similarity of two addresses, which is that of their less similar part. Many
 /// addresses share a type, a domain or directories, so these do not make the rest similar.
-fn likeness_of_addresses(left: &str, right: &str, separator: char) -> f64 {
+fn address_similarity(left: &str, right: &str, separator: char) -> f64 {
     let (Some((left, of_left)), Some((right, of_right))) =
         (left.split_once(separator), right.split_once(separator))
     else {
-        return likeness(left, right);
+        return similarity(left, right);
     };
     let common = common_directories(of_left, of_right);
-    likeness(left, right).min(likeness(&of_left[common..], &of_right[common..]))
+    similarity(left, right).min(similarity(&of_left[common..], &of_right[common..]))
 }
 
 /// Returns the length of the directories that both paths share, in bytes. Returns 0 if they are

@@ -57,7 +57,7 @@ impl Lowering<'_> {
     /// Converts a template in quotes.
     pub(super) fn string_template(&mut self, template: &Template, span: &SourceSpan) -> Expression {
         let mut pieces = Vec::new();
-        self.lay_out(template, Text::Quoted, span, &mut pieces);
+        self.collect_pieces(template, Text::Quoted, span, &mut pieces);
         strip(&mut pieces);
         build(pieces, span)
     }
@@ -65,7 +65,7 @@ impl Lowering<'_> {
     /// Converts a heredoc. `<<-` removes the indentation that its lines share.
     pub(super) fn heredoc(&mut self, heredoc: &HeredocTemplate, span: &SourceSpan) -> Expression {
         let mut pieces = Vec::new();
-        self.lay_out(&heredoc.template, Text::Lines, span, &mut pieces);
+        self.collect_pieces(&heredoc.template, Text::Lines, span, &mut pieces);
         let start = heredoc.span().map_or(0, |range| range.start);
         if self.source.text().get(start..).is_some_and(|text| text.starts_with("<<-")) {
             dedent(&mut pieces);
@@ -78,13 +78,13 @@ impl Lowering<'_> {
     pub fn template_file(&mut self, template: &Template) -> Expression {
         let span = self.span(None);
         let mut pieces = Vec::new();
-        self.lay_out(template, Text::Lines, &span, &mut pieces);
+        self.collect_pieces(template, Text::Lines, &span, &mut pieces);
         strip(&mut pieces);
         let whole = build(pieces, &span);
         self.check_depth(whole)
     }
 
-    fn lay_out(
+    fn collect_pieces(
         &mut self,
         template: &Template,
         text: Text,
@@ -107,8 +107,12 @@ impl Lowering<'_> {
                     pieces.push(TemplatePiece::Value(self.expression(&inner.expr), inner.strip))
                 }
                 Element::Directive(directive) => match directive.as_ref() {
-                    Directive::If(directive) => self.lay_out_if(directive, nested, span, pieces),
-                    Directive::For(directive) => self.lay_out_for(directive, nested, span, pieces),
+                    Directive::If(directive) => {
+                        self.collect_if_pieces(directive, nested, span, pieces)
+                    }
+                    Directive::For(directive) => {
+                        self.collect_for_pieces(directive, nested, span, pieces)
+                    }
                 },
             }
         }
@@ -147,7 +151,7 @@ impl Lowering<'_> {
         }
     }
 
-    fn lay_out_if(
+    fn collect_if_pieces(
         &mut self,
         directive: &IfDirective,
         text: Text,
@@ -156,15 +160,15 @@ impl Lowering<'_> {
     ) {
         let condition = self.expression(&directive.if_expr.cond_expr);
         pieces.push(TemplatePiece::If(condition, directive.if_expr.strip));
-        self.lay_out(&directive.if_expr.template, text, span, pieces);
+        self.collect_pieces(&directive.if_expr.template, text, span, pieces);
         if let Some(otherwise) = &directive.else_expr {
             pieces.push(TemplatePiece::Else(otherwise.strip));
-            self.lay_out(&otherwise.template, text, span, pieces);
+            self.collect_pieces(&otherwise.template, text, span, pieces);
         }
         pieces.push(TemplatePiece::EndIf(directive.endif_expr.strip));
     }
 
-    fn lay_out_for(
+    fn collect_for_pieces(
         &mut self,
         directive: &ForDirective,
         text: Text,
@@ -178,7 +182,7 @@ impl Lowering<'_> {
         let value_span = self.span(intro.value_var.span());
         let depth = self.bind(key.as_deref(), &value, &value_span);
         pieces.push(TemplatePiece::For { key, value, of, strip: intro.strip });
-        self.lay_out(&intro.template, text, span, pieces);
+        self.collect_pieces(&intro.template, text, span, pieces);
         self.bound.truncate(depth);
         pieces.push(TemplatePiece::EndFor(directive.endfor_expr.strip));
     }
@@ -269,7 +273,7 @@ fn build(pieces: Vec<TemplatePiece>, span: &SourceSpan) -> Expression {
         (true, Some(value)) => value,
         (_, last) => {
             parts.extend(last);
-            text_of(parts, span)
+            join_parts(parts, span)
         }
     }
 }
@@ -295,7 +299,7 @@ fn close(directive: OpenDirective, inner: Vec<Expression>) -> Expression {
                 None => (inner, Vec::new()),
             };
             let (then, otherwise) =
-                (Box::new(text_of(then, &span)), Box::new(text_of(otherwise, &span)));
+                (Box::new(join_parts(then, &span)), Box::new(join_parts(otherwise, &span)));
             Expression {
                 kind: ExpressionKind::If { condition: Box::new(condition), then, otherwise },
                 span,
@@ -303,7 +307,7 @@ fn close(directive: OpenDirective, inner: Vec<Expression>) -> Expression {
         }
         OpenDirective::For { key, value, of } => {
             let span = of.span.clone();
-            let body = text_of(inner, &span);
+            let body = join_parts(inner, &span);
             Expression {
                 kind: ExpressionKind::For(Box::new(ForExpression {
                     key,
@@ -320,7 +324,7 @@ fn close(directive: OpenDirective, inner: Vec<Expression>) -> Expression {
 }
 
 /// Returns one expression that joins the parts to a text.
-fn text_of(mut parts: Vec<Expression>, span: &SourceSpan) -> Expression {
+fn join_parts(mut parts: Vec<Expression>, span: &SourceSpan) -> Expression {
     let literal = |part: &Expression| {
         matches!(&part.kind, ExpressionKind::Literal(serde_json::Value::String(_)))
     };

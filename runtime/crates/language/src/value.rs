@@ -20,7 +20,7 @@ use super::number;
 pub const MAX_WEIGHT: u64 = 64 << 20;
 
 /// Maximum weight of a deferred expression, which the node evaluates.
-pub const MAX_LEFT_OVER: u64 = 16 << 20;
+pub const MAX_DEFERRED_WEIGHT: u64 = 16 << 20;
 
 /// Maximum nesting depth of lists and objects in a value.
 pub const MAX_VALUE_DEPTH: u32 = 48;
@@ -90,7 +90,7 @@ pub struct Value {
 pub enum ValueError {
     #[error("the value is larger than {} MiB", MAX_WEIGHT >> 20)]
     TooLarge,
-    #[error("the expression that the node evaluates is larger than {} MiB", MAX_LEFT_OVER >> 20)]
+    #[error("the expression that the node evaluates is larger than {} MiB", MAX_DEFERRED_WEIGHT >> 20)]
     ExpressionTooLarge,
     #[error("the value is nested deeper than {MAX_VALUE_DEPTH} levels")]
     TooDeep,
@@ -150,7 +150,7 @@ impl Value {
     pub fn text(text: impl Into<Arc<str>>) -> Result<Self, ValueError> {
         let text = text.into();
         let weight = text.len() as u64 + 2;
-        Self::scalar(ValueData::Text(text), weight).checked()
+        Self::scalar(ValueData::Text(text), weight).check_limits()
     }
 
     /// Creates a list.
@@ -180,7 +180,7 @@ impl Value {
             resources,
             ..Self::scalar(ValueData::Deferred(Arc::new(expression)), weight)
         }
-        .checked()
+        .check_limits()
     }
 
     /// Creates a member whose evaluation failed.
@@ -205,7 +205,7 @@ impl Value {
             failed,
             resources,
         }
-        .checked()
+        .check_limits()
     }
 
     /// Creates a known value from JSON, without marks.
@@ -245,7 +245,7 @@ impl Value {
         }
     }
 
-    fn checked(self) -> Result<Self, ValueError> {
+    fn check_limits(self) -> Result<Self, ValueError> {
         if self.weight > MAX_WEIGHT {
             return Err(ValueError::TooLarge);
         }
@@ -438,11 +438,11 @@ impl Value {
     /// Returns an expression that gives the value on the node. Known parts become literals, and
     /// sensitive ones [`ExpressionKind::Hidden`].
     pub fn to_expression(&self, span: &SourceSpan) -> Expression {
-        self.residual_within(span, false)
+        self.to_expression_within(span, false)
     }
 
-    /// Like [`Self::deferred`]. `sensitive` is true if the value is inside a sensitive one.
-    pub(super) fn residual_within(&self, span: &SourceSpan, sensitive: bool) -> Expression {
+    /// Like [`Self::to_expression`]. `sensitive` is true if the value is inside a sensitive one.
+    pub(super) fn to_expression_within(&self, span: &SourceSpan, sensitive: bool) -> Expression {
         let sensitive = sensitive || self.marks.is_sensitive();
         if self.known && !self.resources && (sensitive || !self.marks().is_sensitive()) {
             return Expression::new(self.known_kind(sensitive), span);
@@ -450,7 +450,7 @@ impl Value {
         match &self.data {
             ValueData::List(items) => {
                 let items =
-                    items.iter().map(|item| item.residual_within(span, sensitive)).collect();
+                    items.iter().map(|item| item.to_expression_within(span, sensitive)).collect();
                 Expression::new(ExpressionKind::List(items), span)
             }
             ValueData::Object(members) => {
@@ -458,7 +458,7 @@ impl Value {
                     Expression::new(ExpressionKind::Literal(Json::String(key.clone())), span)
                 };
                 let member = |(name, value): (&String, &Value)| {
-                    (key(name), value.residual_within(span, sensitive))
+                    (key(name), value.to_expression_within(span, sensitive))
                 };
                 Expression::new(ExpressionKind::Object(members.iter().map(member).collect()), span)
             }
@@ -504,7 +504,7 @@ fn measure<'v>(values: impl Iterator<Item = &'v Value>, start: u64) -> ValueMetr
 
 /// Checks the weight of a deferred expression before it is built.
 pub fn check_deferred_weight(weight: u64) -> Result<(), ValueError> {
-    if weight > MAX_LEFT_OVER { Err(ValueError::ExpressionTooLarge) } else { Ok(()) }
+    if weight > MAX_DEFERRED_WEIGHT { Err(ValueError::ExpressionTooLarge) } else { Ok(()) }
 }
 
 /// Returns the approximate size of an expression as JSON, in bytes.
@@ -560,7 +560,7 @@ mod tests {
         assert!(list.marks().is_sensitive());
         assert_eq!(list.marks().resources().collect::<Vec<_>>(), [&id]);
         assert_eq!(
-            list.marks().modules().into_iter().map(TypeName::as_str).collect::<Vec<_>>(),
+            list.marks().resource_types().into_iter().map(TypeName::as_str).collect::<Vec<_>>(),
             ["file"]
         );
         let revealed = list.revealed();

@@ -10,7 +10,7 @@ use super::digest::{AssetDigest, TypedDigestError};
 use super::ids::{NameError, SecretSlot};
 
 /// Prefix of a reference to sensitive bytes.
-const SECRET: &str = "secret:";
+const SECRET_PREFIX: &str = "secret:";
 
 /// Reference to bytes that a resource needs on the node.
 ///
@@ -64,7 +64,7 @@ impl FromStr for AssetRef {
     type Err = AssetRefError;
 
     fn from_str(text: &str) -> Result<Self, AssetRefError> {
-        match text.strip_prefix(SECRET) {
+        match text.strip_prefix(SECRET_PREFIX) {
             Some(slot) => Ok(Self::Secret(slot.parse()?)),
             None => Ok(Self::Plain(text.parse()?)),
         }
@@ -75,7 +75,7 @@ impl fmt::Display for AssetRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Plain(digest) => digest.fmt(f),
-            Self::Secret(slot) => write!(f, "{SECRET}{slot}"),
+            Self::Secret(slot) => write!(f, "{SECRET_PREFIX}{slot}"),
         }
     }
 }

@@ -47,7 +47,7 @@ pub enum CanonicalJsonError {
 
 /// Returns the canonical text of a value that was read from JSON. Such a value has no number that
 /// JSON cannot express.
-pub fn text_of_read<T: Serialize>(value: &T) -> Result<String, serde_json::Error> {
+pub fn text_of_parsed<T: Serialize>(value: &T) -> Result<String, serde_json::Error> {
     text(&serde_json::to_value(value)?)
 }
 

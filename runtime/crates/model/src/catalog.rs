@@ -206,7 +206,7 @@ impl Resource {
 
     /// Returns the effect with which the resource may start any program, if it has this action:
     /// `run` or `query`.
-    pub fn any_program(&self, action: &str) -> Option<&Effect> {
+    pub fn any_program_effect(&self, action: &str) -> Option<&Effect> {
         let is_any = |effect: &&Effect| {
             effect.domain == Domain::Process.as_str() && effect.key.0 == ANY.as_bytes()
         };
@@ -494,8 +494,8 @@ pub struct Control {
 impl Control {
     /// Returns true if a condition skips the resource on every node.
     pub fn always_skips(&self) -> bool {
-        self.if_.as_ref().and_then(Expression::truth) == Some(false)
-            || self.unless.as_ref().and_then(Expression::truth) == Some(true)
+        self.if_.as_ref().and_then(Expression::known_boolean) == Some(false)
+            || self.unless.as_ref().and_then(Expression::known_boolean) == Some(true)
     }
 
     /// Returns true if all conditions are constants.
@@ -526,21 +526,21 @@ pub struct Claim {
     /// Object within the domain.
     pub key: Key,
     /// Part of the object. `*` overlaps every other part. For a path, so do an empty qualifier and
-    /// [`REST`].
+    /// [`REST_QUALIFIER`].
     pub qualifier: String,
 }
 
 /// Qualifier of a claim on a directory tree, in which other resources of the manifest can claim
 /// objects.
-pub const REST: &str = "rest";
+pub const REST_QUALIFIER: &str = "rest";
 
 /// Qualifier of a claim on a directory that must exist. Other resources of the manifest can set its
 /// attributes and fill it.
-pub const DIRECTORY: &str = "directory";
+pub const DIRECTORY_QUALIFIER: &str = "directory";
 
 /// Qualifier of a claim on the owner, group and mode that no other resource of the manifest
 /// declares.
-pub const PERMISSIONS: &str = "permissions";
+pub const PERMISSIONS_QUALIFIER: &str = "permissions";
 
 impl Claim {
     /// Returns true for a claim on SSH keys, or on rules of sudo in a file of their own. These go
@@ -551,36 +551,42 @@ impl Claim {
             && path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys");
         is_key
             || (self.domain == "path"
-                && self.qualifier != PERMISSIONS
+                && self.qualifier != PERMISSIONS_QUALIFIER
                 && path.starts_with(b"/etc/sudoers.d/"))
     }
 
     /// Returns true if the claim overlaps those on all parts of the object.
-    pub fn is_on_whole(&self) -> bool {
+    pub fn is_on_whole_object(&self) -> bool {
         self.qualifier == "*"
-            || (self.domain == PATH && matches!(self.qualifier.as_str(), "" | REST | DIRECTORY))
+            || (self.domain == PATH
+                && matches!(self.qualifier.as_str(), "" | REST_QUALIFIER | DIRECTORY_QUALIFIER))
     }
 
     /// Returns true for a claim on a line, a setting or another part of a file.
     pub fn is_on_part_of_file(&self) -> bool {
-        self.domain == PATH && !self.is_on_whole()
+        self.domain == PATH && !self.is_on_whole_object()
     }
 
     /// Returns true if resources of one manifest can hold both claims, although they overlap: one
     /// leaves the rest of a directory to others.
-    pub fn leaves_room(&self, other: &Claim) -> bool {
+    pub fn can_coexist_with(&self, other: &Claim) -> bool {
         let leaves = |outer: &Claim, inner: &Claim| {
             let (is_inside, is_same) =
                 (is_beneath(&inner.key.0, &outer.key.0), inner.key == outer.key);
             match outer.qualifier.as_str() {
-                REST => {
+                REST_QUALIFIER => {
                     is_inside
                         && (!inner.key.0.ends_with(b"/**")
-                            || matches!(inner.qualifier.as_str(), REST | PERMISSIONS))
+                            || matches!(
+                                inner.qualifier.as_str(),
+                                REST_QUALIFIER | PERMISSIONS_QUALIFIER
+                            ))
                 }
-                PERMISSIONS if is_same => !matches!(inner.qualifier.as_str(), "" | PERMISSIONS),
-                PERMISSIONS => is_inside,
-                DIRECTORY => is_same && !inner.qualifier.is_empty(),
+                PERMISSIONS_QUALIFIER if is_same => {
+                    !matches!(inner.qualifier.as_str(), "" | PERMISSIONS_QUALIFIER)
+                }
+                PERMISSIONS_QUALIFIER => is_inside,
+                DIRECTORY_QUALIFIER => is_same && !inner.qualifier.is_empty(),
                 _ => false,
             }
         };
@@ -602,8 +608,9 @@ impl Claim {
     /// overlapping qualifiers. A `path` key that ends in `/**` overlaps everything beneath that
     /// directory.
     pub fn overlaps(&self, other: &Claim) -> bool {
-        let qualifiers =
-            self.qualifier == other.qualifier || self.is_on_whole() || other.is_on_whole();
+        let qualifiers = self.qualifier == other.qualifier
+            || self.is_on_whole_object()
+            || other.is_on_whole_object();
         self.domain == other.domain
             && qualifiers
             && keys_overlap(&self.domain, &self.key.0, &other.key.0)
@@ -611,7 +618,7 @@ impl Claim {
 
     /// Returns true if this claim includes `other`.
     pub fn covers(&self, other: &Claim) -> bool {
-        let qualifier = self.qualifier == other.qualifier || self.is_on_whole();
+        let qualifier = self.qualifier == other.qualifier || self.is_on_whole_object();
         let key = self.key == other.key
             || (self.domain == "path" && is_beneath(&other.key.0, &self.key.0));
         self.domain == other.domain && qualifier && key
@@ -802,16 +809,21 @@ mod tests {
 
     #[test]
     fn rest_of_tree_leaves_room_for_objects() {
-        let (rest, object) = (claim("path", "/srv/**", REST), claim("path", "/srv/a", ""));
-        assert!(rest.overlaps(&object) && rest.leaves_room(&object) && object.leaves_room(&rest));
+        let (rest, object) =
+            (claim("path", "/srv/**", REST_QUALIFIER), claim("path", "/srv/a", ""));
+        assert!(
+            rest.overlaps(&object)
+                && rest.can_coexist_with(&object)
+                && object.can_coexist_with(&rest)
+        );
         assert!(
             rest.overlaps(&claim("path", "/srv/a", "line x")),
             "another manifest cannot change a part"
         );
         for other in [claim("path", "/srv/a/**", ""), claim("path", "/srv", "")] {
-            assert!(!rest.leaves_room(&other), "{other:?}");
+            assert!(!rest.can_coexist_with(&other), "{other:?}");
         }
-        assert!(!claim("path", "/srv/**", "").leaves_room(&object));
+        assert!(!claim("path", "/srv/**", "").can_coexist_with(&object));
     }
 
     #[test]

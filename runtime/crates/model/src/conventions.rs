@@ -21,19 +21,19 @@ fn without_slots(value: &Json) -> Json {
 }
 
 /// Returns true if both states have the same value for each of `fields`, or none.
-pub fn agree(fields: &[&str], one: &Json, other: &Json) -> bool {
+pub fn fields_match(fields: &[&str], one: &Json, other: &Json) -> bool {
     fields.iter().all(|field| without_slots(&one[field]) == without_slots(&other[field]))
 }
 
 /// Fields of a command that say where it runs.
-pub const SURROUNDINGS: [&str; 2] = ["directory", "environment"];
+pub const COMMAND_CONTEXT_FIELDS: [&str; 2] = ["directory", "environment"];
 
 /// Returns true if two commands have the same effect, as far as their guards or their words say.
 pub fn have_same_effect(one: &Json, other: &Json) -> bool {
     let has_guard = !one["creates"].is_null() || !one["unless"].is_null();
-    agree(&["creates", "unless"], one, other)
-        && agree(&SURROUNDINGS, one, other)
-        && (has_guard || agree(&["command"], one, other))
+    fields_match(&["creates", "unless"], one, other)
+        && fields_match(&COMMAND_CONTEXT_FIELDS, one, other)
+        && (has_guard || fields_match(&["command"], one, other))
 }
 
 /// Returns the absolute paths that the `undo` of a command may remove.

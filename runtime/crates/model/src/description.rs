@@ -46,7 +46,7 @@ pub struct Description {
 pub const ABSENT: &str = "absent";
 
 /// Name of the child block that a manifest can set once for all resources of a type.
-pub const CONFIGURATION: &str = "configuration";
+pub const CONFIGURATION_BLOCK: &str = "configuration";
 
 impl Description {
     /// Returns the attributes that name the object.
@@ -56,10 +56,10 @@ impl Description {
 
     /// Returns true if this attribute of the block `configuration` says where an object is. Others
     /// are credentials, for example.
-    pub fn locates(&self, name: &str) -> bool {
+    pub fn is_location_attribute(&self, name: &str) -> bool {
         let is_identity = |attribute: &Attribute| attribute.name == name && attribute.identity;
         self.selectors.configuration.iter().any(|it| it == name)
-            || self.attributes_of(Some(CONFIGURATION)).iter().any(is_identity)
+            || self.attributes_of(Some(CONFIGURATION_BLOCK)).iter().any(is_identity)
     }
 
     /// Returns true if `ensure = "absent"` deletes an object of the type.
@@ -182,14 +182,15 @@ impl Block {
 pub const MAX_CHILD_BLOCKS: usize = 1_000;
 
 /// Maximum length of a child block's label, in bytes.
-pub const MAX_LABEL: usize = 255;
+pub const MAX_LABEL_BYTES: usize = 255;
 
 /// Rule for labels, for messages.
 pub const LABEL_RULE: &str = "a label is text of 1 to 255 bytes without control characters";
 
 /// Returns true if `text` is a valid label of a child block.
 pub fn is_label(text: &str) -> bool {
-    (1..=MAX_LABEL).contains(&text.len()) && !text.chars().any(host_access::text::needs_escape)
+    (1..=MAX_LABEL_BYTES).contains(&text.len())
+        && !text.chars().any(host_access::text::needs_escape)
 }
 
 /// Number of times that a child block may occur, and presence of a label.
@@ -341,7 +342,8 @@ impl Selectors {
     /// Returns true if a change of this attribute or output can replace the object. Attributes of
     /// the block `configuration` have its name in front: `configuration.server`.
     pub fn replaces(&self, name: &str) -> bool {
-        let configured = name.strip_prefix(CONFIGURATION).and_then(|rest| rest.strip_prefix('.'));
+        let configured =
+            name.strip_prefix(CONFIGURATION_BLOCK).and_then(|rest| rest.strip_prefix('.'));
         let is_listed =
             |names: &[String], name: &str| names.iter().any(|listed| is_within(listed, name));
         match configured {
@@ -397,8 +399,8 @@ mod tests {
 
     #[test]
     fn labels_allow_only_printable_text() {
-        assert!(is_label("www.example.org") && is_label(&"a".repeat(MAX_LABEL)));
-        for bad in ["", "a\nb", "\u{202e}", &"a".repeat(MAX_LABEL + 1)] {
+        assert!(is_label("www.example.org") && is_label(&"a".repeat(MAX_LABEL_BYTES)));
+        for bad in ["", "a\nb", "\u{202e}", &"a".repeat(MAX_LABEL_BYTES + 1)] {
             assert!(!is_label(bad), "{bad:?}");
         }
     }

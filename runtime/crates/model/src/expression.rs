@@ -250,20 +250,22 @@ impl Operator {
 impl Expression {
     /// Returns the value of a condition, if its unknown parts cannot change it. They may still
     /// fail.
-    pub fn truth(&self) -> Option<bool> {
+    pub fn known_boolean(&self) -> Option<bool> {
         match &self.kind {
             ExpressionKind::Literal(json) => json.as_bool(),
-            ExpressionKind::Not(of) => of.truth().map(|flag| !flag),
+            ExpressionKind::Not(of) => of.known_boolean().map(|flag| !flag),
             ExpressionKind::If { then, otherwise, .. } => {
-                then.truth().filter(|flag| otherwise.truth() == Some(*flag))
+                then.known_boolean().filter(|flag| otherwise.known_boolean() == Some(*flag))
             }
             ExpressionKind::Binary {
                 operator: operator @ (Operator::And | Operator::Or),
                 left,
                 right,
             } => {
-                let (deciding, operands) =
-                    (Some(*operator == Operator::Or), [left.truth(), right.truth()]);
+                let (deciding, operands) = (
+                    Some(*operator == Operator::Or),
+                    [left.known_boolean(), right.known_boolean()],
+                );
                 if operands.contains(&deciding) { deciding } else { operands[0].and(operands[1]) }
             }
             _ => None,

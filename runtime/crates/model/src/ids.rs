@@ -230,7 +230,7 @@ fn from_slot_text(text: &str) -> Option<String> {
 }
 
 /// Type of the addresses of roles, such as `role.web`. No resource has it.
-const ROLE: &str = "role";
+const ROLE_TYPE_NAME: &str = "role";
 
 /// Address of a resource in its catalog: `file.motd`, `file.site["www"]`, or `role.web.file.vhost`
 /// for a resource in a role.
@@ -265,12 +265,12 @@ impl ResourceId {
 
     /// Returns the address of a role: `role.web`.
     pub fn of_role(name: &str) -> Result<Self, NameError> {
-        Ok(Self { type_name: ROLE.parse()?, name: name.parse()? })
+        Ok(Self { type_name: ROLE_TYPE_NAME.parse()?, name: name.parse()? })
     }
 
     /// Returns true for the address of a role.
     pub fn is_role(&self) -> bool {
-        self.type_name.as_str() == ROLE
+        self.type_name.as_str() == ROLE_TYPE_NAME
     }
 
     /// Returns the address that a resource of a role has in the manifest that uses the role.
@@ -306,7 +306,7 @@ impl ResourceId {
 impl fmt::Display for ResourceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (roles, name) = split_roles(self.name.as_str());
-        roles.into_iter().try_for_each(|role| write!(f, "{ROLE}.{role}."))?;
+        roles.into_iter().try_for_each(|role| write!(f, "{ROLE_TYPE_NAME}.{role}."))?;
         write!(f, "{}.{name}", self.type_name)
     }
 }

@@ -10,7 +10,7 @@ use super::expression::{Expression, ExpressionKind};
 use super::ids::ResourceId;
 
 /// Maximum length of the name of a user or package, in bytes.
-const MAX_NAME: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// A question that only the node can answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +43,7 @@ impl NodeQuery {
             }
             Self::PackageVersion | Self::UserExists => {
                 let is_name = !subject.is_empty()
-                    && subject.len() <= MAX_NAME
+                    && subject.len() <= MAX_NAME_BYTES
                     && !subject.contains(char::is_control);
                 if is_name { Ok(()) } else { Err("invalid name".to_owned()) }
             }

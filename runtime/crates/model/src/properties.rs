@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 
-use super::catalog::{CatalogState, Claim, DIRECTORY, PERMISSIONS, REST, Resource};
+use super::catalog::{
+    CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER, Resource,
+};
 use super::description::ABSENT;
 use super::expression::{Expression, ExpressionKind};
 
@@ -13,7 +15,7 @@ use super::expression::{Expression, ExpressionKind};
 pub const OWNERSHIP: [&str; 3] = ["owner", "group", "mode"];
 
 /// Attributes that say how an object comes to exist, and nothing about its content.
-const WITHOUT_CONTENT: [&str; 10] = [
+const NON_CONTENT_ATTRIBUTES: [&str; 10] = [
     "backup",
     "ensure",
     "force",
@@ -92,10 +94,9 @@ impl Properties {
             self.values.get("ensure").is_some_and(|ensure| *ensure == Some(ABSENT.into()));
         !is_absent
             && OWNERSHIP.iter().chain(&["ensure"]).any(|name| self.declares(name))
-            && self
-                .values
-                .keys()
-                .all(|name| WITHOUT_CONTENT.iter().chain(&OWNERSHIP).any(|known| known == name))
+            && self.values.keys().all(|name| {
+                NON_CONTENT_ATTRIBUTES.iter().chain(&OWNERSHIP).any(|known| known == name)
+            })
     }
 
     /// Returns the property in which two resources contradict each other, although their claims on
@@ -118,18 +119,26 @@ impl Properties {
         ) {
             (["", _], ..) if !self.has_no_content() => Some("content"),
             ([_, ""], ..) if !other.has_no_content() => Some("content"),
-            ([DIRECTORY, DIRECTORY], ..) => {
+            ([DIRECTORY_QUALIFIER, DIRECTORY_QUALIFIER], ..) => {
                 (self.declares("home") && other.declares("home")).then_some("home")
             }
-            ([REST, REST], Some(own), Some(theirs)) => {
+            ([REST_QUALIFIER, REST_QUALIFIER], Some(own), Some(theirs)) => {
                 (!own.is_disjoint(theirs)).then_some("files")
             }
             // Without their names, one would remove the files of the other.
-            ([REST, REST], ..) => (purges(self, other) || purges(other, self)).then_some("files"),
-            ([REST, PERMISSIONS] | [PERMISSIONS, REST], None, None) => {
-                OWNERSHIP.into_iter().find(differs)
+            ([REST_QUALIFIER, REST_QUALIFIER], ..) => {
+                (purges(self, other) || purges(other, self)).then_some("files")
             }
-            ([DIRECTORY | PERMISSIONS, _] | [_, DIRECTORY | PERMISSIONS], ..) => None,
+            (
+                [REST_QUALIFIER, PERMISSIONS_QUALIFIER] | [PERMISSIONS_QUALIFIER, REST_QUALIFIER],
+                None,
+                None,
+            ) => OWNERSHIP.into_iter().find(differs),
+            (
+                [DIRECTORY_QUALIFIER | PERMISSIONS_QUALIFIER, _]
+                | [_, DIRECTORY_QUALIFIER | PERMISSIONS_QUALIFIER],
+                ..,
+            ) => None,
             _ => OWNERSHIP.into_iter().find(differs),
         }
     }

@@ -142,7 +142,7 @@ impl<'e> SecretReads<'e> {
                 self.slots.insert(slot);
             }
             ExpressionKind::Call { name, arguments, .. } if name == SECRET_FUNCTION => {
-                self.names.insert(constant(arguments));
+                self.names.insert(constant_secret_name(arguments));
             }
             _ => {}
         });
@@ -156,7 +156,7 @@ impl<'e> SecretReads<'e> {
 /// Name of the function that reads a node secret.
 pub const SECRET_FUNCTION: &str = "secret";
 
-fn constant(arguments: &[Expression]) -> Option<&str> {
+fn constant_secret_name(arguments: &[Expression]) -> Option<&str> {
     match arguments {
         [Expression { kind: ExpressionKind::Literal(Json::String(name)), .. }] => Some(name),
         _ => None,

@@ -32,33 +32,33 @@ fn base(description: &Description, guess: usize) -> Sample {
         type_name: description.type_name.clone(),
         name: "made".to_owned(),
         is_authored: false,
-        attributes: required(&description.attributes, guess),
+        attributes: required_attributes(&description.attributes, guess),
         blocks: description
             .blocks
             .iter()
             .filter(|block| block.required)
-            .map(|block| child(block, guess))
+            .map(|block| minimal_block(block, guess))
             .collect(),
     }
 }
 
-fn required(attributes: &[Attribute], guess: usize) -> BTreeMap<String, Json> {
+fn required_attributes(attributes: &[Attribute], guess: usize) -> BTreeMap<String, Json> {
     let needed = attributes.iter().filter(|attribute| attribute.required);
     needed
-        .filter_map(|attribute| Some((attribute.name.clone(), choice(attribute, guess)?)))
+        .filter_map(|attribute| Some((attribute.name.clone(), guess_value(attribute, guess)?)))
         .collect()
 }
 
-fn choice(attribute: &Attribute, guess: usize) -> Option<Json> {
+fn guess_value(attribute: &Attribute, guess: usize) -> Option<Json> {
     let values = values::plausible(&attribute.attribute_type);
     values.get(guess).or_else(|| values.first()).cloned()
 }
 
-fn child(block: &Block, guess: usize) -> SampleBlock {
+fn minimal_block(block: &Block, guess: usize) -> SampleBlock {
     SampleBlock {
         name: block.name.clone(),
         label: (block.kind == BlockKind::Labelled).then(|| "sample".to_owned()),
-        attributes: required(&block.attributes, guess),
+        attributes: required_attributes(&block.attributes, guess),
     }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn variations(description: &Description, base: &Sample) -> Vec<Sample
     }
     for block in &description.blocks {
         let mut more = base.clone();
-        more.blocks.push(child(block, 0));
+        more.blocks.push(minimal_block(block, 0));
         add(more);
     }
     samples

@@ -51,7 +51,7 @@ pub const DEADLINE: Duration = Duration::from_secs(2);
 pub const MAX_SAMPLES: usize = 64;
 
 /// Reason for a rule that was never checked.
-const NOTHING_TO_TRY: &str = "no declaration reached this check";
+const NOT_REACHED_REASON: &str = "no declaration reached this check";
 
 /// Checks a component with the author's declarations, at most [`MAX_SAMPLES`] of them.
 ///
@@ -65,16 +65,16 @@ pub fn check(
 ) -> Result<CheckReport, EngineError> {
     match engine.load_any(bytes) {
         Ok(LoadedComponent::Type(module)) => {
-            Ok(runtime_engine::on_large_stack(|| checked(&module, samples, other_process)))
+            Ok(runtime_engine::on_large_stack(|| run_checks(&module, samples, other_process)))
         }
         Ok(LoadedComponent::Provider(found)) => Ok(runtime_engine::on_large_stack(|| {
             provider::check(&found, &with_unique_names(samples), other_process)
         })),
         Err(EngineError::Describe { digest, source }) => {
-            Ok(undescribed(digest, describe_rule(&source), source.fault.to_string()))
+            Ok(undescribed_report(digest, describe_rule(&source), source.fault.to_string()))
         }
         Err(EngineError::Description { digest, reason }) => {
-            Ok(undescribed(digest, ContractRule::DescribeValid, reason))
+            Ok(undescribed_report(digest, ContractRule::DescribeValid, reason))
         }
         Err(error) => Err(error),
     }
@@ -104,7 +104,7 @@ pub fn transcribe(
     }))
 }
 
-fn checked(
+fn run_checks(
     module: &Module,
     samples: &[Sample],
     other_process: Option<&(dyn OtherProcess + Sync)>,
@@ -138,7 +138,7 @@ fn checked(
         type_name: Some(module.type_name().clone()),
         authored,
         generated: subjects.len() - authored,
-        rules: ledger.conclude(NOTHING_TO_TRY),
+        rules: ledger.conclude(NOT_REACHED_REASON),
     }
 }
 
@@ -160,7 +160,7 @@ fn describe_rule(error: &GuestCallError) -> ContractRule {
 }
 
 /// Returns the report on a component without a usable description.
-fn undescribed(component: ComponentDigest, rule: ContractRule, what: String) -> CheckReport {
+fn undescribed_report(component: ComponentDigest, rule: ContractRule, what: String) -> CheckReport {
     let ledger = Ledger::default();
     if rule == ContractRule::DescribeValid {
         ledger.tried(ContractRule::DescribeTotal);

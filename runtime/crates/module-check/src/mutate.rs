@@ -3,7 +3,7 @@ use host_access::text::escape;
 use runtime_model::description::is_secret_slot;
 use serde_json::{Value as Json, json};
 
-use super::values::{MARK, NO_NAME};
+use super::values::{MARK, UNKNOWN_NAME};
 
 /// Maximum number of mutations of one state.
 const MAX_MUTATIONS: usize = 1_500;
@@ -62,22 +62,22 @@ pub(super) fn all(state: &Json) -> Vec<Mutation> {
             && !is_secret_slot(here)
         {
             let mut more = map.clone();
-            more.insert(NO_NAME.to_owned(), json!(1));
+            more.insert(UNKNOWN_NAME.to_owned(), json!(1));
             add(
                 MutationKind::Unknown,
                 "has an unknown field",
-                put(state, &path, &Json::Object(more)),
+                with_value(state, &path, &Json::Object(more)),
             );
         }
         if !path.is_empty() {
-            add(MutationKind::Removed, "is removed", removed(state, &path));
+            add(MutationKind::Removed, "is removed", without_value(state, &path));
         }
-        values_of_other_types(here)
-            .iter()
-            .for_each(|(done, value)| add(MutationKind::Type, done, put(state, &path, value)));
-        values_of_same_type(here)
-            .iter()
-            .for_each(|(done, value)| add(MutationKind::Value, done, put(state, &path, value)));
+        values_of_other_types(here).iter().for_each(|(done, value)| {
+            add(MutationKind::Type, done, with_value(state, &path, value))
+        });
+        values_of_same_type(here).iter().for_each(|(done, value)| {
+            add(MutationKind::Value, done, with_value(state, &path, value))
+        });
         pending.extend(
             members(here)
                 .into_iter()
@@ -114,13 +114,13 @@ fn get<'a>(value: &'a Json, path: &[PathSegment]) -> Option<&'a Json> {
     })
 }
 
-fn put(state: &Json, path: &[PathSegment], value: &Json) -> Json {
-    changed(state, path, |target| *target = value.clone())
+fn with_value(state: &Json, path: &[PathSegment], value: &Json) -> Json {
+    with_edit(state, path, |target| *target = value.clone())
 }
 
-fn removed(state: &Json, path: &[PathSegment]) -> Json {
+fn without_value(state: &Json, path: &[PathSegment]) -> Json {
     let Some((last, parents)) = path.split_last() else { return state.clone() };
-    changed(state, parents, |parent| match (last, parent) {
+    with_edit(state, parents, |parent| match (last, parent) {
         (PathSegment::Field(name), Json::Object(map)) => drop(map.remove(name)),
         (PathSegment::Member(index), Json::Array(list)) if *index < list.len() => {
             drop(list.remove(*index))
@@ -129,7 +129,7 @@ fn removed(state: &Json, path: &[PathSegment]) -> Json {
     })
 }
 
-fn changed(state: &Json, path: &[PathSegment], change: impl FnOnce(&mut Json)) -> Json {
+fn with_edit(state: &Json, path: &[PathSegment], change: impl FnOnce(&mut Json)) -> Json {
     let mut changed = state.clone();
     let target = path.iter().try_fold(&mut changed, |value, segment| match segment {
         PathSegment::Field(name) => value.get_mut(name),
@@ -148,7 +148,7 @@ fn values_of_other_types(value: &Json) -> Vec<(&'static str, Json)> {
         ("is a number", json!(7)),
         ("is text", json!(MARK)),
         ("is a list", json!([MARK])),
-        ("is an object", json!({ NO_NAME: MARK })),
+        ("is an object", json!({ UNKNOWN_NAME: MARK })),
     ];
     all.into_iter()
         .filter(|(_, other)| std::mem::discriminant(other) != std::mem::discriminant(value))

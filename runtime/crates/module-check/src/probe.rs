@@ -21,7 +21,7 @@ use super::sample::Sample;
 use super::values;
 
 /// Rules that apply to every call.
-const EVERY_CALL: [ContractRule; 4] = [
+const RULES_FOR_EVERY_CALL: [ContractRule; 4] = [
     ContractRule::ImportsNone,
     ContractRule::LimitsKept,
     ContractRule::NeverTraps,
@@ -148,18 +148,18 @@ impl<'a> Probe<'a> {
         }
         match call() {
             Err(DefinitionError::Call(error)) => {
-                self.broken(&error, sample);
+                self.record_failed_call(&error, sample);
                 None
             }
             answer => {
-                EVERY_CALL.iter().for_each(|rule| self.ledger.tried(*rule));
+                RULES_FOR_EVERY_CALL.iter().for_each(|rule| self.ledger.tried(*rule));
                 Some(answer.map_err(|error| self.refusal(function, sample, error)))
             }
         }
     }
 
     /// Records a failed call.
-    pub(super) fn broken(&self, error: &GuestCallError, sample: Option<&Sample>) {
+    pub(super) fn record_failed_call(&self, error: &GuestCallError, sample: Option<&Sample>) {
         let rule = broken_rule(error);
         if rule == ContractRule::LimitsKept {
             self.exhausted.borrow_mut().insert(error.function);
@@ -256,8 +256,8 @@ pub(super) fn broken_rule(error: &GuestCallError) -> ContractRule {
         }
         (Fault::NotIdentity { .. }, _) => ContractRule::IdentityReads,
         (Fault::Trap { .. } | Fault::Panic { .. }, _) => ContractRule::NeverTraps,
-        (Fault::Answer { .. }, "validate") => ContractRule::ValidateSemantics,
-        (Fault::Answer { .. }, "relationships") => ContractRule::RelationshipsOwn,
-        (Fault::Answer { .. }, _) => ContractRule::AnswersForm,
+        (Fault::ContractViolation { .. }, "validate") => ContractRule::ValidateSemantics,
+        (Fault::ContractViolation { .. }, "relationships") => ContractRule::RelationshipsOwn,
+        (Fault::ContractViolation { .. }, _) => ContractRule::AnswersForm,
     }
 }

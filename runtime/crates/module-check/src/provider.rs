@@ -31,7 +31,7 @@ use super::{generate, mutate};
 const MAX_GENERATED: usize = 32;
 
 /// Rules that do not apply to providers, or are checked for resource types only.
-const OF_TYPES: [ContractRule; 15] = [
+const RESOURCE_TYPE_RULES: [ContractRule; 15] = [
     ContractRule::DefaultOmitted,
     ContractRule::DeferredPassedOn,
     ContractRule::EnsureWords,
@@ -66,9 +66,9 @@ pub(super) fn check(
     probe.description();
     let (authored, generated) = probe.samples(samples);
     let own: Vec<Sample> = authored.iter().chain(&generated).cloned().collect();
-    own.iter().for_each(|sample| probe.sample(sample));
-    probe.repeats(&own, other_process);
-    for rule in OF_TYPES {
+    own.iter().for_each(|sample| probe.check_sample(sample));
+    probe.check_repeatability(&own, other_process);
+    for rule in RESOURCE_TYPE_RULES {
         ledger.not_applicable(rule, "checked only for resource types");
     }
     CheckReport {
@@ -159,7 +159,7 @@ impl ProviderProbe<'_> {
                 None,
                 "`describe` returns another result the second time".to_owned(),
             ),
-            Err(error) => self.broken(&error, None),
+            Err(error) => self.record_failed_call(&error, None),
         }
     }
 
@@ -189,7 +189,7 @@ impl ProviderProbe<'_> {
                     .any(|known| known.attributes == canonical.attributes);
                 if generated.len() < MAX_GENERATED
                     && !is_known
-                    && self.compiled(&canonical).is_some_and(|answer| answer.is_ok())
+                    && self.compile_sample(&canonical).is_some_and(|answer| answer.is_ok())
                 {
                     generated.push(Sample {
                         name: format!("made:{}", generated.len()),
@@ -222,8 +222,8 @@ impl ProviderProbe<'_> {
     }
 
     /// Passes options through all functions of the provider, and checks the results.
-    fn sample(&self, sample: &Sample) {
-        let Some(answer) = self.compiled(sample) else { return };
+    fn check_sample(&self, sample: &Sample) {
+        let Some(answer) = self.compile_sample(sample) else { return };
         let compiled = match answer {
             Ok(compiled) => compiled,
             Err(error) if sample.is_authored => {
@@ -240,9 +240,9 @@ impl ProviderProbe<'_> {
         let id = sample.id(&self.described);
         let footprint = self
             .call(Some(sample), || self.provider.footprint(&id, &Footprint::default(), parameters));
-        self.reads("identity", sample, &reads);
+        self.check_reads("identity", sample, &reads);
         self.ledger.tried(ContractRule::IdentityReads);
-        let Some(options) = self.assigned(sample, &compiled) else { return };
+        let Some(options) = self.assign_assets(sample, &compiled) else { return };
         let Some(validated) = self
             .call(Some(sample), || self.provider.validate(&options, &Footprint::default(), None))
         else {
@@ -272,11 +272,11 @@ impl ProviderProbe<'_> {
             }
             None => {}
         }
-        self.strict(sample, &options);
+        self.check_unknown_fields(sample, &options);
     }
 
     /// Checks that `validate` refuses unknown fields at each level.
-    fn strict(&self, sample: &Sample, options: &Json) {
+    fn check_unknown_fields(&self, sample: &Sample, options: &Json) {
         for mutation in mutate::all(options)
             .into_iter()
             .filter(|mutation| mutation.kind == MutationKind::Unknown)
@@ -296,7 +296,7 @@ impl ProviderProbe<'_> {
         }
     }
 
-    fn assigned(&self, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
+    fn assign_assets(&self, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
         let mut options = compiled.desired.clone();
         if compiled.assets.is_empty() {
             self.ledger.not_applicable(ContractRule::AssignSlots, "no options request an asset");
@@ -319,7 +319,11 @@ impl ProviderProbe<'_> {
     }
 
     /// Checks that results are the same in another instance and in another process.
-    fn repeats(&self, samples: &[Sample], other_process: Option<&(dyn OtherProcess + Sync)>) {
+    fn check_repeatability(
+        &self,
+        samples: &[Sample],
+        other_process: Option<&(dyn OtherProcess + Sync)>,
+    ) {
         let own = self.transcript(samples.iter());
         let again = self.transcript(samples.iter().rev());
         let other_process = other_process.map_or_else(
@@ -365,12 +369,13 @@ impl ProviderProbe<'_> {
             transcript.add("describe", "", &digest(&json!(description.ok())));
         }
         for sample in samples {
-            let Some(answer) = self.compiled(sample) else { continue };
+            let Some(answer) = self.compile_sample(sample) else { continue };
             let result = answer
                 .as_ref()
                 .map_or_else(|error| json!({ "refused": error.to_string() }), options_json);
             transcript.add("compile-options", &sample.name, &digest(&result));
-            let Some(options) = answer.ok().and_then(|compiled| self.assigned(sample, &compiled))
+            let Some(options) =
+                answer.ok().and_then(|compiled| self.assign_assets(sample, &compiled))
             else {
                 continue;
             };
@@ -384,11 +389,14 @@ impl ProviderProbe<'_> {
         transcript
     }
 
-    fn compiled(&self, sample: &Sample) -> Option<Result<CompiledDeclaration, DefinitionError>> {
+    fn compile_sample(
+        &self,
+        sample: &Sample,
+    ) -> Option<Result<CompiledDeclaration, DefinitionError>> {
         let (parameters, reads) = self.parameters(sample);
         let id = sample.id(&self.described);
         let answer = self.call(Some(sample), || self.provider.compile_options(&id, parameters));
-        self.reads("compile-options", sample, &reads);
+        self.check_reads("compile-options", sample, &reads);
         answer
     }
 
@@ -397,7 +405,7 @@ impl ProviderProbe<'_> {
         (parameters, reads)
     }
 
-    fn reads(&self, function: &str, sample: &Sample, reads: &ReadNames) {
+    fn check_reads(&self, function: &str, sample: &Sample, reads: &ReadNames) {
         self.ledger.tried(ContractRule::ReadsDescribed);
         for name in reads.unknown.borrow().iter() {
             self.fail(
@@ -415,7 +423,7 @@ impl ProviderProbe<'_> {
     ) -> Option<Result<T, DefinitionError>> {
         match call() {
             Err(DefinitionError::Call(error)) => {
-                self.broken(&error, sample);
+                self.record_failed_call(&error, sample);
                 None
             }
             answer => {
@@ -432,7 +440,7 @@ impl ProviderProbe<'_> {
         }
     }
 
-    fn broken(&self, error: &GuestCallError, sample: Option<&Sample>) {
+    fn record_failed_call(&self, error: &GuestCallError, sample: Option<&Sample>) {
         self.fail(broken_rule(error), sample, format!("`{}`: {}", error.function, error.fault));
     }
 

@@ -130,31 +130,31 @@ pub(super) struct Ledger(RefCell<BTreeMap<ContractRule, RuleTally>>);
 impl Ledger {
     /// Counts one check of the rule.
     pub(super) fn tried(&self, rule: ContractRule) {
-        self.with(rule, |entry| entry.tried += 1);
+        self.update_tally(rule, |entry| entry.tried += 1);
     }
 
     /// Records that a part of the rule could not be checked. Keeps the first reason.
     pub(super) fn not_tried(&self, rule: ContractRule, reason: impl Into<String>) {
-        self.with(rule, |entry| {
+        self.update_tally(rule, |entry| {
             entry.not_tried = entry.not_tried.take().or_else(|| Some(reason.into()))
         });
     }
 
     /// Records that the rule does not apply. Keeps the first reason.
     pub(super) fn not_applicable(&self, rule: ContractRule, reason: impl Into<String>) {
-        self.with(rule, |entry| {
+        self.update_tally(rule, |entry| {
             entry.not_applicable = entry.not_applicable.take().or_else(|| Some(reason.into()))
         });
     }
 
     /// Returns true if the rule is broken.
     pub(super) fn has_failed(&self, rule: ContractRule) -> bool {
-        self.with(rule, |entry| entry.failed)
+        self.update_tally(rule, |entry| entry.failed)
     }
 
     /// Records a finding.
     pub(super) fn find(&self, rule: ContractRule, finding: Finding) {
-        self.with(rule, |entry| {
+        self.update_tally(rule, |entry| {
             entry.failed |= finding.severity == FindingSeverity::Failure;
             // The same finding with another declaration adds no information.
             if entry.findings.iter().any(|known| known.what == finding.what) {
@@ -173,7 +173,7 @@ impl Ledger {
         });
     }
 
-    fn with<T>(&self, rule: ContractRule, change: impl FnOnce(&mut RuleTally) -> T) -> T {
+    fn update_tally<T>(&self, rule: ContractRule, change: impl FnOnce(&mut RuleTally) -> T) -> T {
         change(self.0.borrow_mut().entry(rule).or_default())
     }
 

@@ -40,7 +40,10 @@ pub(super) fn asset_for(slot: &str) -> AssetRef {
 pub(super) fn gather(probe: &Probe<'_>, samples: &[Sample]) -> Vec<CompiledSample> {
     let mut collector = SampleCollector {
         probe,
-        subjects: samples.iter().filter_map(|sample| of_author(probe, sample)).collect(),
+        subjects: samples
+            .iter()
+            .filter_map(|sample| probe_authored_sample(probe, sample))
+            .collect(),
         generated: 0,
     };
     let description = probe.description().clone();
@@ -85,7 +88,7 @@ impl SampleCollector<'_> {
     }
 }
 
-fn of_author(probe: &Probe<'_>, sample: &Sample) -> Option<CompiledSample> {
+fn probe_authored_sample(probe: &Probe<'_>, sample: &Sample) -> Option<CompiledSample> {
     let canonical = match sample.canonical(probe.description()) {
         Ok(canonical) => canonical,
         Err(why) => {

@@ -78,7 +78,7 @@ impl ToJson for ValidatedState {
 impl ToJson for Vec<DerivedEdge> {
     fn to_json(&self) -> Json {
         self.iter()
-            .map(|edge| json!([edge.prerequisite, edge.dependent, edge.reason, edge.way_out]))
+            .map(|edge| json!([edge.prerequisite, edge.dependent, edge.reason, edge.cycle_hint]))
             .collect()
     }
 }

@@ -68,8 +68,8 @@ impl Transcript {
             answers: BTreeMap::new(),
             failed: BTreeSet::new(),
         };
-        recorder.ask("describe", "", |session| Ok(session.describe()?));
-        samples.iter().for_each(|sample| recorder.sample(sample));
+        recorder.record_call("describe", "", |session| Ok(session.describe()?));
+        samples.iter().for_each(|sample| recorder.record_sample(sample));
         Self { component: module.digest(), answers: recorder.answers, failed: recorder.failed }
     }
 
@@ -108,40 +108,40 @@ struct TranscriptRecorder<'a> {
 }
 
 impl TranscriptRecorder<'_> {
-    fn sample(&mut self, sample: &Sample) {
+    fn record_sample(&mut self, sample: &Sample) {
         let module = self.module;
         let description = module.description();
         let id = sample.id(description);
         let parameters = || SampleParameters::new(sample, description, &[]).0 as Rc<dyn Parameters>;
-        self.ask("identity", &sample.name, |session| session.footprint(&id, parameters()));
+        self.record_call("identity", &sample.name, |session| session.footprint(&id, parameters()));
         for attribute in description.attributes.iter().filter(|attribute| attribute.exported) {
             let key = format!("{} {}", sample.name, attribute.name);
-            self.ask("resolve-export", &key, |session| {
+            self.record_call("resolve-export", &key, |session| {
                 session.resolve_export(&id, &attribute.name, parameters())
             });
         }
         let Some(compiled) =
-            self.ask("compile", &sample.name, |session| session.compile(&id, parameters()))
+            self.record_call("compile", &sample.name, |session| session.compile(&id, parameters()))
         else {
             return;
         };
         let mut desired = compiled.desired;
         for request in &compiled.assets {
             let key = format!("{} {}", sample.name, host_access::text::escape(&request.slot));
-            let assigned = self.ask("assign-asset", &key, |session| {
+            let assigned = self.record_call("assign-asset", &key, |session| {
                 session.assign_asset(&desired, &request.slot, &asset_for(&request.slot))
             });
             let Some(assigned) = assigned else { return };
             desired = assigned;
         }
-        self.state(sample, &desired);
+        self.record_state(sample, &desired);
     }
 
-    fn state(&mut self, sample: &Sample, desired: &Json) {
+    fn record_state(&mut self, sample: &Sample, desired: &Json) {
         let id = sample.id(self.module.description());
-        self.ask("test-view", &sample.name, |session| session.test_view(desired));
+        self.record_call("test-view", &sample.name, |session| session.test_view(desired));
         let Some(validated) =
-            self.ask("validate", &sample.name, |session| session.validate(desired))
+            self.record_call("validate", &sample.name, |session| session.validate(desired))
         else {
             return;
         };
@@ -153,14 +153,14 @@ impl TranscriptRecorder<'_> {
             affected_paths: validated.footprint.affected_paths,
         };
         let peers = Arc::new(Peers::new(vec![peer]));
-        self.ask("relationships", &sample.name, |session| {
+        self.record_call("relationships", &sample.name, |session| {
             session.relationships(&id, Some(desired), peers)
         });
     }
 
     /// Calls one function and stores the digest of its result. Returns `None` if there is no
     /// result.
-    fn ask<T: ToJson>(
+    fn record_call<T: ToJson>(
         &mut self,
         function: &'static str,
         key: &str,

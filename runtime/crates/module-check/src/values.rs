@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 pub(super) const MARK: &str = "zqx7mark";
 
 /// Name that does not exist. Messages may quote names.
-pub(super) const NO_NAME: &str = "no_such_name";
+pub(super) const UNKNOWN_NAME: &str = "no_such_name";
 
 /// Number that does not occur by chance.
 const MARKED_NUMBER: i64 = 862_531_947;

@@ -8,7 +8,7 @@ use host_access::digest::Digest;
 use host_functions::Node;
 use host_functions::error::HostCallError;
 use host_functions::files::{self, InspectedObject, KnownContent};
-use host_functions::packages::MAX_WAITING;
+use host_functions::packages::MAX_WAITING_RESOURCES;
 use host_functions::processes::native::Runner;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_engine::{Engine, EngineOptions};
@@ -22,7 +22,7 @@ use crate::request::NodeRequest;
 use crate::{admission, secrets};
 
 /// Default places of policy, secrets, facts, state and compiled code, below a root.
-const USUAL_PLACES: [&str; 5] = [
+const DEFAULT_RUNTIME_PATHS: [&str; 5] = [
     "etc/runtime/policy.hcl",
     "etc/runtime/secrets",
     "etc/runtime/facts.d",
@@ -57,7 +57,7 @@ impl RunContext {
         request: &NodeRequest,
         path: &[u8],
     ) -> Result<Option<InspectedObject>, HostCallError> {
-        self.node.known_secrets().add(secrets::texts(&request.secrets_dir));
+        self.node.known_secrets().add(secrets::texts_to_mask(&request.secrets_dir));
         files::inspect(&self.node, self.policy.denied_files(), path)
     }
 
@@ -76,13 +76,13 @@ impl RunContext {
             .chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
         // A later run on the root itself uses these, whatever the options of this run name.
         let usual: Vec<PathBuf> =
-            USUAL_PLACES.iter().map(|place| request.root.join(place)).collect();
+            DEFAULT_RUNTIME_PATHS.iter().map(|place| request.root.join(place)).collect();
         let protected: Vec<&Path> =
             own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
         let options = EngineOptions {
             builtins: request.builtins,
             cache: request.cache.clone(),
-            attempts: request.parallelism + MAX_WAITING,
+            attempts: request.parallelism + MAX_WAITING_RESOURCES,
             ..EngineOptions::default()
         };
         let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));

@@ -35,9 +35,9 @@ use crate::migration::MigratedRecords;
 use crate::removals::{KeptObjects, stored_modules, undeclared};
 use crate::request::NodeRequest;
 use crate::resolve::{ResolvedCatalog, RunSecrets, resolve};
-use crate::run::{Work, ending};
+use crate::run::{Work, run_ending};
 use crate::session::Session;
-use crate::time::{milliseconds, now};
+use crate::time::{now, now_unix_ms};
 use crate::traces::{ManifestTrace, RunInputs, RunTrace, TraceFile, Traces};
 use crate::undo::confirm;
 use crate::undo::confirm::Confirmation;
@@ -110,7 +110,7 @@ impl Work for Convergence<'_> {
         };
         let completed_undo =
             completed_undo.map(|report| undo_note("completed an interrupted undo first", &report));
-        self.release = undo::release_of(&self.admitted, request)?;
+        self.release = undo::release_identity(&self.admitted, request)?;
         if id.is_some() {
             saved_plans::check(request, session.state.view(), &self.release)?;
         }
@@ -251,10 +251,10 @@ impl Work for Convergence<'_> {
         report: &mut Report,
     ) -> Result<(), NodeError> {
         let Some(id) = report.run.clone() else { return Ok(()) };
-        let has_failed = matches!(ending(report), RunEnding::Failed | RunEnding::Unresolved);
+        let has_failed = matches!(run_ending(report), RunEnding::Failed | RunEnding::Unresolved);
         let is_undone = self.has_changes && has_failed && self.request.undo_on_failure;
         if is_undone {
-            let (_, undo) = undo::undo_in(
+            let (_, undo) = undo::undo_in_session(
                 session,
                 &undo::UndoRequest { run: Some(id.to_string()), packages: false },
             )?;
@@ -263,8 +263,8 @@ impl Work for Convergence<'_> {
                 .push(undo_note("the run has failed, so its changes are taken back", &undo));
         }
         report.awaits_confirmation =
-            self.confirmation.within().is_some() && self.has_changes && !is_undone;
-        match self.confirmation.within() {
+            self.confirmation.time_limit().is_some() && self.has_changes && !is_undone;
+        match self.confirmation.time_limit() {
             Some(within) if report.awaits_confirmation => report.notes.push(Note {
                 severity: Severity::Info,
                 message: format!(
@@ -402,7 +402,7 @@ impl<'r> Convergence<'r> {
             let writers =
                 holdings.iter().filter(|holding| is_read_at_reload(&holding.held.claim.key.0));
             writers.for_each(|holding| {
-                context.node.systemd().note_unread(&holding.held.resource.to_string())
+                context.node.systemd().mark_awaiting_reload(&holding.held.resource.to_string())
             });
         }
         Ok(())
@@ -411,12 +411,12 @@ impl<'r> Convergence<'r> {
     /// Makes systemd read the files that have changed since its last reload. If it does not, their
     /// resources have failed.
     fn reload_systemd(context: &RunContext, reports: &mut [ResourceReport]) {
-        const TIMEOUT: Duration = Duration::from_secs(120);
+        const RELOAD_TIMEOUT: Duration = Duration::from_secs(120);
         let systemd = context.node.systemd();
-        let writers = systemd.take_unread_writers();
+        let writers = systemd.take_resources_awaiting_reload();
         if !writers.is_empty()
             && systemd.is_init()
-            && let Err(error) = systemd.daemon_reload(Instant::now() + TIMEOUT)
+            && let Err(error) = systemd.daemon_reload(Instant::now() + RELOAD_TIMEOUT)
         {
             let has_converged = |report: &ResourceReport| {
                 matches!(report.outcome, Outcome::Changed | Outcome::Unchanged)
@@ -437,7 +437,7 @@ impl<'r> Convergence<'r> {
         let of_node =
             secrets::read(&self.request.secrets_dir, &self.admitted.catalog.node_secrets)?;
         let known = context.node.known_secrets();
-        known.add(secrets::texts(&self.request.secrets_dir));
+        known.add(secrets::texts_to_mask(&self.request.secrets_dir));
         Ok(RunSecrets::new(&self.admitted, of_node, Arc::clone(known)))
     }
 
@@ -473,8 +473,8 @@ impl<'r> Convergence<'r> {
         if !conflicts.is_empty() {
             return Err(NodeError::Claims(conflicts));
         }
-        let mut records = migration::records(view, &self.admitted)?;
-        let renamed = removals::renamed(view, &self.admitted, &kept.old.moved)?;
+        let mut records = migration::load_records(view, &self.admitted)?;
+        let renamed = removals::renamed_records(view, &self.admitted, &kept.old.moved)?;
         removals::rename(&mut records.recorded, &kept.old.moved);
         removals::rename(&mut records.recorded, &renamed);
         records.recorded.extend(kept.old.parts.into_iter().map(|part| (part.id, part.recorded)));
@@ -512,12 +512,13 @@ impl<'r> Convergence<'r> {
         admission: &Admission,
         kept: &KeptObjects,
     ) -> Result<ClaimedRecords, NodeError> {
-        let renamed = removals::renamed(store.view(), &self.admitted, &admission.old.moved)?;
+        let renamed =
+            removals::renamed_records(store.view(), &self.admitted, &admission.old.moved)?;
         store.admit(admission)?;
         secret_files::persist(&self.request.state_dir, node.secret_files())?;
         store.move_records(&admission.run, self.owner(), &renamed)?;
         store.hand_over(&kept.shared)?;
-        let mut records = migration::records(store.view(), &self.admitted)?;
+        let mut records = migration::load_records(store.view(), &self.admitted)?;
         let created_parts = records
             .recorded
             .values()
@@ -551,7 +552,7 @@ impl<'r> Convergence<'r> {
                 .map(|(name, module)| (name, module.component))
                 .collect(),
             policy: self.admitted.policy.clone(),
-            at: milliseconds(),
+            at: now_unix_ms(),
         }
     }
 
@@ -574,7 +575,7 @@ impl<'r> Convergence<'r> {
             assets: Arc::clone(&resolved.assets) as Arc<dyn AssetSource>,
             fingerprints,
             journal,
-            removed_paths: removals::paths(catalog, &earlier.records.recorded),
+            removed_paths: removals::removed_paths(catalog, &earlier.records.recorded),
             controlled_units: removals::controlled_units(catalog),
             recorded: earlier.records.recorded,
             created_parts: earlier.created_parts,
@@ -598,21 +599,23 @@ impl<'r> Convergence<'r> {
             traces: Arc::clone(&self.traces),
             // A saved plan may come from `plan --full`.
             full: request.full || request.approved.is_some() || context.policy.reads_all_files(),
-            spent: settled.spent,
+            recovery_time: settled.recovery_time,
         };
         if run.full {
             run.node.read_all_files();
         }
         run.preview = PlannedFiles::new(&run, catalog, &resolved, runtime);
-        let left_over =
-            [undeclared::unresolved(&self.admitted, &run.unresolved), self.undeletable.clone()]
-                .concat();
-        self.observer.begun(resolved.resources.len() + left_over.len());
+        let left_over = [
+            undeclared::unresolved_reports(&self.admitted, &run.unresolved),
+            self.undeletable.clone(),
+        ]
+        .concat();
+        self.observer.run_started(resolved.resources.len() + left_over.len());
         let options =
             WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let run = Arc::new(run);
         let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
-        left_over.iter().for_each(|report| self.observer.resource(report));
+        left_over.iter().for_each(|report| self.observer.resource_finished(report));
         resources.extend(left_over);
         let premises = run
             .premises

@@ -37,7 +37,7 @@ pub enum NodeError {
     #[error("the time to confirm run {run} is over, so the node takes it back")]
     TooLateToConfirm { run: RunId },
     #[error("this node cannot take a run back by itself: {0}")]
-    CannotAwait(String),
+    CannotAwaitConfirmation(String),
     #[error("a bundle is required")]
     NoBundle,
     /// Error of the [`ManifestCompiler`](crate::ManifestCompiler).
@@ -80,7 +80,7 @@ pub enum NodeError {
     },
     /// The file for `--plan` is not a saved plan.
     #[error("`{}` is not a plan that this version of `runtime` has saved", path.display())]
-    NoPlan {
+    InvalidPlanFile {
         path: PathBuf,
         #[source]
         source: Option<serde_json::Error>,
@@ -92,7 +92,7 @@ pub enum NodeError {
     #[error(
         "{removals} of the {objects} objects of `{owner}` are no longer declared and would be deleted"
     )]
-    ManyRemovals { owner: OwnerName, removals: usize, objects: usize },
+    TooManyRemovals { owner: OwnerName, removals: usize, objects: usize },
     #[error(
         "`{resource}` cannot be deleted: another resource declares one of its files, and `{rest}` would stay"
     )]
@@ -111,7 +111,7 @@ pub enum NodeError {
     #[error("{0}")]
     Claims(ClaimConflicts),
     /// Resources of one type cannot be managed together on this node.
-    #[error("{}", conflicts(.0))]
+    #[error("{}", describe_conflicts(.0))]
     Conflicts(Vec<CompositionConflict>),
     #[error("no run id starts with `{prefix}`")]
     NoRun {
@@ -129,7 +129,7 @@ pub enum NodeError {
     #[error(
         "the report of run `{run}` has version {version}, but this program reads only version {REPORT_VERSION}"
     )]
-    OtherReport {
+    ReportVersionMismatch {
         run: RunId,
         /// Version of the report.
         version: u32,
@@ -171,7 +171,7 @@ impl From<StoreError> for NodeError {
     }
 }
 
-fn conflicts(found: &[CompositionConflict]) -> String {
+fn describe_conflicts(found: &[CompositionConflict]) -> String {
     let messages = found.iter().map(|conflict| {
         let names: Vec<String> = conflict.resources.iter().map(|id| format!("`{id}`")).collect();
         format!("{} cannot be managed together: {}", names.join(" and "), conflict.message)
@@ -187,7 +187,7 @@ fn holders_clause(by: &[ClaimHolding]) -> String {
 }
 
 /// Returns the objects of claims in the notation of the command line.
-fn objects(claims: &[Claim]) -> Vec<String> {
+fn claimed_object_names(claims: &[Claim]) -> Vec<String> {
     let mut objects: Vec<String> =
         claims.iter().map(|claim| format!("{}:{}", escape(&claim.domain), claim.key)).collect();
     objects.dedup();
@@ -216,9 +216,9 @@ impl NodeError {
             Self::UndoInterrupted { .. } => ErrorKind::Unresolved,
             Self::HeldBack { .. } => ErrorKind::NotConverged,
             Self::AwaitsConfirmation { .. } => ErrorKind::Locked,
-            Self::UndoDisabled | Self::TooLateToConfirm { .. } | Self::CannotAwait(_) => {
-                ErrorKind::Refused
-            }
+            Self::UndoDisabled
+            | Self::TooLateToConfirm { .. }
+            | Self::CannotAwaitConfirmation(_) => ErrorKind::Refused,
             Self::NoBundle
             | Self::NothingToUndo
             | Self::NoLog { .. }
@@ -233,7 +233,7 @@ impl NodeError {
             | Self::Compile(_)
             | Self::Engine(_)
             | Self::PlanTooLarge { .. }
-            | Self::NoPlan { .. }
+            | Self::InvalidPlanFile { .. }
             | Self::Policy(_) => ErrorKind::BadData,
             Self::Admission(error) if error.is_refusal() => ErrorKind::Refused,
             Self::Admission(error) if error.is_io() => ErrorKind::Io,
@@ -244,13 +244,13 @@ impl NodeError {
             | Self::Store(_)
             | Self::ReadPlan { .. }
             | Self::SavePlan { .. }
-            | Self::OtherReport { .. }
+            | Self::ReportVersionMismatch { .. }
             | Self::UnreadableReport { .. }
             | Self::Journal(_)
             | Self::Thread(_) => ErrorKind::Io,
             Self::PolicyMissing
             | Self::StalePlan { .. }
-            | Self::ManyRemovals { .. }
+            | Self::TooManyRemovals { .. }
             | Self::PartlyDeclared { .. }
             | Self::OlderSerial { .. }
             | Self::OtherAudience { .. }
@@ -278,16 +278,16 @@ impl NodeError {
             ),
             Self::NoRun { .. } => Some("`runtime history` lists the runs".into()),
             Self::SeveralRuns { .. } => Some("pass more characters of the id".into()),
-            Self::OtherReport { .. } => Some("use the version of `runtime` that wrote the report".into()),
+            Self::ReportVersionMismatch { .. } => Some("use the version of `runtime` that wrote the report".into()),
             Self::UnknownOwner { owner, known } => suggest::one_of(owner.as_str(), known.iter().map(OwnerName::as_str)),
             Self::UnknownObject { object, holds, .. } => {
-                let (address, holds) = (format!("{}:{}", object.domain, object.key), objects(holds));
+                let (address, holds) = (format!("{}:{}", object.domain, object.key), claimed_object_names(holds));
                 suggest::one_of_addresses(&address, ':', holds.iter().map(String::as_str))
                     .or_else(|| Some("the owner has no claims on this node".into()))
             }
             Self::PolicyMissing => Some("restore it, or pass `--without-policy` once to run without a policy from now on".into()),
-            Self::StalePlan { .. } | Self::NoPlan { .. } => Some("plan again: `runtime plan SITE.hcl --out FILE`".into()),
-            Self::ManyRemovals { .. } => Some("check the plan, and then pass `--allow-removals`".into()),
+            Self::StalePlan { .. } | Self::InvalidPlanFile { .. } => Some("plan again: `runtime plan SITE.hcl --out FILE`".into()),
+            Self::TooManyRemovals { .. } => Some("check the plan, and then pass `--allow-removals`".into()),
             Self::PartlyDeclared { owner, rest, .. } => {
                 Some(format!("apply once without the new resource, or keep the file with `runtime release {owner} path:{rest}`"))
             }

@@ -15,7 +15,7 @@ use crate::request::NodeRequest;
 
 /// Returns a note if the state has no record of the run in its mark.
 pub(crate) fn check(view: &StateView, request: &NodeRequest) -> Result<Option<Note>, StoreError> {
-    let Some(run) = file(view, request)?.and_then(|file| read(&file)) else { return Ok(None) };
+    let Some(run) = mark_path(view, request)?.and_then(|file| read(&file)) else { return Ok(None) };
     if !view.runs_with_prefix(run.as_str(), 1)?.is_empty() {
         return Ok(None);
     }
@@ -28,7 +28,7 @@ pub(crate) fn check(view: &StateView, request: &NodeRequest) -> Result<Option<No
 
 /// Marks `run` as the newest. Logs a warning if that fails.
 pub(crate) fn mark(view: &StateView, request: &NodeRequest, run: &RunId) -> Result<(), StoreError> {
-    if let Some(file) = file(view, request)?
+    if let Some(file) = mark_path(view, request)?
         && let Err(error) = write(&file, run)
     {
         tracing::warn!(file = %file.display(), %error, "cannot mark the newest run");
@@ -37,7 +37,7 @@ pub(crate) fn mark(view: &StateView, request: &NodeRequest, run: &RunId) -> Resu
 }
 
 /// Returns the file of the mark. Each state has its own.
-fn file(view: &StateView, request: &NodeRequest) -> Result<Option<PathBuf>, StoreError> {
+fn mark_path(view: &StateView, request: &NodeRequest) -> Result<Option<PathBuf>, StoreError> {
     let cache =
         request.cache.as_deref().and_then(|cache| private_directory::existing(cache).ok()?);
     let Some((cache, id)) = cache.zip(view.id()?) else { return Ok(None) };

@@ -52,7 +52,7 @@ use runtime_model::report::Report;
 use runtime_policy::Policy;
 use runtime_state::journal::JournalObserver;
 pub use saved_plans::read as read_plan;
-pub use time::of_milliseconds;
+pub use time::unix_ms_to_rfc3339;
 pub use undo::confirm::{confirm_run, undo_unconfirmed};
 pub use undo::{UndoRequest, forget_old_contents, undo_run};
 

@@ -21,7 +21,7 @@ pub(crate) struct MigratedRecords {
 
 /// Reads all records of the manifest, and migrates those that an older version of their module
 /// wrote. The state keeps the old form until the next change of the resource.
-pub(crate) fn records(
+pub(crate) fn load_records(
     view: &StateView,
     admitted: &AdmittedBundle,
 ) -> Result<MigratedRecords, NodeError> {
@@ -44,7 +44,7 @@ fn migrate(module: &Module, record: &mut ResourceRecord) -> Result<(), String> {
     if from == to {
         return Ok(());
     }
-    match migrated(module, record) {
+    match migrated_record(module, record) {
         Ok(migrated) => {
             *record = migrated;
             Ok(())
@@ -57,7 +57,7 @@ fn migrate(module: &Module, record: &mut ResourceRecord) -> Result<(), String> {
     }
 }
 
-fn migrated(module: &Module, record: &ResourceRecord) -> Result<ResourceRecord, String> {
+fn migrated_record(module: &Module, record: &ResourceRecord) -> Result<ResourceRecord, String> {
     let to = module.description().schema_version;
     if record.schema_version > to {
         return Err("use a bundle with the newer module".to_owned());

@@ -14,7 +14,7 @@ use crate::context::{OpenedParts, RunContext};
 use crate::error::NodeError;
 use crate::request::NodeRequest;
 use crate::session::{LockedState, Session};
-use crate::time::milliseconds;
+use crate::time::now_unix_ms;
 use crate::{admission, apply};
 
 /// Result of a recovery.
@@ -47,7 +47,7 @@ pub(crate) fn recover(
         run: id.clone(),
         kind: RunKind::Recover,
         owner: None,
-        at: milliseconds(),
+        at: now_unix_ms(),
     })?;
     let (mut store, mut recovery) = settle_open(store, &id, None, admitted.as_ref(), context)?;
     for intent in store
@@ -67,12 +67,17 @@ pub(crate) fn recover(
     }
     let ending =
         if recovery.unresolved.is_empty() { RunEnding::Converged } else { RunEnding::Unresolved };
-    store.end_run(&id, ending, milliseconds(), still_open(&recovery.unresolved).as_deref())?;
+    store.end_run(
+        &id,
+        ending,
+        now_unix_ms(),
+        describe_unresolved(&recovery.unresolved).as_deref(),
+    )?;
     Ok(Recovery { recovered: recovery.recovered, unresolved: recovery.unresolved })
 }
 
 /// Returns a line for each resource that could not be recovered, for the record of the run.
-fn still_open(unresolved: &BTreeMap<ResourceId, UnresolvedIntent>) -> Option<String> {
+fn describe_unresolved(unresolved: &BTreeMap<ResourceId, UnresolvedIntent>) -> Option<String> {
     let lines: Vec<String> = unresolved
         .iter()
         .map(|(id, open)| format!("`{id}` is unresolved: {}", open.reason))
@@ -88,7 +93,7 @@ pub(crate) fn settle(
     admitted: Option<&AdmittedBundle>,
 ) -> Result<apply::SettledIntents, NodeError> {
     let Some((store, id)) = session.state.take_store().zip(id) else {
-        let unresolved = lost(&session.state.view().open_intents(Some(owner))?);
+        let unresolved = interrupted_resources(&session.state.view().open_intents(Some(owner))?);
         return Ok(apply::SettledIntents { unresolved, ..Default::default() });
     };
     let (store, settled) = settle_open(store, id, Some(owner), admitted, &session.context)?;
@@ -128,7 +133,7 @@ pub(crate) fn end_early(store: &mut Store, id: &RunId, error: NodeError) -> Node
         _ => RunEnding::Failed,
     };
     // If the record cannot be written either, `error` is still the one to report.
-    let _ = store.end_run(id, ending, milliseconds(), Some(&error.to_string()));
+    let _ = store.end_run(id, ending, now_unix_ms(), Some(&error.to_string()));
     error
 }
 
@@ -157,7 +162,7 @@ fn modules_for(
 
 /// Returns the resources whose change was interrupted. A plan does not recover them, so they are
 /// blocked in it.
-fn lost(open: &[OpenIntent]) -> BTreeMap<ResourceId, UnresolvedIntent> {
+fn interrupted_resources(open: &[OpenIntent]) -> BTreeMap<ResourceId, UnresolvedIntent> {
     let unresolved = |intent: &OpenIntent| UnresolvedIntent {
         reason: format!("run {} did not finish the change", intent.run),
         hint: Some("apply the bundle again, or run `runtime recover`".into()),

@@ -26,7 +26,7 @@ use crate::{last_run, secrets};
 
 /// Maximum number of resources for which reading the bundle and the host calls overlap. Their
 /// memory adds up.
-const MAX_OVERLAPPED: usize = 50_000;
+const MAX_RESOURCES_FOR_OVERLAPPED_READ: usize = 50_000;
 
 /// A run whose inputs and host calls are as in the last apply.
 pub(crate) struct Replay<'r> {
@@ -86,10 +86,16 @@ impl<'r> Replay<'r> {
         opened.newest = view.runs(None, 1).ok()?;
         let RunContext { node, policy, .. } =
             opened.context.insert(RunContext::open(request)).as_ref().ok()?;
+        // A complete run refuses these if the node cannot take it back.
+        if request.confirm_within.is_some()
+            || (request.undo_on_failure && policy.undo_limits().runs == 0)
+        {
+            return None;
+        }
         node.audit().name_run(receipt.owner.as_str(), None);
         node.set_trace_key(key.for_traces());
         if trace.programs > 0 {
-            node.known_secrets().add(secrets::texts(&request.secrets_dir));
+            node.known_secrets().add(secrets::texts_to_mask(&request.secrets_dir));
         }
         let full = request.full || policy.reads_all_files();
         let inputs =
@@ -101,7 +107,7 @@ impl<'r> Replay<'r> {
             Some(compiler) => trace
                 .manifest
                 .as_ref()
-                .is_some_and(|manifest| manifest.has_answers(&**compiler, key)),
+                .is_some_and(|manifest| manifest.has_same_answers(&**compiler, key)),
             None if bundle.is_some_and(|known| !full && is_same_file(request, &known)) => true,
             None => {
                 let verified = opened.bundle.insert(VerifiedBundle::open(request)).as_ref().ok();
@@ -111,7 +117,7 @@ impl<'r> Replay<'r> {
         };
         // The calls use nothing from the source, so it is read meanwhile. No program runs for one
         // that has changed.
-        let result = if trace.programs > 0 || traces.count() > MAX_OVERLAPPED {
+        let result = if trace.programs > 0 || traces.count() > MAX_RESOURCES_FOR_OVERLAPPED_READ {
             has_same_source().then(|| calls.run(&traces))?
         } else {
             thread::scope(|scope| {
@@ -153,8 +159,8 @@ impl Work for Replay<'_> {
             self.result.update(take(&mut self.traces), self.bundle);
         }
         let resources = take(&mut self.result.resources);
-        self.observer.begun(resources.len());
-        resources.iter().for_each(|resource| self.observer.resource(resource));
+        self.observer.run_started(resources.len());
+        resources.iter().for_each(|resource| self.observer.resource_finished(resource));
         Ok(Report {
             report_version: REPORT_VERSION,
             run: id.cloned(),
@@ -201,7 +207,7 @@ fn last_apply(
             .run
             .as_ref()
             .and_then(|run| run.manifest.as_ref())
-            .is_some_and(|manifest| manifest.has_request(&**compiler, key)),
+            .is_some_and(|manifest| manifest.has_same_request(&**compiler, key)),
         None => stated_digest.is_some(),
     })?;
     Some((receipt, traces))

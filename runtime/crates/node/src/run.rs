@@ -9,7 +9,7 @@ use crate::admission::AdmittedBundle;
 use crate::apply::SettledIntents;
 use crate::error::NodeError;
 use crate::session::Session;
-use crate::time::milliseconds;
+use crate::time::now_unix_ms;
 use crate::{last_run, recovery, stored_report};
 
 /// Does `work`, and returns its report.
@@ -17,7 +17,8 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     // A plan has no id. It takes the same steps, and each of them writes nothing.
     let id = session.state.store().map(|_| random_run_id());
 
-    // Refusals come first: they leave neither a change nor a record.
+    // Refusals come first, so a refused run has no record. An apply also completes an interrupted
+    // undo here.
     work.check(session, id.as_ref())?;
 
     // The run is on disk before any intent refers to it.
@@ -31,7 +32,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
     let prepared = work.prepare(session, id.as_ref(), settled);
     let prepared = prepared.map_err(|error| record_early_end(session, id.as_ref(), error))?;
 
-    // Only this step changes the node. From here on, a failure is an outcome in the report.
+    // This step makes the run's own changes. From here on, a failure is an outcome in the report.
     let mut report = work.execute(session, id.as_ref(), prepared)?;
 
     // The run ends on disk before an undo may take it back.
@@ -96,7 +97,7 @@ fn record_start<W: Work>(
         run: id.clone(),
         kind: W::KIND,
         owner: Some(work.owner().clone()),
-        at: milliseconds(),
+        at: now_unix_ms(),
     };
     if W::MAY_CHANGE {
         store.begin_run(&start)?;
@@ -121,13 +122,13 @@ fn record_end<W: Work>(
     let (encoded, summary) = (stored_report::encode(report), report.summary());
     if W::MAY_CHANGE {
         store.put_report(&start.run, &encoded, &summary)?;
-        return Ok(store.end_run(&start.run, ending(report), milliseconds(), None)?);
+        return Ok(store.end_run(&start.run, run_ending(report), now_unix_ms(), None)?);
     }
-    store.repeat_run(start, &encoded, &summary, milliseconds())?;
+    store.repeat_run(start, &encoded, &summary, now_unix_ms())?;
     Ok(last_run::mark(store.view(), session.request, &start.run)?)
 }
 
-pub(crate) fn ending(report: &Report) -> RunEnding {
+pub(crate) fn run_ending(report: &Report) -> RunEnding {
     let summary = report.summary();
     if summary.unresolved > 0 {
         RunEnding::Unresolved

@@ -15,7 +15,7 @@ use crate::error::NodeError;
 use crate::request::NodeRequest;
 
 /// Maximum size of a plan file, in bytes.
-const MAX_PLAN: u64 = 256 << 20;
+const MAX_PLAN_BYTES: u64 = 256 << 20;
 
 /// Writes the plan in `report` to the file that the request names.
 #[expect(clippy::disallowed_methods, reason = "writes the file that the user named")]
@@ -85,15 +85,21 @@ fn last_undo(view: &StateView, owner: &OwnerName) -> Result<Option<RunId>, NodeE
 pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
     let failed = |source| NodeError::ReadPlan { path: path.to_owned(), source };
     let mut text = Vec::new();
-    File::open(path).map_err(failed)?.take(MAX_PLAN + 1).read_to_end(&mut text).map_err(failed)?;
-    if text.len() as u64 > MAX_PLAN {
-        return Err(NodeError::PlanTooLarge { path: path.to_owned(), cap: MAX_PLAN });
+    File::open(path)
+        .map_err(failed)?
+        .take(MAX_PLAN_BYTES + 1)
+        .read_to_end(&mut text)
+        .map_err(failed)?;
+    if text.len() as u64 > MAX_PLAN_BYTES {
+        return Err(NodeError::PlanTooLarge { path: path.to_owned(), cap: MAX_PLAN_BYTES });
     }
     let plan: Result<SavedPlan, _> = serde_json::from_slice(&text);
     match plan {
         Ok(plan) if plan.plan_version == PLAN_VERSION => Ok(Arc::new(plan)),
-        Ok(_) => Err(NodeError::NoPlan { path: PathBuf::from(path), source: None }),
-        Err(source) => Err(NodeError::NoPlan { path: PathBuf::from(path), source: Some(source) }),
+        Ok(_) => Err(NodeError::InvalidPlanFile { path: PathBuf::from(path), source: None }),
+        Err(source) => {
+            Err(NodeError::InvalidPlanFile { path: PathBuf::from(path), source: Some(source) })
+        }
     }
 }
 

@@ -16,16 +16,16 @@ use runtime_model::report::{REPORT_VERSION, Report};
 use crate::error::NodeError;
 
 /// Maximum number of resources in a report that is stored as plain JSON.
-const MAX_PLAIN: usize = 200;
+const MAX_UNCOMPRESSED_RESOURCES: usize = 200;
 
 /// Beginning of every gzip stream, in Base64.
-const GZIP: &str = "H4sI";
+const GZIP_BASE64_PREFIX: &str = "H4sI";
 
 /// Maximum size of a decompressed report, in bytes. SQLite has the same limit for plain ones.
-const MAX_BYTES: u64 = 1_000_000_000;
+const MAX_DECOMPRESSED_BYTES: u64 = 1_000_000_000;
 
 pub(crate) fn encode(report: &Report) -> String {
-    let text = if report.resources.len() > MAX_PLAIN {
+    let text = if report.resources.len() > MAX_UNCOMPRESSED_RESOURCES {
         compress(report).ok()
     } else {
         serde_json::to_string(report).ok()
@@ -50,11 +50,12 @@ pub(crate) fn decode(run: &RunId, text: &str) -> Result<Report, NodeError> {
     let unreadable = |source| NodeError::UnreadableReport { run: run.clone(), source };
     let decompress = || {
         io::read_to_string(
-            GzDecoder::new(DecoderReader::new(text.as_bytes(), &STANDARD)).take(MAX_BYTES),
+            GzDecoder::new(DecoderReader::new(text.as_bytes(), &STANDARD))
+                .take(MAX_DECOMPRESSED_BYTES),
         )
     };
     let json = text
-        .starts_with(GZIP)
+        .starts_with(GZIP_BASE64_PREFIX)
         .then(decompress)
         .transpose()
         .map_err(serde_json::Error::io)
@@ -62,7 +63,7 @@ pub(crate) fn decode(run: &RunId, text: &str) -> Result<Report, NodeError> {
     let json = json.as_deref().unwrap_or(text);
     let version = serde_json::from_str::<Version>(json).map_err(unreadable)?.report_version;
     if version != REPORT_VERSION {
-        return Err(NodeError::OtherReport { run: run.clone(), version });
+        return Err(NodeError::ReportVersionMismatch { run: run.clone(), version });
     }
     serde_json::from_str(json).map_err(unreadable)
 }

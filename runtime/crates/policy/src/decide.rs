@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use host_access::text::{escape, truncate};
 use host_access::{
     Access, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant, GrantedLimits,
-    HostInterface, JOIN, MAKE_DIRECTORY, NEVER, ObjectGrant, PATH, PathPattern, ProgramInputs,
-    is_read_only, needs_code,
+    HostInterface, JOIN, KERNEL_DIRECTORIES, MAKE_DIRECTORY, ObjectGrant, PATH, PathPattern,
+    ProgramInputs, is_read_only, needs_code,
 };
 use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
@@ -155,7 +155,7 @@ impl RequiredAccess {
     }
 
     /// Describes the access for people: "to read `/etc/motd`".
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match self {
             Self::Path { access, path } => format!("to {} `{path}`", access.as_str()),
             Self::Object { domain, verb, name } => {
@@ -252,10 +252,12 @@ impl Policy {
     /// A module is refused if its resources declare access outside its grant.
     pub fn decide(&self, module: &ModuleIdentity<'_>) -> Decision {
         match self.grant(module) {
-            Ok((grant, by)) => match outside(module.name, module.digest, module.required, &grant) {
-                Some(refusal) => Decision::Refused(refusal),
-                None => Decision::Granted { grant: Box::new(grant), by },
-            },
+            Ok((grant, by)) => {
+                match refuse_outside_grant(module.name, module.digest, module.required, &grant) {
+                    Some(refusal) => Decision::Refused(refusal),
+                    None => Decision::Granted { grant: Box::new(grant), by },
+                }
+            }
             Err(refusal) => Decision::Refused(refusal),
         }
     }
@@ -285,17 +287,17 @@ impl Policy {
             Some(BuiltinVersion::Same) => "built in".to_owned(),
             Some(BuiltinVersion::Other { ours }) => match self.other_versions.get(&module.digest) {
                 Some(line) => format!("`builtins`, line {line}"),
-                None => return Err(other_version(module, ours)),
+                None => return Err(other_version_refusal(module, ours)),
             },
-            None if rows.is_empty() => return Err(self.no_row(module)),
+            None if rows.is_empty() => return Err(self.missing_row_refusal(module)),
             None => String::new(),
         };
         let mut grant = Grant::requested(module.builtin.is_some());
-        grant.files = self.files(grant.files, is_open, &rows);
-        grant.objects = self.objects(is_open, &rows);
+        grant.files = self.file_grant(grant.files, is_open, &rows);
+        grant.objects = self.object_grant(is_open, &rows);
         grant.accounts &= rows.iter().all(|row| row.accounts != Some(false));
         grant.facts &= rows.iter().all(|row| row.facts != Some(false));
-        grant.limits = limits(&rows);
+        grant.limits = lowest_limits(&rows);
         for row in rows {
             let comma = if by.is_empty() { "" } else { ", " };
             by += &format!("{comma}`module`, line {}", row.line);
@@ -319,7 +321,7 @@ impl Policy {
             name == module.name || self.served_type(module) == Some(name.as_str())
         };
         module.builtin.is_some()
-            && self.open_builtins.as_ref().is_none_or(|names| names.iter().any(is_named))
+            && self.unrestricted_builtins.as_ref().is_none_or(|names| names.iter().any(is_named))
     }
 
     fn check_denied(&self, module: &ModuleIdentity<'_>) -> Result<(), Refusal> {
@@ -337,7 +339,7 @@ impl Policy {
     /// Combines the file permissions of several rows. A path is granted if any row lists it. A
     /// flag is granted if a row sets it to `true` and none to `false`. An open module has all
     /// permissions, unless a row lists paths.
-    fn files(&self, requested: FileGrant, is_open: bool, rows: &[&ModuleRow]) -> FileGrant {
+    fn file_grant(&self, requested: FileGrant, is_open: bool, rows: &[&ModuleRow]) -> FileGrant {
         let lists_paths =
             rows.iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
         let everything = is_open && !lists_paths;
@@ -363,7 +365,7 @@ impl Policy {
 
     /// Combines the object permissions of several rows. An open module gets full access to each
     /// interface that no row mentions.
-    fn objects(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
+    fn object_grant(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
         if is_open {
             let is_unmentioned = |interface: &HostInterface| {
@@ -384,7 +386,7 @@ impl Policy {
         grant
     }
 
-    fn no_row(&self, module: &ModuleIdentity<'_>) -> Refusal {
+    fn missing_row_refusal(&self, module: &ModuleIdentity<'_>) -> Refusal {
         if let Some(refusal) = refuse_ungrantable(module.name, module.required) {
             return refusal;
         }
@@ -417,7 +419,7 @@ impl ModuleRow {
 
 /// Returns a refusal if the resources of the module `name` declare access outside `grant`, or
 /// `None` if all of `required` is granted.
-pub fn outside(
+pub fn refuse_outside_grant(
     name: &TypeName,
     digest: ComponentDigest,
     required: &BTreeSet<RequiredAccess>,
@@ -427,11 +429,11 @@ pub fn outside(
         return Some(refusal);
     }
     if let Some((access, pattern)) =
-        required.iter().find_map(|access| Some((access, denied_by(grant, access)?)))
+        required.iter().find_map(|access| Some((access, matching_deny_pattern(grant, access)?)))
     {
         let reason = format!(
             "`{name}` requires permission {}, but the policy denies `{}`",
-            access.words(),
+            access.describe(),
             escape(&pattern)
         );
         return Some(Refusal { reason, row: None });
@@ -448,7 +450,7 @@ pub fn outside(
         missing_input(grant, first).map_or_else(String::new, |input| format!(" with {input}"));
     let reason = format!(
         "`{name}` requires permission {}{input}{and_more}, which the policy does not grant",
-        first.words()
+        first.describe()
     );
     Some(Refusal {
         reason,
@@ -458,9 +460,9 @@ pub fn outside(
 
 /// Returns a refusal if `required` has access that no row can grant.
 fn refuse_ungrantable(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
-    let access = required.iter().find(|access| is_never(access))?;
+    let access = required.iter().find(|access| is_ungrantable(access))?;
     let reason =
-        format!("`{name}` requires permission {}, which no policy can grant", access.words());
+        format!("`{name}` requires permission {}, which no policy can grant", access.describe());
     Some(Refusal { reason, row: None })
 }
 
@@ -475,17 +477,17 @@ fn refuse_write_and_run(
     Some(Refusal { reason, row: None })
 }
 
-fn is_never(access: &RequiredAccess) -> bool {
-    matches!(access, RequiredAccess::Path { path, .. } if NEVER.iter().any(|directory| lies_in(&path.0, directory)))
+fn is_ungrantable(access: &RequiredAccess) -> bool {
+    matches!(access, RequiredAccess::Path { path, .. } if KERNEL_DIRECTORIES.iter().any(|directory| lies_in(&path.0, directory)))
 }
 
 /// Returns true if the policy has a `deny` row for the access.
 pub fn is_denied(grant: &Grant, access: &RequiredAccess) -> bool {
-    denied_by(grant, access).is_some()
+    matching_deny_pattern(grant, access).is_some()
 }
 
 /// Returns the `deny` pattern that matches the access.
-fn denied_by(grant: &Grant, access: &RequiredAccess) -> Option<String> {
+fn matching_deny_pattern(grant: &Grant, access: &RequiredAccess) -> Option<String> {
     match access {
         RequiredAccess::Path { path, .. } => grant
             .files
@@ -509,7 +511,7 @@ fn denied_by(grant: &Grant, access: &RequiredAccess) -> Option<String> {
     }
 }
 
-fn other_version(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal {
+fn other_version_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal {
     let reason = format!(
         "the module `{}` ({}) differs from the built-in module of the same name ({ours})",
         module.name, module.digest
@@ -518,7 +520,7 @@ fn other_version(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal 
 }
 
 /// Returns the lowest limits of all rows.
-fn limits(rows: &[&ModuleRow]) -> GrantedLimits {
+fn lowest_limits(rows: &[&ModuleRow]) -> GrantedLimits {
     GrantedLimits {
         memory: rows.iter().filter_map(|row| row.limits.memory).min(),
         deadline: rows.iter().filter_map(|row| row.limits.deadline).min(),
@@ -526,7 +528,7 @@ fn limits(rows: &[&ModuleRow]) -> GrantedLimits {
 }
 
 /// Returns the directory if `path` ends in `/**`.
-fn tree(path: &[u8]) -> Option<&[u8]> {
+fn tree_root(path: &[u8]) -> Option<&[u8]> {
     let directory = path.strip_suffix(b"/**")?;
     Some(if directory.is_empty() { b"/" } else { directory })
 }
@@ -546,7 +548,7 @@ fn is_granted(grant: &Grant, access: &RequiredAccess) -> bool {
         }
         RequiredAccess::Object { domain, verb, name } => grant.objects.grants(*domain, verb, name),
         RequiredAccess::Hold { domain, name } => {
-            changing(*domain).any(|verb| grant.objects.grants(*domain, verb, name))
+            mutating_verbs(*domain).any(|verb| grant.objects.grants(*domain, verb, name))
         }
         RequiredAccess::Program { verb, line, inputs } => {
             let line: Vec<Option<&str>> = line.iter().map(Option::as_deref).collect();
@@ -563,7 +565,7 @@ fn is_granted(grant: &Grant, access: &RequiredAccess) -> bool {
 }
 
 /// Returns the operations that change an object of this type.
-pub(super) fn changing(domain: Domain) -> impl Iterator<Item = &'static str> {
+pub(super) fn mutating_verbs(domain: Domain) -> impl Iterator<Item = &'static str> {
     domain.verbs().iter().copied().filter(|verb| !is_read_only(verb))
 }
 
@@ -578,7 +580,7 @@ fn is_path_granted(files: &FileGrant, access: Access, path: &[u8]) -> bool {
 
 /// Returns true if one of `patterns` matches `path`, or everything below it if it ends in `/**`.
 pub(super) fn covers(patterns: &[PathPattern], path: &[u8]) -> bool {
-    patterns.iter().any(|pattern| match tree(path) {
+    patterns.iter().any(|pattern| match tree_root(path) {
         Some(directory) => pattern.covers_beneath(directory),
         None => pattern.matches(path),
     })
@@ -587,11 +589,11 @@ pub(super) fn covers(patterns: &[PathPattern], path: &[u8]) -> bool {
 /// Returns true if the patterns in `write` need `code` for `path`, or for everything below it if it
 /// ends in `/**`.
 pub(super) fn changes_code(write: &[PathPattern], path: &[u8]) -> bool {
-    needs_code(write, tree(path).unwrap_or(path), tree(path).is_some())
+    needs_code(write, tree_root(path).unwrap_or(path), tree_root(path).is_some())
 }
 
 fn touches(pattern: &PathPattern, path: &[u8]) -> bool {
-    match tree(path) {
+    match tree_root(path) {
         Some(directory) => pattern.touches_beneath(directory),
         None => pattern.matches(path),
     }

@@ -40,7 +40,7 @@ pub enum PolicyError {
     #[error("the policy `{}` exceeds the limit of {cap} bytes", path.display())]
     TooLarge {
         path: PathBuf,
-        /// Maximum size in bytes, [`super::MAX_POLICY`].
+        /// Maximum size in bytes, [`super::MAX_POLICY_BYTES`].
         cap: u64,
     },
     #[error("the policy `{}` is not UTF-8 text", path.display())]

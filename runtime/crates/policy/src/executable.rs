@@ -15,7 +15,7 @@ use super::row::pattern;
 use super::{ModuleRow, Policy, RequiredAccess};
 
 /// Advice on how to fix such a row.
-const HINT: &str =
+const WRITE_RUN_HINT: &str =
     "remove the file from one of the two, or add it to `deny` in the `files` of the module";
 
 /// Two patterns that may match the same file: writable paths, and programs that may be run or
@@ -47,10 +47,11 @@ pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<PolicyProb
         let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
         let before: Vec<&ModuleRow> = policy.modules[..index].iter().filter(is_same).collect();
         let programs_so_far: Vec<NamePattern> =
-            before.iter().chain([&row]).flat_map(|row| programs(row)).collect();
-        let writes_before: Vec<&PathPattern> = before.iter().flat_map(|row| writes(row)).collect();
+            before.iter().chain([&row]).flat_map(|row| program_patterns(row)).collect();
+        let writes_before: Vec<&PathPattern> =
+            before.iter().flat_map(|row| write_patterns(row)).collect();
         let (own_writes, own_programs): (Vec<_>, Vec<_>) =
-            (writes(row).collect(), programs(row).collect());
+            (write_patterns(row).collect(), program_patterns(row).collect());
         let conflict = first_conflict(&own_writes, &programs_so_far, &deny)
             .or_else(|| first_conflict(&writes_before, &own_programs, &deny))?;
         let message = format!(
@@ -58,7 +59,12 @@ pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<PolicyProb
             row.name,
             conflict.describe()
         );
-        Some(PolicyProblem { line: row.line, column: 1, message, hint: Some(HINT.to_owned()) })
+        Some(PolicyProblem {
+            line: row.line,
+            column: 1,
+            message,
+            hint: Some(WRITE_RUN_HINT.to_owned()),
+        })
     };
     rows.filter_map(problem).collect()
 }
@@ -97,11 +103,11 @@ pub(super) fn write_run_conflict(
     first_conflict(&writes, &programs, &deny).map(|conflict| conflict.describe())
 }
 
-fn writes(row: &ModuleRow) -> impl Iterator<Item = &PathPattern> {
+fn write_patterns(row: &ModuleRow) -> impl Iterator<Item = &PathPattern> {
     row.files.write.iter().flatten()
 }
 
-fn programs(row: &ModuleRow) -> impl Iterator<Item = NamePattern> {
+fn program_patterns(row: &ModuleRow) -> impl Iterator<Item = NamePattern> {
     files_run(&row.objects.commands)
 }
 
@@ -128,13 +134,14 @@ fn may_overlap(write: &PathPattern, program: &NamePattern, deny: &[&PathPattern]
     if !paths.contains('*') {
         return program.matches(paths) && !is_denied(paths);
     }
-    let ((start, end), (other_start, other_end)) = (ends(paths), ends(programs));
+    let ((start, end), (other_start, other_end)) =
+        (literal_prefix_and_suffix(paths), literal_prefix_and_suffix(programs));
     let starts_meet = start.starts_with(other_start) || other_start.starts_with(start);
     starts_meet && (end.ends_with(other_end) || other_end.ends_with(end))
 }
 
 /// Returns the text before the first star of a pattern, and after the last one.
-fn ends(pattern: &str) -> (&str, &str) {
+fn literal_prefix_and_suffix(pattern: &str) -> (&str, &str) {
     let (start, rest) = pattern.split_once('*').unwrap_or((pattern, pattern));
     (start, rest.rsplit_once('*').map_or(rest, |(_, end)| end))
 }

@@ -14,13 +14,13 @@ use super::{BuiltinVersion, ModuleIdentity, Policy, SecretRow};
 impl Policy {
     /// Returns what the policy allows, as text for the owner of the node.
     pub fn explain(&self) -> String {
-        let head = match &self.open_builtins {
+        let head = match &self.unrestricted_builtins {
             None => {
                 "Built-in resource types may do what manifests declare, within the limits listed here.\nOther modules".to_owned()
             }
             Some(names) if names.is_empty() => "All modules, built in or not,".to_owned(),
             Some(names) => {
-                let names = quoted(names.iter().map(ToString::to_string));
+                let names = quoted_list(names.iter().map(ToString::to_string));
                 format!("The built-in types {names} may do what manifests declare, within the limits listed here.\nOther modules")
             }
         };
@@ -57,7 +57,7 @@ impl Policy {
             .iter()
             .any(|row| row.files.read.is_some() || row.files.write.is_some());
         let mut sentences = match self.grant(&identity) {
-            Ok((grant, _)) => self.sentences(&grant, self.is_open(&identity) && !lists_paths),
+            Ok((grant, _)) => self.describe_grant(&grant, self.is_open(&identity) && !lists_paths),
             Err(_) => vec!["must not run".to_owned()],
         };
         if sentences.is_empty() {
@@ -66,19 +66,25 @@ impl Policy {
                     .to_owned(),
             );
         }
-        format!("{head}\n{}", listed(&sentences))
+        format!("{head}\n{}", format_sentences(&sentences))
     }
 
     fn explain_health(&self) -> Option<String> {
         let commands = self.health.as_ref().filter(|commands| !commands.is_empty())?;
-        Some(format!("Health checks\n{}", listed(&[format!("may run {}", lines(commands))])))
+        Some(format!(
+            "Health checks\n{}",
+            format_sentences(&[format!("may run {}", format_commands(commands))])
+        ))
     }
 
     fn explain_queries(&self) -> Option<String> {
         let allowed = self.queries.as_ref().filter(|allowed| !allowed.is_empty())?;
         Some(format!(
             "Manifests\n{}",
-            listed(&[format!("may ask whether files exist in {}", paths(allowed))])
+            format_sentences(&[format!(
+                "may ask whether files exist in {}",
+                format_paths(allowed)
+            )])
         ))
     }
 
@@ -86,40 +92,41 @@ impl Policy {
         let deny = &self.deny;
         let mut sentences = Vec::new();
         if !deny.files.is_empty() {
-            sentences.push(format!("reading or changing {}", paths(&deny.files)));
+            sentences.push(format!("reading or changing {}", format_paths(&deny.files)));
         }
         for (domain, patterns) in &deny.objects {
             let kind = if *domain == Domain::Process { "program" } else { domain.as_str() };
-            sentences.push(format!("using the {kind} {}", names(patterns)));
+            sentences.push(format!("using the {kind} {}", format_names(patterns)));
         }
         if !deny.modules.is_empty() {
             sentences.push(format!(
                 "the module {}",
-                quoted(deny.modules.keys().map(ToString::to_string))
+                quoted_list(deny.modules.keys().map(ToString::to_string))
             ));
         }
         if !deny.digests.is_empty() {
             sentences.push(format!(
                 "the component {}",
-                quoted(deny.digests.keys().map(ToString::to_string))
+                quoted_list(deny.digests.keys().map(ToString::to_string))
             ));
         }
-        (!sentences.is_empty()).then(|| format!("Denied to all modules\n{}", listed(&sentences)))
+        (!sentences.is_empty())
+            .then(|| format!("Denied to all modules\n{}", format_sentences(&sentences)))
     }
 
     fn explain_other_versions(&self) -> Option<String> {
-        let digests = quoted(self.other_versions.keys().map(ToString::to_string));
+        let digests = quoted_list(self.other_versions.keys().map(ToString::to_string));
         (!digests.is_empty()).then(|| {
             format!(
                 "Other versions of built-in modules\n{}",
-                listed(&[format!("may run {digests}")])
+                format_sentences(&[format!("may run {digests}")])
             )
         })
     }
 
     /// Returns what a module may do, one sentence for each kind of object.
-    fn sentences(&self, grant: &Grant, has_all_files: bool) -> Vec<String> {
-        let mut sentences = files(&grant.files, has_all_files);
+    fn describe_grant(&self, grant: &Grant, has_all_files: bool) -> Vec<String> {
+        let mut sentences = describe_files(&grant.files, has_all_files);
         let denied: Vec<PathPattern> = grant
             .files
             .deny
@@ -128,22 +135,27 @@ impl Policy {
             .cloned()
             .collect();
         if !denied.is_empty() {
-            sentences.push(format!("must not read or change {}", paths(&denied)));
+            sentences.push(format!("must not read or change {}", format_paths(&denied)));
         }
         if !grant.files.secrets.is_empty() {
-            sentences.push(format!("may read the secrets in {}", paths(&grant.files.secrets)));
+            sentences
+                .push(format!("may read the secrets in {}", format_paths(&grant.files.secrets)));
         }
-        sentences.extend(objects(grant));
+        sentences.extend(describe_objects(grant));
         sentences
     }
 }
 
-fn objects(grant: &Grant) -> Vec<String> {
+fn describe_objects(grant: &Grant) -> Vec<String> {
     let mut sentences = Vec::new();
     let objects = &grant.objects;
     for row in &objects.rows {
         let verbs = row.verbs.iter().copied().collect::<Vec<_>>().join(", ");
-        sentences.push(format!("may {verbs} the {} {}", row.domain.as_str(), names(&row.names)));
+        sentences.push(format!(
+            "may {verbs} the {} {}",
+            row.domain.as_str(),
+            format_names(&row.names)
+        ));
     }
     for (verb, commands) in &objects.commands {
         let verb = match *verb {
@@ -153,11 +165,9 @@ fn objects(grant: &Grant) -> Vec<String> {
             }
             _ => "may run",
         };
-        sentences.extend(
-            commands
-                .iter()
-                .map(|command| format!("{verb} {}{}", line(command), inputs(command.inputs()))),
-        );
+        sentences.extend(commands.iter().map(|command| {
+            format!("{verb} {}{}", format_command(command), describe_inputs(command.inputs()))
+        }));
     }
     sentences.extend(objects.maintenance.iter().map(|(_, verb)| format!("may {verb}")));
     if objects.unconfined_queries {
@@ -173,11 +183,11 @@ fn objects(grant: &Grant) -> Vec<String> {
 }
 
 /// Returns what a module may do with files. With `has_all_files`, only what it must not do.
-fn files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
+fn describe_files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
     let lists = [("read", &files.read), ("change", &files.write)];
     let lists = lists.into_iter().filter(|(_, patterns)| !patterns.is_empty() && !has_all_files);
     let mut sentences: Vec<String> =
-        lists.map(|(verb, patterns)| format!("may {verb} {}", paths(patterns))).collect();
+        lists.map(|(verb, patterns)| format!("may {verb} {}", format_paths(patterns))).collect();
     if files.write.is_empty() {
         return sentences;
     }
@@ -204,46 +214,48 @@ fn files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
 }
 
 fn explain_secret(row: &SecretRow, builtins: runtime_model::builtins::Builtins) -> String {
-    let owners = quoted(row.owners.iter().map(ToString::to_string));
+    let owners = quoted_list(row.owners.iter().map(ToString::to_string));
     let mut sentences = vec![format!(
         "may be used by the manifest {owners} in {} resources",
-        quoted(row.modules.iter().map(ToString::to_string))
+        quoted_list(row.modules.iter().map(ToString::to_string))
     )];
     if !row.bundles.is_empty() {
         sentences.push(format!(
             "only in the bundle {}",
-            quoted(row.bundles.iter().map(ToString::to_string))
+            quoted_list(row.bundles.iter().map(ToString::to_string))
         ));
     }
     if let Some(patterns) = &row.paths {
-        sentences.push(format!("only in the file {}", paths(patterns)));
+        sentences.push(format!("only in the file {}", format_paths(patterns)));
     }
     if let Some(mode) = row.mode {
         sentences.push(format!("only in files with at most mode {mode:04o}"));
     }
     if !row.accounts.is_empty() {
-        sentences
-            .push(format!("only in files of root or {}", quoted(row.accounts.iter().cloned())));
+        sentences.push(format!(
+            "only in files of root or {}",
+            quoted_list(row.accounts.iter().cloned())
+        ));
     }
     if row.modules.iter().any(|name| builtins.named(name.as_str()).is_none()) {
         sentences.push(
             "a module that may pass it to a program can learn it from the exit codes".to_owned(),
         );
     }
-    format!("The secret `{}`\n{}", row.name, listed(&sentences))
+    format!("The secret `{}`\n{}", row.name, format_sentences(&sentences))
 }
 
-fn inputs(inputs: &InputGrant) -> String {
+fn describe_inputs(inputs: &InputGrant) -> String {
     let mut with = Vec::new();
     for (what, patterns) in
         [("the environment variable", &inputs.environment), ("the group", &inputs.groups)]
     {
         if !patterns.is_empty() {
-            with.push(format!("{what} {}", names(patterns)));
+            with.push(format!("{what} {}", format_names(patterns)));
         }
     }
     if !inputs.directories.is_empty() {
-        with.push(format!("the directory {}", paths(&inputs.directories)));
+        with.push(format!("the directory {}", format_paths(&inputs.directories)));
     }
     if inputs.open_umask {
         with.push("any umask".to_owned());
@@ -254,31 +266,31 @@ fn inputs(inputs: &InputGrant) -> String {
     let users = if inputs.users.is_empty() {
         String::new()
     } else {
-        format!(", only as the user {}", names(&inputs.users))
+        format!(", only as the user {}", format_names(&inputs.users))
     };
     if with.is_empty() { users } else { format!("{users}, also with {}", with.join(", ")) }
 }
 
-fn listed(sentences: &[String]) -> String {
+fn format_sentences(sentences: &[String]) -> String {
     sentences.iter().map(|sentence| format!("  - {sentence}\n")).collect()
 }
 
-fn lines(commands: &[ArgumentsPattern]) -> String {
-    commands.iter().map(line).collect::<Vec<_>>().join(", ")
+fn format_commands(commands: &[ArgumentsPattern]) -> String {
+    commands.iter().map(format_command).collect::<Vec<_>>().join(", ")
 }
 
-fn line(command: &ArgumentsPattern) -> String {
+fn format_command(command: &ArgumentsPattern) -> String {
     format!("`{}`", escape(&command.texts().join(" ")))
 }
 
-fn names(patterns: &[NamePattern]) -> String {
-    quoted(patterns.iter().map(ToString::to_string))
+fn format_names(patterns: &[NamePattern]) -> String {
+    quoted_list(patterns.iter().map(ToString::to_string))
 }
 
-fn paths(patterns: &[PathPattern]) -> String {
-    quoted(patterns.iter().map(ToString::to_string))
+fn format_paths(patterns: &[PathPattern]) -> String {
+    quoted_list(patterns.iter().map(ToString::to_string))
 }
 
-fn quoted(texts: impl Iterator<Item = String>) -> String {
+fn quoted_list(texts: impl Iterator<Item = String>) -> String {
     texts.map(|text| format!("`{}`", escape(&text))).collect::<Vec<_>>().join(", ")
 }

@@ -32,11 +32,11 @@ use std::time::Duration;
 
 pub use decide::{
     BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRow, is_denied,
-    outside,
+    refuse_outside_grant,
 };
 pub use error::PolicyError;
 use host_access::{ArgumentsPattern, Domain, HostInterface, NamePattern, ObjectRow, PathPattern};
-pub use load::MAX_POLICY;
+pub use load::MAX_POLICY_BYTES;
 pub use parse::parse;
 pub use row::row_that_would_allow;
 use runtime_model::builtins::Builtins;
@@ -55,7 +55,7 @@ pub struct Policy {
     /// `builtins { digests }`: other versions of built-in modules that may run.
     other_versions: BTreeMap<ComponentDigest, Line>,
     /// `builtins { allow }`: the built-in types that may do whatever no row limits. `None` is all.
-    open_builtins: Option<BTreeSet<TypeName>>,
+    unrestricted_builtins: Option<BTreeSet<TypeName>>,
     secrets: Vec<SecretRow>,
     providers: BTreeMap<TypeName, ProviderRow>,
     /// Command lines that health checks may run. `None` without a policy file: all may run.

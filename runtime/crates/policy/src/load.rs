@@ -10,15 +10,15 @@ use super::error::PolicyError;
 use super::{Policy, parse};
 
 /// Maximum size of a policy file, in bytes.
-pub const MAX_POLICY: u64 = 1 << 20;
+pub const MAX_POLICY_BYTES: u64 = 1 << 20;
 
 impl Policy {
     /// Returns the policy in `text`, without its limits for built-in modules. A text with errors
     /// gives the default policy.
-    pub fn trusting(text: &str, builtins: Builtins) -> Self {
+    pub fn with_unrestricted_builtins(text: &str, builtins: Builtins) -> Self {
         let mut policy = parse(text, builtins).unwrap_or_else(|_| Self::without_file(builtins));
         policy.modules.retain(|row| builtins.named(row.name.as_str()).is_none());
-        Self { open_builtins: None, ..policy }
+        Self { unrestricted_builtins: None, ..policy }
     }
 
     /// Parses the policy at `path`.
@@ -45,9 +45,9 @@ fn read(path: &Path) -> Result<String, PolicyError> {
     let file = File::open(check_ancestors(path)?).map_err(failed)?;
     check_file(path, &file.metadata().map_err(failed)?)?;
     let mut bytes = Vec::new();
-    file.take(MAX_POLICY + 1).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() as u64 > MAX_POLICY {
-        return Err(PolicyError::TooLarge { path: path.to_owned(), cap: MAX_POLICY });
+    file.take(MAX_POLICY_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > MAX_POLICY_BYTES {
+        return Err(PolicyError::TooLarge { path: path.to_owned(), cap: MAX_POLICY_BYTES });
     }
     String::from_utf8(bytes).map_err(|_| PolicyError::NotText { path: path.to_owned() })
 }
@@ -112,7 +112,7 @@ mod tests {
             Policy {
                 health: Some(Vec::new()),
                 queries: Some(Vec::new()),
-                open_builtins: Some([].into()),
+                unrestricted_builtins: Some([].into()),
                 ..Policy::default()
             }
         );
@@ -198,7 +198,7 @@ mod tests {
             Policy::load(&directory.path().join("missing"), Builtins::default()),
             Err(PolicyError::Io { .. })
         ));
-        let (_directory, path) = file(&vec![b'\n'; MAX_POLICY as usize + 1], 0o644);
+        let (_directory, path) = file(&vec![b'\n'; MAX_POLICY_BYTES as usize + 1], 0o644);
         assert!(matches!(
             Policy::load(&path, Builtins::default()),
             Err(PolicyError::TooLarge { .. })

@@ -11,7 +11,7 @@ use hcl_edit::Span;
 use hcl_edit::expr::Expression;
 use hcl_edit::structure::{Attribute, Block, Structure};
 use host_access::text::escape;
-use host_access::{Domain, NEVER, PathPattern};
+use host_access::{Domain, KERNEL_DIRECTORIES, PathPattern};
 use runtime_language::blocks::{AllowedNames, BlockReader};
 use runtime_language::diagnostic::{Diagnostic, PolicyProblem};
 use runtime_language::source::SourceText;
@@ -26,26 +26,26 @@ use super::{
 };
 
 /// Names that later versions may support. Ignoring one would allow more than the author wants.
-const LATER: &[&str] = &["signer"];
+const RESERVED_FOR_FUTURE: &[&str] = &["signer"];
 
-const POLICY: AllowedNames = AllowedNames {
+const POLICY_NAMES: AllowedNames = AllowedNames {
     block: "the policy",
     attributes: &[],
     blocks: &[
         "module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny", "undo",
     ],
-    later: LATER,
+    later: RESERVED_FOR_FUTURE,
 };
 
-const MODULE: AllowedNames = AllowedNames {
+const MODULE_NAMES: AllowedNames = AllowedNames {
     block: "`module`",
     attributes: &["digest"],
     blocks: &["files", "packages", "systemd", "accounts", "processes", "kernel", "facts", "limits"],
-    later: LATER,
+    later: RESERVED_FOR_FUTURE,
 };
 
 /// Attributes of `deny` that list names, with the type of object. `files` is parsed separately.
-const DENIED: [(&str, Domain); 7] = [
+const DENY_LIST_DOMAINS: [(&str, Domain); 7] = [
     ("packages", Domain::Package),
     ("units", Domain::Unit),
     ("users", Domain::User),
@@ -71,15 +71,18 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
     let mut policy = Policy {
         health: Some(Vec::new()),
         queries: Some(Vec::new()),
-        open_builtins: Some(BTreeSet::new()),
+        unrestricted_builtins: Some(BTreeSet::new()),
         ..Policy::without_file(builtins)
     };
     for structure in &body {
         match structure {
             Structure::Block(block) => parser.row(block, &mut policy),
-            Structure::Attribute(attribute) => {
-                parser.unknown(attribute.key.span(), &attribute.key, "attribute", &POLICY)
-            }
+            Structure::Attribute(attribute) => parser.report_unknown(
+                attribute.key.span(),
+                &attribute.key,
+                "attribute",
+                &POLICY_NAMES,
+            ),
         }
     }
     let mut problems: Vec<PolicyProblem> =
@@ -127,13 +130,13 @@ impl PolicyParser<'_> {
             "builtins" => self.builtins(block, policy),
             "deny" => self.deny(block, &mut policy.deny),
             "undo" => self.undo(block, policy),
-            other => self.unknown(block.ident.span(), other, "block", &POLICY),
+            other => self.report_unknown(block.ident.span(), other, "block", &POLICY_NAMES),
         }
     }
 
     fn module(&mut self, block: &Block, modules: &mut Vec<ModuleRow>) {
         let Some([label]) = self.reader.labels(block) else { return };
-        let Some(name) = self.parsed(label.as_str(), label.span()) else { return };
+        let Some(name) = self.parse_or_report(label.as_str(), label.span()) else { return };
         let line = self.line(block.ident.span());
         let (files, limits) = (FileRow::default(), LimitRow::default());
         let objects = ObjectRows::default();
@@ -150,12 +153,16 @@ impl PolicyParser<'_> {
         for structure in &block.body {
             match structure {
                 Structure::Attribute(attribute) if attribute.has_key("digest") => {
-                    row.digest =
-                        self.text(attribute).and_then(|(text, span)| self.parsed(&text, span));
+                    row.digest = self
+                        .text(attribute)
+                        .and_then(|(text, span)| self.parse_or_report(&text, span));
                 }
-                Structure::Attribute(attribute) => {
-                    self.unknown(attribute.key.span(), &attribute.key, "attribute", &MODULE)
-                }
+                Structure::Attribute(attribute) => self.report_unknown(
+                    attribute.key.span(),
+                    &attribute.key,
+                    "attribute",
+                    &MODULE_NAMES,
+                ),
                 Structure::Block(inner) => self.interface(inner, &mut row),
             }
         }
@@ -173,14 +180,14 @@ impl PolicyParser<'_> {
             "processes" => self.processes(block, &mut row.objects),
             "facts" => self.everything_or_nothing(block, &["read"], &mut row.facts),
             "limits" => self.limits(block, &mut row.limits),
-            other => self.unknown(block.ident.span(), other, "block", &MODULE),
+            other => self.report_unknown(block.ident.span(), other, "block", &MODULE_NAMES),
         }
     }
 
     fn check_digest(&mut self, block: &Block, row: &ModuleRow) {
         if !block.body.has_attribute("digest") && !self.reserved.contains(&row.name) {
             let message = format!("`{}` is not built in, so its row needs a `digest`", row.name);
-            self.problem(
+            self.report_problem(
                 block.ident.span(),
                 &message,
                 Some("`runtime module inspect FILE` prints the digest"),
@@ -219,7 +226,7 @@ impl PolicyParser<'_> {
         {
             let texts = self.texts(attribute);
             if texts.iter().any(|(text, _)| text != "*") {
-                self.problem(
+                self.report_problem(
                     attribute.value.span(),
                     "`read` must be `[\"*\"]` for everything, or `[]` for nothing",
                     None,
@@ -242,13 +249,15 @@ impl PolicyParser<'_> {
                     .filter(|runs| *runs <= 1_000);
                 let runs =
                     runs.ok_or_else(|| "`runs` must be a whole number from 0 to 1000".to_owned());
-                limits.runs = self.amount(runs, attribute.value.span()).unwrap_or(limits.runs);
+                limits.runs =
+                    self.ok_or_report(runs, attribute.value.span()).unwrap_or(limits.runs);
             } else if let Some((text, span)) = self.text(attribute) {
-                limits.bytes = self.amount(units::size(&text), span).unwrap_or(limits.bytes);
+                limits.bytes =
+                    self.ok_or_report(units::parse_size(&text), span).unwrap_or(limits.bytes);
             }
         }
         if policy.undo.replace(limits).is_some() {
-            self.problem(block.ident.span(), "duplicate row `undo`", None);
+            self.report_problem(block.ident.span(), "duplicate row `undo`", None);
         }
     }
 
@@ -258,16 +267,16 @@ impl PolicyParser<'_> {
             let Some((text, span)) = self.text(attribute) else { continue };
             let twice = match attribute.key.as_str() {
                 "memory" => self
-                    .amount(units::memory(&text), span)
+                    .ok_or_report(units::parse_memory(&text), span)
                     .and_then(|bytes| limits.memory.replace(bytes))
                     .is_some(),
                 _ => self
-                    .amount(units::deadline(&text), span)
+                    .ok_or_report(units::parse_deadline(&text), span)
                     .and_then(|time| limits.deadline.replace(time))
                     .is_some(),
             };
             if twice {
-                self.problem(
+                self.report_problem(
                     attribute.key.span(),
                     &format!("duplicate limit `{}`", attribute.key.as_str()),
                     None,
@@ -280,17 +289,17 @@ impl PolicyParser<'_> {
         self.reader.labels::<0>(block);
         for attribute in self.attributes(block, &["allow", "digests"]) {
             if attribute.has_key("digests") {
-                self.lines(attribute, &mut policy.other_versions);
+                self.collect_with_lines(attribute, &mut policy.other_versions);
                 continue;
             }
             for (text, span) in self.texts(attribute) {
                 match self.reserved.iter().find(|name| name.as_str() == text) {
                     Some(name) => policy
-                        .open_builtins
+                        .unrestricted_builtins
                         .iter_mut()
                         .for_each(|names| names.extend([name.clone()])),
-                    None if text == "*" => policy.open_builtins = None,
-                    None => self.problem(
+                    None if text == "*" => policy.unrestricted_builtins = None,
+                    None => self.report_problem(
                         span,
                         "`allow` lists built-in types, or is `[\"*\"]`",
                         Some("`runtime module list` prints them"),
@@ -302,7 +311,7 @@ impl PolicyParser<'_> {
 
     fn secret(&mut self, block: &Block) -> Option<SecretRow> {
         let [label] = self.reader.labels(block)?;
-        let name = self.parsed(label.as_str(), label.span());
+        let name = self.parse_or_report(label.as_str(), label.span());
         let (mut owners, mut modules, mut bundles) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let (mut paths, mut mode, mut accounts) = (None::<Vec<PathPattern>>, None, BTreeSet::new());
@@ -322,7 +331,7 @@ impl PolicyParser<'_> {
         }
         for (empty, word) in [(owners.is_empty(), "owners"), (modules.is_empty(), "modules")] {
             if empty {
-                self.problem(
+                self.report_problem(
                     block.ident.span(),
                     &format!("`secret` needs `{word}`"),
                     Some(SECRET_HINT),
@@ -346,7 +355,11 @@ impl PolicyParser<'_> {
         let (text, span) = self.text(attribute)?;
         let mode = u32::from_str_radix(&text, 8).ok().filter(|mode| *mode <= 0o777);
         if mode.is_none() {
-            self.problem(span, "`mode` must be an octal number up to 0777, such as \"0600\"", None);
+            self.report_problem(
+                span,
+                "`mode` must be an octal number up to 0777, such as \"0600\"",
+                None,
+            );
         }
         mode
     }
@@ -356,26 +369,28 @@ impl PolicyParser<'_> {
         let Some([label]) = self.reader.labels(block) else { return };
         let attributes = self.attributes(block, &["use", "forbid"]);
         if attributes.is_empty() {
-            self.problem(
+            self.report_problem(
                 span.clone(),
                 "`provider` needs `use` or `forbid`",
                 Some("write `use = \"NAME\"`"),
             );
         }
-        let Some(type_name) = self.parsed::<TypeName>(label.as_str(), label.span()) else { return };
+        let Some(type_name) = self.parse_or_report::<TypeName>(label.as_str(), label.span()) else {
+            return;
+        };
         let mut row = providers.remove(&type_name).unwrap_or_default();
         for attribute in attributes {
             if attribute.has_key("forbid") {
-                self.lines(attribute, &mut row.forbid);
+                self.collect_with_lines(attribute, &mut row.forbid);
             } else if let Some((text, span)) = self.text(attribute) {
                 let line = self.line(span.clone());
-                let Some(name) = self.parsed(&text, span.clone()) else { continue };
+                let Some(name) = self.parse_or_report(&text, span.clone()) else { continue };
                 match &row.use_ {
                     Some((_, first)) => {
                         let message = format!(
                             "duplicate `use`: line {first} already selects a provider for this type"
                         );
-                        self.problem(span, &message, None);
+                        self.report_problem(span, &message, None);
                     }
                     None => row.use_ = Some((name, line)),
                 }
@@ -383,7 +398,7 @@ impl PolicyParser<'_> {
         }
         if let Some((name, _)) = row.use_.as_ref().filter(|(name, _)| row.forbid.contains_key(name))
         {
-            self.problem(span, &format!("`{name}` is in both `use` and `forbid`"), None);
+            self.report_problem(span, &format!("`{name}` is in both `use` and `forbid`"), None);
         }
         providers.insert(type_name, row);
     }
@@ -393,17 +408,19 @@ impl PolicyParser<'_> {
         T::Err: std::error::Error,
     {
         let texts = self.texts(attribute);
-        texts.into_iter().filter_map(|(text, span)| self.parsed(&text, span)).collect()
+        texts.into_iter().filter_map(|(text, span)| self.parse_or_report(&text, span)).collect()
     }
 
     fn deny(&mut self, block: &Block, deny: &mut DenyRow) {
         self.reader.labels::<0>(block);
         let known: Vec<&str> = ["files", "modules", "digests"]
             .into_iter()
-            .chain(DENIED.map(|(list, _)| list))
+            .chain(DENY_LIST_DOMAINS.map(|(list, _)| list))
             .collect();
         for attribute in self.attributes(block, &known) {
-            if let Some((_, domain)) = DENIED.iter().find(|(list, _)| attribute.has_key(list)) {
+            if let Some((_, domain)) =
+                DENY_LIST_DOMAINS.iter().find(|(list, _)| attribute.has_key(list))
+            {
                 let names = self.names(attribute);
                 deny.objects.entry(*domain).or_default().extend(names);
                 continue;
@@ -412,19 +429,22 @@ impl PolicyParser<'_> {
                 "files" => {
                     deny.files.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern))
                 }
-                "modules" => self.lines(attribute, &mut deny.modules),
-                _ => self.lines(attribute, &mut deny.digests),
+                "modules" => self.collect_with_lines(attribute, &mut deny.modules),
+                _ => self.collect_with_lines(attribute, &mut deny.digests),
             }
         }
     }
 
     /// Adds the elements of a list to `into`, each with its line.
-    fn lines<T: FromStr + Ord>(&mut self, attribute: &Attribute, into: &mut BTreeMap<T, usize>)
-    where
+    fn collect_with_lines<T: FromStr + Ord>(
+        &mut self,
+        attribute: &Attribute,
+        into: &mut BTreeMap<T, usize>,
+    ) where
         T::Err: std::error::Error,
     {
         for (text, span) in self.texts(attribute) {
-            if let Some(value) = self.parsed(&text, span.clone()) {
+            if let Some(value) = self.parse_or_report(&text, span.clone()) {
                 into.insert(value, self.line(span));
             }
         }
@@ -433,8 +453,11 @@ impl PolicyParser<'_> {
     fn allowed_paths(&mut self, attribute: &Attribute) -> Vec<PathPattern> {
         let paths = self.paths(attribute);
         for (pattern, span) in &paths {
-            if NEVER.iter().any(|directory| lies_in(&pattern.literal_directory(), directory)) {
-                self.problem(
+            if KERNEL_DIRECTORIES
+                .iter()
+                .any(|directory| lies_in(&pattern.literal_directory(), directory))
+            {
+                self.report_problem(
                     span.clone(),
                     "paths in `/proc`, `/sys` and `/dev` cannot be granted",
                     None,
@@ -448,7 +471,7 @@ impl PolicyParser<'_> {
         let texts = self.texts(attribute);
         texts
             .into_iter()
-            .filter_map(|(text, span)| Some((self.parsed(&text, span.clone())?, span)))
+            .filter_map(|(text, span)| Some((self.parse_or_report(&text, span.clone())?, span)))
             .collect()
     }
 
@@ -456,7 +479,12 @@ impl PolicyParser<'_> {
     /// else in the block is an error.
     fn attributes<'b>(&mut self, block: &'b Block, known: &[&str]) -> Vec<&'b Attribute> {
         let name = format!("`{}`", block.ident.as_str());
-        let allowed = AllowedNames { block: &name, attributes: known, blocks: &[], later: LATER };
+        let allowed = AllowedNames {
+            block: &name,
+            attributes: known,
+            blocks: &[],
+            later: RESERVED_FOR_FUTURE,
+        };
         self.reader.content(&block.body, &allowed);
         block
             .body
@@ -467,14 +495,14 @@ impl PolicyParser<'_> {
 
     fn flag(&mut self, attribute: &Attribute, into: &mut Option<bool>) {
         let Some(value) = attribute.value.as_bool() else {
-            return self.problem(
+            return self.report_problem(
                 attribute.value.span(),
                 &format!("`{}` must be true or false", attribute.key.as_str()),
                 None,
             );
         };
         if into.replace(value).is_some() {
-            self.problem(
+            self.report_problem(
                 attribute.key.span(),
                 &format!("duplicate attribute `{}`", attribute.key.as_str()),
                 None,
@@ -485,7 +513,7 @@ impl PolicyParser<'_> {
     fn texts(&mut self, attribute: &Attribute) -> Vec<(String, Option<Range<usize>>)> {
         let Some(array) = attribute.value.as_array() else {
             let message = format!("`{}` must be a list of strings", attribute.key.as_str());
-            self.problem(attribute.value.span(), &message, Some("write `[\"…\"]`"));
+            self.report_problem(attribute.value.span(), &message, Some("write `[\"…\"]`"));
             return Vec::new();
         };
         array.iter().filter_map(|item| self.plain_text(item)).collect()
@@ -500,7 +528,7 @@ impl PolicyParser<'_> {
         if let Some(text) = expression.as_str() {
             return Some((text.to_owned(), expression.span()));
         }
-        self.problem(
+        self.report_problem(
             expression.span(),
             "expected a constant string: a policy cannot contain expressions",
             None,
@@ -508,18 +536,24 @@ impl PolicyParser<'_> {
         None
     }
 
-    fn parsed<T: FromStr>(&mut self, text: &str, span: Option<Range<usize>>) -> Option<T>
+    fn parse_or_report<T: FromStr>(&mut self, text: &str, span: Option<Range<usize>>) -> Option<T>
     where
         T::Err: std::error::Error,
     {
-        text.parse().map_err(|error: T::Err| self.problem(span, &error.to_string(), None)).ok()
+        text.parse()
+            .map_err(|error: T::Err| self.report_problem(span, &error.to_string(), None))
+            .ok()
     }
 
-    fn amount<T>(&mut self, amount: Result<T, String>, span: Option<Range<usize>>) -> Option<T> {
-        amount.map_err(|message| self.problem(span, &message, None)).ok()
+    fn ok_or_report<T>(
+        &mut self,
+        amount: Result<T, String>,
+        span: Option<Range<usize>>,
+    ) -> Option<T> {
+        amount.map_err(|message| self.report_problem(span, &message, None)).ok()
     }
 
-    fn unknown(
+    fn report_unknown(
         &mut self,
         span: Option<Range<usize>>,
         name: &str,
@@ -529,7 +563,7 @@ impl PolicyParser<'_> {
         self.reader.unknown(&self.reader.span(span), name, kind, allowed);
     }
 
-    fn problem(&mut self, span: Option<Range<usize>>, message: &str, hint: Option<&str>) {
+    fn report_problem(&mut self, span: Option<Range<usize>>, message: &str, hint: Option<&str>) {
         self.reader.error(&self.reader.span(span), message).hint = hint.map(str::to_owned);
     }
 

@@ -25,17 +25,17 @@ impl Policy {
                 format!("the policy does not allow the manifest to ask whether `{path}` exists");
             Some(Refusal { reason, row: (!is_denied).then(|| queries_row([path].into_iter())) })
         };
-        paths(&queries).filter_map(refuse).collect()
+        queried_paths(&queries).filter_map(refuse).collect()
     }
 }
 
 /// Returns the row that allows the questions. `None` if they need no permission.
 pub(super) fn row_of_queries(queries: &NodeQueries<'_>) -> Option<String> {
-    let mut paths = paths(queries).peekable();
+    let mut paths = queried_paths(queries).peekable();
     paths.peek().is_some().then(|| queries_row(paths))
 }
 
-fn paths<'q>(queries: &'q NodeQueries<'_>) -> impl Iterator<Item = &'q str> {
+fn queried_paths<'q>(queries: &'q NodeQueries<'_>) -> impl Iterator<Item = &'q str> {
     queries.keys().filter(|(query, _)| *query == NodeQuery::PathExists).map(|(_, path)| *path)
 }
 

@@ -9,10 +9,10 @@ use runtime_language::edit::quoted;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
-use super::decide::{RequiredAccess, changes_code, changing};
+use super::decide::{RequiredAccess, changes_code, mutating_verbs};
 
 /// Maximum number of paths on one line.
-const PATHS_ON_LINE: usize = 4;
+const MAX_PATHS_PER_LINE: usize = 4;
 
 /// Returns the row that lets the module `name` do what is in `required`. Modules that are not built
 /// in need their `digest`. The row can be added to existing rows, because all rows for one module
@@ -26,9 +26,9 @@ pub fn row_that_would_allow(
     let settings = file_settings(required);
     format!(
         "module \"{name}\" {{\n{digest}{}{}{}}}",
-        files(&settings),
-        objects(required),
-        commands(required)
+        files_block(&settings),
+        object_blocks(required),
+        command_blocks(required)
     )
 }
 
@@ -50,7 +50,7 @@ fn file_settings(required: &BTreeSet<RequiredAccess>) -> Vec<(&'static str, Stri
     settings.extend(
         required
             .iter()
-            .any(is_code)
+            .any(needs_code_flag)
             .then_some("code")
             .into_iter()
             .chain(flags)
@@ -60,13 +60,13 @@ fn file_settings(required: &BTreeSet<RequiredAccess>) -> Vec<(&'static str, Stri
 }
 
 /// Returns true if the access needs the flag `code`.
-pub(super) fn is_code(access: &RequiredAccess) -> bool {
+pub(super) fn needs_code_flag(access: &RequiredAccess) -> bool {
     let RequiredAccess::Path { access: Access::Write, path } = access else { return false };
     changes_code(pattern(&path.0).parse().ok().as_slice(), &path.0)
 }
 
 /// Returns the `files` block with these settings, on one line if there is only one.
-fn files(settings: &[(&str, String)]) -> String {
+fn files_block(settings: &[(&str, String)]) -> String {
     match settings {
         [] => String::new(),
         [(name, value)] if !value.contains('\n') => format!("  files {{ {name} = {value} }}\n"),
@@ -82,7 +82,7 @@ fn files(settings: &[(&str, String)]) -> String {
 }
 
 /// Returns a block for each type of object and set of verbs, and one for programs.
-fn objects(required: &BTreeSet<RequiredAccess>) -> String {
+fn object_blocks(required: &BTreeSet<RequiredAccess>) -> String {
     let mut verbs: BTreeMap<(Domain, &str), BTreeSet<&str>> = BTreeMap::new();
     let lines = || {
         required.iter().filter_map(|access| {
@@ -104,7 +104,7 @@ fn objects(required: &BTreeSet<RequiredAccess>) -> String {
                 verbs.entry((*domain, name)).or_default().insert(verb);
             }
             RequiredAccess::Hold { domain, name } => {
-                verbs.entry((*domain, name)).or_default().extend(changing(*domain))
+                verbs.entry((*domain, name)).or_default().extend(mutating_verbs(*domain))
             }
             RequiredAccess::OwnGroup(name) => {
                 verbs.entry((Domain::Group, name)).or_default().extend([JOIN])
@@ -128,14 +128,14 @@ fn objects(required: &BTreeSet<RequiredAccess>) -> String {
     }
     names
         .into_iter()
-        .map(|((domain, verbs), names)| block(domain, &verbs, &names))
+        .map(|((domain, verbs), names)| object_block(domain, &verbs, &names))
         .chain([maintenance])
         .collect()
 }
 
-fn block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
+fn object_block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
     let list = match domain {
-        Domain::Process => return programs(verbs, names),
+        Domain::Process => return processes_block(verbs, names),
         Domain::Package => "names",
         Domain::Unit => "units",
         Domain::User => "users",
@@ -152,7 +152,7 @@ fn block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> Stri
 
 /// Returns the `processes` block. It allows all arguments, because they are unknown until the
 /// programs run.
-fn programs(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
+fn processes_block(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
     let command = |name: &&str| format!("[{}, \"**\"]", quoted(&NamePattern::exactly(name)));
     let commands = names.iter().map(command).collect::<Vec<_>>().join(", ");
     let line = |verb: &&str| match *verb {
@@ -164,7 +164,7 @@ fn programs(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
 }
 
 /// Returns a `processes` block for each set of inputs, with the exact command lines.
-fn commands(required: &BTreeSet<RequiredAccess>) -> String {
+fn command_blocks(required: &BTreeSet<RequiredAccess>) -> String {
     let mut blocks: BTreeMap<&ProgramInputs, BTreeMap<&str, BTreeSet<String>>> = BTreeMap::new();
     for access in required {
         if let RequiredAccess::Program { verb, line, inputs } = access {
@@ -217,7 +217,7 @@ pub(super) fn command_line(line: &[Option<String>]) -> String {
 
 /// Returns a list of patterns, on several lines if there are many.
 fn list_of_paths(paths: &BTreeSet<String>) -> String {
-    if paths.len() <= PATHS_ON_LINE {
+    if paths.len() <= MAX_PATHS_PER_LINE {
         return format!("[{}]", quoted_list(paths.iter().map(String::as_str)));
     }
     let lines: String = paths.iter().map(|path| format!("      {},\n", quoted(path))).collect();

@@ -9,12 +9,12 @@ use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::node_query::node_queries;
 
 use super::queries::row_of_queries;
-use super::row::{command_line, is_code, row_that_would_allow};
+use super::row::{command_line, needs_code_flag, row_that_would_allow};
 use super::secrets::secret_row;
 use super::{FileAttributes, RequiredAccess, SecretUses};
 
 /// Maximum number of resources that a comment lists.
-const MAX_NAMED: usize = 3;
+const MAX_RESOURCES_IN_COMMENT: usize = 3;
 
 /// Component with the access that its resources need.
 pub struct ModuleNeeds<'c> {
@@ -40,7 +40,7 @@ pub fn suggest(
     if !unknown.is_empty() {
         rows[0] += &format!(
             "\n# The needs of {} depend on results of other resources. If the policy refuses one, the run prints the missing row.",
-            named(unknown.iter())
+            list_resources(unknown.iter())
         );
     }
     for (name, ModuleNeeds { digest, required, resources }) in modules {
@@ -56,7 +56,7 @@ pub fn suggest(
                 "`*` stands for a sensitive argument, and allows any text there. A shell would run it.",
             ),
             (
-                required.iter().any(is_code),
+                required.iter().any(needs_code_flag),
                 "With `code`, the manifest can make root run any command.",
             ),
         ];
@@ -74,7 +74,7 @@ pub fn suggest(
             secret_row(&catalog.owner, name, resources, compiled)
         ));
     }
-    rows.extend(health(&catalog.resources));
+    rows.extend(health_row(&catalog.resources));
     let queries = node_queries(catalog);
     let asking: BTreeSet<&ResourceId> = queries.values().flatten().copied().collect();
     rows.extend(
@@ -83,7 +83,7 @@ pub fn suggest(
     rows.join("\n\n") + "\n"
 }
 
-fn health(resources: &[Resource]) -> Option<String> {
+fn health_row(resources: &[Resource]) -> Option<String> {
     let checked: Vec<_> = resources
         .iter()
         .flat_map(|resource| resource.health.iter().map(|health| (&resource.id, health)))
@@ -102,12 +102,12 @@ fn health(resources: &[Resource]) -> Option<String> {
 }
 
 fn comment<'c>(resources: impl Iterator<Item = &'c ResourceId>) -> String {
-    format!("# For {}.", named(resources))
+    format!("# For {}.", list_resources(resources))
 }
 
-fn named<'c>(resources: impl Iterator<Item = &'c ResourceId>) -> String {
+fn list_resources<'c>(resources: impl Iterator<Item = &'c ResourceId>) -> String {
     let names: Vec<String> = resources.map(|id| escape(&id.to_string())).collect();
-    let more = names.len().saturating_sub(MAX_NAMED);
+    let more = names.len().saturating_sub(MAX_RESOURCES_IN_COMMENT);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    format!("{}{more}", names[..names.len().min(MAX_NAMED)].join(", "))
+    format!("{}{more}", names[..names.len().min(MAX_RESOURCES_IN_COMMENT)].join(", "))
 }

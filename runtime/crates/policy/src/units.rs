@@ -5,29 +5,30 @@ use std::time::Duration;
 use runtime_model::units;
 
 /// Minimum memory limit in bytes: one page of WebAssembly memory.
-const MIN_MEMORY: u64 = 64 << 10;
+const MIN_MEMORY_BYTES: u64 = 64 << 10;
 
 /// Maximum memory limit in bytes: a complete 32-bit memory.
-const MAX_MEMORY: u64 = 4 << 30;
+const MAX_MEMORY_BYTES: u64 = 4 << 30;
 
 /// Maximum deadline: 24 hours.
 const MAX_DEADLINE: Duration = Duration::from_secs(86_400);
 
 /// Parses a size such as `64MiB` and returns it in bytes.
-pub(super) fn memory(text: &str) -> Result<u64, String> {
-    let bytes = Some(size(text)?).filter(|bytes| (MIN_MEMORY..=MAX_MEMORY).contains(bytes));
+pub(super) fn parse_memory(text: &str) -> Result<u64, String> {
+    let bytes = Some(parse_size(text)?)
+        .filter(|bytes| (MIN_MEMORY_BYTES..=MAX_MEMORY_BYTES).contains(bytes));
     bytes.ok_or_else(|| "`memory` must be from 64KiB to 4GiB".to_owned())
 }
 
 /// Parses a size such as `1GiB`.
-pub(super) fn size(text: &str) -> Result<u64, String> {
+pub(super) fn parse_size(text: &str) -> Result<u64, String> {
     units::bytes(text).ok_or_else(|| {
         "expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`".to_owned()
     })
 }
 
 /// Parses a duration such as `30s`.
-pub(super) fn deadline(text: &str) -> Result<Duration, String> {
+pub(super) fn parse_deadline(text: &str) -> Result<Duration, String> {
     let time = units::milliseconds(text)
         .ok_or("expected a whole number with `ms`, `s`, `m` or `h`, such as `30s`")?;
     let time = Some(Duration::from_millis(time));
@@ -41,9 +42,9 @@ mod tests {
 
     #[test]
     fn memory_requires_unit_and_range() {
-        assert_eq!(memory("64MiB"), Ok(64 << 20));
-        assert_eq!(memory("64KiB"), Ok(64 << 10));
-        assert_eq!(memory("4GiB"), Ok(4 << 30));
+        assert_eq!(parse_memory("64MiB"), Ok(64 << 20));
+        assert_eq!(parse_memory("64KiB"), Ok(64 << 10));
+        assert_eq!(parse_memory("4GiB"), Ok(4 << 30));
         for bad in [
             "",
             "64",
@@ -57,19 +58,19 @@ mod tests {
             "99999999999999999999GiB",
             "1.5GiB",
         ] {
-            assert!(memory(bad).is_err(), "{bad}");
+            assert!(parse_memory(bad).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn deadline_requires_unit_and_range() {
-        assert_eq!(deadline("30s"), Ok(Duration::from_secs(30)));
-        assert_eq!(deadline("1ms"), Ok(Duration::from_millis(1)));
-        assert_eq!(deadline("24h"), Ok(MAX_DEADLINE));
+        assert_eq!(parse_deadline("30s"), Ok(Duration::from_secs(30)));
+        assert_eq!(parse_deadline("1ms"), Ok(Duration::from_millis(1)));
+        assert_eq!(parse_deadline("24h"), Ok(MAX_DEADLINE));
         for bad in
             ["", "30", "s", "30sec", "0s", "25h", "1441m", "18446744073709551615h", "1.5s", "1m30s"]
         {
-            assert!(deadline(bad).is_err(), "{bad}");
+            assert!(parse_deadline(bad).is_err(), "{bad}");
         }
     }
 }

@@ -107,7 +107,11 @@ pub fn check_ancestors(file: &Path) -> Result<PathBuf, DirectoryError> {
 /// Checks a private directory. Returns its path without links, or `None` if it does not exist.
 pub fn existing(directory: &Path) -> Result<Option<PathBuf>, DirectoryError> {
     let walk = walk(directory, TargetKind::Directory)?;
-    if walk.missing.is_empty() { walk.check_last().map(|()| Some(walk.resolved)) } else { Ok(None) }
+    if walk.missing.is_empty() {
+        walk.check_not_writable_by_others().map(|()| Some(walk.resolved))
+    } else {
+        Ok(None)
+    }
 }
 
 /// Checks a private directory and returns its path without links. Creates missing directories with
@@ -124,7 +128,7 @@ pub fn create_private(directory: &Path) -> Result<PathBuf, DirectoryError> {
         let stat = walk.stat(&walk.resolved)?;
         walk.check_directory(&walk.resolved, &stat)?;
     }
-    walk.check_last()?;
+    walk.check_not_writable_by_others()?;
     Ok(walk.resolved)
 }
 
@@ -270,7 +274,7 @@ impl PathWalk {
         Ok(())
     }
 
-    fn check_last(&self) -> Result<(), DirectoryError> {
+    fn check_not_writable_by_others(&self) -> Result<(), DirectoryError> {
         let stat = self.stat(&self.resolved)?;
         if Mode::from_raw_mode(stat.st_mode).intersects(WRITABLE_BY_OTHERS) {
             return Err(self.refuse(&self.resolved, "can be written by other users"));

@@ -17,8 +17,10 @@ pub struct FailureCause {
 /// Returns the worst outcome of a resource. If several are equally bad, returns the first in
 /// catalog order, because the others may depend on it. `None` if all went well.
 pub fn cause(report: &Report) -> Option<FailureCause> {
-    let ranked =
-        report.resources.iter().filter_map(|resource| Some((rank(resource.outcome)?, resource)));
+    let ranked = report
+        .resources
+        .iter()
+        .filter_map(|resource| Some((severity_rank(resource.outcome)?, resource)));
     let (worst, first) = ranked.clone().min_by_key(|(rank, _)| *rank)?;
     let more = ranked.filter(|(rank, _)| *rank == worst).count() - 1;
     let more = if more > 0 { format!(" (and {more} more)") } else { String::new() };
@@ -31,7 +33,7 @@ pub fn cause(report: &Report) -> Option<FailureCause> {
 }
 
 /// Returns the severity of an outcome, where 0 is the worst. `None` if the outcome is no problem.
-fn rank(outcome: Outcome) -> Option<u8> {
+fn severity_rank(outcome: Outcome) -> Option<u8> {
     match outcome {
         Outcome::Unresolved => Some(0),
         Outcome::Failed | Outcome::Refused => Some(1),
@@ -74,7 +76,11 @@ mod tests {
         );
         let left = vec![
             samples::unmet(),
-            samples::because("package.web", Outcome::NoProvider, "no provider serves `alpine`"),
+            samples::resource_with_reason(
+                "package.web",
+                Outcome::NoProvider,
+                "no provider serves `alpine`",
+            ),
         ];
         insta::assert_snapshot!(cause_text(left).unwrap(), @"`package.web` has no provider: no provider serves `alpine` []");
     }

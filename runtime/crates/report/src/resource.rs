@@ -199,7 +199,7 @@ fn describe_health(health: &HealthReport) -> String {
 }
 
 /// Maximum width to which names are padded, in characters.
-const MAX_COLUMN: usize = 80;
+const MAX_NAME_COLUMN_CHARS: usize = 80;
 
 /// Returns the changed attributes with aligned values, followed by the diffs.
 fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
@@ -215,7 +215,7 @@ fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
         .map(|change| line(&change.attribute).chars().count())
         .max()
         .unwrap_or(0)
-        .min(MAX_COLUMN);
+        .min(MAX_NAME_COLUMN_CHARS);
     // A new object needs no reason for its values.
     let is_explained = resource.action != Action::Create;
     let values = values.into_iter().map(|change| {

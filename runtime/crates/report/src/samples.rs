@@ -145,20 +145,20 @@ pub fn refused() -> ResourceReport {
     }
 }
 
-pub fn because(id: &str, outcome: Outcome, reason: &str) -> ResourceReport {
+pub fn resource_with_reason(id: &str, outcome: Outcome, reason: &str) -> ResourceReport {
     ResourceReport { reason: Some(reason.to_owned()), ..resource(id, outcome, Action::Skip) }
 }
 
 pub fn skipped() -> ResourceReport {
-    because("file.gated", Outcome::Skipped, "`control { if }` is false")
+    resource_with_reason("file.gated", Outcome::Skipped, "`control { if }` is false")
 }
 
 pub fn unmet() -> ResourceReport {
-    because("file.later", Outcome::Unmet, "it requires `file.slow`, which failed")
+    resource_with_reason("file.later", Outcome::Unmet, "it requires `file.slow`, which failed")
 }
 
 pub fn unresolved() -> ResourceReport {
-    because(
+    resource_with_reason(
         "file.open",
         Outcome::Unresolved,
         "run 00112233445566778899aabbccddeeff was interrupted during a change",

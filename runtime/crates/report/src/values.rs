@@ -5,11 +5,11 @@ use runtime_model::description::is_secret_slot;
 use serde_json::Value as Json;
 
 /// Maximum length of a shown value, in characters.
-const MAX_CHARS: usize = 200;
+const MAX_VALUE_CHARS: usize = 200;
 
 /// Returns `value` as JSON on one line, shortened. A sensitive value becomes `(sensitive)`.
 pub fn value(value: &Json) -> String {
-    shortened(&line(&without_secrets(value).to_string()), MAX_CHARS)
+    shortened(&line(&without_secrets(value).to_string()), MAX_VALUE_CHARS)
 }
 
 /// Shortens a SHA-256 digest to 12 digits. Returns other values unchanged.

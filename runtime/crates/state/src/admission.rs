@@ -80,7 +80,7 @@ impl Store {
     /// interrupted change keep theirs.
     ///
     /// # Errors
-    /// - [`StoreError::ClaimConflicts`] if claims conflict. Nothing is then changed.
+    /// - [`ClaimConflicts`] if claims conflict. Nothing is then changed.
     /// - If the run is not recorded, or has ended.
     /// - If the database cannot be written.
     pub fn admit(&mut self, admission: &Admission) -> Result<(), StoreError> {
@@ -270,11 +270,14 @@ fn insert_claims(
             None => forget.execute([owner.as_str(), &resource])?,
         };
     }
-    forget_unheld(connection, owner)
+    delete_unclaimed_declarations(connection, owner)
 }
 
 /// Deletes the declared attributes of the resources of `owner` that no longer hold a claim.
-pub(super) fn forget_unheld(connection: &Connection, owner: &OwnerName) -> rusqlite::Result<()> {
+pub(super) fn delete_unclaimed_declarations(
+    connection: &Connection,
+    owner: &OwnerName,
+) -> rusqlite::Result<()> {
     let sql = "DELETE FROM declared WHERE owner = ?1 AND resource NOT IN (SELECT resource FROM claims WHERE owner = ?1)";
     connection.execute(sql, [owner.as_str()]).map(drop)
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use host_access::PATH;
 use host_access::text::escape;
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Claim, DIRECTORY, REST};
+use runtime_model::catalog::{Claim, DIRECTORY_QUALIFIER, REST_QUALIFIER};
 use runtime_model::ids::{OwnerName, ResourceId};
 use serde_json::Value as Json;
 
@@ -153,7 +153,7 @@ impl ClaimIndex {
         for index in self.overlapping(&requested.claim) {
             let held = &self.held[index];
             let can_share = held.resource == requested.resource
-                || held.claim.leaves_room(&requested.claim)
+                || held.claim.can_coexist_with(&requested.claim)
                 || held.claim.is_object_and_part(&requested.claim);
             if held.owner == requested.owner && can_share {
                 continue;
@@ -178,10 +178,12 @@ impl ClaimIndex {
     fn overlapping<'a>(&'a self, claim: &'a Claim) -> Box<dyn Iterator<Item = usize> + 'a> {
         let of_qualifier =
             |qualifier: &str| self.by_qualifier.get(&(claim.domain.clone(), qualifier.to_owned()));
-        let maps = match (claim.is_on_whole(), claim.domain == PATH) {
+        let maps = match (claim.is_on_whole_object(), claim.domain == PATH) {
             (true, _) => vec![self.all.get(&claim.domain)],
             (false, false) => [&claim.qualifier, "*"].map(of_qualifier).into(),
-            (false, true) => [&claim.qualifier, "*", "", REST, DIRECTORY].map(of_qualifier).into(),
+            (false, true) => [&claim.qualifier, "*", "", REST_QUALIFIER, DIRECTORY_QUALIFIER]
+                .map(of_qualifier)
+                .into(),
         };
         Box::new(maps.into_iter().flatten().flat_map(move |map| overlapping_keys(map, claim)))
     }
@@ -257,7 +259,7 @@ mod tests {
             part(&["file.a", "file.b"]),
             part(&["path", "unit"]),
             prop::sample::select(keys.to_vec()),
-            part(&["", "*", "q", REST]),
+            part(&["", "*", "q", REST_QUALIFIER]),
             desired,
         )
             .prop_map(|(owner, resource, domain, key, qualifier, desired)| {
@@ -312,7 +314,7 @@ mod tests {
     #[test]
     fn rest_of_tree_is_shared_within_owner() {
         let mut index = ClaimIndex::default();
-        index.insert(held("one", "archive.a", "path", "/srv/**", REST, None));
+        index.insert(held("one", "archive.a", "path", "/srv/**", REST_QUALIFIER, None));
         let conflicts = |owner: &str| {
             let mut found = ClaimConflicts::default();
             index.check(&held(owner, "file.b", "path", "/srv/x", "", None), &mut found);

@@ -26,7 +26,7 @@ use super::schema::{DatabaseContent, RootIdentity, check_pages, create, identify
 pub(super) const FILE_NAME: &str = "state.db";
 
 /// Size of the buffer for rewriting the log, in bytes.
-const CHUNK: usize = 256 << 10;
+const WAL_BUFFER_BYTES: usize = 256 << 10;
 
 /// Returns the path of the write-ahead log, as SQLite names it.
 pub(super) fn wal_path(path: &Path) -> PathBuf {
@@ -92,7 +92,7 @@ fn rewrite_wal(log: &Path) -> Result<(), StoreError> {
         Err(Errno::NOENT) => return Ok(()),
         Err(errno) => return Err(failed(errno.into())),
     };
-    let mut bytes = vec![0; CHUNK];
+    let mut bytes = vec![0; WAL_BUFFER_BYTES];
     let mut offset = 0;
     loop {
         let count = file.read_at(&mut bytes, offset).map_err(failed)?;

@@ -13,7 +13,7 @@ use crate::journal::status::{IllegalOrder, IntentId};
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// Another run holds the lock. Exit code 75.
-    #[error("another run{} holds the lock of the state directory `{}`", holder(*pid), show(directory))]
+    #[error("another run{} holds the lock of the state directory `{}`", holder_note(*pid), show(directory))]
     Locked {
         directory: PathBuf,
         /// Process that holds the lock, if known.
@@ -52,7 +52,7 @@ pub enum StoreError {
         /// Root of this run.
         requested: String,
     },
-    #[error("the state in `{}` has format {found}, but this program supports only format {supported}{}", show(directory), open_note(open.as_ref()))]
+    #[error("the state in `{}` has format {found}, but this program supports only format {supported}{}", show(directory), open_work_note(open.as_ref()))]
     OtherVersion {
         directory: PathBuf,
         /// Format of the state.
@@ -178,11 +178,11 @@ pub(super) fn failed(doing: &'static str, path: &Path, error: impl Into<io::Erro
     private_directory::failed(doing, path, error).into()
 }
 
-fn holder(pid: Option<u32>) -> String {
+fn holder_note(pid: Option<u32>) -> String {
     pid.map_or_else(String::new, |pid| format!(" (process {pid})"))
 }
 
-fn open_note(open: Option<&(u64, u64)>) -> String {
+fn open_work_note(open: Option<&(u64, u64)>) -> String {
     match open {
         Some((0, 0)) | None => String::new(),
         Some((intents, obligations)) => {

@@ -74,7 +74,7 @@ fn lock_error_names_holding_process() {
     let base = tempfile::tempdir().unwrap();
     let location = location(base.path());
     let mut holder = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "node::state::hazard_tests::a_run_that_holds_the_lock", "--nocapture"])
+        .args(["--exact", "hazard_tests::a_run_that_holds_the_lock", "--nocapture"])
         .env(HOLD, base.path())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

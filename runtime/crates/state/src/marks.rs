@@ -18,7 +18,7 @@ use super::store::StateView;
 
 /// File that exists while the log belongs to the database. It names the last run that has taken
 /// claims.
-const RUNNING: &str = "running";
+const RUNNING_FILE: &str = "running";
 
 /// Fails if the database or its log existed after the last run, and is missing now.
 pub(super) fn check(directory: &Path, lock: BorrowedFd<'_>) -> Result<(), StoreError> {
@@ -30,7 +30,7 @@ pub(super) fn check(directory: &Path, lock: BorrowedFd<'_>) -> Result<(), StoreE
         return Err(StoreError::Missing { path: database });
     }
     let log = wal_path(&database);
-    if own_file(directory, &directory.join(RUNNING))?.is_some()
+    if own_file(directory, &directory.join(RUNNING_FILE))?.is_some()
         && own_file(directory, &log)?.is_none()
     {
         return Err(StoreError::Missing { path: log });
@@ -42,7 +42,7 @@ pub(super) fn check(directory: &Path, lock: BorrowedFd<'_>) -> Result<(), StoreE
 pub(super) fn check_run(directory: &Path, view: &StateView) -> Result<(), StoreError> {
     let mut bytes = [0; 128];
     let opened = rustix::fs::open(
-        directory.join(RUNNING),
+        directory.join(RUNNING_FILE),
         OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
         Mode::empty(),
     );
@@ -69,7 +69,7 @@ pub(super) struct RunningMark(PathBuf);
 impl RunningMark {
     /// Records that the database and its log exist.
     pub(super) fn begin(directory: &Path, lock: BorrowedFd<'_>) -> Result<Self, StoreError> {
-        let path = directory.join(RUNNING);
+        let path = directory.join(RUNNING_FILE);
         let write = || match rustix::fs::fstat(lock)?.st_size {
             0 => rustix::io::pwrite(lock, b"\n", 0).and_then(|_| rustix::fs::fsync(lock)),
             _ => Ok(()),

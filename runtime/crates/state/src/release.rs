@@ -174,7 +174,7 @@ impl Store {
         for held in &released.claims {
             release_claim(&mut batch, release, held)?;
         }
-        super::admission::forget_unheld(batch.connection(), owner)
+        super::admission::delete_unclaimed_declarations(batch.connection(), owner)
             .map_err(batch.failed("release claims"))?;
         for open in failed {
             batch.resolve(

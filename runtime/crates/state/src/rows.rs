@@ -19,7 +19,7 @@ where
 {
     row.get::<_, String>(column)?
         .parse()
-        .map_err(|error| unreadable(row, column, Type::Text, error))
+        .map_err(|error| conversion_error(row, column, Type::Text, error))
 }
 
 /// Same as `parsed`, for a column that may be null.
@@ -28,7 +28,7 @@ where
     T: FromStr<Err: Error + Send + Sync + 'static>,
 {
     let text: Option<String> = row.get(column)?;
-    text.map(|text| text.parse().map_err(|error| unreadable(row, column, Type::Text, error)))
+    text.map(|text| text.parse().map_err(|error| conversion_error(row, column, Type::Text, error)))
         .transpose()
 }
 
@@ -44,7 +44,7 @@ pub(super) fn word<T>(
     parse: fn(&str) -> Option<T>,
 ) -> rusqlite::Result<T> {
     let word: String = row.get(column)?;
-    parse(&word).ok_or_else(|| unreadable(row, column, Type::Text, UnknownWord(word)))
+    parse(&word).ok_or_else(|| conversion_error(row, column, Type::Text, UnknownWord(word)))
 }
 
 /// Reads JSON and keeps its text.
@@ -63,7 +63,7 @@ pub(super) fn canonical_json_or_null(
 
 fn checked_json(row: &Row<'_>, column: &str, text: String) -> rusqlite::Result<CanonicalJson> {
     let is_json = serde_json::from_str::<IgnoredAny>(&text);
-    is_json.map_err(|error| unreadable(row, column, Type::Text, error))?;
+    is_json.map_err(|error| conversion_error(row, column, Type::Text, error))?;
     Ok(CanonicalJson::from_canonical(text))
 }
 
@@ -79,7 +79,8 @@ pub(super) fn read_or_null<T: DeserializeOwned>(
 ) -> rusqlite::Result<Option<T>> {
     let text: Option<String> = row.get(column)?;
     text.map(|text| {
-        serde_json::from_str(&text).map_err(|error| unreadable(row, column, Type::Text, error))
+        serde_json::from_str(&text)
+            .map_err(|error| conversion_error(row, column, Type::Text, error))
     })
     .transpose()
 }
@@ -89,7 +90,7 @@ pub(super) fn canonical(json: &Json) -> rusqlite::Result<String> {
     canonical::text(json).map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))
 }
 
-fn unreadable(
+fn conversion_error(
     row: &Row<'_>,
     column: &str,
     kind: Type,

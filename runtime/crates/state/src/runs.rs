@@ -96,7 +96,7 @@ pub struct RunRecord {
 }
 
 /// Query for a [`RunRecord`]. The caller adds a condition and an order.
-const RUN_RECORDS: &str = "SELECT run, kind, runs.owner AS owner, bundle, began_at, ended_at, ending, summary \
+const SELECT_RUN_RECORDS: &str = "SELECT run, kind, runs.owner AS owner, bundle, began_at, ended_at, ending, summary \
      FROM runs LEFT JOIN receipts USING (receipt) LEFT JOIN reports USING (run)";
 
 impl StateView {
@@ -138,8 +138,10 @@ impl StateView {
         values: &[&dyn ToSql],
     ) -> Result<Vec<RunRecord>, StoreError> {
         let failed = self.failed("read runs");
-        let mut statement =
-            self.connection.prepare(&format!("{RUN_RECORDS} {condition}")).map_err(&failed)?;
+        let mut statement = self
+            .connection
+            .prepare(&format!("{SELECT_RUN_RECORDS} {condition}"))
+            .map_err(&failed)?;
         let rows = statement.query_map(values, run_record).map_err(&failed)?;
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }

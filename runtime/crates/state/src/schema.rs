@@ -19,7 +19,7 @@ pub const FORMAT_VERSION: u32 = 6;
 /// SQLite's `application_id` of a state database: `rnst`.
 const APPLICATION_ID: i64 = 0x726e_7374;
 
-const TABLES: &str = include_str!("schema.sql");
+const SCHEMA_SQL: &str = include_str!("schema.sql");
 
 /// Identity of the root that a state directory describes.
 ///
@@ -66,7 +66,7 @@ impl RootIdentity {
         &self.path
     }
 
-    fn is(&self, other: &Self) -> bool {
+    fn is_same_root(&self, other: &Self) -> bool {
         let is_moved = self.inside.is_some() && self.inside == other.inside;
         is_moved
             || self.path == other.path && (self.inode == other.inode || self.path == Path::new("/"))
@@ -138,7 +138,7 @@ fn open_work(connection: &Connection) -> Option<(u64, u64)> {
 /// Turns a new database into the state database of `root`, in one commit.
 pub(super) fn create(connection: &mut Connection, root: &RootIdentity) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Exclusive)?;
-    transaction.execute_batch(TABLES)?;
+    transaction.execute_batch(SCHEMA_SQL)?;
     transaction.execute(
         "INSERT INTO binding (only, root, device, inode, inside, machine, policy, id) \
          VALUES (1, ?1, ?2, ?3, ?4, ?5, 0, lower(hex(randomblob(16))))",
@@ -158,7 +158,7 @@ pub(super) fn create(connection: &mut Connection, root: &RootIdentity) -> rusqli
 /// Returns an empty state in memory, without a root.
 pub(super) fn in_memory() -> rusqlite::Result<Connection> {
     let connection = Connection::open_in_memory()?;
-    connection.execute_batch(TABLES)?;
+    connection.execute_batch(SCHEMA_SQL)?;
     Ok(connection)
 }
 
@@ -193,7 +193,7 @@ pub(super) fn verify(
     let bound = bound_root(connection)
         .map_err(&failed)?
         .ok_or_else(|| damaged("the identity of the root is missing"))?;
-    if bound.is(root) {
+    if bound.is_same_root(root) {
         return Ok(());
     }
     Err(StoreError::OtherRoot {

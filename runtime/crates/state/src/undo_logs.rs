@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::error::StoreError;
 
 /// File in the directory of a log that says that its undo has ended: `true` if no step failed.
-const ENDED: &str = "ended";
+const UNDO_ENDED_FILE: &str = "ended";
 
 /// First entry of a log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,7 +100,7 @@ impl UndoLogs {
         let stored = |(_, directory): (u64, PathBuf)| {
             Some(StoredLog {
                 header: Log::header(&directory)?,
-                has_succeeded: read_json(&directory.join(ENDED)),
+                has_succeeded: read_json(&directory.join(UNDO_ENDED_FILE)),
                 directory,
             })
         };
@@ -123,7 +123,7 @@ impl UndoLogs {
 
     /// Notes that the undo with the log in `directory` has ended.
     pub fn end_undo(directory: &Path, has_succeeded: bool) -> Result<(), StoreError> {
-        write_json(&directory.join(ENDED), &has_succeeded)
+        write_json(&directory.join(UNDO_ENDED_FILE), &has_succeeded)
     }
 
     /// Removes one log with its old contents.

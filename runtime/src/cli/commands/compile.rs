@@ -26,7 +26,7 @@ pub(super) fn run(
     let remark = format!(
         "compiled `{}` to `{output}`: {}\n{}",
         summary.owner,
-        contents(&summary),
+        contents_summary(&summary),
         empty_manifest_warning(&summary)
     );
     let mut data = fields(&summary);
@@ -35,7 +35,7 @@ pub(super) fn run(
 }
 
 /// Returns a summary of the bundle's contents on one line.
-pub(super) fn contents(summary: &CompileSummary) -> String {
+pub(super) fn contents_summary(summary: &CompileSummary) -> String {
     let mut parts = vec![count(summary.resources, "resource")];
     if summary.deferred > 0 {
         parts.push(format!("{} of them evaluated on the node", summary.deferred));
@@ -98,15 +98,15 @@ mod tests {
                 ComponentDigest::from_bytes([2; 32]),
             )]),
         };
-        assert_eq!(contents(&summary), "1 resource, 2 assets, 1 module, 200 KiB");
+        assert_eq!(contents_summary(&summary), "1 resource, 2 assets, 1 module, 200 KiB");
         summary.deferred = 1;
         assert_eq!(
-            contents(&summary),
+            contents_summary(&summary),
             "1 resource, 1 of them evaluated on the node, 2 assets, 1 module, 200 KiB"
         );
         summary.secrets = 1;
         assert_eq!(
-            contents(&summary),
+            contents_summary(&summary),
             "1 resource, 1 of them evaluated on the node, 2 assets, 1 secret, 1 module, 200 KiB"
         );
     }

@@ -12,7 +12,7 @@ use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 
 /// Maximum number of files that are listed for a repository.
-const MAX_LISTED: usize = 10;
+const MAX_LISTED_FILES: usize = 10;
 
 pub(super) fn run(
     args: &FetchArgs,
@@ -27,7 +27,7 @@ pub(super) fn run(
         let word = if one.is_new { "fetched  " } else { "unchanged" };
         text += &format!("{word}  {}  {commit}\n", line(&one.source));
         text.extend(
-            one.left_out.iter().take(MAX_LISTED).map(|path| {
+            one.left_out.iter().take(MAX_LISTED_FILES).map(|path| {
                 format!("           left out: {}, a link or a submodule\n", line(path))
             }),
         );

@@ -24,7 +24,7 @@ use crate::cli::output::CommandResult;
 const STANDARD_INPUT: &str = "-";
 
 /// Maximum depth of directories.
-const MAX_DEPTH: usize = 32;
+const MAX_DIRECTORY_DEPTH: usize = 32;
 
 pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CliError> {
     if args.paths.len() > 1 && args.paths.iter().any(|path| is_standard_input(path)) {
@@ -36,7 +36,7 @@ pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CliError> {
     }
     let mut paths = Vec::new();
     for path in &args.paths {
-        add(path, 0, &mut paths)?;
+        collect_manifests(path, 0, &mut paths)?;
     }
     let (mut changed, mut errors, mut sources) = (Vec::new(), Vec::new(), SourceTexts::default());
     for path in paths {
@@ -96,16 +96,16 @@ fn read(path: &Path) -> Result<String, CliError> {
 
 /// Adds a file, or the manifests in a directory and its subdirectories. Leaves out hidden ones and
 /// links.
-fn add(path: &Path, depth: usize, into: &mut Vec<PathBuf>) -> Result<(), CliError> {
+fn collect_manifests(path: &Path, depth: usize, into: &mut Vec<PathBuf>) -> Result<(), CliError> {
     if !path.is_dir() {
         into.push(path.to_owned());
         return Ok(());
     }
     for name in files::names(path)?.iter().filter(|name| !name.starts_with('.')) {
         let inner = files::within(path, name);
-        let is_directory = inner.is_dir() && !inner.is_symlink() && depth < MAX_DEPTH;
+        let is_directory = inner.is_dir() && !inner.is_symlink() && depth < MAX_DIRECTORY_DEPTH;
         if is_directory || inner.is_file() && name.ends_with(".hcl") {
-            add(&inner, depth + 1, into)?;
+            collect_manifests(&inner, depth + 1, into)?;
         }
     }
     Ok(())

@@ -123,7 +123,7 @@ impl Connection {
         })
     }
 
-    fn to<'h>(&'h self, host: &'h Host) -> RemoteHost<'h> {
+    fn remote_host<'h>(&'h self, host: &'h Host) -> RemoteHost<'h> {
         let sudo_password = self.sudo_password.as_deref().map(String::as_str);
         RemoteHost {
             destination: &host.address,
@@ -156,7 +156,11 @@ pub(super) fn run(
     let runner = HostRunner {
         args,
         command,
-        options: apply.into_iter().flat_map(forwarded_to_apply).chain(forwarded(args)).collect(),
+        options: apply
+            .into_iter()
+            .flat_map(forwarded_apply_options)
+            .chain(forwarded_options(args))
+            .collect(),
         confirm_within: apply.and_then(|apply| apply.confirm),
         asks: apply.is_some_and(|apply| !(apply.yes || apply.noop || apply.health_only))
             && question::can_ask(environment, output),
@@ -221,7 +225,7 @@ pub(super) fn query(
     let (mut exits, mut remarks) = (Vec::new(), String::new());
     for host in &hosts {
         let (exit, answer, remark): (_, String, String) =
-            match connection.to(host).query(&arguments) {
+            match connection.remote_host(host).query(&arguments) {
                 Ok(ProcessOutput { status, stdout, stderr }) => {
                     (Exit::of_status(status), text(&stdout), text(&stderr))
                 }
@@ -272,7 +276,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Returns the options that have the same meaning on a host.
-fn forwarded(args: &RunArgs) -> Vec<String> {
+fn forwarded_options(args: &RunArgs) -> Vec<String> {
     let flags = [
         ("--again", args.again),
         ("--allow-older", args.allow_older),
@@ -284,7 +288,7 @@ fn forwarded(args: &RunArgs) -> Vec<String> {
     flags.chain(args.parallelism.map(|count| format!("--parallelism={count}"))).collect()
 }
 
-fn forwarded_to_apply(args: &ApplyArgs) -> Vec<String> {
+fn forwarded_apply_options(args: &ApplyArgs) -> Vec<String> {
     let flags = [
         ("--noop", args.noop),
         ("--health-only", args.health_only),
@@ -297,7 +301,7 @@ fn forwarded_to_apply(args: &ApplyArgs) -> Vec<String> {
 
 impl HostRunner<'_> {
     /// Plans on the host, and asks if that plan deletes or replaces something.
-    fn ask_first(
+    fn confirm_destructive_plan(
         &self,
         host: &RemoteHost<'_>,
         name: &str,
@@ -305,7 +309,8 @@ impl HostRunner<'_> {
     ) -> Result<(), CliError> {
         let failed = |source| CliError::Read { path: self.args.subject.clone(), source };
         let start = bundle.stream_position().map_err(failed)?;
-        let plan = host.run("plan", bundle.try_clone().map_err(failed)?, &forwarded(self.args))?;
+        let plan =
+            host.run("plan", bundle.try_clone().map_err(failed)?, &forwarded_options(self.args))?;
         bundle.seek(SeekFrom::Start(start)).map_err(failed)?;
         let Some(plan) = plan.report.ok().filter(question::destroys) else { return Ok(()) };
         let report_style = ReportStyle { palette: self.output.palette(), details: false };
@@ -385,10 +390,10 @@ impl HostRunner<'_> {
             }
             HostPayload::Bundle { audience, .. } => audience,
         };
-        if !target.is_in(audience) {
+        if !target.is_in_audience(audience) {
             return Err(RemoteError::OtherAudience { audience: audience.to_vec() }.into());
         }
-        let host = self.connection.to(target);
+        let host = self.connection.remote_host(target);
         let facts = host.facts()?;
         let (bundle, warnings) = match &self.subject {
             HostPayload::Manifest(manifest) => {
@@ -418,7 +423,7 @@ impl HostRunner<'_> {
             }
         });
         if self.asks {
-            self.ask_first(&host, &target.name, &bundle)?;
+            self.confirm_destructive_plan(&host, &target.name, &bundle)?;
         }
         let run = host.run(self.command, bundle, &self.options);
         // A resource may ask for a confirmation too. The node then knows the time, and refuses one
@@ -427,7 +432,7 @@ impl HostRunner<'_> {
             .as_ref()
             .is_ok_and(|run| run.report.as_ref().is_ok_and(|report| report.awaits_confirmation));
         let run = match self.confirm_within.or(is_awaited.then_some(Duration::from_secs(60))) {
-            Some(within) => host.confirmed(run, within),
+            Some(within) => host.confirm_apply(run, within),
             None => run,
         };
         if notes.len() == 0 {

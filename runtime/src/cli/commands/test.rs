@@ -19,7 +19,7 @@ use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
 /// End of the names of test files.
-const ENDING: &str = ".test.hcl";
+const TEST_FILE_SUFFIX: &str = ".test.hcl";
 
 pub(super) fn run(
     args: &TestArgs,
@@ -42,7 +42,7 @@ pub(super) fn run(
         }
         for result in &results {
             failed += usize::from(!result.failures.is_empty());
-            text += &rendered(result);
+            text += &render_result(result);
             let failures = result
                 .failures
                 .iter()
@@ -66,7 +66,7 @@ pub(super) fn run(
     Ok(CommandResult { exit, ..CommandResult::data(text, json!({ "tests": tests })) })
 }
 
-fn rendered(result: &TestResult) -> String {
+fn render_result(result: &TestResult) -> String {
     let word = if result.failures.is_empty() { "passed" } else { "FAILED" };
     let failures =
         result.failures.iter().map(|(span, message)| format!("    {span}: {}\n", line(message)));
@@ -75,7 +75,8 @@ fn rendered(result: &TestResult) -> String {
 
 /// Returns the manifest that a test file tests.
 fn manifest_of(directory: &Path, file: &str) -> Option<PathBuf> {
-    let manifest = files::within(directory, &format!("{}.hcl", file.strip_suffix(ENDING)?));
+    let manifest =
+        files::within(directory, &format!("{}.hcl", file.strip_suffix(TEST_FILE_SUFFIX)?));
     Some(if manifest.is_file() { manifest } else { directory.to_owned() })
 }
 

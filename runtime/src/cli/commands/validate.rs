@@ -20,13 +20,13 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     if context::is_manifest(&args.subject) {
-        manifest(&args.subject, &args.options, environment, output)
+        validate_manifest(&args.subject, &args.options, environment, output)
     } else {
-        bundle(&args.subject, &args.options)
+        validate_bundle(&args.subject, &args.options)
     }
 }
 
-fn manifest(
+fn validate_manifest(
     path: &Path,
     options: &CompileOptions,
     environment: &Environment,
@@ -38,12 +38,12 @@ fn manifest(
     let text = format!(
         "`{}` is valid: {}\n",
         line(&path.display().to_string()),
-        compile::contents(&summary)
+        compile::contents_summary(&summary)
     ) + &compile::empty_manifest_warning(&summary);
     Ok(CommandResult::remark(text, json!({ "manifest": compile::fields(&summary) })))
 }
 
-fn bundle(path: &Path, options: &CompileOptions) -> Result<CommandResult, CliError> {
+fn validate_bundle(path: &Path, options: &CompileOptions) -> Result<CommandResult, CliError> {
     if options.inputs.has_any() || options.target.is_some() {
         return Err(context::unused_inputs(path));
     }

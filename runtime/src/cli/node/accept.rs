@@ -42,7 +42,7 @@ pub(super) fn run(
         ));
     }
     let before = files::read_manifest(manifest)?;
-    let after = edited(args, &before, &observed)?;
+    let after = edited_manifest(args, &before, &observed)?;
     let name = line(&manifest.display().to_string());
     let diff =
         TextDiff::from_lines(&before, &after).unified_diff().header(&name, &name).to_string();
@@ -55,7 +55,11 @@ pub(super) fn run(
 }
 
 /// Returns the text of the manifest with the values of the node.
-fn edited(args: &AcceptArgs, text: &str, observed: &ObservedResource) -> Result<String, CliError> {
+fn edited_manifest(
+    args: &AcceptArgs,
+    text: &str,
+    observed: &ObservedResource,
+) -> Result<String, CliError> {
     let AcceptArgs { manifest, resource, .. } = args;
     if observed.outcome != Outcome::WouldChange {
         return Err(usage_error(

@@ -17,7 +17,7 @@ pub(super) fn run(args: &FactsArgs) -> Result<CommandResult, CliError> {
             let all = facts.all();
             Ok(CommandResult::data(format!("{all:#}\n"), json!({ "facts": all })))
         }
-        Some(query) => answer(&queried_group(&facts, query), query),
+        Some(query) => query_result(&queried_group(&facts, query), query),
     }
 }
 
@@ -31,7 +31,7 @@ fn queried_group(facts: &Facts, query: &str) -> Json {
     }
 }
 
-fn answer(facts: &Json, query: &str) -> Result<CommandResult, CliError> {
+fn query_result(facts: &Json, query: &str) -> Result<CommandResult, CliError> {
     let value = lookup(facts, query)?;
     let text = match value {
         Json::String(text) => line(text),
@@ -43,7 +43,7 @@ fn answer(facts: &Json, query: &str) -> Result<CommandResult, CliError> {
 fn lookup<'a>(facts: &'a Json, query: &str) -> Result<&'a Json, CliError> {
     let mut found = facts;
     for name in query.split('.') {
-        found = member(found, name).ok_or_else(|| unknown(query, found, name))?;
+        found = member(found, name).ok_or_else(|| unknown_fact_error(query, found, name))?;
     }
     Ok(found)
 }
@@ -55,7 +55,7 @@ fn member<'a>(value: &'a Json, name: &str) -> Option<&'a Json> {
     }
 }
 
-fn unknown(query: &str, within: &Json, name: &str) -> CliError {
+fn unknown_fact_error(query: &str, within: &Json, name: &str) -> CliError {
     let names = within.as_object().into_iter().flatten().map(|(known, _)| known.as_str());
     let hint = suggest::one_of(name, names)
         .unwrap_or_else(|| "run `runtime facts` to list all facts".to_owned());
@@ -72,13 +72,13 @@ mod tests {
 
     #[test]
     fn query_prints_text_without_quotes() {
-        let text = |query| answer(&facts(), query).unwrap().text;
+        let text = |query| query_result(&facts(), query).unwrap().text;
         assert_eq!(text("os.family"), "debian\n");
         assert_eq!(text("cpus"), "4\n");
         assert_eq!(text("addresses.0"), "::1\n");
         assert_eq!(text("addresses"), "[\n  \"::1\"\n]\n");
         assert_eq!(
-            answer(&facts(), "os.family").unwrap().data,
+            query_result(&facts(), "os.family").unwrap().data,
             json!({ "query": "os.family", "value": "debian" })
         );
     }
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn unknown_fact_suggests_names() {
         let hint = |query| {
-            let error = answer(&facts(), query).unwrap_err();
+            let error = query_result(&facts(), query).unwrap_err();
             assert_eq!(error.exit().code(), 64);
             error.hint().unwrap()
         };

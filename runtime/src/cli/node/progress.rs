@@ -14,10 +14,10 @@ use crate::cli::observe::bar;
 use crate::cli::output::CommandOutput;
 
 /// Interval at which the bar updates the elapsed time.
-const TICK: Duration = Duration::from_millis(250);
+const TICK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Maximum number of active resources that the bar names.
-const MAX_NAMES: usize = 3;
+const MAX_ACTIVE_NAMES: usize = 3;
 
 /// Reports the progress of one run.
 pub struct RunProgress<'a> {
@@ -48,10 +48,10 @@ impl<'a> RunProgress<'a> {
 fn active_names(active: &[ResourceId]) -> String {
     let names: Vec<String> = active
         .iter()
-        .take(MAX_NAMES)
+        .take(MAX_ACTIVE_NAMES)
         .map(|id| host_access::terminal::line(&id.to_string()))
         .collect();
-    match active.len().saturating_sub(MAX_NAMES) {
+    match active.len().saturating_sub(MAX_ACTIVE_NAMES) {
         0 => names.join(", "),
         more => format!("{} and {more} more", names.join(", ")),
     }
@@ -64,7 +64,7 @@ impl Drop for RunProgress<'_> {
 }
 
 impl RunObserver for RunProgress<'_> {
-    fn begun(&self, total: usize) {
+    fn run_started(&self, total: usize) {
         self.output.record("begun", || [("command", json!(self.command)), ("total", json!(total))]);
         if let Ok(style) =
             ProgressStyle::with_template("{prefix} [{bar:24}] {pos}/{len} {elapsed} {wide_msg}")
@@ -74,7 +74,7 @@ impl RunObserver for RunProgress<'_> {
         self.bar.set_length(total as u64);
         self.bar.set_prefix(self.command.to_owned());
         if !self.bar.is_hidden() {
-            self.bar.enable_steady_tick(TICK);
+            self.bar.enable_steady_tick(TICK_INTERVAL);
         }
     }
 
@@ -83,7 +83,7 @@ impl RunObserver for RunProgress<'_> {
         self.update_active(|active| active.push(id.clone()));
     }
 
-    fn resource(&self, resource: &ResourceReport) {
+    fn resource_finished(&self, resource: &ResourceReport) {
         self.output
             .record("resource", || [("resource", runtime_report::resource_record(resource))]);
         tracing::info!(resource = %resource.id, outcome = resource.outcome.as_str(), "finished");

@@ -23,10 +23,10 @@ pub(super) fn run(
         Some(bundle) => recovery.map_err(CliError::with_bundle(bundle))?,
         None => recovery?,
     };
-    Ok(answer(&recovery))
+    Ok(command_result(&recovery))
 }
 
-fn answer(recovery: &Recovery) -> CommandResult {
+fn command_result(recovery: &Recovery) -> CommandResult {
     let mut lines: Vec<String> =
         recovery.recovered.iter().map(|id| format!("{id}: recovered")).collect();
     for (id, open) in &recovery.unresolved {
@@ -59,7 +59,8 @@ mod tests {
             has_leftover: false,
         };
         let unresolved = BTreeMap::from([("file.b".parse().unwrap(), open)]);
-        let left = answer(&Recovery { recovered: vec!["file.a".parse().unwrap()], unresolved });
+        let left =
+            command_result(&Recovery { recovered: vec!["file.a".parse().unwrap()], unresolved });
         insta::assert_snapshot!(left.text, @r#"
         file.a: recovered
         file.b: unresolved: it cannot\u{1b} say
@@ -67,7 +68,7 @@ mod tests {
         recover: 1 recovered, 1 unresolved
         "#);
         assert_eq!(left.exit, Exit::Unresolved);
-        let none = answer(&Recovery { recovered: Vec::new(), unresolved: BTreeMap::new() });
+        let none = command_result(&Recovery { recovered: Vec::new(), unresolved: BTreeMap::new() });
         assert_eq!(
             (none.text.as_str(), none.exit),
             ("recover: 0 recovered, 0 unresolved\n", Exit::Done)

@@ -24,10 +24,10 @@ pub(super) fn run(
         object: args.object.clone(),
         noop: args.noop,
     };
-    Ok(answer(&request, &runtime_node::release(&request)?))
+    Ok(command_result(&request, &runtime_node::release(&request)?))
 }
 
-fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> CommandResult {
+fn command_result(request: &ReleaseRequest, summary: &ReleaseSummary) -> CommandResult {
     let (owner, released) = (&request.owner, &summary.released);
     let lapsed = |owed: &OpenObligation| json!({ "subscriber": owed.subscriber, "because_of": owed.because_of });
     let data = json!({

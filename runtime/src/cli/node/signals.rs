@@ -12,7 +12,7 @@ use signal_hook::low_level::emulate_default_handler;
 
 use crate::cli::exit::Exit;
 
-const NOTE: &str =
+const INTERRUPT_NOTICE: &str =
     "interrupted: the resources in progress finish first; interrupt again to end their commands\n";
 
 /// True while signals end the process at once, although they are forwarded.
@@ -55,7 +55,7 @@ impl Interruptions {
                     0 => {
                         noted.store(signal, Ordering::SeqCst);
                         // The terminal may be gone.
-                        let _ = io::stderr().write_all(NOTE.as_bytes());
+                        let _ = io::stderr().write_all(INTERRUPT_NOTICE.as_bytes());
                     }
                     1 => {}
                     _ => drop(emulate_default_handler(signal)),

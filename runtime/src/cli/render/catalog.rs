@@ -14,7 +14,7 @@ use super::{count, reason, table};
 
 /// Returns the catalog of `bundle` as text.
 pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String {
-    let mut lines = table(&head(bundle, catalog), "");
+    let mut lines = table(&header_rows(bundle, catalog), "");
     lines.push(String::new());
     lines.push("modules".to_owned());
     let module = |(name, module): (&_, &CatalogModule)| {
@@ -59,7 +59,7 @@ pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String
     lines.join("\n") + "\n"
 }
 
-fn head(bundle: &BundleDigest, catalog: &Catalog) -> Vec<Vec<String>> {
+fn header_rows(bundle: &BundleDigest, catalog: &Catalog) -> Vec<Vec<String>> {
     let audience = match catalog.audience.as_slice() {
         [] => "any".to_owned(),
         names => names.iter().map(|name| line(name)).collect::<Vec<_>>().join(", "),

@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 use super::{count, table};
 
 /// Maximum length of a shown input, in characters.
-const MAX_INPUT: usize = 300;
+const MAX_INPUT_CHARS: usize = 300;
 
 /// Arguments for the command that reproduces a finding.
 #[derive(Debug, Clone, Copy)]
@@ -55,7 +55,7 @@ pub(in crate::cli) fn render(
             RuleVerdict::NotApplicable(_) => palette.dim,
         };
         let _ = writeln!(text, "{style}{row}{style:#}");
-        findings(rule, reproduce_args, &mut text);
+        write_findings(rule, reproduce_args, &mut text);
     }
     text + "\n" + &totals(report) + "\n"
 }
@@ -81,7 +81,7 @@ fn row(rule: &RuleReport) -> Vec<String> {
     vec![verdict.to_owned(), rule.rule.id().to_owned(), explanation]
 }
 
-fn findings(rule: &RuleReport, reproduce_args: &ReproduceArgs<'_>, text: &mut String) {
+fn write_findings(rule: &RuleReport, reproduce_args: &ReproduceArgs<'_>, text: &mut String) {
     for finding in &rule.findings {
         let sample =
             finding.sample.as_ref().map(|name| format!(" [{}]", line(name))).unwrap_or_default();
@@ -101,7 +101,7 @@ fn findings(rule: &RuleReport, reproduce_args: &ReproduceArgs<'_>, text: &mut St
 
 fn display_input(finding: &Finding) -> Option<String> {
     let input = finding.input.as_ref().filter(|input| !input.is_null())?;
-    Some(shortened(&line(&input.to_string()), MAX_INPUT))
+    Some(shortened(&line(&input.to_string()), MAX_INPUT_CHARS))
 }
 
 fn totals(report: &CheckReport) -> String {

@@ -92,7 +92,7 @@ pub(super) fn attribute_lines(attributes: &[Attribute], indent: &str) -> Vec<Str
     let row = |attribute: &Attribute| {
         vec![line(&attribute.name), line(&attribute.attribute_type.to_string()), flags(attribute)]
     };
-    documented(
+    table_with_docs(
         &attributes
             .iter()
             .map(|attribute| (row(attribute), attribute.doc.as_str()))
@@ -102,7 +102,7 @@ pub(super) fn attribute_lines(attributes: &[Attribute], indent: &str) -> Vec<Str
 }
 
 /// Returns the rows of a table, each followed by its documentation.
-fn documented(rows: &[(Vec<String>, &str)], indent: &str) -> Vec<String> {
+fn table_with_docs(rows: &[(Vec<String>, &str)], indent: &str) -> Vec<String> {
     let heads = table(&rows.iter().map(|(row, _)| row.clone()).collect::<Vec<_>>(), indent);
     let docs = rows.iter().map(|(_, doc)| format!("{indent}    {}", line(doc)));
     heads.into_iter().zip(docs).flat_map(|(head, doc)| [head, doc]).collect()
@@ -137,7 +137,7 @@ fn output_lines(outputs: &[Output]) -> Vec<String> {
     };
     let rows: Vec<_> = outputs.iter().map(|output| (row(output), output.doc.as_str())).collect();
     let mut lines = vec![String::new(), "outputs, known after apply".to_owned()];
-    lines.extend(documented(&rows, "  "));
+    lines.extend(table_with_docs(&rows, "  "));
     lines
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use runtime_model::report::Summary;
-use runtime_node::of_milliseconds;
+use runtime_node::unix_ms_to_rfc3339;
 use runtime_report::{Palette, counts, duration};
 use runtime_state::{RunEnding, RunRecord};
 use serde_json::{Value as Json, json};
@@ -15,7 +15,7 @@ use super::table;
 const ID_CHARS: usize = 12;
 
 /// Outcome of a run without a recorded end.
-const LOST: &str = "lost";
+const LOST_OUTCOME: &str = "lost";
 
 /// Returns the runs as a table.
 pub(in crate::cli) fn render(runs: &[RunRecord], palette: &Palette) -> String {
@@ -31,8 +31,8 @@ pub(in crate::cli) fn render(runs: &[RunRecord], palette: &Palette) -> String {
 fn row(record: &RunRecord) -> Vec<String> {
     vec![
         record.run.as_str()[..ID_CHARS].to_owned(),
-        began(record),
-        took(record).map_or_else(|| "-".to_owned(), duration),
+        start_time_text(record),
+        run_duration(record).map_or_else(|| "-".to_owned(), duration),
         record.kind.to_string(),
         record.owner.as_ref().map_or_else(|| "-".to_owned(), ToString::to_string),
         outcome(record).to_owned(),
@@ -46,20 +46,20 @@ fn summary(of: &Summary) -> String {
 }
 
 /// Returns the time at which a run started.
-pub(super) fn began(record: &RunRecord) -> String {
-    of_milliseconds(record.began_at).unwrap_or_else(|| "-".to_owned())
+pub(super) fn start_time_text(record: &RunRecord) -> String {
+    unix_ms_to_rfc3339(record.began_at).unwrap_or_else(|| "-".to_owned())
 }
 
 /// Returns the duration of a run. `None` if the run did not end, or the clock was set back during
 /// it.
-pub(super) fn took(record: &RunRecord) -> Option<Duration> {
+pub(super) fn run_duration(record: &RunRecord) -> Option<Duration> {
     let milliseconds = record.ended_at?.checked_sub(record.began_at)?;
     u64::try_from(milliseconds).ok().map(Duration::from_millis)
 }
 
 /// Returns the outcome of a run in one word.
 pub(super) fn outcome(record: &RunRecord) -> &'static str {
-    record.ending.map_or(LOST, RunEnding::as_str)
+    record.ending.map_or(LOST_OUTCOME, RunEnding::as_str)
 }
 
 /// Returns a run as JSON.
@@ -70,9 +70,9 @@ pub(in crate::cli) fn fields(record: &RunRecord) -> Json {
         "owner": record.owner,
         "bundle": record.bundle,
         "outcome": outcome(record),
-        "began": of_milliseconds(record.began_at),
-        "ended": record.ended_at.and_then(of_milliseconds),
-        "took_ms": took(record).map(|took| u64::try_from(took.as_millis()).unwrap_or(u64::MAX)),
+        "began": unix_ms_to_rfc3339(record.began_at),
+        "ended": record.ended_at.and_then(unix_ms_to_rfc3339),
+        "took_ms": run_duration(record).map(|took| u64::try_from(took.as_millis()).unwrap_or(u64::MAX)),
         "counts": record.summary,
     })
 }
@@ -135,8 +135,8 @@ pub(super) mod tests {
     #[test]
     fn clock_set_back_hides_duration() {
         let back = RunRecord { ended_at: Some(1), ..applied() };
-        assert_eq!(took(&back), None);
+        assert_eq!(run_duration(&back), None);
         assert_eq!(fields(&back)["took_ms"], Json::Null);
-        assert_eq!(began(&RunRecord { began_at: i64::MAX, ..applied() }), "-");
+        assert_eq!(start_time_text(&RunRecord { began_at: i64::MAX, ..applied() }), "-");
     }
 }

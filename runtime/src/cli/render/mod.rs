@@ -30,7 +30,7 @@ fn reason(reason: &EdgeReason) -> String {
 }
 
 /// Maximum width to which cells are padded, in characters.
-const MAX_COLUMN: usize = 200;
+const MAX_COLUMN_CHARS: usize = 200;
 
 /// Returns the rows as lines with aligned columns.
 pub(super) fn table(rows: &[Vec<String>], indent: &str) -> Vec<String> {
@@ -42,7 +42,8 @@ pub(super) fn table(rows: &[Vec<String>], indent: &str) -> Vec<String> {
             .max()
             .unwrap_or(0)
     };
-    let widths: Vec<usize> = (0..columns).map(|column| width(column).min(MAX_COLUMN)).collect();
+    let widths: Vec<usize> =
+        (0..columns).map(|column| width(column).min(MAX_COLUMN_CHARS)).collect();
     let padded = |row: &Vec<String>| {
         let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
         format!("{indent}{}", cells.collect::<Vec<_>>().join("  ")).trim_end().to_owned()

@@ -7,11 +7,11 @@ use runtime_state::journal::{JournalEntry, JournalEvent};
 use runtime_state::{HeldClaim, RunEnding};
 use serde_json::{Value as Json, json};
 
-use super::history::{began, outcome, took};
+use super::history::{outcome, run_duration, start_time_text};
 use super::{count, history};
 
 /// Maximum length of the cause at the top, in characters. Its resource shows the full text.
-const CAUSE_CHARS: usize = 400;
+const MAX_CAUSE_CHARS: usize = 400;
 
 /// Reason why a run did not succeed.
 struct Cause {
@@ -27,7 +27,7 @@ pub(in crate::cli) fn render(run: &RunOnRecord, report_style: &ReportStyle) -> S
         let style = report_style.palette.error;
         lines.push(format!(
             "{style}cause:{style:#} {}",
-            shortened(&line(&cause.message), CAUSE_CHARS)
+            shortened(&line(&cause.message), MAX_CAUSE_CHARS)
         ));
         let style = report_style.palette.hint;
         lines.extend(
@@ -63,8 +63,8 @@ fn times(run: &RunOnRecord) -> String {
     let mut parts = Vec::new();
     parts.extend(run.report.as_ref().map(|report| format!("serial {}", report.serial)));
     parts.extend(run.record.bundle.as_ref().map(|bundle| format!("bundle {}", bundle.short())));
-    parts.push(format!("began {}", began(&run.record)));
-    parts.extend(took(&run.record).map(|time| format!("took {}", duration(time))));
+    parts.push(format!("began {}", start_time_text(&run.record)));
+    parts.extend(run_duration(&run.record).map(|time| format!("took {}", duration(time))));
     parts.join(", ")
 }
 

@@ -19,7 +19,7 @@ static DERIVE: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../modules/sdk/derive
 static CONTRACT: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../wit");
 
 /// Directories that are copied unchanged, with their path in the crate.
-pub(super) const COPIES: [(&str, &Dir<'_>); 3] = [
+pub(super) const COPIED_DIRECTORIES: [(&str, &Dir<'_>); 3] = [
     ("vendor/runtime-sdk/src", &SDK),
     ("vendor/runtime-sdk/derive/src", &DERIVE),
     ("wit", &CONTRACT),

@@ -12,10 +12,10 @@ use super::exit::Exit;
 mod embedded;
 
 /// Placeholder for the name of the resource type.
-const NAME_MARK: &str = "@NAME@";
+const NAME_PLACEHOLDER: &str = "@NAME@";
 
 /// Placeholder for the name of the Rust type.
-const STRUCT_MARK: &str = "@STRUCT@";
+const STRUCT_PLACEHOLDER: &str = "@STRUCT@";
 
 /// Reason why a crate cannot be written.
 #[derive(Debug, thiserror::Error)]
@@ -52,11 +52,12 @@ impl ScaffoldError {
 /// Returns the files of a crate for the type `name`, each with its relative path and its text.
 pub fn files(name: &TypeName) -> Vec<(PathBuf, String)> {
     let struct_name = struct_name(name);
-    let fill =
-        |text: &str| text.replace(NAME_MARK, name.as_str()).replace(STRUCT_MARK, &struct_name);
+    let fill = |text: &str| {
+        text.replace(NAME_PLACEHOLDER, name.as_str()).replace(STRUCT_PLACEHOLDER, &struct_name)
+    };
     let mut files: Vec<_> =
         embedded::TEMPLATES.iter().map(|(path, text)| (PathBuf::from(path), fill(text))).collect();
-    for (path, directory) in embedded::COPIES {
+    for (path, directory) in embedded::COPIED_DIRECTORIES {
         copy(Path::new(path), directory, &mut files);
     }
     files

@@ -102,7 +102,7 @@ fn names_are_filled_in() {
     assert!(files["Cargo.toml"].contains("name = \"nginx_vhost\""));
     let marked: Vec<_> = files
         .iter()
-        .filter(|(_, text)| text.contains(NAME_MARK) || text.contains(STRUCT_MARK))
+        .filter(|(_, text)| text.contains(NAME_PLACEHOLDER) || text.contains(STRUCT_PLACEHOLDER))
         .collect();
     assert_eq!(marked, []);
 }

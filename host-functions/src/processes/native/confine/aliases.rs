@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 
-use super::copy::{beneath, unescape};
+use super::copy::{path_under_root, unescape};
 
 /// Line of `/proc/self/mountinfo`.
 struct Mount<'t> {
@@ -20,7 +20,8 @@ struct Mount<'t> {
 #[allow(clippy::disallowed_methods, reason = "resolves paths only to hide or watch more")]
 pub(super) fn with_aliases(paths: &[PathBuf], root: &Path, mountinfo: &[u8]) -> BTreeSet<PathBuf> {
     let mounts: Vec<Mount<'_>> = mountinfo.split(|byte| *byte == b'\n').filter_map(parse).collect();
-    let real = paths.iter().filter_map(|path| std::fs::canonicalize(beneath(root, path)).ok());
+    let real =
+        paths.iter().filter_map(|path| std::fs::canonicalize(path_under_root(root, path)).ok());
     let aliases = real.flat_map(|path| aliases(&path, &mounts));
     let aliases =
         aliases.filter_map(|path| Some(Path::new("/").join(path.strip_prefix(root).ok()?)));

@@ -19,7 +19,7 @@ use super::super::view::Network;
 const OPEN_TREE_ATTR: c_long = 467;
 
 /// Calls that fail with `EPERM`.
-const DENIED: &[c_long] = &[
+const DENIED_SYSCALLS: &[c_long] = &[
     // Access to other processes.
     libc::SYS_io_uring_setup,
     libc::SYS_io_uring_enter,
@@ -76,10 +76,10 @@ const DENIED: &[c_long] = &[
 
 /// More calls of this kind, which only this architecture has.
 #[cfg(target_arch = "x86_64")]
-const DENIED_HERE: &[c_long] =
+const DENIED_ARCH_SYSCALLS: &[c_long] =
     &[libc::SYS_iopl, libc::SYS_ioperm, libc::SYS_modify_ldt, libc::SYS_kexec_file_load];
 #[cfg(not(target_arch = "x86_64"))]
-const DENIED_HERE: &[c_long] = &[];
+const DENIED_ARCH_SYSCALLS: &[c_long] = &[];
 
 /// Calls that are denied in the node's network and IPC namespaces: its queues and shared memory,
 /// and listening.
@@ -117,11 +117,11 @@ pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), Hel
     match network {
         // The listener or `deny_connections` refuses the sockets.
         Network::Node => denied.extend(DENIED_IN_NODE_NETWORK.iter().map(|call| (*call, vec![]))),
-        Network::Own => drop(denied.insert(libc::SYS_socket, other_domains(network))),
+        Network::Own => drop(denied.insert(libc::SYS_socket, denied_socket_domains(network))),
     }
     if !reaches_nobody {
         denied.extend([(libc::SYS_sendmsg, vec![]), (libc::SYS_sendmmsg, vec![])]);
-        denied.insert(libc::SYS_sendto, all(&[(4, SeccompCmpOp::Ne, 0)]));
+        denied.insert(libc::SYS_sendto, rule_matching_all(&[(4, SeccompCmpOp::Ne, 0)]));
     }
     // The flags of `clone3` are in memory, where a filter cannot see them. If the call does not
     // seem to exist, programs use `clone` instead.
@@ -132,7 +132,10 @@ pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), Hel
 /// Denies every connection, and the sockets that the program does not need in this network.
 pub(super) fn deny_connections(network: Network) -> Result<(), HelperError> {
     apply(
-        BTreeMap::from([(libc::SYS_connect, vec![]), (libc::SYS_socket, other_domains(network))]),
+        BTreeMap::from([
+            (libc::SYS_connect, vec![]),
+            (libc::SYS_socket, denied_socket_domains(network)),
+        ]),
         libc::EACCES,
     )
 }
@@ -147,22 +150,22 @@ fn apply(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Resul
 
 fn always_denied() -> BTreeMap<c_long, Vec<SeccompRule>> {
     let mut rules: BTreeMap<_, _> =
-        DENIED.iter().chain(DENIED_HERE).map(|call| (*call, vec![])).collect();
+        DENIED_SYSCALLS.iter().chain(DENIED_ARCH_SYSCALLS).map(|call| (*call, vec![])).collect();
     let bits = (0..32).map(|bit| 1 << bit).filter(|bit| NEW_NAMESPACES as u64 & bit != 0);
     rules.insert(
         libc::SYS_clone,
-        bits.flat_map(|bit| all(&[(0, SeccompCmpOp::MaskedEq(bit), bit)])).collect(),
+        bits.flat_map(|bit| rule_matching_all(&[(0, SeccompCmpOp::MaskedEq(bit), bit)])).collect(),
     );
     rules
 }
 
 /// Returns rules for sockets that a program does not need, or that reach beyond its network, such
 /// as those of the hypervisor and the kernel.
-fn other_domains(network: Network) -> Vec<SeccompRule> {
+fn denied_socket_domains(network: Network) -> Vec<SeccompRule> {
     let value = |number: libc::c_int| u64::from(number.unsigned_abs());
     let unix = (0, SeccompCmpOp::Ne, value(libc::AF_UNIX));
     if network == Network::Node {
-        return all(&[unix]);
+        return rule_matching_all(&[unix]);
     }
     let others = [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK]
         .map(|domain| (0, SeccompCmpOp::Ne, value(domain)));
@@ -170,12 +173,12 @@ fn other_domains(network: Network) -> Vec<SeccompRule> {
         (0, SeccompCmpOp::Eq, value(libc::AF_NETLINK)),
         (2, SeccompCmpOp::Ne, value(libc::NETLINK_ROUTE)),
     ];
-    [all(&[&[unix][..], &others].concat()), all(&netlink)].concat()
+    [rule_matching_all(&[&[unix][..], &others].concat()), rule_matching_all(&netlink)].concat()
 }
 
 /// Returns one rule that applies if all conditions on arguments are met. Arguments are numbered
 /// from 0.
-fn all(conditions: &[(u8, SeccompCmpOp, u64)]) -> Vec<SeccompRule> {
+fn rule_matching_all(conditions: &[(u8, SeccompCmpOp, u64)]) -> Vec<SeccompRule> {
     let conditions = conditions.iter().filter_map(|(index, operator, value)| {
         let length = if *index == 4 { SeccompCmpArgLen::Qword } else { SeccompCmpArgLen::Dword };
         SeccompCondition::new(*index, length, operator.clone(), *value).ok()
@@ -191,12 +194,12 @@ fn filter(
     let action = SeccompAction::Errno(errno.unsigned_abs());
     let program: BpfProgram =
         SeccompFilter::new(rules, SeccompAction::Allow, action, here)?.try_into()?;
-    Ok(if here == TargetArch::x86_64 { without_second_numbering(program) } else { program })
+    Ok(if here == TargetArch::x86_64 { deny_x32_syscalls(program) } else { program })
 }
 
 /// Denies all x32 calls. On x86-64 the kernel may accept them as a second number for each call,
 /// which the other rules do not cover.
-fn without_second_numbering(program: BpfProgram) -> BpfProgram {
+fn deny_x32_syscalls(program: BpfProgram) -> BpfProgram {
     const LOAD_NUMBER: sock_filter = sock_filter { code: 0x20, jt: 0, jf: 0, k: 0 };
     const SKIP_IF_BELOW: sock_filter = sock_filter { code: 0x35, jt: 0, jf: 1, k: 0x4000_0000 };
     let deny =

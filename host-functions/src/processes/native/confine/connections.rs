@@ -27,13 +27,13 @@ use super::super::view::Network;
 const SET_FLAGS: libc::Ioctl = libc::SIOCSIFFLAGS as libc::Ioctl;
 
 /// Maximum number of blocked addresses to keep.
-const MAX_BLOCKED: usize = 16;
+const MAX_BLOCKED_ADDRESSES: usize = 16;
 
 /// Maximum size of a socket address, in bytes.
-const MAX_ADDRESS: usize = size_of::<libc::sockaddr_un>();
+const MAX_ADDRESS_BYTES: usize = size_of::<libc::sockaddr_un>();
 
 /// Sockets of name services and logs. Programs work without them, so they are not reported.
-const BY_THE_WAY: [&str; 5] =
+const UNREPORTED_SOCKETS: [&str; 5] =
     ["/run/nscd", "/var/run/nscd", "/run/systemd/userdb", "/run/systemd/journal", "/dev/log"];
 
 /// Lets every user listen on every port in the network namespace of this process. Mounts `/proc`
@@ -129,9 +129,9 @@ impl Listener {
         });
         if let (true, Ok(listener)) = (offered, taken) {
             let thread_blocked = Arc::clone(&blocked);
-            std::thread::spawn(
-                move || while answer_one(&listener, &open, &thread_blocked).is_ok() {},
-            );
+            std::thread::spawn(move || {
+                while answer_next_connection(&listener, &open, &thread_blocked).is_ok() {}
+            });
         }
         let _ = rustix::io::write(&self.taken, &[0]);
         blocked
@@ -147,13 +147,13 @@ pub(in super::super) struct OpenSockets {
 }
 
 impl OpenSockets {
-    fn has(&self, path: &Path) -> bool {
+    fn contains(&self, path: &Path) -> bool {
         self.reaches_nobody && self.named.iter().any(|named| path.starts_with(named))
     }
 }
 
 /// Answers the next connection. Fails with `PIPE` once the program and its children have ended.
-fn answer_one(
+fn answer_next_connection(
     listener: &OwnedFd,
     open: &OpenSockets,
     blocked: &Mutex<Vec<String>>,
@@ -174,13 +174,13 @@ fn answer_one(
     }
     let is_socket = libc::c_long::from(notification.data.nr) == libc::SYS_socket;
     let blocked_address = if is_socket {
-        network_of(&notification)
+        network_socket_name(&notification)
     } else {
-        address(&notification).and_then(|bytes| unreachable(&bytes, open))
+        address(&notification).and_then(|bytes| unreachable_address(&bytes, open))
     };
     if let Some(address) = blocked_address {
         let mut blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner);
-        if blocked.len() < MAX_BLOCKED && !blocked.contains(&address) {
+        if blocked.len() < MAX_BLOCKED_ADDRESSES && !blocked.contains(&address) {
             blocked.push(address);
         }
     }
@@ -197,7 +197,7 @@ fn answer_one(
 
 /// Returns a name for the report if a `socket` call is for the network, or for the kernel's
 /// knowledge of it.
-fn network_of(notification: &seccomp_notif) -> Option<String> {
+fn network_socket_name(notification: &seccomp_notif) -> Option<String> {
     let [domain, _, protocol] = [0, 1, 2].map(|index| notification.data.args[index] as libc::c_int);
     // `su` and others work without their audit log.
     let is_network = matches!(domain, libc::AF_INET | libc::AF_INET6)
@@ -209,7 +209,7 @@ fn network_of(notification: &seccomp_notif) -> Option<String> {
 #[allow(clippy::disallowed_methods, reason = "reads the memory of a process in this namespace")]
 fn address(notification: &seccomp_notif) -> Option<Vec<u8>> {
     let [_, at, length, ..] = notification.data.args;
-    let mut bytes = vec![0; usize::try_from(length).ok()?.min(MAX_ADDRESS)];
+    let mut bytes = vec![0; usize::try_from(length).ok()?.min(MAX_ADDRESS_BYTES)];
     fs::File::open(format!("/proc/{}/mem", notification.pid))
         .ok()?
         .read_exact_at(&mut bytes, at)
@@ -219,7 +219,7 @@ fn address(notification: &seccomp_notif) -> Option<Vec<u8>> {
 
 /// Returns the address for the report if a server may listen there that the program cannot reach.
 #[allow(clippy::disallowed_methods, reason = "this process is in a private copy of the node")]
-fn unreachable(address: &[u8], open: &OpenSockets) -> Option<String> {
+fn unreachable_address(address: &[u8], open: &OpenSockets) -> Option<String> {
     let (family, rest) = address.split_first_chunk()?;
     let port = || Some(u16::from_be_bytes(*rest.first_chunk()?));
     match i32::from(u16::from_ne_bytes(*family)) {
@@ -229,9 +229,9 @@ fn unreachable(address: &[u8], open: &OpenSockets) -> Option<String> {
             let path =
                 Path::new(<std::ffi::OsStr as std::os::unix::ffi::OsStrExt>::from_bytes(path));
             let is_socket = fs::metadata(path).is_ok_and(|found| found.file_type().is_socket());
-            let is_by_the_way = BY_THE_WAY.iter().any(|known| path.starts_with(known));
+            let is_by_the_way = UNREPORTED_SOCKETS.iter().any(|known| path.starts_with(known));
             let real = path.canonicalize().ok()?;
-            (is_socket && !is_by_the_way && !open.has(&real))
+            (is_socket && !is_by_the_way && !open.contains(&real))
                 .then(|| escape_bytes(real.as_os_str().as_encoded_bytes()))
         }
         libc::AF_INET => {
@@ -303,7 +303,7 @@ mod tests {
 
     fn blocked_address(family: i32, rest: &[u8]) -> Option<String> {
         let open = OpenSockets { named: vec!["/run/postgresql".into()], reaches_nobody: true };
-        unreachable(&[&u16::try_from(family).unwrap().to_ne_bytes(), rest].concat(), &open)
+        unreachable_address(&[&u16::try_from(family).unwrap().to_ne_bytes(), rest].concat(), &open)
     }
 
     #[test]
@@ -313,7 +313,7 @@ mod tests {
         });
         let listener = program.join().unwrap().unwrap();
         let open = OpenSockets { named: Vec::new(), reaches_nobody: true };
-        assert_eq!(answer_one(&listener, &open, &Mutex::default()), Err(Errno::PIPE));
+        assert_eq!(answer_next_connection(&listener, &open, &Mutex::default()), Err(Errno::PIPE));
     }
 
     #[test]
@@ -337,7 +337,7 @@ mod tests {
         let address =
             [&1_u16.to_ne_bytes()[..], path.as_os_str().as_encoded_bytes(), b"\0"].concat();
         let with = |named: Vec<PathBuf>| {
-            unreachable(&address, &OpenSockets { named, reaches_nobody: true })
+            unreachable_address(&address, &OpenSockets { named, reaches_nobody: true })
         };
         assert_eq!(with(vec![]), Some(path.display().to_string()));
         assert_eq!(with(vec![path.parent().unwrap().to_owned()]), None);

@@ -23,11 +23,11 @@ use super::{FileWatch, OpenWatch, connections, planned};
 const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
 
 /// Directory that every node has. The copy is built on it, invisible to the node.
-const STAGE: &str = "/proc";
+const STAGING_DIRECTORY: &str = "/proc";
 
 /// Mount options that limit the space for everything that the program and the planned changes
 /// write.
-const STAGE_OPTIONS: &std::ffi::CStr = c"size=256m,mode=755";
+const STAGING_MOUNT_OPTIONS: &std::ffi::CStr = c"size=256m,mode=755";
 
 /// File systems that contain no sockets, and either cannot be under an overlay or need none.
 const READ_ONLY_TYPES: [&str; 25] = [
@@ -67,7 +67,7 @@ pub(in super::super) struct Enclosure {
 
 impl Enclosure {
     /// Returns true if the program can connect only to the sockets that the view names.
-    pub(super) fn reaches_nobody(self, view: &PrivateCopy) -> bool {
+    pub(super) fn isolates_sockets(self, view: &PrivateCopy) -> bool {
         self.hides_sockets && view.network == Network::Own
     }
 
@@ -75,7 +75,7 @@ impl Enclosure {
     pub(in super::super) fn open_sockets(self, view: &PrivateCopy) -> connections::OpenSockets {
         connections::OpenSockets {
             named: view.sockets.clone(),
-            reaches_nobody: self.reaches_nobody(view),
+            reaches_nobody: self.isolates_sockets(view),
         }
     }
 }
@@ -106,7 +106,7 @@ pub(in super::super) fn enclose(
     let sockets = view
         .sockets
         .iter()
-        .filter_map(|path| Some((path, clone_mount(&beneath(root, path)).ok()?)))
+        .filter_map(|path| Some((path, clone_mount(&path_under_root(root, path)).ok()?)))
         .collect::<Vec<_>>();
     let mountinfo = std::fs::read("/proc/self/mountinfo")
         .map_err(|error| HelperError::confine("listing the mounts", error))?;
@@ -172,7 +172,7 @@ fn hide(path: &Path) -> Result<(), Errno> {
 }
 
 /// Converts an absolute path of the node to a path of this process.
-pub(super) fn beneath(root: &Path, path: &Path) -> PathBuf {
+pub(super) fn path_under_root(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
 }
 
@@ -229,7 +229,7 @@ pub(super) fn unescape(field: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Builds the copy at [`STAGE`]`/root`. Returns true if every mount that may contain sockets is
+/// Builds the copy at [`STAGING_DIRECTORY`]`/root`. Returns true if every mount that may contain sockets is
 /// under an overlay.
 #[allow(clippy::disallowed_methods, reason = "creates directories that only this process sees")]
 fn build(root: &Path, mountinfo: &[u8]) -> Result<bool, Errno> {
@@ -238,8 +238,14 @@ fn build(root: &Path, mountinfo: &[u8]) -> Result<bool, Errno> {
         .into_iter()
         .map(|mounted| (clone_mount(&root.join(&mounted.path)), mounted));
     let mounted = mounted.collect::<Vec<_>>();
-    mount("tmpfs", STAGE, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, Some(STAGE_OPTIONS))?;
-    std::fs::create_dir(format!("{STAGE}/root")).map_err(|_| Errno::IO)?;
+    mount(
+        "tmpfs",
+        STAGING_DIRECTORY,
+        "tmpfs",
+        MountFlags::NOSUID | MountFlags::NODEV,
+        Some(STAGING_MOUNT_OPTIONS),
+    )?;
+    std::fs::create_dir(format!("{STAGING_DIRECTORY}/root")).map_err(|_| Errno::IO)?;
     let mut hides_sockets = true;
     for (index, (tree, NodeMount { path, is_read_only_type })) in mounted.into_iter().enumerate() {
         let tree = match tree {
@@ -248,7 +254,7 @@ fn build(root: &Path, mountinfo: &[u8]) -> Result<bool, Errno> {
             Err(Errno::NOENT | Errno::NOTDIR) if index > 0 => continue,
             Err(errno) => return Err(errno),
         };
-        let target = Path::new(STAGE).join("root").join(path);
+        let target = Path::new(STAGING_DIRECTORY).join("root").join(path);
         let kind = FileType::from_raw_mode(fstat(&tree)?.st_mode);
         match kind {
             FileType::Directory if !is_read_only_type => match overlay(index, &tree, &target) {
@@ -266,7 +272,7 @@ fn build(root: &Path, mountinfo: &[u8]) -> Result<bool, Errno> {
 }
 
 fn layer(name: &str, index: usize) -> PathBuf {
-    PathBuf::from(format!("{STAGE}/{name}{index}"))
+    PathBuf::from(format!("{STAGING_DIRECTORY}/{name}{index}"))
 }
 
 /// Mounts an overlay over `tree` at `target`. The tree stays attached as the lower layer.
@@ -337,7 +343,7 @@ fn make_read_only(tree: &OwnedFd) -> Result<(), Errno> {
 
 /// Makes the copy the root of this process, and unmounts the old root.
 fn enter() -> Result<(), Errno> {
-    rustix::process::chdir(format!("{STAGE}/root"))?;
+    rustix::process::chdir(format!("{STAGING_DIRECTORY}/root"))?;
     rustix::process::pivot_root(".", ".")?;
     // The old root is now mounted over the new one.
     unmount(".", UnmountFlags::DETACH)?;

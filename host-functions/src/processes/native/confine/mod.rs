@@ -11,7 +11,7 @@
 //! - **System calls.** seccomp denies calls that trace, mount or load. In the node's network, it
 //!   also denies every call that reaches others through a socket or a queue.
 //!
-//! [`PrivateCopy::network`]: super::view::View::network
+//! [`PrivateCopy::network`]: super::view::PrivateCopy::network
 
 mod aliases;
 mod calls;
@@ -38,7 +38,7 @@ pub(super) fn restrict(
     offer: ListenerSender,
 ) -> Result<(), HelperError> {
     rights::restrict(users)?;
-    let reaches_nobody = enclosure.reaches_nobody(view);
+    let reaches_nobody = enclosure.isolates_sockets(view);
     calls::restrict(view.network, reaches_nobody)?;
     if !offer.make(view.network) && !reaches_nobody {
         calls::deny_connections(view.network)?;

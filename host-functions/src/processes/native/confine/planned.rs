@@ -8,7 +8,8 @@ use super::super::view::{PlannedKind, PlannedObject, PrivateCopy};
 
 /// Directories of systemd unit files. A service has its runtime directory only while it runs, but
 /// programs such as `sshd -t` need it.
-const UNITS: [&str; 3] = ["/usr/lib/systemd/system", "/lib/systemd/system", "/etc/systemd/system"];
+const UNIT_DIRECTORIES: [&str; 3] =
+    ["/usr/lib/systemd/system", "/lib/systemd/system", "/etc/systemd/system"];
 
 /// Creates the planned objects in the copy that this process is in, and the runtime directories of
 /// all services. An object that cannot be created is left out, so the program finds it missing.
@@ -21,7 +22,9 @@ pub(super) fn make(view: &PrivateCopy) -> io::Result<()> {
     if view.objects.is_empty() {
         return Ok(());
     }
-    for name in UNITS.iter().flat_map(|directory| runtime_directories(Path::new(directory))) {
+    for name in
+        UNIT_DIRECTORIES.iter().flat_map(|directory| runtime_directories(Path::new(directory)))
+    {
         let _ = fs::create_dir_all(Path::new("/run").join(name));
     }
     let mut errors = view.objects.iter().filter_map(|object| make_object(object).err());
@@ -74,10 +77,10 @@ fn runtime_directories(units: &Path) -> Vec<String> {
         .map(|entry| entry.path())
         .filter(|path| path.extension().is_some_and(|ending| ending == "service"));
     let texts = services.filter_map(|path| fs::read_to_string(path).ok());
-    texts.flat_map(|text| of_unit(&text)).collect()
+    texts.flat_map(|text| parse_runtime_directories(&text)).collect()
 }
 
-fn of_unit(text: &str) -> Vec<String> {
+fn parse_runtime_directories(text: &str) -> Vec<String> {
     let values = text
         .lines()
         .filter_map(|line| line.trim().strip_prefix("RuntimeDirectory="))
@@ -97,6 +100,6 @@ mod tests {
     #[test]
     fn runtime_directories_are_read_from_units() {
         let unit = "[Service]\nRuntimeDirectory=sshd app/one\nRuntimeDirectory=%p ../etc /etc\nRuntimeDirectoryMode=0755\n";
-        assert_eq!(of_unit(unit), ["sshd", "app/one"]);
+        assert_eq!(parse_runtime_directories(unit), ["sshd", "app/one"]);
     }
 }

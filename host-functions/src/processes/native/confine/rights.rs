@@ -16,7 +16,7 @@ use super::super::spec::HelperError;
 
 /// Capabilities over files, ids and own processes. They apply only in the user namespace of the
 /// program.
-const OVER_THE_COPY: CapabilitySet = CapabilitySet::CHOWN
+const PRIVATE_COPY_CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::DAC_OVERRIDE)
     .union(CapabilitySet::DAC_READ_SEARCH)
     .union(CapabilitySet::FOWNER)
@@ -62,7 +62,8 @@ impl UserNamespace {
                 drop((ready_end, over));
                 let mut created = [0];
                 let is_created = rustix::io::read(&ready, &mut created) == Ok(1) && created == [1];
-                let namespace = if is_created { map_all(child.as_raw()).ok() } else { None };
+                let namespace =
+                    if is_created { map_ids_to_themselves(child.as_raw()).ok() } else { None };
                 drop(over_end);
                 let _ = nix::sys::wait::waitpid(child, None);
                 namespace.map(Self)
@@ -78,7 +79,7 @@ impl UserNamespace {
 
 /// Maps every id that this process knows to itself, in the user namespace of `pid`.
 #[allow(clippy::disallowed_methods, reason = "the kernel's interface for namespaces")]
-fn map_all(pid: i32) -> io::Result<OwnedFd> {
+fn map_ids_to_themselves(pid: i32) -> io::Result<OwnedFd> {
     for map in ["uid_map", "gid_map"] {
         let known = fs::read_to_string(format!("/proc/self/{map}"))?;
         let same = known.lines().filter_map(|line| {
@@ -124,5 +125,5 @@ pub(in super::super) fn restrict(users: Option<&UserNamespace>) -> Result<(), He
 
 /// Returns the capabilities to keep. A program without its own user namespace keeps none.
 fn retained_capabilities(users: Option<&UserNamespace>) -> CapabilitySet {
-    if users.is_some() { OVER_THE_COPY } else { CapabilitySet::empty() }
+    if users.is_some() { PRIVATE_COPY_CAPABILITIES } else { CapabilitySet::empty() }
 }

@@ -32,7 +32,7 @@ fn descriptors_contain_field_options() {
         "::of::<String>(\"source\").nullable().source().doc(\"Four.\")",
         "::of::<String>(\"checksum\").nullable().checksum_of(\"source\").doc(\"Five.\")",
         "::new(\"token\",<Sensitive<String>as::runtime_sdk::AttributeType>::attribute_type()).nullable().doc(\"Six.\")",
-        "fnpath<'given>(given:&::runtime_sdk::Parameters<'given>",
+        "fnpath<'parameters>(parameters:&::runtime_sdk::Parameters<'parameters>",
     ] {
         assert!(text.contains(part), "{part} in {text}");
     }

@@ -9,11 +9,11 @@ use runtime_model::catalog::{
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::provider::module_name;
 
-use super::{check_ascends, check_claim, check_effect, check_path, check_word, refuse};
+use super::{check_ascending, check_claim, check_effect, check_path, check_word, rule_error};
 use crate::catalog::CatalogError;
 
 /// Maximum length of a provider's message, in characters.
-const MAX_MESSAGE: usize = 1_024;
+const MAX_MESSAGE_CHARS: usize = 1_024;
 
 /// Maximum number of providers of a resource type.
 const MAX_PROVIDERS: usize = 64;
@@ -25,7 +25,7 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
         let known = catalog.providers.get(type_name);
         let Some(providers) = &resource.providers else {
             if known.is_some() && resource.state != CatalogState::Skipped {
-                return Err(refuse(
+                return Err(rule_error(
                     resource,
                     "`providers` is missing, although its type has providers",
                 ));
@@ -37,7 +37,7 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
             .keys()
             .find(|name| !known.is_some_and(|known| known.contains_key(*name)))
         {
-            return Err(refuse(
+            return Err(rule_error(
                 resource,
                 &format!("its provider `{name}` is not in the `providers` of the catalog"),
             ));
@@ -98,19 +98,22 @@ fn check_provider_options(
     if let Some(forced) = &providers.forced
         && (providers.candidates.len() != 1 || !providers.candidates.contains_key(forced))
     {
-        return Err(refuse(
+        return Err(rule_error(
             resource,
             &format!("it requires the provider `{forced}`, which is not its only candidate"),
         ));
     }
-    providers.candidates.values().try_for_each(|candidate| check_candidate(resource, candidate))
+    providers.candidates.values().try_for_each(|candidate| check_options_entry(resource, candidate))
 }
 
-fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(), CatalogError> {
+fn check_options_entry(
+    resource: &Resource,
+    candidate: &ProviderOptions,
+) -> Result<(), CatalogError> {
     match candidate {
         ProviderOptions::Compiled { semantics, added, .. } => {
-            check_ascends(resource, "capabilities of options", &semantics.capabilities)?;
-            check_ascends(resource, "assets of options", &semantics.assets)?;
+            check_ascending(resource, "capabilities of options", &semantics.capabilities)?;
+            check_ascending(resource, "assets of options", &semantics.assets)?;
             semantics
                 .capabilities
                 .iter()
@@ -121,7 +124,7 @@ fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(
             attributes.keys().try_for_each(|name| check_word(resource, "option", name))?;
             if let Some(name) = sources.keys().find(|name| !attributes.contains_key(*name)) {
                 let name: String = truncate(name, 80);
-                return Err(refuse(
+                return Err(rule_error(
                     resource,
                     &format!("the source `{name}` is not an option of its provider"),
                 ));
@@ -129,11 +132,11 @@ fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(
             check_added_footprint(resource, added)
         }
         ProviderOptions::Refused { message, hint } => {
-            let too_long = |text: &String| text.chars().count() > MAX_MESSAGE;
+            let too_long = |text: &String| text.chars().count() > MAX_MESSAGE_CHARS;
             let unsafe_text = |text: &String| text.chars().any(host_access::text::needs_escape);
             if std::iter::once(message).chain(hint).any(|text| too_long(text) || unsafe_text(text))
             {
-                return Err(refuse(
+                return Err(rule_error(
                     resource,
                     "a message of a provider is too long or contains control characters",
                 ));
@@ -145,7 +148,7 @@ fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(
 
 fn check_capability(resource: &Resource, capability: &str) -> Result<(), CatalogError> {
     let Some((interface, action)) = capability.split_once('.') else {
-        return Err(refuse(
+        return Err(rule_error(
             resource,
             &format!("the capability `{capability}` must have the form INTERFACE.ACTION"),
         ));
@@ -155,9 +158,9 @@ fn check_capability(resource: &Resource, capability: &str) -> Result<(), Catalog
 }
 
 fn check_added_footprint(resource: &Resource, added: &Footprint) -> Result<(), CatalogError> {
-    check_ascends(resource, "claims of a provider", &added.claims)?;
-    check_ascends(resource, "effects of a provider", &added.effects)?;
-    check_ascends(resource, "affected paths of a provider", &added.affected_paths)?;
+    check_ascending(resource, "claims of a provider", &added.claims)?;
+    check_ascending(resource, "effects of a provider", &added.effects)?;
+    check_ascending(resource, "affected paths of a provider", &added.affected_paths)?;
     added.claims.iter().try_for_each(|claim| check_claim(resource, claim))?;
     added.effects.iter().try_for_each(|effect| check_effect(resource, effect))?;
     added.affected_paths.iter().try_for_each(|path| check_path(resource, path))

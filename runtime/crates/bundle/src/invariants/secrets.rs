@@ -9,11 +9,11 @@ use runtime_model::ids::{SecretName, SecretSlot};
 use runtime_model::secret;
 use runtime_model::secret::SecretReads;
 
-use super::{ascends, refuse};
+use super::{is_ascending, rule_error};
 use crate::catalog::CatalogError;
 
 pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
-    if !ascends(&catalog.secrets) || !ascends(&catalog.node_secrets) {
+    if !is_ascending(&catalog.secrets) || !is_ascending(&catalog.node_secrets) {
         return Err(CatalogError::rule(
             "`secrets` or `node_secrets`",
             "the entries are out of order or contain a duplicate",
@@ -21,11 +21,11 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
     }
     let (mut slots, mut names) = (BTreeSet::new(), BTreeSet::new());
     for resource in &catalog.resources {
-        check_gate(resource)?;
+        check_control_reads_no_secret(resource)?;
         let named = SecretReferences::of(resource)?;
         let is_own = |slot: &&SecretSlot| slot.resource().as_ref() == Some(&resource.id);
         if let Some(other) = named.slots.iter().find(|slot| !is_own(slot)) {
-            return Err(refuse(
+            return Err(rule_error(
                 resource,
                 &format!("it refers to the secret `{other}`, which does not belong to it"),
             ));
@@ -33,12 +33,15 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
         if let Some(missing) =
             named.slots.iter().find(|slot| catalog.secrets.binary_search(slot).is_err())
         {
-            return Err(refuse(resource, &format!("its secret `{missing}` is not in `secrets`")));
+            return Err(rule_error(
+                resource,
+                &format!("its secret `{missing}` is not in `secrets`"),
+            ));
         }
         if let Some(missing) =
             named.names.iter().find(|name| catalog.node_secrets.binary_search(name).is_err())
         {
-            return Err(refuse(
+            return Err(rule_error(
                 resource,
                 &format!("it reads the secret `{missing}`, which is not in `node_secrets`"),
             ));
@@ -68,7 +71,7 @@ impl SecretReferences {
         match &resource.state {
             CatalogState::Compiled { desired, semantics } => {
                 secret::add_slots_of_text(desired, &mut named.slots)
-                    .map_err(|error| refuse(resource, &error.to_string()))?;
+                    .map_err(|error| rule_error(resource, &error.to_string()))?;
                 named.slots.extend(semantics.assets.iter().filter_map(AssetRef::slot).cloned());
             }
             CatalogState::Deferred { .. } | CatalogState::Skipped => {}
@@ -78,7 +81,7 @@ impl SecretReferences {
         {
             if let ProviderOptions::Compiled { options, semantics, .. } = candidate {
                 secret::add_slots(options, &mut named.slots)
-                    .map_err(|error| refuse(resource, &error.to_string()))?;
+                    .map_err(|error| rule_error(resource, &error.to_string()))?;
                 named.slots.extend(semantics.assets.iter().filter_map(AssetRef::slot).cloned());
             }
         }
@@ -88,7 +91,7 @@ impl SecretReferences {
         for name in reads.names {
             let name = name.and_then(|name| name.parse().ok());
             named.names.insert(name.ok_or_else(|| {
-                refuse(resource, "it calls `secret` without a constant, valid name")
+                rule_error(resource, "it calls `secret` without a constant, valid name")
             })?);
         }
         Ok(named)
@@ -96,9 +99,13 @@ impl SecretReferences {
 }
 
 /// Rejects a `control` condition that reads a secret, because reports show its result.
-fn check_gate(resource: &Resource) -> Result<(), CatalogError> {
+fn check_control_reads_no_secret(resource: &Resource) -> Result<(), CatalogError> {
     let Some(control) = &resource.control else { return Ok(()) };
     let mut reads = SecretReads::default();
     control.if_.iter().chain(&control.unless).for_each(|condition| reads.add(condition));
-    if reads.is_empty() { Ok(()) } else { Err(refuse(resource, "its `control` reads a secret")) }
+    if reads.is_empty() {
+        Ok(())
+    } else {
+        Err(rule_error(resource, "its `control` reads a secret"))
+    }
 }

@@ -59,7 +59,7 @@ impl PendingAsset {
     }
 
     /// Returns true if the asset is read later, so that the draft has a placeholder for it.
-    pub(super) fn is_open(&self) -> bool {
+    pub(super) fn needs_acquiring(&self) -> bool {
         matches!(
             self.origin,
             AssetOrigin::Local(_) | AssetOrigin::Directory(_) | AssetOrigin::Url(_)

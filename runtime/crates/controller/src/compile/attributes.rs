@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use runtime_engine::{ChildBlock, ParameterError, Parameters};
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::evaluate::{has_controller_secret, selects_secret};
+use runtime_language::evaluate::{has_controller_secret, secret_selection_error};
 use runtime_language::slots::{RevealError, SlotPath, SlotValues};
 use runtime_language::value::{FileUse, Marks, Taint, Value, ValueData, ValueError};
 use runtime_language::{address_hint, slots};
@@ -24,7 +24,7 @@ use super::origins::Origins;
 use crate::manifest::{Declaration, DeclarationPart, EvaluationStack};
 
 /// Attribute by which a resource declares its content as sensitive.
-const SENSITIVE: &str = "sensitive";
+const SENSITIVE_ATTRIBUTE: &str = "sensitive";
 
 /// Attributes of a declaration or of one of its child blocks. Each is evaluated when it is read.
 pub(super) struct DeclaredAttributes {
@@ -55,7 +55,7 @@ impl DeclaredAttributes {
     }
 
     /// Returns a reader for another part of the declaration. Both share one record.
-    pub(super) fn of(&self, part: DeclarationPart) -> Rc<Self> {
+    pub(super) fn for_part(&self, part: DeclarationPart) -> Rc<Self> {
         let (scope, id, stack) = (self.scope.clone(), self.id.clone(), self.stack.clone());
         Rc::new(Self { scope, id, part, stack, reads: Rc::clone(&self.reads) })
     }
@@ -98,7 +98,7 @@ impl DeclaredAttributes {
         if attribute.sensitive {
             marks.join(&Marks::sensitive());
         }
-        self.note(&marks, name);
+        self.record_origins(&marks, name);
         // A module decides on texts, alone or in an object. It gets only their slots.
         let has_texts =
             matches!(attribute.attribute_type, AttributeType::String | AttributeType::Any);
@@ -128,14 +128,14 @@ impl DeclaredAttributes {
         let is_selected =
             marks.file() == FileUse::Selected || (attribute.source && marks.taint() != Taint::None);
         let is_declared_sensitive = || {
-            let flag = (attribute.name != SENSITIVE)
-                .then(|| self.of(DeclarationPart::Own).value(SENSITIVE));
+            let flag = (attribute.name != SENSITIVE_ATTRIBUTE)
+                .then(|| self.for_part(DeclarationPart::Own).value(SENSITIVE_ATTRIBUTE));
             matches!(flag, Some(Ok(Some((flag, _)))) if *flag.data() != ValueData::Bool(false))
         };
         let becomes_secret = (is_selected || marks.is_selected())
             && (attribute.sensitive || is_declared_sensitive());
         if becomes_secret || (is_selected && has_controller_secret(value, span)) {
-            return Err(Box::new(selects_secret(span)));
+            return Err(Box::new(secret_selection_error(span)));
         }
         Ok(())
     }
@@ -168,7 +168,7 @@ impl DeclaredAttributes {
     }
 
     /// Records the origins of an attribute's value.
-    fn note(&self, marks: &Marks, name: &str) {
+    fn record_origins(&self, marks: &Marks, name: &str) {
         self.reads.marks.borrow_mut().join(marks);
         self.reads
             .origins
@@ -177,7 +177,7 @@ impl DeclaredAttributes {
     }
 
     /// Returns the error for an attribute that identifies the object and is sensitive.
-    pub(super) fn sensitive_identity(&self, name: &str) -> Option<Diagnostic> {
+    pub(super) fn sensitive_identity_error(&self, name: &str) -> Option<Diagnostic> {
         let attribute = self.descriptor(name).ok().filter(|attribute| attribute.identity)?;
         let (value, span) = self.value(name).ok()??;
         let message = sensitive_value_error(attribute, &span);
@@ -192,7 +192,7 @@ impl DeclaredAttributes {
     }
 
     /// Returns the first output that the attribute depends on, as `TYPE.NAME.OUTPUT`.
-    pub(super) fn output_of(&self, name: &str) -> Option<String> {
+    pub(super) fn first_output_dependency(&self, name: &str) -> Option<String> {
         let (value, span) = self.value(name).ok()??;
         let deferred = value.to_expression(&span);
         let mut found = None;
@@ -255,7 +255,7 @@ impl DeclaredAttributes {
     pub(super) fn read_path(&self, path: &str) -> Result<Option<Json>, ParameterError> {
         let path: AttributePath = path.parse().map_err(|_| ParameterError::Unknown)?;
         let part = self.declaration().part(&path).ok_or(ParameterError::Unknown)?;
-        self.of(part).read(path.name.as_deref().ok_or(ParameterError::Unknown)?)
+        self.for_part(part).read(path.name.as_deref().ok_or(ParameterError::Unknown)?)
     }
 
     fn declaration(&self) -> &Declaration {
@@ -284,7 +284,7 @@ impl DeclaredAttributes {
 
     /// Checks that the resource addresses in a value are declared, and records them. The
     /// declaration is applied after each resource that it names.
-    fn note_addresses(
+    fn record_addresses(
         &self,
         attribute: &Attribute,
         json: &Json,
@@ -305,7 +305,7 @@ impl DeclaredAttributes {
                 )
                 .hint("write the address without quotes: `TYPE.NAME`".to_owned())
             } else {
-                self.note(&Marks::resource(&id), &attribute.name);
+                self.record_origins(&Marks::resource(&id), &attribute.name);
                 continue;
             };
             return Err(self.refuse(message));
@@ -378,7 +378,7 @@ impl Parameters for DeclaredAttributes {
         let checked = checked
             .map_err(|mismatch| self.refuse(Diagnostic::error(&span, mismatch.to_string())))?;
         let Some(json) = checked else { return Ok(None) };
-        self.note_addresses(attribute, &json, &span)?;
+        self.record_addresses(attribute, &json, &span)?;
         // The checks need the real value. The module receives slots instead of sensitive parts.
         let concealed = slots::conceal(
             &value,
@@ -402,7 +402,7 @@ impl Parameters for DeclaredAttributes {
                 .first()
                 .map(|(label, _)| label.clone())
                 .filter(|_| described.kind == BlockKind::Labelled),
-            parameters: self.of(part),
+            parameters: self.for_part(part),
         });
         Ok(children.collect())
     }
@@ -496,7 +496,7 @@ impl Compiler {
         let Some(declared) = self.declared.get(&attributes.id) else { return };
         for (part, name) in declared.canonical_names() {
             // Only the reported errors matter, not the values.
-            drop(attributes.of(part).read(name));
+            drop(attributes.for_part(part).read(name));
         }
     }
 }

@@ -85,7 +85,7 @@ impl<'c> Compilation<'c> {
     ) -> Result<Footprint, NotCompiled> {
         match (answer, self.attributes.deferred()) {
             (Ok(_) | Err(DefinitionError::Parameter), Some((part, name))) => {
-                let attributes = self.attributes.of(part);
+                let attributes = self.attributes.for_part(part);
                 let why = "it identifies the managed object";
                 self.report(self.compiler.deferred_attribute_error(
                     &attributes,
@@ -162,7 +162,7 @@ impl<'c> Compilation<'c> {
             RequestedContent::Parameter(path) => {
                 self.content(&self.path(path), request.checksum)?
             }
-            RequestedContent::Local(path) => self.local(path, &span)?,
+            RequestedContent::Local(path) => self.local_origin(path, &span)?,
             RequestedContent::Url(address) => AssetOrigin::Url(address.clone()),
         };
         let pending = PendingAsset {
@@ -177,8 +177,12 @@ impl<'c> Compilation<'c> {
     }
 
     /// Returns a file that is named at `span`.
-    pub(super) fn local(&self, path: &str, span: &SourceSpan) -> Result<AssetOrigin, NotCompiled> {
-        let located = self.compiler.manifest().located(path, span);
+    pub(super) fn local_origin(
+        &self,
+        path: &str,
+        span: &SourceSpan,
+    ) -> Result<AssetOrigin, NotCompiled> {
+        let located = self.compiler.manifest().resolve_path(path, span);
         // A directory may contain any file, so no fact selects one.
         let is_constant = || matches!(self.attributes.value("source"), Ok(Some((value, _))) if value.marks().taint() == Taint::None);
         located
@@ -232,7 +236,7 @@ impl CompileContext for Compilation<'_> {
     fn attributes(&self) -> Rc<dyn Parameters> {
         match &self.provider {
             None => Rc::clone(&self.attributes) as Rc<dyn Parameters>,
-            Some(OptionsBlock { part: Some(part), .. }) => self.attributes.of(*part),
+            Some(OptionsBlock { part: Some(part), .. }) => self.attributes.for_part(*part),
             Some(OptionsBlock { provider, .. }) => Rc::new(NoOptions((*provider).clone())),
         }
     }

@@ -58,7 +58,7 @@ pub(super) fn check_all(
                 check_declaration(evaluation, declaration, description, providers.get(type_name))
             }
             None => {
-                evaluation.add(unknown_type(declaration, described));
+                evaluation.add(unknown_type_error(declaration, described));
                 SpelledAttributes::default()
             }
         })
@@ -74,7 +74,7 @@ pub(super) fn check_all(
         .collect()
 }
 
-fn unknown_type(
+fn unknown_type_error(
     declaration: &Declaration,
     modules: &BTreeMap<TypeName, Description>,
 ) -> Diagnostic {
@@ -107,9 +107,9 @@ fn check_declaration(
         subject: format!("`{}`", declaration.id),
         kind: format!("the resource type `{}`", declaration.id.type_name),
     };
-    check.attributes(&own);
-    check.blocks();
-    check.provider(providers);
+    check.check_attributes(&own);
+    check.check_blocks();
+    check.check_provider(providers);
     check.declared.spellings.sort_unstable();
     check.declared
 }
@@ -142,7 +142,7 @@ impl DeclarationChecker<'_> {
     }
 
     /// Checks the provider that the manifest requires. Options for other providers are an error.
-    fn provider(&mut self, known: Option<&BTreeMap<ProviderName, Provider>>) {
+    fn check_provider(&mut self, known: Option<&BTreeMap<ProviderName, Provider>>) {
         let declaration = self.declaration;
         let Some((forced, span)) = &declaration.meta.provider else { return };
         let type_name = &declaration.id.type_name;
@@ -170,13 +170,13 @@ impl DeclarationChecker<'_> {
         }
     }
 
-    fn attributes(&mut self, namespace: &AttributeNamespace<'_>) {
+    fn check_attributes(&mut self, namespace: &AttributeNamespace<'_>) {
         let mut canonical: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (spelling, attribute) in namespace.attributes {
             match description::find_attribute(namespace.known, spelling) {
                 Some(found) => {
                     canonical.entry(&found.name).or_default().push(spelling);
-                    self.addresses(found, &attribute.value);
+                    self.check_addresses(found, &attribute.value);
                 }
                 None => self.refuse(self.unknown_attribute(namespace, spelling)),
             }
@@ -226,14 +226,14 @@ impl DeclarationChecker<'_> {
         let hint = match block {
             Some(block) => Some(format!("`{spelling}` is a block: write `{}`", block.written())),
             None => other_tool_hint(spelling, namespace.part)
-                .or_else(|| known_attributes(spelling, namespace.known)),
+                .or_else(|| unknown_attribute_hint(spelling, namespace.known)),
         };
         Diagnostic::error(span, format!("{} has no attribute `{spelling}`", namespace.kind))
             .hint(hint)
     }
 
     /// Reports resource addresses in an attribute that does not accept them.
-    fn addresses(&mut self, attribute: &Attribute, value: &Expression) {
+    fn check_addresses(&mut self, attribute: &Attribute, value: &Expression) {
         if attribute.attribute_type.holds_addresses() {
             return;
         }
@@ -252,7 +252,7 @@ impl DeclarationChecker<'_> {
 
 /// Returns the hint for an unknown attribute. Destructive attributes are never suggested. If one
 /// of them is the closest match, no other is suggested in its place.
-fn known_attributes(spelling: &str, known: &[Attribute]) -> Option<String> {
+fn unknown_attribute_hint(spelling: &str, known: &[Attribute]) -> Option<String> {
     let harmless = description::suggestible_names(known);
     let meant = suggest::closest(spelling, known.iter().flat_map(Attribute::spellings));
     match meant {

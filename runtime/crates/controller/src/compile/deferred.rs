@@ -42,7 +42,7 @@ impl Compilation<'_> {
         &mut self,
         part: DeclarationPart,
     ) -> Result<BTreeMap<String, Expression>, NotCompiled> {
-        let attributes = self.attributes.of(part);
+        let attributes = self.attributes.for_part(part);
         let known = attributes.descriptors().map_err(|_| NotCompiled::Reported)?;
         let mut deferred = BTreeMap::new();
         for attribute in known {
@@ -66,7 +66,13 @@ impl Compilation<'_> {
             let value = attributes.read(&attribute.name).map_err(|_| NotCompiled::Reported)?;
             if let (true, Some(Json::String(text))) = (attribute.source, value) {
                 let checksum = self.checksum_of(&attributes, part, known, &attribute.name)?;
-                self.pending.push(self.source(part, &attribute.name, text, checksum, span)?);
+                self.pending.push(self.pending_source(
+                    part,
+                    &attribute.name,
+                    text,
+                    checksum,
+                    span,
+                )?);
             }
         }
         if self.attributes.has_failed() { Err(NotCompiled::Reported) } else { Ok(deferred) }
@@ -124,7 +130,7 @@ impl Compilation<'_> {
     }
 
     /// Returns the pending asset for an attribute that names a file or address.
-    fn source(
+    fn pending_source(
         &self,
         part: DeclarationPart,
         name: &str,
@@ -136,8 +142,11 @@ impl Compilation<'_> {
             Some(_) => name.to_owned(),
             None => self.declaration.path(part, name).to_string(),
         };
-        let origin =
-            if is_address(&text) { AssetOrigin::Url(text) } else { self.local(&text, &span)? };
+        let origin = if is_address(&text) {
+            AssetOrigin::Url(text)
+        } else {
+            self.local_origin(&text, &span)?
+        };
         let pending = PendingAsset { name, origin, checksum, checksum_error: None, span };
         self.compiler.check_pending(&pending).ok_or(NotCompiled::Reported)?;
         Ok(pending)

@@ -23,7 +23,7 @@ impl Compiler {
         compiled: &[CompiledResource],
         declared: Vec<Edge>,
     ) -> (Vec<Edge>, CycleHints) {
-        let mut edges = self.derived(compiled);
+        let mut edges = self.derived_edges(compiled);
         declared.into_iter().for_each(|edge| edges.add(edge));
         let cycle_hints = edges.cycle_hints().clone();
         (edges.into_sorted(), cycle_hints)
@@ -32,7 +32,7 @@ impl Compiler {
     /// Returns the edges from `meta` blocks and references. `compiled` has all resources of the
     /// manifest.
     pub(super) fn declared_edges(&self, compiled: &[CompiledResource]) -> Vec<Edge> {
-        let (mut edges, unrefreshable) = (Vec::new(), without_refresh(compiled));
+        let (mut edges, unrefreshable) = (Vec::new(), resources_without_refresh(compiled));
         let mut add = |prerequisite: &ResourceId, dependent: &ResourceId, reason, span| {
             let (prerequisite, dependent) = (prerequisite.clone(), dependent.clone());
             edges.push(Edge {
@@ -96,7 +96,11 @@ impl Compiler {
 
     /// Reports resources that act only on refresh, if no other resource refreshes them. Deferred
     /// resources are not checked.
-    pub(super) fn check_refreshed(&self, compiled: &[CompiledResource], edges: &[Edge]) {
+    pub(super) fn check_refresh_only_resources(
+        &self,
+        compiled: &[CompiledResource],
+        edges: &[Edge],
+    ) {
         for compiled in compiled.iter().filter(|compiled| compiled.only_refreshed) {
             let id = &compiled.resource.id;
             if !edges.iter().any(|edge| edge.dependent == *id && edge.reason.is_subscription()) {
@@ -110,7 +114,7 @@ impl Compiler {
 
     /// Reports subscribers that do not support refresh. The node checks deferred resources.
     pub(super) fn check_subscriptions(&self, compiled: &[CompiledResource]) {
-        let unrefreshable = without_refresh(compiled);
+        let unrefreshable = resources_without_refresh(compiled);
         let report = |subscriber: &ResourceId, span: &SourceSpan| {
             let error = Diagnostic::error(span, format!("`{subscriber}` does not support refresh"));
             let error = error.label("requires a refresh");
@@ -140,7 +144,8 @@ impl Compiler {
     pub(super) fn check_final_edges(&self, compiled: &[CompiledResource], edges: &[Edge]) {
         let drafted: BTreeSet<Edge> =
             edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
-        let settled: BTreeSet<Edge> = self.derived(compiled).into_sorted().into_iter().collect();
+        let settled: BTreeSet<Edge> =
+            self.derived_edges(compiled).into_sorted().into_iter().collect();
         if let Some(edge) = drafted.symmetric_difference(&settled).next() {
             let what = format!(
                 "orders `{}` and `{}` by the content of an asset",
@@ -154,7 +159,7 @@ impl Compiler {
         }
     }
 
-    fn derived(&self, compiled: &[CompiledResource]) -> EdgeSet {
+    fn derived_edges(&self, compiled: &[CompiledResource]) -> EdgeSet {
         let relations = Relations::new(compiled.iter().map(|compiled| &compiled.resource));
         let modules = &self.modules;
         let (edges, errors) = relations.derive(|id| &modules[&id.type_name]);
@@ -243,10 +248,10 @@ impl Compiler {
             |index: usize| cached[index].get_or_init(|| Properties::of(&compiled[index].resource));
         let conflict = |(index, claim): (usize, &Claim), (other, earlier): (usize, &Claim)| {
             if claim.overlaps(earlier)
-                && !claim.leaves_room(earlier)
+                && !claim.can_coexist_with(earlier)
                 && !claim.is_object_and_part(earlier)
             {
-                return Some(object(claim));
+                return Some(describe_claimed_object(claim));
             }
             let is_same_path = claim.domain == PATH && claim.key == earlier.key;
             let property = is_same_path
@@ -283,7 +288,7 @@ impl Compiler {
 }
 
 /// Returns the resources that do not support refresh. Deferred ones may support it.
-fn without_refresh(compiled: &[CompiledResource]) -> BTreeSet<&ResourceId> {
+fn resources_without_refresh(compiled: &[CompiledResource]) -> BTreeSet<&ResourceId> {
     let lacks_refresh = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
     compiled
         .iter()
@@ -294,7 +299,7 @@ fn without_refresh(compiled: &[CompiledResource]) -> BTreeSet<&ResourceId> {
 }
 
 /// Describes the claimed object for messages: domain, key, and qualifier if it is not empty.
-fn object(Claim { domain, key, qualifier }: &Claim) -> String {
+fn describe_claimed_object(Claim { domain, key, qualifier }: &Claim) -> String {
     let (domain, qualifier) = (escape(domain), escape(qualifier));
     if qualifier.is_empty() {
         format!("{domain} `{key}`")

@@ -31,8 +31,8 @@ impl DraftState {
     }
 
     /// Returns true if the state has placeholders for assets.
-    pub(super) fn is_open(&self) -> bool {
-        self.pending.iter().any(PendingAsset::is_open)
+    pub(super) fn has_placeholders(&self) -> bool {
+        self.pending.iter().any(PendingAsset::needs_acquiring)
     }
 }
 
@@ -50,7 +50,7 @@ impl Compiler {
         assets: &CollectedAssets,
     ) -> Option<CompiledResource> {
         let footprint = draft.resource.footprint();
-        let is_open = draft.draft.is_open();
+        let has_placeholders = draft.draft.has_placeholders();
         let CompiledResource {
             resource,
             only_refreshed,
@@ -65,7 +65,7 @@ impl Compiler {
             }
             CatalogState::Compiled { desired, semantics } => {
                 let names = self.acquire(pending, semantics.sensitive, assets)?;
-                if let Some(unassigned) = unassigned.take().filter(|_| is_open) {
+                if let Some(unassigned) = unassigned.take().filter(|_| has_placeholders) {
                     let (declaration, module) =
                         (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
                     let validated = ValidatedState {
@@ -112,7 +112,7 @@ impl Compiler {
                 }
                 ProviderOptions::Compiled { options, semantics, added } => {
                     let names = self.acquire(pending, semantics.sensitive, assets)?;
-                    if !is_changed && !own.is_open() {
+                    if !is_changed && !own.has_placeholders() {
                         continue;
                     }
                     let provider = &self.providers[&declaration.id.type_name][name];

@@ -36,8 +36,8 @@ impl Compiler {
                     .as_ref()
                     .filter(|_| message.message.ends_with("cannot be sensitive"));
                 let explained =
-                    rejected_attribute.and_then(|name| attributes?.sensitive_identity(name));
-                explained.unwrap_or_else(|| self.at_attribute(declaration, message))
+                    rejected_attribute.and_then(|name| attributes?.sensitive_identity_error(name));
+                explained.unwrap_or_else(|| self.diagnostic_at_attribute(declaration, message))
             }
             DefinitionError::Call(call) => {
                 Diagnostic::error(&declaration.span, call.to_string()).hint(call.fault.hint())
@@ -47,7 +47,11 @@ impl Compiler {
         self.evaluation.add(message.within(Some(&declaration.id)));
     }
 
-    fn at_attribute(&self, declaration: &Declaration, message: ModuleDiagnostic) -> Diagnostic {
+    fn diagnostic_at_attribute(
+        &self,
+        declaration: &Declaration,
+        message: ModuleDiagnostic,
+    ) -> Diagnostic {
         let span = message
             .attribute
             .as_ref()
@@ -68,7 +72,7 @@ impl Compiler {
         let message =
             Diagnostic::error(&span, format!("`{name}` must be known on the controller: {why}"))
                 .label("known only on the node");
-        if let Some(output) = attributes.output_of(name) {
+        if let Some(output) = attributes.first_output_dependency(name) {
             return message
                 .note(format!("`{output}` is known only after its resource is applied"))
                 .hint("use a value that is known when the manifest is compiled, and set it in both resources".to_owned());

@@ -107,7 +107,7 @@ pub fn check(
         let evaluation =
             Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
         let compiler = Arc::new(Compiler::new(evaluation, sources));
-        compiler.ordered();
+        compiler.compile_ordered_drafts();
         Ok(compiler.evaluation.diagnostics())
     })
 }
@@ -156,7 +156,7 @@ impl Compiler {
 
     /// Compiles all resources to drafts, and orders them. Returns `None` after errors that make
     /// further checks useless. They are reported.
-    fn ordered(self: &Arc<Self>) -> Option<OrderedDrafts> {
+    fn compile_ordered_drafts(self: &Arc<Self>) -> Option<OrderedDrafts> {
         let scope = exports::ExportScope(Arc::clone(self));
         self.evaluation.check_locals(&scope);
         let declarations = &self.manifest().resources;
@@ -181,15 +181,15 @@ impl Compiler {
             compiled.into_iter().filter(|one| !duplicates.contains(&one.resource.id)).collect();
         self.check_overlaps(&compiled);
         let (edges, cycle_hints) = self.edges(&compiled, declared);
-        self.check_refreshed(&compiled, &edges);
+        self.check_refresh_only_resources(&compiled, &edges);
         let order = self.order(&compiled, &edges, &cycle_hints)?;
         Some(OrderedDrafts { drafts: compiled, edges, order })
     }
 
     /// Compiles the catalog. Returns `None` after errors, which are reported.
     fn run(self: &Arc<Self>) -> Option<CompiledManifest> {
-        let OrderedDrafts { drafts, edges, order } = self.ordered()?;
-        let (compiled, assets) = self.settle(drafts, &edges)?;
+        let OrderedDrafts { drafts, edges, order } = self.compile_ordered_drafts()?;
+        let (compiled, assets) = self.finish_drafts(drafts, &edges)?;
         let mut compiled: Vec<Option<CompiledResource>> = compiled.into_iter().map(Some).collect();
         let resources = order
             .into_iter()
@@ -206,7 +206,7 @@ impl Compiler {
     }
 
     /// Acquires assets and converts drafts to final states. Does nothing if there are errors.
-    fn settle(
+    fn finish_drafts(
         self: &Arc<Self>,
         drafts: Vec<CompiledResource>,
         edges: &[catalog::Edge],
@@ -224,7 +224,7 @@ impl Compiler {
         // Only one download shows its progress at a time.
         for_each(
             &mut settled,
-            |draft| draft.as_ref().is_some_and(CompiledResource::downloads),
+            |draft| draft.as_ref().is_some_and(CompiledResource::has_downloads),
             |draft| *draft = draft.take().and_then(|draft| self.finish(draft, &assets)),
         );
         let settled: Vec<CompiledResource> = settled.into_iter().collect::<Option<_>>()?;
@@ -265,7 +265,7 @@ impl Compiler {
                 .iter()
                 .map(|r| (r.id.type_name.clone(), module(&r.id.type_name)))
                 .collect(),
-            providers: self.candidates(&resources),
+            providers: self.provider_modules(&resources),
             assets: assets
                 .iter()
                 .map(|(digest, asset)| (*digest, catalog::CatalogAsset { size: asset.size }))
@@ -278,7 +278,7 @@ impl Compiler {
     }
 
     /// Returns the modules of all providers that a node may select for `resources`.
-    fn candidates(
+    fn provider_modules(
         &self,
         resources: &[catalog::Resource],
     ) -> BTreeMap<TypeName, BTreeMap<ProviderName, catalog::CatalogModule>> {

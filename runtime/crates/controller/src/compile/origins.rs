@@ -13,7 +13,7 @@ pub(super) struct Origins(BTreeMap<ResourceId, SourceSpan>);
 impl Origins {
     /// Records the resources in the marks of a value at `span`.
     pub(super) fn note(&mut self, marks: &Marks, span: &SourceSpan) {
-        marks.resources().for_each(|id| self.one(id, span));
+        marks.resources().for_each(|id| self.insert_earliest(id, span));
     }
 
     /// Records the resources that an expression at `span` will read on the node. Each read needs
@@ -21,14 +21,14 @@ impl Origins {
     pub(super) fn note_deferred(&mut self, expression: &Expression, span: &SourceSpan) {
         expression.walk(&mut |part| {
             if let ExpressionKind::Export { resource, .. } = &part.kind {
-                self.one(resource, span);
+                self.insert_earliest(resource, span);
             }
         });
     }
 
     /// Adds the resources of `other`.
     pub(super) fn join(&mut self, other: &Origins) {
-        other.iter().for_each(|(id, span)| self.one(id, span));
+        other.iter().for_each(|(id, span)| self.insert_earliest(id, span));
     }
 
     /// Returns the resources with their positions, sorted by address.
@@ -36,7 +36,7 @@ impl Origins {
         self.0.iter()
     }
 
-    fn one(&mut self, id: &ResourceId, span: &SourceSpan) {
+    fn insert_earliest(&mut self, id: &ResourceId, span: &SourceSpan) {
         let first = self.0.entry(id.clone()).or_insert_with(|| span.clone());
         if span < first {
             *first = span.clone();

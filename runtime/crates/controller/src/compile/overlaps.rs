@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use runtime_model::catalog::Claim;
 
 /// Maximum number of pairs to report. Many resources with equal claims would produce far more.
-const MAX_PAIRS: usize = 1000;
+const MAX_REPORTED_PAIRS: usize = 1000;
 
 /// Returns all pairs of indices whose claims are on the same object and conflict, sorted. Each pair
 /// is returned once, with the result of `conflict`.
@@ -22,10 +22,10 @@ pub(super) fn find<'a, T>(
     // Claims that may overlap the next ones.
     let mut open: Vec<(usize, &Claim)> = Vec::new();
     for (index, claim) in sorted {
-        if found.len() >= MAX_PAIRS {
+        if found.len() >= MAX_REPORTED_PAIRS {
             break;
         }
-        open.retain(|(_, earlier)| reaches(earlier, claim));
+        open.retain(|(_, earlier)| may_overlap(earlier, claim));
         for (other, earlier) in &open {
             let pair = (index.min(*other), index.max(*other));
             if index != *other
@@ -50,7 +50,7 @@ fn sort_key(claim: &Claim) -> (&str, &[u8], bool) {
 }
 
 /// Returns true if `earlier` may overlap `claim` or later ones.
-fn reaches(earlier: &Claim, claim: &Claim) -> bool {
+fn may_overlap(earlier: &Claim, claim: &Claim) -> bool {
     let (domain, key, exact) = sort_key(earlier);
     let (other_domain, other_key, _) = sort_key(claim);
     domain == other_domain && if exact { key == other_key } else { other_key.starts_with(key) }

@@ -51,7 +51,7 @@ impl Compiler {
             let mut compilation = Compilation::new(self, declaration, Some(block));
             let options =
                 OptionsDefinition { provider, footprint: &footprint, desired: desired.as_ref() };
-            let candidate = match compilation.candidate(&options) {
+            let candidate = match compilation.compile_provider_options(&options) {
                 Err(NotCompiled::Unsupported(refusal)) => Some((
                     ProviderOptions::Refused { message: refusal.message, hint: refusal.hint },
                     DraftState::default(),
@@ -72,7 +72,7 @@ impl Compiler {
 
 impl Compilation<'_> {
     /// Compiles the options for `options.provider`.
-    fn candidate(
+    fn compile_provider_options(
         &mut self,
         options: &OptionsDefinition<'_>,
     ) -> Result<(ProviderOptions, DraftState), NotCompiled> {

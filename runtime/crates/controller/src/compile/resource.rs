@@ -10,7 +10,9 @@ use runtime_language::names::host_member;
 use runtime_language::slots;
 use runtime_language::value::{Taint, Value, ValueData};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{CatalogState, Control, Footprint, REST, Resource, SourcePosition};
+use runtime_model::catalog::{
+    CatalogState, Control, Footprint, REST_QUALIFIER, Resource, SourcePosition,
+};
 use runtime_model::expression::{Expression, ExpressionKind, Operator};
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
 
@@ -49,10 +51,10 @@ pub(super) struct DraftState {
 impl CompiledResource {
     /// Returns true if the state has placeholders for assets.
     pub(super) fn is_draft(&self) -> bool {
-        self.pending().any(PendingAsset::is_open)
+        self.pending().any(PendingAsset::needs_acquiring)
     }
 
-    pub(super) fn downloads(&self) -> bool {
+    pub(super) fn has_downloads(&self) -> bool {
         self.pending().any(|pending| matches!(pending.origin, AssetOrigin::Url(_)))
     }
 
@@ -91,9 +93,9 @@ impl Compiler {
             _ if !is_sound => None,
             // Its attributes may have no value for this host, and must not reach it.
             Some(Some(control)) if control.always_skips() => {
-                Some(self.bare(declaration, Footprint::default(), CatalogState::Skipped))
+                Some(self.base_resource(declaration, Footprint::default(), CatalogState::Skipped))
             }
-            _ => self.compiled(declaration, module),
+            _ => self.compile_with_module(declaration, module),
         };
         let Some(mut compiled) = compiled else {
             self.report_remaining_errors(&self.attributes(declaration));
@@ -144,7 +146,7 @@ impl Compiler {
     }
 
     /// Returns a resource without assets, providers and `control`.
-    fn bare(
+    fn base_resource(
         &self,
         declaration: &Declaration,
         footprint: Footprint,
@@ -205,7 +207,7 @@ impl Compiler {
         }
     }
 
-    fn compiled(
+    fn compile_with_module(
         self: &Arc<Self>,
         declaration: &Declaration,
         module: &Module,
@@ -216,7 +218,8 @@ impl Compiler {
         let footprint = instance
             .call("identity", |session| session.footprint(&declaration.id, claim_attributes()));
         let footprint = compilation.check_identity(footprint).ok()?;
-        compilation.fills_directory = footprint.claims.iter().any(|claim| claim.qualifier == REST);
+        compilation.fills_directory =
+            footprint.claims.iter().any(|claim| claim.qualifier == REST_QUALIFIER);
         let (state, unassigned, only_refreshed) = match compilation.compile(&instance, &footprint) {
             Ok(compiled) => {
                 let state = CatalogState::Compiled {
@@ -236,7 +239,7 @@ impl Compiler {
             origins,
             only_refreshed,
             draft,
-            ..self.bare(declaration, footprint, state)
+            ..self.base_resource(declaration, footprint, state)
         };
         if module.description().has_providers {
             self.with_providers(declaration, compiled)

@@ -162,7 +162,7 @@ impl Evaluation {
             budget,
             state,
         }
-        .expanded())
+        .expand_instances())
     }
 
     /// Returns the manifest, with the instances of each `for_each`.
@@ -195,7 +195,8 @@ impl Evaluation {
         let frame =
             EvaluationFrame::Attribute(resource.clone(), declaration.path(part, name).to_string());
         let stack = stack.within(frame, stack.depth());
-        let value = self.settle(&attribute.value, &declaration.repetition, &stack, exports);
+        let value =
+            self.evaluate_or_report(&attribute.value, &declaration.repetition, &stack, exports);
         // Each resource gets a copy, and the host chooses both their number and its size.
         let value = value.and_then(|value| {
             let bytes = if value.marks().taint() == Taint::None { 0 } else { value.weight() };
@@ -222,7 +223,7 @@ impl Evaluation {
     ) -> Result<Value, EvaluationFailed> {
         let stack = EvaluationStack::default()
             .within(EvaluationFrame::Attribute(declaration.id.clone(), "meta".to_owned()), 0);
-        self.settle(expression, &declaration.repetition, &stack, exports)
+        self.evaluate_or_report(expression, &declaration.repetition, &stack, exports)
     }
 
     /// Evaluates all locals, to find errors in unused ones too.
@@ -306,7 +307,7 @@ impl Evaluation {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn settle(
+    fn evaluate_or_report(
         &self,
         expression: &Expression,
         repetition: &Repetition,
@@ -343,7 +344,7 @@ impl Evaluation {
     }
 
     fn report(&self, failure: EvaluationError) {
-        if let EvaluationError::Wrong(message) | EvaluationError::Fatal(message) = failure {
+        if let EvaluationError::Catchable(message) | EvaluationError::Fatal(message) = failure {
             self.add(*message);
         }
     }

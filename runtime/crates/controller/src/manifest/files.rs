@@ -13,14 +13,14 @@ use super::git::split_copy;
 
 /// Maximum size of a file for `file()` and `templatefile()`, in bytes (4 MiB). Larger files must
 /// be assets.
-pub const MAX_FILE: u64 = 4 << 20;
+pub const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// Maximum number of files that `fileset()` looks at, and of directories above one.
 const MAX_FILES: usize = 10_000;
-const MAX_DEPTH: usize = 50;
+const MAX_DIRECTORY_DEPTH: usize = 50;
 
 /// Directories that `fileset()` leaves out.
-const LEFT_OUT: [&str; 2] = [".git", ".runtime"];
+const EXCLUDED_DIRECTORIES: [&str; 2] = [".git", ".runtime"];
 
 /// Error for a file in the manifest's directory.
 #[derive(Debug, thiserror::Error)]
@@ -38,12 +38,12 @@ pub enum FileError {
     NotText,
     #[error("the directory has no `.hcl` file")]
     NoManifest,
-    /// The file exceeds `MAX_FILE`.
-    #[error("larger than {} MiB", MAX_FILE >> 20)]
+    /// The file exceeds `MAX_FILE_BYTES`.
+    #[error("larger than {} MiB", MAX_FILE_BYTES >> 20)]
     TooLarge,
     /// `fileset()` would look at more than `MAX_FILES`.
     #[error(
-        "it has more than {MAX_FILES} files, or more than {MAX_DEPTH} directories within each other"
+        "it has more than {MAX_FILES} files, or more than {MAX_DIRECTORY_DEPTH} directories within each other"
     )]
     TooMany,
     #[error("its files have more than {0} bytes; pack them, and use `archive`")]
@@ -64,7 +64,7 @@ impl FileError {
 
 /// File access for `file()`, `fileexists()`, `fileset()` and `templatefile()`.
 pub trait Files: Send + Sync {
-    /// Reads a file of at most [`MAX_FILE`] bytes.
+    /// Reads a file of at most [`MAX_FILE_BYTES`] bytes.
     ///
     /// # Errors
     /// If it does not exist, is not accessible, or is too large.
@@ -140,7 +140,7 @@ impl ManifestDirectory {
 
     /// Calls `access` with the directory that `path` must not leave, and the path in it. The copy
     /// of a git repository is a directory of its own.
-    fn within<T>(
+    fn with_confining_directory<T>(
         &self,
         path: &str,
         access: impl FnOnce(&Dir, &str) -> io::Result<T>,
@@ -160,7 +160,7 @@ impl ManifestDirectory {
             .split(['/', '\\'])
             .rev()
             .skip(1)
-            .any(|part| LEFT_OUT.iter().any(|name| part.eq_ignore_ascii_case(name)))
+            .any(|part| EXCLUDED_DIRECTORIES.iter().any(|name| part.eq_ignore_ascii_case(name)))
         {
             return Err(FileError::Outside);
         }
@@ -179,12 +179,12 @@ impl ManifestDirectory {
             let Ok(name) = entry.file_name().into_string() else { continue };
             let kind = entry.file_type().map_err(from_io)?;
             let path = format!("{above}{name}");
-            if files.len() >= MAX_FILES || depth >= MAX_DEPTH {
+            if files.len() >= MAX_FILES || depth >= MAX_DIRECTORY_DEPTH {
                 return Err(FileError::TooMany);
             }
             if kind.is_file() {
                 files.push(path);
-            } else if kind.is_dir() && !LEFT_OUT.contains(&name.as_str()) {
+            } else if kind.is_dir() && !EXCLUDED_DIRECTORIES.contains(&name.as_str()) {
                 Self::add_files(
                     &entry.open_dir().map_err(from_io)?,
                     &format!("{path}/"),
@@ -205,13 +205,14 @@ impl ManifestDirectory {
         if !self.metadata(path)?.is_dir() {
             return Err(FileError::NotADirectory);
         }
-        let top = self.within(&format!("{path}/."), |above, path| above.open_dir(path))?;
+        let top = self
+            .with_confining_directory(&format!("{path}/."), |above, path| above.open_dir(path))?;
         let (mut archive, mut pending, mut count) =
             (tar::Builder::new(Vec::new()), vec![String::from(".")], 0);
         while let Some(name) = pending.pop() {
             let found = top.symlink_metadata(&name).map_err(from_io)?;
             count += 1;
-            if count > MAX_FILES || name.matches('/').count() > MAX_DEPTH {
+            if count > MAX_FILES || name.matches('/').count() > MAX_DIRECTORY_DEPTH {
                 return Err(FileError::TooMany);
             }
             if (archive.get_ref().len() as u64).saturating_add(found.len()) > max_size {
@@ -231,7 +232,7 @@ impl ManifestDirectory {
                 let names = names
                     .collect::<Result<BTreeSet<_>, _>>()?
                     .into_iter()
-                    .filter(|inner| !LEFT_OUT.contains(&inner.as_str()));
+                    .filter(|inner| !EXCLUDED_DIRECTORIES.contains(&inner.as_str()));
                 pending.extend(names.rev().map(|inner| format!("{name}/{inner}")));
                 header.set_entry_type(tar::EntryType::Directory);
                 archive.append_data(&mut header, &name, io::empty())
@@ -252,7 +253,7 @@ impl ManifestDirectory {
     }
 
     fn metadata(&self, path: &str) -> Result<cap_std::fs::Metadata, FileError> {
-        self.within(path, |directory, path| directory.metadata(path))
+        self.with_confining_directory(path, |directory, path| directory.metadata(path))
     }
 }
 
@@ -273,8 +274,11 @@ impl Files for ManifestDirectory {
 
     fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
         let mut content = Vec::new();
-        self.open(path)?.take(MAX_FILE + 1).read_to_end(&mut content).map_err(FileError::Io)?;
-        if content.len() as u64 > MAX_FILE {
+        self.open(path)?
+            .take(MAX_FILE_BYTES + 1)
+            .read_to_end(&mut content)
+            .map_err(FileError::Io)?;
+        if content.len() as u64 > MAX_FILE_BYTES {
             return Err(FileError::TooLarge);
         }
         Ok(content)
@@ -285,7 +289,7 @@ impl Files for ManifestDirectory {
         if !self.metadata(path)?.is_file() {
             return Err(FileError::NotAFile);
         }
-        let file = self.within(path, |directory, path| {
+        let file = self.with_confining_directory(path, |directory, path| {
             directory.open_with(path, OpenOptions::new().read(true))
         })?;
         Ok(Box::new(file))
@@ -297,7 +301,9 @@ impl Files for ManifestDirectory {
         }
         let mut files = Vec::new();
         Self::add_files(
-            &self.within(&format!("{directory}/."), |above, path| above.open_dir(path))?,
+            &self.with_confining_directory(&format!("{directory}/."), |above, path| {
+                above.open_dir(path)
+            })?,
             "",
             0,
             &mut files,
@@ -346,7 +352,7 @@ mod tests {
         dir.write("secret", b"outside").unwrap();
         dir.create_dir_all("site/files").unwrap();
         dir.write("site/files/motd", b"hello").unwrap();
-        dir.write("site/large", vec![b'x'; (MAX_FILE + 1) as usize]).unwrap();
+        dir.write("site/large", vec![b'x'; (MAX_FILE_BYTES + 1) as usize]).unwrap();
         dir.symlink("files/motd", "site/inner").unwrap();
         dir.symlink("../secret", "site/outer").unwrap();
         let directory = ManifestDirectory::open(&temp.path().join("site")).unwrap();

@@ -12,20 +12,20 @@ use sha2::{Digest as _, Sha256};
 use super::files::{FileError, Files};
 
 /// File with the commits and digests of all repositories.
-pub const LOCK: &str = "runtime.lock";
+pub const LOCK_FILE: &str = "runtime.lock";
 
 /// Directory of the copies, in that of the manifest.
-pub const COPIES: &str = ".runtime/roles";
+pub const COPIES_DIRECTORY: &str = ".runtime/roles";
 
 /// Start of the source of such a role.
-const PREFIX: &str = "git::";
+const GIT_SOURCE_PREFIX: &str = "git::";
 
 /// Splits a path into the directory of a repository's copy and the rest. `None` if it is in no
 /// copy.
 pub(super) fn split_copy(path: &str) -> Option<(&str, &str)> {
-    let beneath = path.strip_prefix(COPIES)?.strip_prefix('/')?;
+    let beneath = path.strip_prefix(COPIES_DIRECTORY)?.strip_prefix('/')?;
     let (name, rest) = beneath.split_once('/').unwrap_or((beneath, "."));
-    Some((&path[..COPIES.len() + 1 + name.len()], rest))
+    Some((&path[..COPIES_DIRECTORY.len() + 1 + name.len()], rest))
 }
 
 /// A repository, as a manifest names it.
@@ -40,7 +40,7 @@ impl Repository {
     /// Parses the source of a role. Returns the repository, and the directory of the role in it.
     /// `None` if the source does not start with `git::`.
     pub fn parse(source: &str) -> Result<Option<(Self, String)>, String> {
-        let Some(source) = source.strip_prefix(PREFIX) else { return Ok(None) };
+        let Some(source) = source.strip_prefix(GIT_SOURCE_PREFIX) else { return Ok(None) };
         let (address, query) = source
             .split_once('?')
             .map_or((source, None), |(address, query)| (address, Some(query)));
@@ -72,7 +72,7 @@ impl Repository {
 
     /// Returns true if both addresses differ only in their last name, so that one owner has both
     /// repositories.
-    pub fn is_beside(&self, other: &Self) -> bool {
+    pub fn has_same_owner(&self, other: &Self) -> bool {
         let is_name = |name: &str| {
             name.starts_with(char::is_alphanumeric)
                 && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c))
@@ -85,11 +85,11 @@ impl Repository {
     /// Returns the source without a directory: the key in the lock file.
     pub fn source(&self) -> String {
         let reference = self.reference.iter().map(|name| format!("?ref={name}"));
-        format!("{PREFIX}{}{}", self.url, reference.collect::<String>())
+        format!("{GIT_SOURCE_PREFIX}{}{}", self.url, reference.collect::<String>())
     }
 
     /// Returns the directory of the copy, relative to that of the manifest.
-    pub fn copy(&self) -> String {
+    pub fn copy_directory(&self) -> String {
         let name = self
             .url
             .trim_end_matches('/')
@@ -100,7 +100,7 @@ impl Repository {
         let name: String =
             name.chars().filter(|c| c.is_ascii_alphanumeric() || "-_.".contains(*c)).collect();
         let digest = hex::encode(Sha256::digest(self.source()));
-        format!("{COPIES}/{}-{}", name.trim_start_matches('.'), &digest[..12])
+        format!("{COPIES_DIRECTORY}/{}-{}", name.trim_start_matches('.'), &digest[..12])
     }
 }
 
@@ -127,11 +127,11 @@ pub struct Locked {
 impl Lock {
     /// Reads the lock file of a manifest. It is empty if the file does not exist.
     pub fn read(files: &dyn Files) -> Result<Self, String> {
-        match files.read(LOCK) {
+        match files.read(LOCK_FILE) {
             Ok(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|error| format!("`{LOCK}` is invalid: {error}")),
+                .map_err(|error| format!("`{LOCK_FILE}` is invalid: {error}")),
             Err(FileError::NotFound) => Ok(Self::default()),
-            Err(error) => Err(format!("cannot read `{LOCK}`: {}", error.describe())),
+            Err(error) => Err(format!("cannot read `{LOCK_FILE}`: {}", error.describe())),
         }
     }
 
@@ -142,14 +142,19 @@ impl Lock {
     pub fn check(&self, repository: &Repository, files: &dyn Files) -> Result<(), String> {
         let source = repository.source();
         let locked =
-            self.roles.get(&source).ok_or_else(|| format!("`{LOCK}` has no entry for it"))?;
-        match digest(&repository.copy(), files) {
+            self.roles.get(&source).ok_or_else(|| format!("`{LOCK_FILE}` has no entry for it"))?;
+        match digest(&repository.copy_directory(), files) {
             Ok(digest) if digest == locked.digest => Ok(()),
-            Ok(_) => Err(format!("the files in `{}` do not match `{LOCK}`", repository.copy())),
-            Err(FileError::NotFound) => Err(format!("there is no copy in `{}`", repository.copy())),
+            Ok(_) => Err(format!(
+                "the files in `{}` do not match `{LOCK_FILE}`",
+                repository.copy_directory()
+            )),
+            Err(FileError::NotFound) => {
+                Err(format!("there is no copy in `{}`", repository.copy_directory()))
+            }
             Err(error) => Err(format!(
                 "cannot read the copy in `{}`: {}",
-                repository.copy(),
+                repository.copy_directory(),
                 error.describe()
             )),
         }
@@ -210,7 +215,7 @@ mod tests {
 
     #[test]
     fn copies_have_readable_names() {
-        let copy = |source: &str| Repository::parse(source).unwrap().unwrap().0.copy();
+        let copy = |source: &str| Repository::parse(source).unwrap().unwrap().0.copy_directory();
         insta::assert_snapshot!(copy("git::https://a.org/b/nginx.git//x?ref=v1"), @".runtime/roles/nginx-d98637b4e423");
         assert_ne!(copy("git::https://a.org/r?ref=1"), copy("git::https://a.org/r?ref=2"));
         assert!(copy("git::https://a.org/..").starts_with(".runtime/roles/-"));

@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 
 use super::reader::ManifestReader;
 
-pub(super) const HEALTH: AllowedNames = AllowedNames {
+pub(super) const HEALTH_NAMES: AllowedNames = AllowedNames {
     block: "a `health` block",
     attributes: &["command", "format", "tries", "sleep", "timeout"],
     blocks: &[],
@@ -18,15 +18,15 @@ pub(super) const HEALTH: AllowedNames = AllowedNames {
 };
 
 /// Default timeout of one try, in milliseconds.
-const TIMEOUT_MS: u64 = 10_000;
+const DEFAULT_TIMEOUT_MS: u64 = 10_000;
 
 /// Default delay between tries, in milliseconds.
-const SLEEP_MS: u64 = 1_000;
+const DEFAULT_SLEEP_MS: u64 = 1_000;
 
 impl ManifestReader<'_> {
     /// Parses a health check. Returns `None` if it has errors, which are reported.
     pub(super) fn health(&mut self, block: &Block) -> Option<Health> {
-        let found = self.content(&block.body, &HEALTH);
+        let found = self.content(&block.body, &HEALTH_NAMES);
         let command = self.constant_as(&found, "command", "a list of strings", texts);
         if !found.attributes.contains_key("command") {
             let span = self.header(block);
@@ -54,8 +54,8 @@ impl ManifestReader<'_> {
             command,
             format: format.map_or(HealthFormat::Exit, |(format, _)| format),
             tries: tries.map_or(1, |(tries, _)| tries),
-            sleep_ms: sleep.unwrap_or(SLEEP_MS),
-            timeout_ms: timeout.unwrap_or(TIMEOUT_MS),
+            sleep_ms: sleep.unwrap_or(DEFAULT_SLEEP_MS),
+            timeout_ms: timeout.unwrap_or(DEFAULT_TIMEOUT_MS),
         };
         match health.problem() {
             None => Some(health),

@@ -10,10 +10,10 @@ use runtime_language::source::SourceText;
 use runtime_language::value::Value;
 use serde_json::Value as Json;
 
-const TOP: AllowedNames =
+const TOP_LEVEL_NAMES: AllowedNames =
     AllowedNames { block: "a file of hosts", attributes: &[], blocks: &["host"], later: &[] };
 
-const HOST: AllowedNames = AllowedNames {
+const HOST_NAMES: AllowedNames = AllowedNames {
     block: "a `host` block",
     attributes: &["address", "labels", "variables"],
     blocks: &[],
@@ -44,7 +44,7 @@ impl std::fmt::Debug for Host {
 impl Host {
     /// Returns true if a manifest with this `audience` is for the host. What the host calls itself
     /// does not count.
-    pub fn is_in(&self, audience: &[String]) -> bool {
+    pub fn is_in_audience(&self, audience: &[String]) -> bool {
         let names = [self.name.as_str(), self.network_address()];
         let is_qualified = |long: &str, short: &str| {
             long.parse::<std::net::IpAddr>().is_err()
@@ -93,17 +93,17 @@ pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
     let mut reader = BlockReader { source: &source, errors: Vec::new() };
     for attribute in body.attributes() {
         let span = reader.span(hcl_edit::Span::span(&attribute.key));
-        reader.unknown(&span, attribute.key.as_str(), "attribute", &TOP);
+        reader.unknown(&span, attribute.key.as_str(), "attribute", &TOP_LEVEL_NAMES);
     }
     let mut hosts: Vec<Host> = Vec::new();
     for block in body.blocks() {
         let span = reader.header(block);
         if block.ident.as_str() != "host" {
-            reader.unknown(&span, block.ident.as_str(), "block", &TOP);
+            reader.unknown(&span, block.ident.as_str(), "block", &TOP_LEVEL_NAMES);
             continue;
         }
         let Some([label]) = reader.labels::<1>(block) else { continue };
-        let found = reader.content(&block.body, &HOST);
+        let found = reader.content(&block.body, &HOST_NAMES);
         let texts = |json: &Json| {
             json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
         };
@@ -185,7 +185,8 @@ host "web2" { labels = ["web", "new"] }
     #[test]
     fn audience_distinguishes_domains() {
         let is_in = |address: &str, listed_name: &str| {
-            Host { address: address.into(), ..Host::new("db1") }.is_in(&[listed_name.into()])
+            Host { address: address.into(), ..Host::new("db1") }
+                .is_in_audience(&[listed_name.into()])
         };
         assert!(is_in("10.0.0.1", "db1.prod.example") && is_in("db1.test.example", "db1"));
         assert!(!is_in("db1.test.example", "db1.prod.example"));

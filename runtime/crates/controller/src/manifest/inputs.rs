@@ -57,7 +57,7 @@ pub struct VariableInputs {
 
 impl VariableInputs {
     /// Allows variables without a value. What reads them is not checked.
-    pub fn draft(&mut self) {
+    pub fn allow_missing_values(&mut self) {
         self.is_draft = true;
     }
 
@@ -89,7 +89,11 @@ impl VariableInputs {
         // Any value in the file may belong to a sensitive variable.
         let source = Arc::new(SourceText::private(name, text));
         self.sources.add(source.clone());
-        let errors = if name.ends_with(".json") { self.json(&source) } else { self.hcl(&source) };
+        let errors = if name.ends_with(".json") {
+            self.add_json_file(&source)
+        } else {
+            self.add_hcl_file(&source)
+        };
         if errors.is_empty() {
             Ok(())
         } else {
@@ -106,7 +110,7 @@ impl VariableInputs {
     }
 
     /// Adds values of variables. `origin` names their source for messages.
-    pub fn values_of(&mut self, origin: &str, values: Map<String, Json>) {
+    pub fn add_values(&mut self, origin: &str, values: Map<String, Json>) {
         let entry = |(name, json)| {
             (
                 name,
@@ -140,12 +144,12 @@ impl VariableInputs {
         self.entries.extend(declared.map(entry));
     }
 
-    fn json(&mut self, source: &SourceText) -> Vec<Diagnostic> {
-        if source.text().len() > parse::MAX_SOURCE {
+    fn add_json_file(&mut self, source: &SourceText) -> Vec<Diagnostic> {
+        if source.text().len() > parse::MAX_SOURCE_BYTES {
             return vec![Diagnostic::general(format!(
                 "`{}` is larger than {} MiB",
                 source.name(),
-                parse::MAX_SOURCE >> 20
+                parse::MAX_SOURCE_BYTES >> 20
             ))];
         }
         match serde_json::from_str(source.text()) {
@@ -169,7 +173,7 @@ impl VariableInputs {
         }
     }
 
-    fn hcl(&mut self, source: &SourceText) -> Vec<Diagnostic> {
+    fn add_hcl_file(&mut self, source: &SourceText) -> Vec<Diagnostic> {
         let body = match parse::body(source) {
             Ok(body) => body,
             Err(error) => return vec![*error],
@@ -202,7 +206,7 @@ impl VariableInputs {
         for (name, origin, input) in &self.entries {
             match manifest.variables.get(name) {
                 None => errors.push(unknown_variable_error(manifest, name, origin, input)),
-                Some(variable) if variable.is_hole => {}
+                Some(variable) if variable.has_errors => {}
                 Some(variable) => {
                     let variable = ManifestVariable {
                         sensitive: variable.sensitive || self.sensitive.contains(name),
@@ -217,7 +221,7 @@ impl VariableInputs {
         }
         for (name, variable) in manifest.variables.iter().filter(|_| !self.is_draft) {
             if !variable.has_default
-                && !variable.is_hole
+                && !variable.has_errors
                 && self.entries.iter().all(|(other, ..)| other != name)
             {
                 errors.push(missing_value_error(name, variable));
@@ -306,7 +310,7 @@ fn read_text(text: &str, type_: &VariableType) -> Option<Value> {
     if matches!(type_, VariableType::Any | VariableType::String) {
         return Value::text(text).ok();
     }
-    if text.len() > parse::MAX_SOURCE {
+    if text.len() > parse::MAX_SOURCE_BYTES {
         return None;
     }
     let source = SourceText::new("--var", format!("v = {text}\n"));

@@ -25,12 +25,12 @@ use std::sync::Arc;
 
 pub use ansible::hosts_of_inventory;
 pub use evaluation::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
-pub use files::{FileError, Files, MAX_FILE, ManifestDirectory, NoFiles};
-pub use git::{COPIES, LOCK, Lock, Locked, Repository, digest};
+pub use files::{FileError, Files, MAX_FILE_BYTES, ManifestDirectory, NoFiles};
+pub use git::{COPIES_DIRECTORY, LOCK_FILE, Lock, Locked, Repository, digest};
 pub use hosts::{Host, read_hosts, select};
 pub use inputs::VariableInputs;
 pub use read::{names_in, read, read_texts, read_with_hosts};
-pub use roles::{SOURCE, add_roles, repositories, texts_of};
+pub use roles::{SOURCE_ATTRIBUTE, add_roles, repositories, texts_of};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::names::DeclaredNames;
 use runtime_language::source::SourceTexts;
@@ -113,7 +113,7 @@ pub struct ManifestVariable {
     pub span: SourceSpan,
     /// True if the declaration has an error. The variable then has no value and causes no further
     /// messages.
-    pub is_hole: bool,
+    pub has_errors: bool,
 }
 
 impl ManifestVariable {
@@ -125,7 +125,7 @@ impl ManifestVariable {
             return Ok(value);
         }
         self.type_.check(&value).map_err(|error| error.to_string())?;
-        Ok(self.type_.complete(&value)?)
+        Ok(self.type_.fill_defaults(&value)?)
     }
 }
 
@@ -327,7 +327,7 @@ impl Relation {
     }
 
     /// Returns the error for an item that is not an address.
-    fn no_address(self, span: &SourceSpan) -> Diagnostic {
+    fn not_an_address_error(self, span: &SourceSpan) -> Diagnostic {
         let name = self.as_str();
         Diagnostic::error(span, format!("`{name}` accepts only addresses of resources"))
             .label("not an address")

@@ -12,51 +12,61 @@ use runtime_language::names::{DeclaredNames, RESERVED, output, parameter};
 use runtime_language::source::{SourceText, SourceTexts};
 use runtime_language::{Lowering, parse, suggest};
 use runtime_model::catalog::Removed;
-use runtime_model::description::CONFIGURATION;
+use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{NameError, OwnerName, ResourceId, ResourceName, TypeName};
 use runtime_model::instance_key::FOR_EACH;
 use serde_json::{Map, Value as Json, json};
 
-use super::health::HEALTH;
+use super::health::HEALTH_NAMES;
 use super::reader::ManifestReader;
-use super::resource::{CONTROL, META};
+use super::resource::{CONTROL_NAMES, META_NAMES};
 use super::{Declaration, Host, Manifest, ManifestBlock, ManifestVariable, VariableType};
 
 /// `query "NAME"` is short for `resource "query" "NAME"`.
-const QUERY: &str = "query";
+const QUERY_BLOCK: &str = "query";
 
-const TOP: AllowedNames = AllowedNames {
+const TOP_LEVEL_NAMES: AllowedNames = AllowedNames {
     block: "a manifest",
     attributes: &[],
-    blocks: &["manifest", "variable", "locals", "resource", QUERY, "role", "output", CONFIGURATION],
+    blocks: &[
+        "manifest",
+        "variable",
+        "locals",
+        "resource",
+        QUERY_BLOCK,
+        "role",
+        "output",
+        CONFIGURATION_BLOCK,
+    ],
     later: &[],
 };
 
-const MANIFEST: AllowedNames = AllowedNames {
+const MANIFEST_NAMES: AllowedNames = AllowedNames {
     block: "a `manifest` block",
     attributes: &["name", "serial", "audience", "removed"],
     blocks: &[],
     later: &[],
 };
 
-const VARIABLE: AllowedNames = AllowedNames {
+const VARIABLE_NAMES: AllowedNames = AllowedNames {
     block: "a `variable` block",
     attributes: &["type", "default", "sensitive", "description"],
     blocks: &["validation"],
     later: &["nullable"],
 };
 
-const VALIDATION: AllowedNames = AllowedNames {
+const VALIDATION_NAMES: AllowedNames = AllowedNames {
     block: "a `validation` block",
     attributes: &["condition", "error_message"],
     blocks: &[],
     later: &[],
 };
 
-const PRECONDITION: AllowedNames = AllowedNames { block: "a `precondition` block", ..VALIDATION };
+const PRECONDITION_NAMES: AllowedNames =
+    AllowedNames { block: "a `precondition` block", ..VALIDATION_NAMES };
 
-const OUTPUT: AllowedNames = AllowedNames {
+const OUTPUT_NAMES: AllowedNames = AllowedNames {
     block: "an `output` block",
     attributes: &["value", "description"],
     blocks: &[],
@@ -67,14 +77,14 @@ const OUTPUT: AllowedNames = AllowedNames {
 /// resource types. The empty name stands for the manifest itself.
 pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
     let allowed = match block {
-        "" => &TOP,
-        "manifest" => &MANIFEST,
-        "variable" => &VARIABLE,
-        "validation" | "precondition" => &VALIDATION,
-        "output" => &OUTPUT,
-        "meta" => &META,
-        "control" => &CONTROL,
-        "health" => &HEALTH,
+        "" => &TOP_LEVEL_NAMES,
+        "manifest" => &MANIFEST_NAMES,
+        "variable" => &VARIABLE_NAMES,
+        "validation" | "precondition" => &VALIDATION_NAMES,
+        "output" => &OUTPUT_NAMES,
+        "meta" => &META_NAMES,
+        "control" => &CONTROL_NAMES,
+        "health" => &HEALTH_NAMES,
         _ => return None,
     };
     Some(allowed.attributes.iter().chain(allowed.blocks).copied())
@@ -164,16 +174,16 @@ fn read_with_names(
     let mut blocks = TopLevelBlocks::default();
     for (source, body) in texts.iter().zip(&bodies) {
         reader.source = source;
-        body.iter().for_each(|structure| reader.sort(structure, &mut blocks, &mut names));
+        body.iter().for_each(|structure| reader.collect_block(structure, &mut blocks, &mut names));
     }
-    let mut manifest = reader.manifest(name, &blocks, names, sources, hosts);
+    let mut manifest = reader.parse_blocks(name, &blocks, names, sources, hosts);
     manifest.errors = reader.0.errors;
     Ok(manifest)
 }
 
 /// Returns what a manifest can read about a host. That excludes values of sensitive variables, and
 /// of those that only other manifests declare.
-fn entry(host: &Host, declared: &BTreeMap<String, ManifestVariable>) -> Json {
+fn visible_host_entry(host: &Host, declared: &BTreeMap<String, ManifestVariable>) -> Json {
     let is_readable = |name: &str| declared.get(name).is_some_and(|variable| !variable.sensitive);
     let variables: Map<String, Json> = host
         .variables
@@ -186,7 +196,7 @@ fn entry(host: &Host, declared: &BTreeMap<String, ManifestVariable>) -> Json {
 
 impl<'s> ManifestReader<'s> {
     /// Sorts a block by type, and collects the names that it declares.
-    fn sort(
+    fn collect_block(
         &mut self,
         structure: &'s Structure,
         blocks: &mut TopLevelBlocks<'s>,
@@ -195,7 +205,7 @@ impl<'s> ManifestReader<'s> {
         match structure {
             Structure::Attribute(attribute) => {
                 let span = self.span(attribute.key.span());
-                self.unknown(&span, attribute.key.as_str(), "attribute", &TOP);
+                self.unknown(&span, attribute.key.as_str(), "attribute", &TOP_LEVEL_NAMES);
             }
             Structure::Block(block) => match block.ident.as_str() {
                 "manifest" => match blocks.manifest.replace((self.source, block)) {
@@ -206,11 +216,11 @@ impl<'s> ManifestReader<'s> {
                         self.report_duplicate(block, first, "duplicate `manifest` block")
                     }
                 },
-                "variable" => self.sort_variable(block, blocks, names),
-                "locals" => self.sort_locals(block, blocks, names),
+                "variable" => self.collect_variable(block, blocks, names),
+                "locals" => self.collect_locals(block, blocks, names),
                 "resource" => {
                     if let Some([type_label, name]) = self.labels::<2>(block) {
-                        self.sort_resource(
+                        self.collect_resource(
                             block,
                             (type_label.as_str(), self.span(type_label.span())),
                             name,
@@ -219,20 +229,29 @@ impl<'s> ManifestReader<'s> {
                         );
                     }
                 }
-                QUERY => {
+                QUERY_BLOCK => {
                     if let Some([name]) = self.labels::<1>(block) {
-                        self.sort_resource(block, (QUERY, self.header(block)), name, blocks, names);
+                        self.collect_resource(
+                            block,
+                            (QUERY_BLOCK, self.header(block)),
+                            name,
+                            blocks,
+                            names,
+                        );
                     }
                 }
-                "role" => self.sort_role(block, blocks, names),
-                "output" => self.sort_output(block, blocks),
-                CONFIGURATION => self.sort_configuration(block, blocks),
+                "role" => self.collect_role(block, blocks, names),
+                "output" => self.collect_output(block, blocks),
+                CONFIGURATION_BLOCK => self.collect_configuration(block, blocks),
                 name => {
                     let span = self.header(block);
-                    self.unknown(&span, name, "block", &TOP);
+                    self.unknown(&span, name, "block", &TOP_LEVEL_NAMES);
                     let is_resource = block.labels.len() == 1
-                        && suggest::closest(name, TOP.blocks.iter().chain(TOP.later).copied())
-                            .is_none();
+                        && suggest::closest(
+                            name,
+                            TOP_LEVEL_NAMES.blocks.iter().chain(TOP_LEVEL_NAMES.later).copied(),
+                        )
+                        .is_none();
                     if let Some(error) = self.errors.last_mut().filter(|_| is_resource) {
                         error.hint = Some(format!(
                             "a resource is written as `resource \"{name}\" \"NAME\" {{ … }}`"
@@ -254,7 +273,7 @@ impl<'s> ManifestReader<'s> {
         self.errors.push(Diagnostic::error(&second, summary).related(&first, "first defined here"));
     }
 
-    fn sort_variable(
+    fn collect_variable(
         &mut self,
         block: &'s Block,
         blocks: &mut TopLevelBlocks<'s>,
@@ -262,7 +281,7 @@ impl<'s> ManifestReader<'s> {
     ) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let name = label.as_str();
-        if !self.is_name(label, "variable") {
+        if !self.check_label(label, "variable") {
             return;
         }
         names.variables.insert(name.to_owned());
@@ -272,7 +291,7 @@ impl<'s> ManifestReader<'s> {
     }
 
     /// Checks the label of a variable, an output or a role.
-    fn is_name(&mut self, label: &BlockLabel, kind: &str) -> bool {
+    fn check_label(&mut self, label: &BlockLabel, kind: &str) -> bool {
         let is_valid = is_identifier(label.as_str());
         if !is_valid {
             let span = self.span(label.span());
@@ -284,24 +303,25 @@ impl<'s> ManifestReader<'s> {
         is_valid
     }
 
-    fn sort_output(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>) {
+    fn collect_output(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let name = label.as_str();
-        if self.is_name(label, "output")
+        if self.check_label(label, "output")
             && let Some(first) = blocks.outputs.insert(name.to_owned(), (self.source, block))
         {
             self.report_duplicate(block, first, &format!("duplicate output `{name}`"));
         }
     }
 
-    fn sort_role(
+    fn collect_role(
         &mut self,
         block: &'s Block,
         blocks: &mut TopLevelBlocks<'s>,
         names: &mut DeclaredNames,
     ) {
         let Some([label]) = self.labels::<1>(block) else { return };
-        let id = ResourceId::of_role(label.as_str()).ok().filter(|_| self.is_name(label, "role"));
+        let id =
+            ResourceId::of_role(label.as_str()).ok().filter(|_| self.check_label(label, "role"));
         let Some(id) = id else { return };
         if names.roles.insert(label.as_str().to_owned()) {
             if block.body.has_attribute(FOR_EACH) {
@@ -313,7 +333,7 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn sort_locals(
+    fn collect_locals(
         &mut self,
         block: &'s Block,
         blocks: &mut TopLevelBlocks<'s>,
@@ -346,7 +366,7 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn sort_configuration(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>) {
+    fn collect_configuration(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>) {
         let Some([label]) = self.labels::<1>(block) else { return };
         match label.as_str().parse() {
             Ok(type_name) => {
@@ -365,7 +385,7 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn sort_resource(
+    fn collect_resource(
         &mut self,
         block: &'s Block,
         (type_label, type_span): (&str, SourceSpan),
@@ -423,7 +443,7 @@ impl<'s> ManifestReader<'s> {
     }
 
     /// Parses the content of all blocks, once all names are known.
-    fn manifest(
+    fn parse_blocks(
         &mut self,
         file: &str,
         blocks: &TopLevelBlocks<'s>,
@@ -431,22 +451,24 @@ impl<'s> ManifestReader<'s> {
         sources: SourceTexts,
         hosts: &[Host],
     ) -> Manifest {
-        let header = blocks.manifest.map(|block| self.enter(block));
+        let header = blocks.manifest.map(|block| self.enter_source(block));
         let (name, serial, audience) = self.header_block(file, header);
         let removed = self.removed_by_default(header);
         let mut variables = BTreeMap::new();
         for (name, block) in &blocks.variables {
-            let block = self.enter(*block);
+            let block = self.enter_source(*block);
             variables.insert(name.clone(), self.variable(block));
         }
-        names.hosts.extend(hosts.iter().map(|host| (host.name.clone(), entry(host, &variables))));
+        names.hosts.extend(
+            hosts.iter().map(|host| (host.name.clone(), visible_host_entry(host, &variables))),
+        );
         let mut locals = BTreeMap::new();
         for (name, attribute) in &blocks.locals {
-            let attribute = self.enter(*attribute);
+            let attribute = self.enter_source(*attribute);
             locals.insert(name.clone(), self.local(attribute, &names));
         }
         for (name, block) in &blocks.variables {
-            let block = self.enter(*block);
+            let block = self.enter_source(*block);
             if let Some(default) = block.body.get_attribute("default") {
                 locals.insert(parameter(name), self.local(default, &names));
             }
@@ -460,8 +482,8 @@ impl<'s> ManifestReader<'s> {
             }
         }
         for (name, block) in &blocks.outputs {
-            let block = self.enter(*block);
-            let found = self.content(&block.body, &OUTPUT);
+            let block = self.enter_source(*block);
+            let found = self.content(&block.body, &OUTPUT_NAMES);
             match found.attributes.get("value") {
                 Some(value) => drop(locals.insert(output(name), self.local(value, &names))),
                 None => {
@@ -471,19 +493,19 @@ impl<'s> ManifestReader<'s> {
             }
         }
         let mut declare = |(id, block): &(ResourceId, WithSource<'s, Block>)| {
-            let block = self.enter(*block);
+            let block = self.enter_source(*block);
             self.resource(block, id.clone(), &names)
         };
         let roles = blocks.roles.iter().map(&mut declare).collect();
         let mut resources: Vec<Declaration> = blocks.resources.iter().map(&mut declare).collect();
         for (type_name, block) in &blocks.configurations {
-            let block = self.enter(*block);
-            self.configure(type_name, block, &mut resources, &names);
+            let block = self.enter_source(*block);
+            self.add_configuration(type_name, block, &mut resources, &names);
         }
         let deletes =
             resources.iter().find(|resource| resource.meta.removed == Some(Removed::Delete));
         if let Some(resource) = deletes.filter(|_| !has_name(header)) {
-            self.needs_name(&resource.span);
+            self.report_missing_name(&resource.span);
         }
         let parameters =
             variables.iter().map(|(name, variable)| (parameter(name), variable.clone())).collect();
@@ -512,13 +534,13 @@ impl<'s> ManifestReader<'s> {
     }
 
     /// Continues in the text that contains an item, and returns the item.
-    fn enter<T>(&mut self, (source, item): WithSource<'s, T>) -> &'s T {
+    fn enter_source<T>(&mut self, (source, item): WithSource<'s, T>) -> &'s T {
         self.source = source;
         item
     }
 
     /// Adds a `configuration` block to the resources of its type that have none of their own.
-    fn configure(
+    fn add_configuration(
         &mut self,
         type_name: &TypeName,
         block: &Block,
@@ -527,7 +549,9 @@ impl<'s> ManifestReader<'s> {
     ) {
         let of_type = resources.iter_mut().filter(|resource| resource.id.type_name == *type_name);
         let mut of_type = of_type
-            .filter(|resource| resource.blocks.iter().all(|block| block.name != CONFIGURATION))
+            .filter(|resource| {
+                resource.blocks.iter().all(|block| block.name != CONFIGURATION_BLOCK)
+            })
             .peekable();
         if of_type.peek().is_none() {
             let span = self.header(block);
@@ -547,7 +571,8 @@ impl<'s> ManifestReader<'s> {
     }
 
     fn header_block(&mut self, file: &str, block: Option<&Block>) -> (OwnerName, u64, Vec<String>) {
-        let found = block.map(|block| self.content(&block.body, &MANIFEST)).unwrap_or_default();
+        let found =
+            block.map(|block| self.content(&block.body, &MANIFEST_NAMES)).unwrap_or_default();
         let serial = self.constant_as(
             &found,
             "serial",
@@ -588,13 +613,13 @@ impl<'s> ManifestReader<'s> {
         let removed = self.removed(&found).unwrap_or_default();
         if removed == Removed::Delete && !has_name(block) {
             let span = self.span(attribute.key.span());
-            self.needs_name(&span);
+            self.report_missing_name(&span);
         }
         removed
     }
 
     /// Reports that deletions need a fixed owner. Otherwise, renaming the file would change it.
-    fn needs_name(&mut self, span: &SourceSpan) {
+    fn report_missing_name(&mut self, span: &SourceSpan) {
         let error = self.error(span, "`removed = \"delete\"` needs a name for the manifest");
         error.hint = Some(
             "write `manifest { name = \"site\" }`, and keep the name when you rename the file"
@@ -605,7 +630,7 @@ impl<'s> ManifestReader<'s> {
     fn variable(&mut self, block: &Block) -> ManifestVariable {
         let span = self.header(block);
         let errors_before = self.errors.len();
-        let found = self.content(&block.body, &VARIABLE);
+        let found = self.content(&block.body, &VARIABLE_NAMES);
         let type_ = found
             .attributes
             .get("type")
@@ -632,7 +657,7 @@ impl<'s> ManifestReader<'s> {
             sensitive: sensitive.is_some_and(|(sensitive, _)| sensitive),
             description: description.map(|(description, _)| description),
             span,
-            is_hole: self.errors.len() > errors_before,
+            has_errors: self.errors.len() > errors_before,
         }
     }
 
@@ -645,7 +670,7 @@ impl<'s> ManifestReader<'s> {
     ) -> Option<Expression> {
         let found = self.content(
             &block.body,
-            if block.has_ident("validation") { &VALIDATION } else { &PRECONDITION },
+            if block.has_ident("validation") { &VALIDATION_NAMES } else { &PRECONDITION_NAMES },
         );
         let message = self.text(&found, "error_message");
         let (Some(condition), Some((message, _))) = (found.attributes.get("condition"), message)

@@ -21,7 +21,7 @@ use serde_json::Value as Json;
 use super::reader::ManifestReader;
 use super::{Declaration, Gate, ManifestAttribute, ManifestBlock, MetaBlock, Relation, Repetition};
 
-pub(super) const META: AllowedNames = AllowedNames {
+pub(super) const META_NAMES: AllowedNames = AllowedNames {
     block: "a `meta` block",
     attributes: &[
         "require",
@@ -38,7 +38,7 @@ pub(super) const META: AllowedNames = AllowedNames {
     later: &[],
 };
 
-pub(super) const CONTROL: AllowedNames = AllowedNames {
+pub(super) const CONTROL_NAMES: AllowedNames = AllowedNames {
     block: "a `control` block",
     attributes: &["if", "unless"],
     blocks: &[],
@@ -46,7 +46,7 @@ pub(super) const CONTROL: AllowedNames = AllowedNames {
 };
 
 /// Joins two conditions that may be missing.
-pub(super) fn joined(
+pub(super) fn join_conditions(
     left: Option<Expression>,
     right: Option<Expression>,
     operator: Operator,
@@ -215,7 +215,7 @@ impl ManifestReader<'_> {
     }
 
     fn meta(&mut self, block: &Block, id: &ResourceId, names: &DeclaredNames) -> MetaBlock {
-        let found = self.content(&block.body, &META);
+        let found = self.content(&block.body, &META_NAMES);
         let mut meta = MetaBlock {
             timeout_ms: self.timeout(&found),
             control: found
@@ -243,8 +243,11 @@ impl ManifestReader<'_> {
             // resource.
             let Gate { if_, unless } =
                 meta.control.as_deref().cloned().unwrap_or(Gate { if_: None, unless: None });
-            let if_ =
-                joined(if_, joined(unless.clone(), Some(assertion), Operator::Or), Operator::And);
+            let if_ = join_conditions(
+                if_,
+                join_conditions(unless.clone(), Some(assertion), Operator::Or),
+                Operator::And,
+            );
             meta.control = Some(Arc::new(Gate { if_, unless }));
         }
         for relation in Relation::ALL {
@@ -254,7 +257,7 @@ impl ManifestReader<'_> {
     }
 
     fn control(&mut self, block: &Block, id: &ResourceId, names: &DeclaredNames) -> Gate {
-        let found = self.content(&block.body, &CONTROL);
+        let found = self.content(&block.body, &CONTROL_NAMES);
         if found.attributes.is_empty() {
             let span = self.header(block);
             self.error(&span, "a `control` block needs `if` or `unless`");
@@ -350,7 +353,7 @@ impl ManifestReader<'_> {
             return None;
         }
         let Some(address) = parse_address(expression) else {
-            self.errors.push(relation.no_address(&span));
+            self.errors.push(relation.not_an_address_error(&span));
             return None;
         };
         if !names.has_resource(&address) {

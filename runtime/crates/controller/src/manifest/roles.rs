@@ -16,12 +16,12 @@ use super::{Declaration, FileError, Files, Lock, Manifest, Repository};
 /// Maximum number of roles within each other.
 const MAX_NESTING: usize = 32;
 
-/// Maximum size of the text of all roles, in bytes. Each counts with at least `MIN_SIZE`.
-const MAX_SIZE: usize = 16 << 20;
-const MIN_SIZE: usize = 8 << 10;
+/// Maximum size of the text of all roles, in bytes. Each counts with at least `MIN_COUNTED_ROLE_BYTES`.
+const MAX_TOTAL_ROLE_BYTES: usize = 16 << 20;
+const MIN_COUNTED_ROLE_BYTES: usize = 8 << 10;
 
 /// Attribute of a `role` block with its directory.
-pub const SOURCE: &str = "source";
+pub const SOURCE_ATTRIBUTE: &str = "source";
 
 /// Returns the names and texts of the manifest in a directory: all `.hcl` files, except for tests
 /// and `hosts.hcl`.
@@ -116,7 +116,7 @@ impl RoleLoader<'_> {
             )));
         }
         if let Some((repository, _)) = repository_of(role)? {
-            if !may_name(role, &repository, self.checked.keys()) {
+            if !may_use_repository(role, &repository, self.checked.keys()) {
                 let error = Diagnostic::error(
                     source_span(role),
                     "a role from git can only use repositories beside its own",
@@ -148,7 +148,7 @@ impl RoleLoader<'_> {
             Diagnostic::error(source_span(role), format!("cannot read the role `{directory}`"))
                 .label(error.describe())
         };
-        if self.size > MAX_SIZE {
+        if self.size > MAX_TOTAL_ROLE_BYTES {
             return Ok(());
         }
         let texts = self
@@ -156,13 +156,14 @@ impl RoleLoader<'_> {
             .add_role(&directory)
             .and_then(|()| texts_of(&directory, self.files))
             .map_err(unreadable)?;
-        self.size += texts.iter().map(|(_, text)| text.len()).sum::<usize>().max(MIN_SIZE);
-        if self.size > MAX_SIZE {
+        self.size +=
+            texts.iter().map(|(_, text)| text.len()).sum::<usize>().max(MIN_COUNTED_ROLE_BYTES);
+        if self.size > MAX_TOTAL_ROLE_BYTES {
             self.is_cyclic = true;
             let summary = format!(
                 "the roles exceed the limit of {} MiB, or of {} directories",
-                MAX_SIZE >> 20,
-                MAX_SIZE / MIN_SIZE
+                MAX_TOTAL_ROLE_BYTES >> 20,
+                MAX_TOTAL_ROLE_BYTES / MIN_COUNTED_ROLE_BYTES
             );
             return Err(Box::new(Diagnostic::error(&role.span, summary)));
         }
@@ -185,7 +186,7 @@ impl RoleLoader<'_> {
 }
 
 fn source_span(role: &Declaration) -> &SourceSpan {
-    role.attributes.get(SOURCE).map_or(&role.span, |source| &source.value.span)
+    role.attributes.get(SOURCE_ATTRIBUTE).map_or(&role.span, |source| &source.value.span)
 }
 
 /// Returns the git repositories of all roles that are known so far.
@@ -197,26 +198,27 @@ pub fn repositories(manifest: &Manifest) -> BTreeSet<Repository> {
     let all = || named.iter().map(|(_, repository)| repository);
     named
         .iter()
-        .filter(|(role, repository)| may_name(role, repository, all()))
+        .filter(|(role, repository)| may_use_repository(role, repository, all()))
         .map(|(_, repository)| repository.clone())
         .collect()
 }
 
 /// Returns true if the file with the `role` block may use `repository`. If that file comes from
 /// git, it is in one of `known`.
-fn may_name<'r>(
+fn may_use_repository<'r>(
     role: &Declaration,
     repository: &Repository,
     mut known: impl Iterator<Item = &'r Repository>,
 ) -> bool {
-    split_copy(&role.span.file)
-        .is_none_or(|(copy, _)| known.any(|own| own.copy() == copy && repository.is_beside(own)))
+    split_copy(&role.span.file).is_none_or(|(copy, _)| {
+        known.any(|own| own.copy_directory() == copy && repository.has_same_owner(own))
+    })
 }
 
 /// Returns the git repository of a role, and its directory in there.
 fn repository_of(role: &Declaration) -> Result<Option<(Repository, String)>, Box<Diagnostic>> {
     let Some(ExpressionKind::Literal(Json::String(source))) =
-        role.attributes.get(SOURCE).map(|source| &source.value.kind)
+        role.attributes.get(SOURCE_ATTRIBUTE).map(|source| &source.value.kind)
     else {
         return Ok(None);
     };
@@ -238,9 +240,9 @@ fn repository_of(role: &Declaration) -> Result<Option<(Repository, String)>, Box
 /// If `source` is missing or is not a constant path.
 pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>> {
     if let Some((repository, directory)) = repository_of(role)? {
-        return Ok(join(&repository.copy(), &directory));
+        return Ok(join(&repository.copy_directory(), &directory));
     }
-    let source = role.attributes.get(SOURCE).map(|source| &source.value.kind);
+    let source = role.attributes.get(SOURCE_ATTRIBUTE).map(|source| &source.value.kind);
     let path = match source {
         Some(ExpressionKind::Literal(Json::String(path)))
             if path.starts_with("./") || path.starts_with("../") =>
@@ -271,7 +273,7 @@ pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>
     };
     let file = &role.span.file;
     let directory = join(file.rsplit_once('/').map_or("", |(directory, _)| directory), path);
-    confined(file, directory).map_err(|_| {
+    confine_to_repository(file, directory).map_err(|_| {
         let error =
             Diagnostic::error(source_span(role), format!("cannot read the role `{}`", role.id));
         Box::new(error.label("the path leads out of the git repository"))
@@ -280,7 +282,7 @@ pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>
 
 /// Returns `path` unless `file` is in the copy of a git repository, and `path` is not. The author
 /// of a role must not read the files of those who use it.
-fn confined(file: &str, path: String) -> Result<String, FileError> {
+fn confine_to_repository(file: &str, path: String) -> Result<String, FileError> {
     let Some((own, _)) = split_copy(file) else { return Ok(path) };
     // Without `..`, the rest of the path is resolved beneath the directory of the copy.
     let plain = join("", &path);
@@ -317,15 +319,15 @@ impl Manifest {
     ///
     /// # Errors
     /// If the path is written in a role from git, and leads out of its repository.
-    pub fn located(&self, path: &str, span: &SourceSpan) -> Result<String, FileError> {
+    pub fn resolve_path(&self, path: &str, span: &SourceSpan) -> Result<String, FileError> {
         let contains = |directory: &&String| {
             span.file.strip_prefix(directory.as_str()).is_some_and(|rest| rest.starts_with('/'))
         };
         match self.bodies.keys().filter(contains).max_by_key(|directory| directory.len()) {
             Some(directory) if !path.starts_with('/') => {
-                confined(&span.file, join(directory, path))
+                confine_to_repository(&span.file, join(directory, path))
             }
-            _ => confined(&span.file, path.to_owned()),
+            _ => confine_to_repository(&span.file, path.to_owned()),
         }
     }
 }
@@ -337,7 +339,7 @@ mod tests {
     #[test]
     fn role_from_git_reads_only_its_repository() {
         let file = ".runtime/roles/a-1/web/main.hcl";
-        assert!(confined(file, ".runtime/roles/a-1/shared/x".to_owned()).is_ok());
+        assert!(confine_to_repository(file, ".runtime/roles/a-1/shared/x".to_owned()).is_ok());
         for outside in [
             "secrets/x",
             "/srv/secrets/x",
@@ -346,9 +348,9 @@ mod tests {
             "../x",
             ".runtime/roles/a-1/../../../x",
         ] {
-            assert!(confined(file, outside.to_owned()).is_err(), "{outside}");
+            assert!(confine_to_repository(file, outside.to_owned()).is_err(), "{outside}");
         }
-        assert!(confined("roles/web/main.hcl", "secrets/x".to_owned()).is_ok());
+        assert!(confine_to_repository("roles/web/main.hcl", "secrets/x".to_owned()).is_ok());
     }
 
     #[test]

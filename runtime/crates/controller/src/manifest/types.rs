@@ -11,8 +11,8 @@ use runtime_language::source::SourceText;
 use runtime_language::value::{Value, ValueData, ValueError};
 use runtime_language::{Lowering, suggest};
 
-const SIMPLE: [&str; 5] = ["string", "number", "integer", "bool", "any"];
-const COMPOSITE: [&str; 3] = ["list", "map", "object"];
+const SIMPLE_TYPES: [&str; 5] = ["string", "number", "integer", "bool", "any"];
+const COMPOSITE_TYPES: [&str; 3] = ["list", "map", "object"];
 
 /// Type of a variable. Values are checked against it and never converted.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,7 +34,7 @@ pub enum VariableType {
 
 /// Mismatch between a value and its type. It does not contain the value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected {expected}{}, found {found}", at(path))]
+#[error("expected {expected}{}, found {found}", path_phrase(path))]
 pub struct TypeMismatch {
     /// Path of the wrong part, for example `.a[0]`. Empty for the whole value.
     pub path: String,
@@ -44,7 +44,7 @@ pub struct TypeMismatch {
     pub found: String,
 }
 
-fn at(path: &str) -> String {
+fn path_phrase(path: &str) -> String {
     if path.is_empty() { String::new() } else { format!(" at `{path}`") }
 }
 
@@ -84,13 +84,13 @@ impl VariableType {
                 "number" => Ok(Self::Number),
                 "integer" => Ok(Self::Integer),
                 "bool" => Ok(Self::Bool),
-                name if COMPOSITE.contains(&name) => {
+                name if COMPOSITE_TYPES.contains(&name) => {
                     let error =
                         Diagnostic::error(&span, format!("the type `{name}` is incomplete"));
                     Err(Box::new(error.hint(example())))
                 }
                 name => {
-                    let known = SIMPLE.into_iter().chain(COMPOSITE);
+                    let known = SIMPLE_TYPES.into_iter().chain(COMPOSITE_TYPES);
                     Err(Box::new(
                         Diagnostic::error(&span, format!("unknown type `{name}`"))
                             .hint(suggest::one_of(name, known)),
@@ -98,7 +98,7 @@ impl VariableType {
                 }
             },
             Expression::FuncCall(call) => Self::composite(source, call, &span),
-            Expression::String(name) if SIMPLE.contains(&name.as_str()) => {
+            Expression::String(name) if SIMPLE_TYPES.contains(&name.as_str()) => {
                 let error = Diagnostic::error(&span, "a type cannot be in quotes");
                 Err(Box::new(error.hint(format!("write `{}`", name.as_str()))))
             }
@@ -122,7 +122,7 @@ impl VariableType {
                 let error = Diagnostic::error(span, "invalid type");
                 Err(Box::new(
                     error.hint(
-                        suggest::did_you_mean(name, COMPOSITE)
+                        suggest::did_you_mean(name, COMPOSITE_TYPES)
                             .filter(|_| first.is_some())
                             .or_else(|| Some(example())),
                     ),
@@ -185,16 +185,17 @@ impl VariableType {
     ///
     /// # Errors
     /// If the result is too large.
-    pub fn complete(&self, value: &Value) -> Result<Value, ValueError> {
+    pub fn fill_defaults(&self, value: &Value) -> Result<Value, ValueError> {
         let members = value.ordered_members().into_iter();
         let completed = match (self, value.data()) {
-            (Self::Optional(of, default), ValueData::Null) => of.complete(default)?,
-            (Self::Optional(of, _), _) => of.complete(value)?,
-            (Self::List(of), ValueData::List(items)) => {
-                Value::list(items.iter().map(|item| of.complete(item)).collect::<Result<_, _>>()?)?
-            }
+            (Self::Optional(of, default), ValueData::Null) => of.fill_defaults(default)?,
+            (Self::Optional(of, _), _) => of.fill_defaults(value)?,
+            (Self::List(of), ValueData::List(items)) => Value::list(
+                items.iter().map(|item| of.fill_defaults(item)).collect::<Result<_, _>>()?,
+            )?,
             (Self::Map(of), ValueData::Object(_)) => {
-                let members = members.map(|(key, member)| Ok((key.clone(), of.complete(member)?)));
+                let members =
+                    members.map(|(key, member)| Ok((key.clone(), of.fill_defaults(member)?)));
                 Value::ordered_object(members.collect::<Result<Vec<_>, ValueError>>()?)?
             }
             (Self::Object(types), ValueData::Object(present)) => {
@@ -204,7 +205,7 @@ impl VariableType {
                     .filter(|name| !present.contains_key(*name))
                     .map(|name| (name, &null));
                 let members = members.chain(missing).map(|(name, member)| {
-                    Ok((name.clone(), types.get(name).unwrap_or(&Self::Any).complete(member)?))
+                    Ok((name.clone(), types.get(name).unwrap_or(&Self::Any).fill_defaults(member)?))
                 });
                 Value::ordered_object(members.collect::<Result<Vec<_>, ValueError>>()?)?
             }
@@ -351,7 +352,7 @@ mod tests {
         let input = value(json!([{"a": "x"}, {"a": "y", "b": 1, "c": null}]));
         assert_eq!(of.check(&input), Ok(()));
         assert_eq!(
-            of.complete(&input).unwrap().json().unwrap(),
+            of.fill_defaults(&input).unwrap().json().unwrap(),
             json!([{"a": "x", "b": 80, "c": {"d": true}}, {"a": "y", "b": 1, "c": {"d": true}}])
         );
         assert!(of.check(&value(json!([{"a": "x", "b": "1"}]))).is_err());

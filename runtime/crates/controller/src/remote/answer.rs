@@ -6,7 +6,7 @@
 use std::io::{self, Read};
 
 /// Maximum memory for one line, which is one record, in bytes.
-const MAX_RECORD: u64 = 32 << 20;
+const MAX_RECORD_BYTES: u64 = 32 << 20;
 
 /// Estimate of the memory for the bytes so far.
 #[derive(Default)]
@@ -58,7 +58,7 @@ pub(super) fn read(mut from: impl Read, limit: u64) -> io::Result<Option<Vec<u8>
         }
         for byte in &bytes[start..] {
             meter.add(*byte);
-            if meter.total > limit || meter.record > MAX_RECORD {
+            if meter.total > limit || meter.record > MAX_RECORD_BYTES {
                 return Ok(None);
             }
         }

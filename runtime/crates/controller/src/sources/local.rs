@@ -11,7 +11,7 @@ use super::{AcquireError, AcquiredSource, SourceSettings, StoredSource, hash};
 use crate::manifest::{FileError, Files, ManifestDirectory};
 
 /// Maximum size of a packed directory, in bytes. It stays in memory.
-const MAX_PACKED: u64 = 256 << 20;
+const MAX_PACKED_BYTES: u64 = 256 << 20;
 
 /// Directories that files may be read from.
 pub(crate) struct LocalSources {
@@ -48,7 +48,7 @@ impl LocalSources {
 
     pub(crate) fn pack(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         let (directory, inner) = self.find(path)?;
-        let bytes: Arc<[u8]> = match directory.pack(&inner, self.max_size.min(MAX_PACKED)) {
+        let bytes: Arc<[u8]> = match directory.pack(&inner, self.max_size.min(MAX_PACKED_BYTES)) {
             Err(FileError::NotADirectory) => return self.acquire(path),
             packed => packed.map_err(AcquireError::File)?.into(),
         };

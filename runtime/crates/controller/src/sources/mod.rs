@@ -31,7 +31,7 @@ pub const DEFAULT_MAX_SIZE: u64 = 1 << 30;
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Buffer size for reading sources, in bytes.
-const CHUNK: usize = 32 << 10;
+const READ_BUFFER_BYTES: usize = 32 << 10;
 
 /// Allowed sources and limits.
 #[derive(Debug, Clone)]
@@ -187,13 +187,13 @@ impl Acquirer {
 
     /// Downloads an address to the cache, and returns the checksum of what it has now.
     pub fn checksum_of(&self, address: &str) -> Result<AssetDigest, AcquireError> {
-        self.fetcher.fetch_unknown(address)
+        self.fetcher.fetch_without_checksum(address)
     }
 }
 
 impl Acquire for Acquirer {
     fn permits(&self, address: &str) -> Result<(), AcquireError> {
-        self.fetcher.permitted(address).map(|_| ())
+        self.fetcher.parse_allowed_address(address).map(|_| ())
     }
 
     fn local(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
@@ -229,7 +229,7 @@ pub fn is_address(source: &str) -> bool {
 /// If it cannot be read, or has more than `max_size` bytes.
 fn hash(mut content: impl Read, max_size: u64) -> Result<(AssetDigest, u64), AcquireError> {
     let mut hasher = Sha256::new();
-    let mut buffer = vec![0; CHUNK];
+    let mut buffer = vec![0; READ_BUFFER_BYTES];
     let mut size = 0;
     loop {
         let count = match content.read(&mut buffer) {

@@ -8,10 +8,10 @@ use std::time::Duration;
 /// Seconds between the soft and the hard CPU limit. The kernel kills the process at the hard
 /// limit.
 #[cfg(target_os = "linux")]
-const GRACE_SECONDS: u64 = 10;
+const CPU_GRACE_SECONDS: u64 = 10;
 
 /// Maximum size of compiled code, in bytes. The code cache has the same limit.
-pub(super) const CODE_BYTES: u64 = 512 << 20;
+pub(super) const MAX_CODE_BYTES: u64 = 512 << 20;
 
 /// Resource limits for compiling one component.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub(super) fn set_own_limits(arguments: &[OsString]) -> io::Result<()> {
     };
     for (resource, limit, maximum) in [
         (Resource::As, memory, memory),
-        (Resource::Cpu, cpu, cpu + GRACE_SECONDS),
+        (Resource::Cpu, cpu, cpu + CPU_GRACE_SECONDS),
         (Resource::Core, 0, 0),
         // This limit does not apply to pipes, so the process can still send its result.
         (Resource::Fsize, 0, 0),

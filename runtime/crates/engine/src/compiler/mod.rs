@@ -65,7 +65,7 @@ impl Compiler {
                 let started = Instant::now();
                 let wall = self.limits.wall.saturating_sub(*spent);
                 if wall.is_zero() {
-                    return Err(EngineError::Costly {
+                    return Err(EngineError::CompileLimitExceeded {
                         digest,
                         limit: "the time for all components of a run".into(),
                     });

@@ -26,13 +26,13 @@ pub(super) const COMPILE: SubprocessJob =
     SubprocessJob { argument: "\u{1}compile", max_input: MAX_COMPONENT_BYTES as u64 };
 
 /// Kind of an answer that holds the result.
-pub(super) const CODE: u8 = 1;
+pub(super) const ANSWER_RESULT: u8 = 1;
 
 /// Kind of an answer that holds an error message.
-pub(super) const REASON: u8 = 2;
+pub(super) const ANSWER_ERROR: u8 = 2;
 
 /// Maximum length of an error message, in bytes.
-pub(super) const MAX_REASON: usize = 4 << 10;
+pub(super) const MAX_ERROR_BYTES: usize = 4 << 10;
 
 /// Compiles one component and returns the exit code, if `arguments` select the compiler. The first
 /// argument is the program's name.
@@ -62,10 +62,11 @@ impl SubprocessJob {
             let mut input = Vec::new();
             io::stdin().lock().take(self.max_input + 1).read_to_end(&mut input)?;
             match work(&input) {
-                Ok(result) => answer(CODE, &result),
-                Err(reason) => {
-                    answer(REASON, &reason.as_bytes()[..reason.floor_char_boundary(MAX_REASON)])
-                }
+                Ok(result) => write_answer(ANSWER_RESULT, &result),
+                Err(reason) => write_answer(
+                    ANSWER_ERROR,
+                    &reason.as_bytes()[..reason.floor_char_boundary(MAX_ERROR_BYTES)],
+                ),
             }
         };
         // Errors are not reported. The parent process notices that no answer arrives.
@@ -83,7 +84,7 @@ impl SubprocessJob {
     }
 }
 
-fn answer(kind: u8, bytes: &[u8]) -> io::Result<()> {
+fn write_answer(kind: u8, bytes: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(&[kind])?;
     out.write_all(&(bytes.len() as u64).to_le_bytes())?;

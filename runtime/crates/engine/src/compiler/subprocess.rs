@@ -9,12 +9,12 @@ use host_access::text::escape;
 use host_functions::subprocess::OwnedChild;
 use runtime_model::digest::ComponentDigest;
 
-use super::limits::{CODE_BYTES, CompileLimits};
-use super::role::{CODE, MAX_REASON, REASON, SubprocessJob};
+use super::limits::{CompileLimits, MAX_CODE_BYTES};
+use super::role::{ANSWER_ERROR, ANSWER_RESULT, MAX_ERROR_BYTES, SubprocessJob};
 use crate::error::EngineError;
 
 /// Maximum number of threads that compile one component.
-const THREADS: &str = "4";
+const MAX_COMPILE_THREADS: &str = "4";
 
 /// Reason why a component was not compiled.
 #[derive(Debug)]
@@ -33,8 +33,10 @@ impl CompilerFailure {
             Self::Invalid(reason) => {
                 EngineError::Invalid { digest, source: wasmtime::Error::msg(reason) }
             }
-            Self::Limit(limit) => EngineError::Costly { digest, limit },
-            Self::Compiler(doing, source) => EngineError::Compiler { digest, doing, source },
+            Self::Limit(limit) => EngineError::CompileLimitExceeded { digest, limit },
+            Self::Compiler(failed_step, source) => {
+                EngineError::Compiler { digest, failed_step, source }
+            }
         }
     }
 }
@@ -46,14 +48,14 @@ pub(super) fn run(
     limits: CompileLimits,
     bytes: &[u8],
 ) -> Result<Vec<u8>, CompilerFailure> {
-    let failed = |doing| move |error| CompilerFailure::Compiler(doing, error);
+    let failed = |failed_step| move |error| CompilerFailure::Compiler(failed_step, error);
     let child = command(program, job, limits).spawn().map_err(failed("starting the compiler"))?;
     let mut compiler = OwnedChild(child);
     let mut input = compiler.0.stdin.take().expect("stdin is a pipe");
     let mut output = compiler.0.stdout.take().expect("stdout is a pipe");
     let (sender, answer) = mpsc::channel();
     // The thread ends with the compiler, which the return from this function kills.
-    thread::spawn(move || sender.send(read(&mut output)));
+    thread::spawn(move || sender.send(read_answer(&mut output)));
     // The compiler reads all input before it writes. If it has already ended, the code below
     // reports that.
     let _ = input.write_all(bytes);
@@ -63,15 +65,15 @@ pub(super) fn run(
     };
     let status = compiler.0.wait().map_err(failed("waiting for the compiler"))?;
     match answer {
-        Ok((CODE, code)) if status.success() => Ok(code),
-        Ok((REASON, reason)) if status.success() => {
+        Ok((ANSWER_RESULT, code)) if status.success() => Ok(code),
+        Ok((ANSWER_ERROR, reason)) if status.success() => {
             Err(CompilerFailure::Invalid(String::from_utf8_lossy(&reason).into_owned()))
         }
         Ok(_) => Err(CompilerFailure::Compiler(
             "reading the compiled code",
-            io::Error::other(ended(status)),
+            io::Error::other(describe_exit(status)),
         )),
-        Err(error) => Err(of_status(status, limits, error)),
+        Err(error) => Err(failure_from_status(status, limits, error)),
     }
 }
 
@@ -83,7 +85,9 @@ fn command(program: &Path, job: SubprocessJob, limits: CompileLimits) -> Command
     let mut command = Command::new(program);
     command.arg(job.argument).args(limits.arguments()).env_clear().current_dir("/");
     // Each thread takes address space, which is limited.
-    command.env("RAYON_NUM_THREADS", THREADS).env("MALLOC_ARENA_MAX", THREADS);
+    command
+        .env("RAYON_NUM_THREADS", MAX_COMPILE_THREADS)
+        .env("MALLOC_ARENA_MAX", MAX_COMPILE_THREADS);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     command
 }
@@ -100,12 +104,12 @@ pub(super) fn this_program() -> PathBuf {
     std::env::current_exe().unwrap_or_default()
 }
 
-fn read(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
+fn read_answer(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
     let (mut kind, mut length) = ([0], [0; 8]);
     from.read_exact(&mut kind)?;
     from.read_exact(&mut length)?;
     let length = u64::from_le_bytes(length);
-    let most = if kind == [CODE] { CODE_BYTES } else { MAX_REASON as u64 };
+    let most = if kind == [ANSWER_RESULT] { MAX_CODE_BYTES } else { MAX_ERROR_BYTES as u64 };
     if length > most {
         return Err(io::Error::other(format!(
             "the output of {length} bytes exceeds the limit of {most}"
@@ -121,17 +125,21 @@ fn read(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
 }
 
 /// Returns the failure of a compiler that sent no answer.
-fn of_status(status: ExitStatus, limits: CompileLimits, error: io::Error) -> CompilerFailure {
-    if let Some(limit) = exceeded(status, limits) {
+fn failure_from_status(
+    status: ExitStatus,
+    limits: CompileLimits,
+    error: io::Error,
+) -> CompilerFailure {
+    if let Some(limit) = exceeded_limit(status, limits) {
         return CompilerFailure::Limit(limit);
     }
-    let error = if status.success() { error } else { io::Error::other(ended(status)) };
+    let error = if status.success() { error } else { io::Error::other(describe_exit(status)) };
     CompilerFailure::Compiler("reading the compiled code", error)
 }
 
 /// Returns the limit that the compiler exceeded. Some signals show it.
 #[cfg(target_os = "linux")]
-fn exceeded(status: ExitStatus, limits: CompileLimits) -> Option<String> {
+fn exceeded_limit(status: ExitStatus, limits: CompileLimits) -> Option<String> {
     use rustix::process::Signal;
 
     match Signal::from_named_raw(std::os::unix::process::ExitStatusExt::signal(&status)?)? {
@@ -147,10 +155,10 @@ fn exceeded(status: ExitStatus, limits: CompileLimits) -> Option<String> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn exceeded(_: ExitStatus, _: CompileLimits) -> Option<String> {
+fn exceeded_limit(_: ExitStatus, _: CompileLimits) -> Option<String> {
     None
 }
 
-fn ended(status: ExitStatus) -> String {
+fn describe_exit(status: ExitStatus) -> String {
     escape(&format!("the compiler ended with {status}"))
 }

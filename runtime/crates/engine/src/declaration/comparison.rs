@@ -1,6 +1,6 @@
 //! Compares a recorded state with a desired one, by the rules of their type.
 
-use runtime_model::description::{CONFIGURATION, Selectors};
+use runtime_model::description::{CONFIGURATION_BLOCK, Selectors};
 use runtime_model::report::Change;
 use serde_json::Value as Json;
 
@@ -34,8 +34,11 @@ impl StateComparison<'_> {
         let is_name = |name: &&String| {
             self.0.description().naming_attributes().any(|attribute| attribute.name == **name)
         };
-        let configured =
-            self.selectors().configuration.iter().map(|name| format!("{CONFIGURATION}.{name}"));
+        let configured = self
+            .selectors()
+            .configuration
+            .iter()
+            .map(|name| format!("{CONFIGURATION_BLOCK}.{name}"));
         let names = self.replacing_inputs().filter(is_name).cloned().chain(configured);
         let changes = names.map(|name| {
             self.replacing_change(&name, selected(recorded, &name), selected(desired, &name))

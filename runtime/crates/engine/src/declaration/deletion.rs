@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use runtime_model::description::{ABSENT, Attribute, CONFIGURATION, Description};
+use runtime_model::description::{ABSENT, Attribute, CONFIGURATION_BLOCK, Description};
 use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
@@ -71,11 +71,15 @@ fn recorded_as_absent(recorded: &Json, description: &Description) -> Json {
 /// says where the object is.
 pub fn with_credentials(mut recorded: Json, current: &Json, description: &Description) -> Json {
     if let (Some(Json::Object(configuration)), Json::Object(current)) =
-        (recorded.get_mut(CONFIGURATION), current)
+        (recorded.get_mut(CONFIGURATION_BLOCK), current)
     {
-        configuration.retain(|name, _| description.locates(name));
-        configuration
-            .extend(current.clone().into_iter().filter(|(name, _)| !description.locates(name)));
+        configuration.retain(|name, _| description.is_location_attribute(name));
+        configuration.extend(
+            current
+                .clone()
+                .into_iter()
+                .filter(|(name, _)| !description.is_location_attribute(name)),
+        );
     }
     recorded
 }
@@ -104,8 +108,8 @@ impl RecordedAttributes {
         if inputs["hold"] == true && description.attribute("when_held").is_some() {
             attributes.insert("when_held".to_owned(), "change".into());
         }
-        let configuration = inputs[CONFIGURATION].as_object().map(|recorded| {
-            let known = names(description.attributes_of(Some(CONFIGURATION)));
+        let configuration = inputs[CONFIGURATION_BLOCK].as_object().map(|recorded| {
+            let known = names(description.attributes_of(Some(CONFIGURATION_BLOCK)));
             Rc::new(Self {
                 attributes: recorded.clone().into_iter().collect(),
                 known,
@@ -129,7 +133,7 @@ impl Parameters for RecordedAttributes {
     }
 
     fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
-        let configuration = self.configuration.iter().filter(|_| block == CONFIGURATION);
+        let configuration = self.configuration.iter().filter(|_| block == CONFIGURATION_BLOCK);
         Ok(configuration
             .map(|attributes| ChildBlock {
                 label: None,

@@ -105,7 +105,7 @@ impl Relations {
         module: impl Fn(&ResourceId) -> &'m Module + Sync,
     ) -> (EdgeSet, Vec<RelationError>) {
         let of_peer = |peer: &Peer| {
-            Ok::<_, Infallible>(self.derived_of(
+            Ok::<_, Infallible>(self.edges_with_hints(
                 &peer.id,
                 module(&peer.id),
                 peer.desired.as_ref().map(CanonicalJson::json).as_ref(),
@@ -115,9 +115,9 @@ impl Relations {
         let (mut edges, mut errors) = (EdgeSet::default(), Vec::new());
         for derived in derived {
             match derived {
-                Ok(derived) => {
-                    derived.into_iter().for_each(|(edge, way_out)| edges.add_derived(edge, way_out))
-                }
+                Ok(derived) => derived
+                    .into_iter()
+                    .for_each(|(edge, cycle_hint)| edges.add_derived(edge, cycle_hint)),
                 Err(error) => errors.push(error),
             }
         }
@@ -134,11 +134,11 @@ impl Relations {
         module: &Module,
         desired: Option<&Json>,
     ) -> Result<Vec<Edge>, RelationError> {
-        Ok(self.derived_of(id, module, desired)?.into_iter().map(|(edge, _)| edge).collect())
+        Ok(self.edges_with_hints(id, module, desired)?.into_iter().map(|(edge, _)| edge).collect())
     }
 
     /// Derives the edges of one resource, each with the module's advice for avoiding it.
-    fn derived_of(
+    fn edges_with_hints(
         &self,
         id: &ResourceId,
         module: &Module,
@@ -148,8 +148,8 @@ impl Relations {
         let derived =
             derived.map_err(|source| RelationError::Definition { deriving: id.clone(), source })?;
         let checked_edge = |mut derived: DerivedEdge| {
-            let way_out = derived.way_out.take();
-            Ok((self.checked_edge(id, derived)?, way_out))
+            let cycle_hint = derived.cycle_hint.take();
+            Ok((self.checked_edge(id, derived)?, cycle_hint))
         };
         derived.into_iter().map(checked_edge).collect()
     }
@@ -194,9 +194,12 @@ fn peer(resource: &Resource) -> Peer {
     Peer {
         id: resource.id.clone(),
         desired: resource.state.desired().cloned(),
-        claims: joined(&resource.claims, resource.added().map(|added| &added.claims)),
-        effects: joined(&resource.effects, resource.added().map(|added| &added.effects)),
-        affected_paths: joined(
+        claims: with_provider_items(&resource.claims, resource.added().map(|added| &added.claims)),
+        effects: with_provider_items(
+            &resource.effects,
+            resource.added().map(|added| &added.effects),
+        ),
+        affected_paths: with_provider_items(
             &resource.affected_paths,
             resource.added().map(|added| &added.affected_paths),
         ),
@@ -205,7 +208,10 @@ fn peer(resource: &Resource) -> Peer {
 
 /// Combines the type's own items with those of all its providers. The provider is not yet selected
 /// when edges are derived.
-fn joined<'r, T: Ord + Clone + 'r>(own: &'r [T], more: impl Iterator<Item = &'r Vec<T>>) -> Vec<T> {
+fn with_provider_items<'r, T: Ord + Clone + 'r>(
+    own: &'r [T],
+    more: impl Iterator<Item = &'r Vec<T>>,
+) -> Vec<T> {
     let all: BTreeSet<&T> = own.iter().chain(more.flatten()).collect();
     all.into_iter().cloned().collect()
 }
@@ -235,10 +241,10 @@ impl EdgeSet {
         }
     }
 
-    fn add_derived(&mut self, edge: Edge, way_out: Option<String>) {
-        if let Some(way_out) = way_out {
+    fn add_derived(&mut self, edge: Edge, cycle_hint: Option<String>) {
+        if let Some(cycle_hint) = cycle_hint {
             let key = (edge.prerequisite.clone(), edge.dependent.clone(), edge.reason.clone());
-            self.cycle_hints.insert(key, way_out);
+            self.cycle_hints.insert(key, cycle_hint);
         }
         self.add(edge);
     }

@@ -9,12 +9,12 @@ use crate::resource_type::{Module, TypeSession};
 
 thread_local! {
     /// Instance of the built-in module that this thread called last.
-    static IDLE: Cell<Option<TypeSession>> = const { Cell::new(None) };
+    static IDLE_SESSION: Cell<Option<TypeSession>> = const { Cell::new(None) };
 }
 
 /// Frees the slot of this thread's idle instance.
 pub(super) fn drop_idle() {
-    IDLE.take();
+    IDLE_SESSION.take();
 }
 
 /// A resource type, with one instance for several calls about one resource. The instance of a
@@ -31,10 +31,15 @@ impl<'m> OneInstance<'m> {
 
     /// Number of calls after which an instance serves no other resource. Each call can leave a
     /// handle in the store, and wasmtime limits their number.
-    pub const MAX_CALLS: usize = 1_000;
+    pub const MAX_CALLS_PER_INSTANCE: usize = 1_000;
 
     pub fn new(module: &'m Module) -> Self {
-        Self { module, session: Cell::new(IDLE.take().filter(|idle| idle.component.is(module))) }
+        Self {
+            module,
+            session: Cell::new(
+                IDLE_SESSION.take().filter(|idle| idle.component.is_clone_of(module)),
+            ),
+        }
     }
 
     /// Returns true if the next call uses an instance that exists already.
@@ -61,11 +66,11 @@ impl Drop for OneInstance<'_> {
     fn drop(&mut self) {
         let Some(mut session) = self.session.take() else { return };
         let state = session.store.data_mut();
-        let has_room =
-            session.calls < Self::MAX_CALLS && state.limiter.memory_used() <= Self::MAX_IDLE_BYTES;
+        let has_room = session.calls < Self::MAX_CALLS_PER_INSTANCE
+            && state.limiter.memory_used() <= Self::MAX_IDLE_BYTES;
         if self.module.is_builtin() && has_room && is_on_large_stack() {
             state.close_handles();
-            IDLE.set(Some(session));
+            IDLE_SESSION.set(Some(session));
         }
     }
 }

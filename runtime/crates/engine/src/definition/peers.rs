@@ -32,7 +32,7 @@ impl Peers {
 
     /// Returns the resources that change a directory above `path`, sorted by address.
     pub(super) fn above(&self, path: &[u8]) -> Vec<&Peer> {
-        self.at(directories_above(path).filter_map(|directory| self.by_path.get(directory)))
+        self.at_indices(directories_above(path).filter_map(|directory| self.by_path.get(directory)))
     }
 
     /// Returns the resources that change `path` or a path below it, sorted by address.
@@ -44,11 +44,11 @@ impl Peers {
         // This range has all paths beneath the directory, because `0` is the next byte after `/`.
         let (first, end) = ([directory, b"/"].concat(), [directory, b"0"].concat());
         let beneath = self.by_path.range(first..end).map(|(_, indices)| indices);
-        self.at(self.by_path.get(path).into_iter().chain(beneath))
+        self.at_indices(self.by_path.get(path).into_iter().chain(beneath))
     }
 
     /// Returns the resources at these indices, without duplicates.
-    fn at<'p>(&'p self, indices: impl Iterator<Item = &'p Vec<usize>>) -> Vec<&'p Peer> {
+    fn at_indices<'p>(&'p self, indices: impl Iterator<Item = &'p Vec<usize>>) -> Vec<&'p Peer> {
         let mut indices: Vec<usize> = indices.flatten().copied().collect();
         indices.sort_unstable();
         indices.dedup();

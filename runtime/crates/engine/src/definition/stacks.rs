@@ -20,11 +20,11 @@ const MIN_ITEMS_PER_THREAD: usize = 16;
 const MAX_THREADS: usize = 16;
 
 thread_local! {
-    static IS_LARGE: Cell<bool> = const { Cell::new(false) };
+    static HAS_LARGE_STACK: Cell<bool> = const { Cell::new(false) };
 }
 
 pub(super) fn is_on_large_stack() -> bool {
-    IS_LARGE.get()
+    HAS_LARGE_STACK.get()
 }
 
 /// Runs `work` on a thread with a large stack, which can be this one.
@@ -79,7 +79,7 @@ fn spawn<'scope, 'env, R: Send + 'scope>(
 ) -> thread::ScopedJoinHandle<'scope, R> {
     let builder = thread::Builder::new().name("definition".into()).stack_size(LARGE_STACK_BYTES);
     let work = || {
-        IS_LARGE.set(true);
+        HAS_LARGE_STACK.set(true);
         let result = work();
         drop_idle();
         result

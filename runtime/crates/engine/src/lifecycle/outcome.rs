@@ -11,7 +11,7 @@ use crate::convert;
 use crate::error::GuestCallError;
 
 /// Maximum length of text for the operator, in bytes. Longer text is truncated.
-const MAX_OUTPUT_BYTES: usize = 64 << 10;
+const MAX_OPERATOR_TEXT_BYTES: usize = 64 << 10;
 
 /// Maximum size of the outputs of one resource, in bytes of JSON. They are stored, and stay in
 /// memory until the run ends.
@@ -29,7 +29,10 @@ impl Attempt {
         let outputs = self.outputs(function, from.outputs)?;
         if outputs.is_none() && requires_outputs && !self.module.description().outputs.is_empty() {
             return Err(self
-                .broken(function, "the outputs that `describe` lists are missing".into())
+                .contract_violation(
+                    function,
+                    "the outputs that `describe` lists are missing".into(),
+                )
                 .into());
         }
         Ok(ApplyOutcome {
@@ -38,7 +41,7 @@ impl Attempt {
             handled_refresh: from.handled_refresh,
             unchanged: from.unchanged,
             output: from.output.map(|text| {
-                let end = text.floor_char_boundary(MAX_OUTPUT_BYTES);
+                let end = text.floor_char_boundary(MAX_OPERATOR_TEXT_BYTES);
                 text[..end].lines().map(escape).collect::<Vec<_>>().join("\n")
             }),
         })
@@ -51,8 +54,8 @@ impl Attempt {
         text: Option<String>,
     ) -> Result<Option<Json>, GuestCallError> {
         let checked =
-            text.as_deref().map(|text| checked(self.module.description(), text)).transpose();
-        checked.map_err(|message| self.broken(function, message))
+            text.as_deref().map(|text| parse_outputs(self.module.description(), text)).transpose();
+        checked.map_err(|message| self.contract_violation(function, message))
     }
 }
 
@@ -61,7 +64,7 @@ impl Attempt {
 ///
 /// # Errors
 /// A message that quotes no value.
-fn checked(description: &Description, text: &str) -> Result<Json, String> {
+fn parse_outputs(description: &Description, text: &str) -> Result<Json, String> {
     if text.len() > MAX_OUTPUTS_BYTES {
         return Err(format!(
             "the outputs have {} bytes, which exceeds the limit of {MAX_OUTPUTS_BYTES}",
@@ -131,8 +134,8 @@ mod tests {
 
     #[test]
     fn outputs_must_match_description() {
-        let checked = |text: &str| checked(&described(), text);
-        assert!(checked(r#"{"id":"a","size":1}"#).is_ok());
+        let parse_outputs = |text: &str| parse_outputs(&described(), text);
+        assert!(parse_outputs(r#"{"id":"a","size":1}"#).is_ok());
         for (bad, words) in [
             ("[]", "must be an object, not a list"),
             (r#"{"id":"a"}"#, "`size` that `describe` lists is missing"),
@@ -143,11 +146,11 @@ mod tests {
             (r#"{"size":1,"id":"a"}"#, "not canonical"),
             ("{", "invalid JSON"),
         ] {
-            let error = checked(bad).unwrap_err();
+            let error = parse_outputs(bad).unwrap_err();
             assert!(error.contains(words), "{bad}: {error}");
         }
         let huge = format!("\"{}\"", "x".repeat(MAX_OUTPUTS_BYTES));
-        assert!(checked(&huge).unwrap_err().contains("limit of 1048576"));
-        assert!(!checked(r#"{"\u001b":1}"#).unwrap_err().contains('\u{1b}'));
+        assert!(parse_outputs(&huge).unwrap_err().contains("limit of 1048576"));
+        assert!(!parse_outputs(r#"{"\u001b":1}"#).unwrap_err().contains('\u{1b}'));
     }
 }

@@ -11,7 +11,7 @@ use host_functions::processes::native::{PlannedKind, PlannedObject};
 use runtime_model::key::Key;
 use runtime_model::report::{Action, EffectClass};
 
-use super::MAX_LIST;
+use super::MAX_LIST_ITEMS;
 use super::answers::{
     CompositionConflict, ContentChange, GuestChange, LifecycleContext, LifecycleError,
     OperationReason, PriorState, ValidationCommand,
@@ -78,7 +78,7 @@ fn content(from: files::Content) -> Result<FileContent, String> {
 }
 
 pub(super) fn conflict(from: wit::Conflict) -> Result<CompositionConflict, String> {
-    let resources = from.resources.iter().take(MAX_LIST).map(convert::parse_resource_id);
+    let resources = from.resources.iter().take(MAX_LIST_ITEMS).map(convert::parse_resource_id);
     Ok(CompositionConflict {
         resources: resources.collect::<Result<_, _>>()?,
         message: convert::message(&from.message),

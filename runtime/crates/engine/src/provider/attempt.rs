@@ -104,7 +104,7 @@ impl SelectedProvider for ProviderInstance {
 
 impl ProviderInstance {
     async fn answer(&mut self, call: ProviderCall, attempt_state: AttemptState) -> ProviderAnswer {
-        let function = name(&call);
+        let function = function_name(&call);
         self.start(function, &attempt_state).await?;
         let InstanceState::Running(running) = &mut self.state else {
             return Err(self.attempt_error(function, unusable_instance()));
@@ -120,12 +120,14 @@ impl ProviderInstance {
         running.store.data_mut().host_mut().set_attempt_state(attempt_state);
         let answer = running.call(call, &self.options, &context).await;
         let fault = match answer {
-            Ok(Ok(ProviderReply::State(text))) if text.len() > MAX_STATE_BYTES => Fault::Answer {
-                message: format!(
-                    "the state has {} bytes, which exceeds the limit of {MAX_STATE_BYTES}",
-                    text.len()
-                ),
-            },
+            Ok(Ok(ProviderReply::State(text))) if text.len() > MAX_STATE_BYTES => {
+                Fault::ContractViolation {
+                    message: format!(
+                        "the state has {} bytes, which exceeds the limit of {MAX_STATE_BYTES}",
+                        text.len()
+                    ),
+                }
+            }
             Ok(reply) => return Ok(reply),
             Err(error) => {
                 let exceeded = running.store.data().exceeded();
@@ -219,7 +221,7 @@ impl RunningInstance {
 }
 
 /// Returns the function of the contract that handles a call.
-fn name(call: &ProviderCall) -> &'static str {
+fn function_name(call: &ProviderCall) -> &'static str {
     match call {
         ProviderCall::Inspect { .. } => "inspect",
         ProviderCall::Read { .. } => "read",
@@ -231,5 +233,7 @@ fn name(call: &ProviderCall) -> &'static str {
 }
 
 fn unusable_instance() -> Fault {
-    Fault::Answer { message: "the instance failed before and cannot be used again".into() }
+    Fault::ContractViolation {
+        message: "the instance failed before and cannot be used again".into(),
+    }
 }

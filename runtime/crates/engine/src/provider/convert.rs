@@ -12,7 +12,7 @@ use crate::contract::{CompiledDeclaration, ValidatedState};
 use crate::{convert, registration};
 
 /// Maximum length of an `ID` or `VERSION_ID` of os-release, in bytes.
-const MAX_WORD: usize = 127;
+const MAX_OS_RELEASE_VALUE_BYTES: usize = 127;
 
 /// Converts a description. Returns a message if the host cannot use it.
 pub(super) fn description(from: wit::Description) -> Result<ProviderDescription, String> {
@@ -44,7 +44,7 @@ fn system(from: wit::System) -> Result<System, String> {
     let is_word = |text: &str| {
         let plain =
             text.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-'));
-        plain && (1..=MAX_WORD).contains(&text.len())
+        plain && (1..=MAX_OS_RELEASE_VALUE_BYTES).contains(&text.len())
     };
     if from.id != ANY_SYSTEM && !is_word(&from.id) {
         return Err(format!(
@@ -53,7 +53,9 @@ fn system(from: wit::System) -> Result<System, String> {
         ));
     }
     let is_version = |text: &&String| {
-        !text.is_empty() && text.len() <= MAX_WORD && !text.chars().any(char::is_control)
+        !text.is_empty()
+            && text.len() <= MAX_OS_RELEASE_VALUE_BYTES
+            && !text.chars().any(char::is_control)
     };
     match from.versions.iter().find(|version| !is_version(version)) {
         Some(version) => Err(format!("`{}` is not a `VERSION_ID`", convert::message(version))),

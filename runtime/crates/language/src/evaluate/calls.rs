@@ -9,9 +9,9 @@ use runtime_model::node_query::NodeQuery;
 use serde_json::Value as Json;
 
 use super::selection::{
-    check_arguments, check_digest, check_jinja, check_part, selected, selects_secret,
+    check_arguments, check_digest, check_jinja, check_part, check_selection, secret_selection_error,
 };
-use super::{EvaluationError, EvaluationResult, Evaluator, whole};
+use super::{EvaluationError, EvaluationResult, Evaluator, reject_failed_members};
 use crate::functions::{Function, FunctionBody, SLOW_STEPS, SpecialFunction};
 use crate::notation::WithNotation;
 use crate::value::{FileUse, Marks, Taint, Value, ValueData};
@@ -25,7 +25,7 @@ const PARSED_BYTES_PER_STEP: u64 = 4;
 
 /// Maximum length of a pattern of `fileset`, in bytes, and the steps that compiling each byte
 /// costs.
-const MAX_GLOB: usize = 1024;
+const MAX_GLOB_BYTES: usize = 1024;
 const STEPS_PER_GLOB_BYTE: usize = 20;
 
 /// Steps that starting a Jinja template costs.
@@ -79,7 +79,7 @@ impl Evaluator<'_> {
         let picked = check_arguments(name, &values, span)?;
         let mut marks = picked.clone();
         values.iter().for_each(|value| marks.join(&value.marks()));
-        if let Some(inspected) = functions::inspected(name, &values) {
+        if let Some(inspected) = functions::inspected_parts(name, &values) {
             // The other parts pass through with their own marks.
             let result_marks = if functions::compares_members(name) {
                 marks.without_sensitivity()
@@ -93,9 +93,9 @@ impl Evaluator<'_> {
             values.iter().find_map(|value| value.failures().first().copied())
             && !(functions::may_skip_members(name) && values.iter().any(Value::has_deferred))
         {
-            return Err(EvaluationError::Wrong(Box::new(error.clone())));
+            return Err(EvaluationError::Catchable(Box::new(error.clone())));
         } else if values.iter().any(|value| !value.is_known()) {
-            self.check_parts(&values, span)?;
+            self.check_deferred_size(&values, span)?;
             let written =
                 |index: usize| arguments.get(index).map_or(span, |argument| &argument.span);
             let arguments = values
@@ -112,7 +112,7 @@ impl Evaluator<'_> {
         let weight: u64 = values.iter().map(Value::weight).sum();
         self.spend(weight / bytes_per_step + steps, span)?;
         let value = match function.run {
-            FunctionBody::Pattern(_) => self.timed(span, || function.apply(&values))?,
+            FunctionBody::Pattern(_) => self.run_timed(span, || function.apply(&values))?,
             _ => function.apply(&values),
         };
         let value = value
@@ -121,7 +121,11 @@ impl Evaluator<'_> {
         Ok(value.marked(&marks))
     }
 
-    fn timed<T>(&self, span: &SourceSpan, work: impl FnOnce() -> T) -> Result<T, EvaluationError> {
+    fn run_timed<T>(
+        &self,
+        span: &SourceSpan,
+        work: impl FnOnce() -> T,
+    ) -> Result<T, EvaluationError> {
         self.scope.budget().time(work).map_err(|limit| EvaluationError::fatal(span, limit))
     }
 
@@ -172,7 +176,7 @@ impl Evaluator<'_> {
     ) -> EvaluationResult {
         let mut marks = Marks::default();
         values.iter().for_each(|value| marks.join(&value.marks()));
-        self.check_parts(values, span)?;
+        self.check_deferred_size(values, span)?;
         check_digest(function.name, values, self.scope.taint(&[]), span)?;
         marks.join(&check_arguments(function.name, values, span)?);
         let arguments = values
@@ -188,9 +192,9 @@ impl Evaluator<'_> {
     }
 
     /// Evaluates an argument of `try` or `can`.
-    fn attempt(&mut self, argument: &Expression) -> EvaluationResult {
+    fn evaluate_catchable(&mut self, argument: &Expression) -> EvaluationResult {
         let outer = std::mem::replace(&mut self.in_try, true);
-        let value = self.value(argument).and_then(whole);
+        let value = self.value(argument).and_then(reject_failed_members);
         self.in_try = outer;
         value
     }
@@ -200,9 +204,9 @@ impl Evaluator<'_> {
             EvaluationError::catchable(span, "`try` expects at least 1 argument, found 0");
         let mut taint = Taint::None;
         for (index, argument) in arguments.iter().enumerate() {
-            match self.attempt(argument) {
+            match self.evaluate_catchable(argument) {
                 Ok(value) if value.is_known() => {
-                    return Ok(selected(value, taint, span)?.marked(&Marks::tainted(taint)));
+                    return Ok(check_selection(value, taint, span)?.marked(&Marks::tainted(taint)));
                 }
                 Ok(value) => {
                     let (rest, is_tracked) =
@@ -213,9 +217,13 @@ impl Evaluator<'_> {
                             check_part(&fallback, self.scope.taint(&[]), span)
                         })?;
                     }
-                    return selected(self.deferred_try(value, argument, rest, span)?, taint, span);
+                    return check_selection(
+                        self.deferred_try(value, argument, rest, span)?,
+                        taint,
+                        span,
+                    );
                 }
-                Err(failure @ EvaluationError::Wrong(_)) => {
+                Err(failure @ EvaluationError::Catchable(_)) => {
                     taint = taint.max(self.taint_of_failed(argument));
                     last = failure;
                 }
@@ -248,7 +256,7 @@ impl Evaluator<'_> {
         let Some(argument) = arguments.first() else {
             return Err(EvaluationError::catchable(span, "`can` expects 1 argument, found 0"));
         };
-        match self.attempt(argument) {
+        match self.evaluate_catchable(argument) {
             Ok(value) if value.is_known() => Ok(Value::bool(true).marked(&value.marks())),
             Ok(value) => {
                 let arguments = vec![value.to_expression(&argument.span)];
@@ -258,7 +266,7 @@ impl Evaluator<'_> {
                     value.marks(),
                 )
             }
-            Err(EvaluationError::Wrong(_)) => {
+            Err(EvaluationError::Catchable(_)) => {
                 Ok(Value::bool(false).marked(&Marks::tainted(self.taint_of_failed(argument))))
             }
             Err(failure) => Err(failure),
@@ -327,7 +335,7 @@ impl Evaluator<'_> {
                     );
                     return Err(failure.hint("pass the fact as a variable of the template"));
                 }
-                selected(value(1)?.clone(), first.marks().taint(), at(0))?;
+                check_selection(value(1)?.clone(), first.marks().taint(), at(0))?;
                 self.spend(text.len() as u64 / PARSED_BYTES_PER_STEP, span)?;
                 let is_sensitive = first.marks().is_sensitive();
                 let template = self.scope.template_string(text, is_sensitive, at(0));
@@ -354,9 +362,9 @@ impl Evaluator<'_> {
         written: &SourceSpan,
         span: &SourceSpan,
     ) -> EvaluationResult {
-        let value = &whole(value.clone())?;
+        let value = &reject_failed_members(value.clone())?;
         if value.marks().is_selected() {
-            return Err(EvaluationError::Fatal(Box::new(selects_secret(written))));
+            return Err(EvaluationError::Fatal(Box::new(secret_selection_error(written))));
         }
         if value.is_known() {
             return Ok(value.clone().marked(&Marks::sensitive_at(span)));
@@ -382,7 +390,7 @@ impl Evaluator<'_> {
         if value.is_known() || !value.marks().is_sensitive() {
             return Ok(revealed);
         }
-        let value = &whole(value.clone())?;
+        let value = &reject_failed_members(value.clone())?;
         let arguments = vec![value.to_expression(written)];
         let kind =
             ExpressionKind::Call { name: "nonsensitive".to_owned(), arguments, expand: false };
@@ -504,10 +512,10 @@ impl Evaluator<'_> {
         span: &SourceSpan,
     ) -> EvaluationResult {
         let (path, text) = (self.path(directory, directory_at)?, self.path(pattern, pattern_at)?);
-        if text.len() > MAX_GLOB {
+        if text.len() > MAX_GLOB_BYTES {
             return Err(EvaluationError::catchable(
                 pattern_at,
-                format!("the pattern exceeds {MAX_GLOB} bytes"),
+                format!("the pattern exceeds {MAX_GLOB_BYTES} bytes"),
             ));
         }
         self.spend((STEPS_PER_GLOB_BYTE * text.len()) as u64, span)?;
@@ -517,7 +525,7 @@ impl Evaluator<'_> {
                 EvaluationError::catchable(pattern_at, format!("invalid pattern: {}", error.kind()))
             })?
             .compile_matcher();
-        let files = self.timed(span, || self.scope.files(&path, directory_at))??;
+        let files = self.run_timed(span, || self.scope.files(&path, directory_at))??;
         self.spend(files.len() as u64, span)?;
         let files = files
             .into_iter()
@@ -536,9 +544,10 @@ impl Evaluator<'_> {
     ) -> EvaluationResult {
         let located = self.file_path(path, path_at)?;
         let template = self.scope.file(&located, path_at)?.to_string();
-        let variables = serde_json::to_string(&WithNotation(&whole(argument.clone())?))
-            .ok()
-            .filter(|json| json.starts_with('{'));
+        let variables =
+            serde_json::to_string(&WithNotation(&reject_failed_members(argument.clone())?))
+                .ok()
+                .filter(|json| json.starts_with('{'));
         let Some(variables) = variables else {
             let failure = EvaluationError::fatal(
                 argument_span,
@@ -641,14 +650,14 @@ impl Evaluator<'_> {
             .iter()
             .map(|(name, value)| (name.clone(), value.clone().marked(&taint)))
             .collect();
-        let (depth, binders) = (self.depth, self.binders);
+        let (depth, deferred_loop_depth) = (self.depth, self.deferred_loop_depth);
         let mut inner = Evaluator {
             scope: self.scope,
             bound,
             in_template: !argument.own_marks().is_sensitive(),
             in_try: self.in_try,
             depth,
-            binders,
+            deferred_loop_depth,
         };
         let rendered = inner.value(template);
         let rendered = rendered

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 /// Time for all work whose steps cannot be counted, such as compiling patterns and listing
 /// directories.
-const MAX_TIME: Duration = Duration::from_secs(60);
+const MAX_UNCOUNTED_TIME: Duration = Duration::from_secs(60);
 
 /// A number of steps that several evaluations share. One step is a node of an expression, 64 bytes
 /// of a new value, or one byte searched by a regular expression.
@@ -29,10 +29,10 @@ impl Budget {
 
     /// Returns the result of work whose steps cannot be counted.
     pub fn time<T>(&self, work: impl FnOnce() -> T) -> Result<T, String> {
-        if Duration::from_micros(self.spent_micros.load(Ordering::Relaxed)) > MAX_TIME {
+        if Duration::from_micros(self.spent_micros.load(Ordering::Relaxed)) > MAX_UNCOUNTED_TIME {
             return Err(format!(
                 "patterns and lists of files exceed the limit of {} s",
-                MAX_TIME.as_secs()
+                MAX_UNCOUNTED_TIME.as_secs()
             ));
         }
         let (started, result) = (Instant::now(), work());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use indexmap::IndexMap;
 use runtime_model::expression::{Expression, ExpressionKind, ForExpression, ForForm, SourceSpan};
 
-use super::{EvaluationError, EvaluationResult, Evaluator, selected};
+use super::{EvaluationError, EvaluationResult, Evaluator, check_selection};
 use crate::functions::BoundedText;
 use crate::value::{FileUse, Marks, Taint, Value, ValueData};
 
@@ -20,7 +20,11 @@ enum LoopAccumulator {
 struct DeferredLoop;
 
 impl Evaluator<'_> {
-    pub(super) fn each(&mut self, each: &ForExpression, span: &SourceSpan) -> EvaluationResult {
+    pub(super) fn evaluate_for(
+        &mut self,
+        each: &ForExpression,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let of = self.value(&each.of)?;
         let elements: Vec<(Value, Value)> = match of.data() {
             ValueData::Deferred(_) => return self.defer_loop(each, &of, span),
@@ -37,7 +41,7 @@ impl Evaluator<'_> {
                     .iter()
                     .map(pair)
                     .collect::<Result<_, _>>()
-                    .map_err(|error| EvaluationError::of_value(span, error))?
+                    .map_err(|error| EvaluationError::from_value_error(span, error))?
             }
             _ => {
                 let summary =
@@ -60,7 +64,7 @@ impl Evaluator<'_> {
                 each.key.iter().map(|name| (name.clone(), key.clone().marked(of.own_marks()))),
             );
             self.bound.push((each.value.clone(), value.marked(of.own_marks())));
-            let done = self.element(each, taint, &mut accumulator, &mut marks);
+            let done = self.accumulate_element(each, taint, &mut accumulator, &mut marks);
             self.bound.truncate(depth);
             if let Err(DeferredLoop) = done? {
                 return self.defer_loop(each, &of, span);
@@ -70,7 +74,7 @@ impl Evaluator<'_> {
     }
 
     /// Evaluates one element. Its names are already bound. `taint` is that of the collection.
-    fn element(
+    fn accumulate_element(
         &mut self,
         each: &ForExpression,
         mut taint: Taint,
@@ -81,7 +85,7 @@ impl Evaluator<'_> {
             let condition_value = self.value(condition)?;
             marks.join(&condition_value.marks());
             taint = taint.max(condition_value.marks().taint());
-            match self.truth(&condition_value, "the condition", &condition.span)? {
+            match self.known_boolean(&condition_value, "the condition", &condition.span)? {
                 Some(true) => {}
                 Some(false) => return Ok(Ok(())),
                 None => return Ok(Err(DeferredLoop)),
@@ -92,7 +96,7 @@ impl Evaluator<'_> {
             let text = matches!(each.form, ForForm::Text);
             let value = if text { self.value(&each.body)? } else { self.member(&each.body)? };
             if let LoopAccumulator::List(items) = accumulator {
-                items.push(selected(value, taint, &each.of.span)?);
+                items.push(check_selection(value, taint, &each.of.span)?);
             }
             return Ok(Ok(()));
         };
@@ -108,8 +112,11 @@ impl Evaluator<'_> {
                 ));
             }
         };
-        let value =
-            selected(self.member(&each.body)?, taint.max(key.marks().taint()), &each.of.span)?;
+        let value = check_selection(
+            self.member(&each.body)?,
+            taint.max(key.marks().taint()),
+            &each.of.span,
+        )?;
         match accumulator {
             LoopAccumulator::Groups(groups) => groups.entry(name).or_default().push(value),
             LoopAccumulator::Object(members) => {
@@ -136,7 +143,7 @@ impl Evaluator<'_> {
     ) -> EvaluationResult {
         match accumulator {
             LoopAccumulator::List(items) if matches!(each.form, ForForm::Text) => {
-                self.join(items, each, span)
+                self.join_template_bodies(items, each, span)
             }
             LoopAccumulator::List(items) => self.charge(Value::list(items), span),
             LoopAccumulator::Object(members) => self.charge(Value::ordered_object(members), span),
@@ -151,20 +158,25 @@ impl Evaluator<'_> {
     }
 
     /// Joins the bodies of a `%{ for }`.
-    fn join(&self, items: Vec<Value>, each: &ForExpression, span: &SourceSpan) -> EvaluationResult {
+    fn join_template_bodies(
+        &self,
+        items: Vec<Value>,
+        each: &ForExpression,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let mut marks = Marks::default();
         items.iter().for_each(|item| marks.join(&item.marks()));
         if items.iter().any(|item| !item.is_known()) {
-            self.check_parts(&items, span)?;
+            self.check_deferred_size(&items, span)?;
             let parts = items.iter().map(|item| item.to_expression(&each.body.span)).collect();
             return self.deferred(ExpressionKind::Template(parts), span, marks);
         }
         let mut text = BoundedText::default();
         for item in &items {
             match item.data() {
-                ValueData::Text(part) => {
-                    text.push(part).map_err(|error| EvaluationError::of_value(span, error))?
-                }
+                ValueData::Text(part) => text
+                    .push(part)
+                    .map_err(|error| EvaluationError::from_value_error(span, error))?,
                 _ => {
                     return Err(EvaluationError::catchable(
                         &each.body.span,
@@ -184,28 +196,30 @@ impl Evaluator<'_> {
         span: &SourceSpan,
     ) -> EvaluationResult {
         let mut marks = of.marks();
-        let fresh = |name: &String| format!("{name}#{}", self.binders);
+        let fresh = |name: &String| format!("{name}#{}", self.deferred_loop_depth);
         let (key, value) = (each.key.as_ref().map(fresh), fresh(&each.value));
         let names = each.key.iter().zip(&key).chain([(&each.value, &value)]);
         let names: Vec<(String, String)> =
             names.map(|(name, fresh)| (name.clone(), fresh.clone())).collect();
-        let (condition, form, body) = self.under_binder(&names, of, span, |evaluator| {
-            let condition = each
-                .condition
-                .as_ref()
-                .map(|condition| evaluator.speculate(condition, &mut marks))
-                .transpose()?;
-            let form = match &each.form {
-                ForForm::Object { key, group } => {
-                    ForForm::Object { key: evaluator.speculate(key, &mut marks)?, group: *group }
-                }
-                other => other.clone(),
-            };
-            Ok((condition, form, evaluator.speculate(&each.body, &mut marks)?))
-        })?;
+        let (condition, form, body) =
+            self.with_deferred_bindings(&names, of, span, |evaluator| {
+                let condition = each
+                    .condition
+                    .as_ref()
+                    .map(|condition| evaluator.speculate(condition, &mut marks))
+                    .transpose()?;
+                let form = match &each.form {
+                    ForForm::Object { key, group } => ForForm::Object {
+                        key: evaluator.speculate(key, &mut marks)?,
+                        group: *group,
+                    },
+                    other => other.clone(),
+                };
+                Ok((condition, form, evaluator.speculate(&each.body, &mut marks)?))
+            })?;
         let of = of.to_expression(&each.of.span);
         let taint = marks.taint();
-        selected(
+        check_selection(
             self.deferred(
                 ExpressionKind::For(Box::new(ForExpression {
                     key,
@@ -224,7 +238,7 @@ impl Evaluator<'_> {
     }
 
     /// Evaluates with `names` bound to the fresh names that the node will bind.
-    fn under_binder<T>(
+    fn with_deferred_bindings<T>(
         &mut self,
         names: &[(String, String)],
         of: &Value,
@@ -237,9 +251,9 @@ impl Evaluator<'_> {
                 self.deferred(ExpressionKind::Iterator(fresh.clone()), span, of.marks())?;
             self.bound.push((name.clone(), element));
         }
-        self.binders += 1;
+        self.deferred_loop_depth += 1;
         let result = evaluate(self);
-        self.binders -= 1;
+        self.deferred_loop_depth -= 1;
         self.bound.truncate(depth);
         result
     }
@@ -277,10 +291,11 @@ impl Evaluator<'_> {
         span: &SourceSpan,
     ) -> EvaluationResult {
         let mut marks = of.marks();
-        let fresh = format!("{name}#{}", self.binders);
+        let fresh = format!("{name}#{}", self.deferred_loop_depth);
         let names = [(name.to_owned(), fresh.clone())];
-        let each =
-            self.under_binder(&names, of, span, |evaluator| evaluator.speculate(each, &mut marks))?;
+        let each = self.with_deferred_bindings(&names, of, span, |evaluator| {
+            evaluator.speculate(each, &mut marks)
+        })?;
         let kind = ExpressionKind::Splat {
             of: Box::new(of.to_expression(&written.span)),
             name: fresh,

@@ -4,7 +4,7 @@ use indexmap::IndexMap;
 use runtime_model::expression::{Expression, ExpressionKind, Operator, SourceSpan};
 use serde_json::Value as Json;
 
-use super::{EvaluationError, EvaluationResult, Evaluator, selected, whole};
+use super::{EvaluationError, EvaluationResult, Evaluator, check_selection, reject_failed_members};
 use crate::functions::{BoundedText, scalar_text};
 use crate::value::{Marks, Value, ValueData, check_deferred_weight};
 
@@ -17,7 +17,7 @@ struct KnownText {
 
 impl Evaluator<'_> {
     /// Returns the boolean, or `None` if the value is deferred.
-    pub(super) fn truth(
+    pub(super) fn known_boolean(
         &self,
         value: &Value,
         what: &str,
@@ -33,7 +33,7 @@ impl Evaluator<'_> {
         }
     }
 
-    pub(super) fn choice(
+    pub(super) fn conditional(
         &mut self,
         test: &Expression,
         then: &Expression,
@@ -43,14 +43,14 @@ impl Evaluator<'_> {
         let condition = self.value(test)?;
         let mut marks = condition.marks();
         let taint = marks.taint();
-        let chosen = match self.truth(&condition, "the condition", &test.span)? {
+        let chosen = match self.known_boolean(&condition, "the condition", &test.span)? {
             Some(true) => self.value(then)?,
             Some(false) => self.value(otherwise)?,
             None => {
                 let then = Box::new(self.speculate(then, &mut marks)?);
                 let otherwise = Box::new(self.speculate(otherwise, &mut marks)?);
                 let condition = Box::new(condition.to_expression(&test.span));
-                return selected(
+                return check_selection(
                     self.deferred(ExpressionKind::If { condition, then, otherwise }, span, marks)?,
                     taint,
                     &test.span,
@@ -60,12 +60,12 @@ impl Evaluator<'_> {
         if !self.in_template {
             marks.join(&Marks::picked(taint));
         }
-        Ok(selected(chosen, taint, &test.span)?.marked(&marks))
+        Ok(check_selection(chosen, taint, &test.span)?.marked(&marks))
     }
 
     pub(super) fn not(&mut self, of: &Expression, span: &SourceSpan) -> EvaluationResult {
         let value = self.value(of)?;
-        match self.truth(&value, "the operand of `!`", &of.span)? {
+        match self.known_boolean(&value, "the operand of `!`", &of.span)? {
             Some(flag) => Ok(Value::bool(!flag).marked(value.own_marks())),
             None => self.deferred(
                 ExpressionKind::Not(Box::new(value.to_expression(&of.span))),
@@ -107,7 +107,11 @@ impl Evaluator<'_> {
         let equality = matches!(operator, Operator::Equal | Operator::NotEqual);
         // Whether a value is null depends on none of its members, and reveals no secret.
         let tests_null = equality && (*a.data() == ValueData::Null || *b.data() == ValueData::Null);
-        let (a, b) = if tests_null { (a, b) } else { (whole(a)?, whole(b)?) };
+        let (a, b) = if tests_null {
+            (a, b)
+        } else {
+            (reject_failed_members(a)?, reject_failed_members(b)?)
+        };
         let mut marks = a.marks();
         marks.join(&b.marks());
         if tests_null {
@@ -203,14 +207,14 @@ impl Evaluator<'_> {
         let what = format!("an operand of `{}`", operator.symbol());
         let a = self.value(left)?;
         let mut marks = a.marks();
-        match self.truth(&a, &what, &left.span)? {
+        match self.known_boolean(&a, &what, &left.span)? {
             Some(flag) if flag == (operator == Operator::Or) => {
                 Ok(Value::bool(flag).marked(&marks))
             }
             Some(_) => {
                 let b = self.value(right)?;
-                self.truth(&b, &what, &right.span)?;
-                self.as_boolean(b.marked(&marks), operator, left, span)
+                self.known_boolean(&b, &what, &right.span)?;
+                self.right_operand_result(b.marked(&marks), operator, left, span)
             }
             None => {
                 let right = Box::new(self.speculate(right, &mut marks)?);
@@ -222,7 +226,7 @@ impl Evaluator<'_> {
 
     /// Returns the right operand as the result. A deferred one keeps its operator, so that the
     /// node checks its type.
-    fn as_boolean(
+    fn right_operand_result(
         &mut self,
         value: Value,
         operator: Operator,
@@ -251,7 +255,7 @@ impl Evaluator<'_> {
             if !value.is_known() {
                 weight = weight.saturating_add(value.weight());
                 check_deferred_weight(weight)
-                    .map_err(|error| EvaluationError::of_value(span, error))?;
+                    .map_err(|error| EvaluationError::from_value_error(span, error))?;
             }
             match (scalar_text(&value), value.data()) {
                 (Some(scalar), _) => {
@@ -262,7 +266,7 @@ impl Evaluator<'_> {
                     }
                     text.text
                         .push(&scalar)
-                        .map_err(|error| EvaluationError::of_value(span, error))?;
+                        .map_err(|error| EvaluationError::from_value_error(span, error))?;
                 }
                 (None, ValueData::Deferred(_)) => {
                     self.flush(&mut text, &mut written, span)?;
@@ -294,7 +298,7 @@ impl Evaluator<'_> {
                 }
                 _ => Ok(()),
             };
-            piece.map_err(|error| EvaluationError::of_value(span, error))?;
+            piece.map_err(|error| EvaluationError::from_value_error(span, error))?;
         }
         Ok(self.charge(whole.value(), span)?.marked(&marks))
     }
@@ -322,7 +326,7 @@ impl Evaluator<'_> {
         let mut evaluated = Vec::with_capacity(members.len());
         for (key, value) in members {
             let name = self.value(key)?;
-            let value = selected(self.member(value)?, name.marks().taint(), &key.span)?;
+            let value = check_selection(self.member(value)?, name.marks().taint(), &key.span)?;
             evaluated.push((name, value));
         }
         let mut marks = Marks::default();
@@ -357,7 +361,7 @@ impl Evaluator<'_> {
         span: &SourceSpan,
     ) -> EvaluationResult {
         let mut marks = Marks::default();
-        self.check_parts(evaluated.iter().flat_map(|(key, value)| [key, value]), span)?;
+        self.check_deferred_size(evaluated.iter().flat_map(|(key, value)| [key, value]), span)?;
         let mut left_over = Vec::with_capacity(members.len());
         for ((key, value), (written_key, written)) in evaluated.iter().zip(members) {
             marks.join(&key.marks());

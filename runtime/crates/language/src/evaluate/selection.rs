@@ -7,13 +7,13 @@
 
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 
-use super::{EvaluationError, EvaluationResult, Evaluator, whole};
+use super::{EvaluationError, EvaluationResult, Evaluator, reject_failed_members};
 use crate::diagnostic::Diagnostic;
 use crate::value::{FileUse, Marks, Taint, Value, ValueData};
 use crate::{functions, jinja};
 
 /// Functions whose result contains all of the arguments, or none, whatever their values are.
-const COMBINING: [&str; 11] = [
+const COMBINING_FUNCTIONS: [&str; 11] = [
     "concat",
     "deepmerge",
     "format",
@@ -28,7 +28,7 @@ const COMBINING: [&str; 11] = [
 ];
 
 /// Other functions that take no part of a value by its position or content.
-const PRESERVING: [&str; 32] = [
+const PRESERVING_FUNCTIONS: [&str; 32] = [
     "base64encode",
     "base64gzip",
     "chomp",
@@ -64,7 +64,7 @@ const PRESERVING: [&str; 32] = [
 ];
 
 /// Functions that derive a new secret from one that the host must not get.
-const DIGESTS: [&str; 8] =
+const DIGEST_FUNCTIONS: [&str; 8] =
     ["base64sha256", "base64sha512", "bcrypt", "md5", "sha1", "sha256", "sha512", "uuidv5"];
 
 /// Checks that no host has a part in a digest of a secret. It would choose whose password it gets,
@@ -77,26 +77,26 @@ pub(super) fn check_digest(
     span: &SourceSpan,
 ) -> Result<(), EvaluationError> {
     let is_tainted = |value: &Value| if value.is_known() { value.marks().taint() } else { highest } != Taint::None;
-    if DIGESTS.contains(&name)
+    if DIGEST_FUNCTIONS.contains(&name)
         && arguments.iter().any(is_tainted)
         && arguments.iter().any(|value| has_controller_secret(value, span))
     {
         let note =
             format!("`{name}` derives a secret from a sensitive value and an answer of the host");
-        return Err(EvaluationError::Fatal(Box::new(selects_secret(span).note(note))));
+        return Err(EvaluationError::Fatal(Box::new(secret_selection_error(span).note(note))));
     }
     Ok(())
 }
 
 /// Returns the error for a fact that selects a sensitive value.
-pub fn selects_secret(span: &SourceSpan) -> Diagnostic {
+pub fn secret_selection_error(span: &SourceSpan) -> Diagnostic {
     Diagnostic::error(span, "a fact of the host selects a sensitive value")
         .label("a host could lie, and get the secret of another")
         .hint("select by the file of hosts: `var.keys[host.name]`, or `contains(host.labels, \"db\")`".to_owned())
 }
 
 /// Returns the error for a fact that selects a file.
-pub fn selects_file(span: &SourceSpan) -> Diagnostic {
+pub fn file_selection_error(span: &SourceSpan) -> Diagnostic {
     Diagnostic::error(span, "a fact of the host selects a file")
         .label("a host could lie, and get another file")
         .note("only `facts.os` and `facts.architecture` may select files, if their value is a word or a version")
@@ -121,8 +121,8 @@ pub fn may_drop_secret(expression: &Expression) -> bool {
     expression.walk(&mut |part| {
         let picks = match &part.kind {
             ExpressionKind::Call { name, .. } => {
-                let keeps_all = COMBINING.contains(&name.as_str())
-                    || PRESERVING.contains(&name.as_str())
+                let keeps_all = COMBINING_FUNCTIONS.contains(&name.as_str())
+                    || PRESERVING_FUNCTIONS.contains(&name.as_str())
                     || name.ends_with("sensitive");
                 !keeps_all || name == "lookup" || name.starts_with("coalesce")
             }
@@ -143,17 +143,17 @@ pub fn may_drop_secret(expression: &Expression) -> bool {
 }
 
 /// Returns `value`, unless something with this `taint` must not select it.
-pub(super) fn selected(value: Value, taint: Taint, span: &SourceSpan) -> EvaluationResult {
+pub(super) fn check_selection(value: Value, taint: Taint, span: &SourceSpan) -> EvaluationResult {
     if taint == Taint::None {
         return Ok(value);
     }
     if has_controller_secret(&value, span) {
-        return Err(EvaluationError::Fatal(Box::new(selects_secret(span))));
+        return Err(EvaluationError::Fatal(Box::new(secret_selection_error(span))));
     }
     match (value.marks().file(), taint) {
         _ if matches!(value.data(), ValueData::Number(_) | ValueData::Bool(_)) => Ok(value),
         (FileUse::None, _) => Ok(value),
-        (_, Taint::Host) => Err(EvaluationError::Fatal(Box::new(selects_file(span)))),
+        (_, Taint::Host) => Err(EvaluationError::Fatal(Box::new(file_selection_error(span)))),
         _ => Ok(value.marked(&Marks::of_file(FileUse::Selected))),
     }
 }
@@ -169,7 +169,7 @@ pub(super) fn check_part(
         return Ok(());
     }
     let note = "this takes a part of a value that has both a secret and an answer of the host: take the part before combining them";
-    Err(EvaluationError::Fatal(Box::new(selects_secret(span).note(note))))
+    Err(EvaluationError::Fatal(Box::new(secret_selection_error(span).note(note))))
 }
 
 /// Checks that the function does not take apart a text with both a file and a fact. The fact could
@@ -178,13 +178,13 @@ fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(),
     let is_mixed = matches!(text.data(), ValueData::Text(_))
         && text.marks().taint() == Taint::Host
         && text.marks().file() != FileUse::None;
-    if !is_mixed || DIGESTS.contains(&name) || name.ends_with("sensitive") {
+    if !is_mixed || DIGEST_FUNCTIONS.contains(&name) || name.ends_with("sensitive") {
         return Ok(());
     }
     let note = format!(
         "`{name}` takes apart a text that has both a file and a fact: call it on the file alone, then add the fact"
     );
-    Err(EvaluationError::Fatal(Box::new(selects_file(span).note(note))))
+    Err(EvaluationError::Fatal(Box::new(file_selection_error(span).note(note))))
 }
 
 /// Checks that no tainted argument of the function picks from another one, or from itself. Returns
@@ -202,10 +202,10 @@ pub(super) fn check_arguments(
         "replace" => selector == 1 || (replaces_pattern && other == 0),
         "lookup" => selector < 2,
         "coalesce" | "coalescelist" => selector < other,
-        _ => !COMBINING.contains(&name),
+        _ => !COMBINING_FUNCTIONS.contains(&name),
     };
     let keeps_members =
-        functions::inspected(name, arguments).is_some() && !functions::compares_members(name);
+        functions::inspected_parts(name, arguments).is_some() && !functions::compares_members(name);
     let mut marks = Marks::default();
     for (index, selector) in arguments.iter().enumerate() {
         let taint = if keeps_members && name != "zipmap" {
@@ -217,7 +217,7 @@ pub(super) fn check_arguments(
             continue;
         }
         if replaces_pattern
-            || !(COMBINING.contains(&name) || PRESERVING.contains(&name))
+            || !(COMBINING_FUNCTIONS.contains(&name) || PRESERVING_FUNCTIONS.contains(&name))
             || (name == "lookup" && !keeps_members)
         {
             check_part(selector, taint, span)?;
@@ -228,7 +228,7 @@ pub(super) fn check_arguments(
             .enumerate()
             .filter(|(other, _)| *other != index && can_pick(index, *other))
         {
-            marks.join(&selected(other.clone(), taint, span)?.marks());
+            marks.join(&check_selection(other.clone(), taint, span)?.marks());
         }
         if index == 1 && matches!(name, "lookup" | "element") {
             marks.join(&Marks::picked(taint));
@@ -264,7 +264,7 @@ pub(super) fn check_jinja(
     let taint =
         jinja::inspected_variables(request).into_iter().map(taint_at).max().unwrap_or_default();
     let note = "the template gets both, and does more with the fact than print it";
-    selected(variables.clone(), taint, span)
+    check_selection(variables.clone(), taint, span)
         .map(|_| taint)
         .map_err(|failure| failure.map(|message| message.note(note)))
 }
@@ -292,9 +292,10 @@ impl Evaluator<'_> {
                 | ExpressionKind::Iterator(_)
                 | ExpressionKind::Each(_)
                 | ExpressionKind::Export { .. }
-                | ExpressionKind::Group(_) => {
-                    self.value(part).and_then(whole).map_or(highest, |value| value.marks().taint())
-                }
+                | ExpressionKind::Group(_) => self
+                    .value(part)
+                    .and_then(reject_failed_members)
+                    .map_or(highest, |value| value.marks().taint()),
                 _ => Taint::None,
             });
         });

@@ -1,10 +1,10 @@
 //! Splits a manifest into tokens.
 
 /// Symbols of several characters. Longer ones come first.
-const SYMBOLS: [&str; 9] = ["...", "==", "!=", ">=", "<=", "&&", "||", "=>", "::"];
+const MULTI_CHAR_SYMBOLS: [&str; 9] = ["...", "==", "!=", ">=", "<=", "&&", "||", "=>", "::"];
 
 /// Words of a `for` expression that no value ends with.
-const KEYWORDS: [&str; 3] = ["for", "in", "if"];
+const FOR_KEYWORDS: [&str; 3] = ["for", "in", "if"];
 
 /// Smallest part of a text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl Token<'_> {
     /// index, and a `-` a subtraction.
     pub fn ends_value(&self) -> bool {
         match self.kind {
-            TokenKind::Word => !KEYWORDS.contains(&self.text),
+            TokenKind::Word => !FOR_KEYWORDS.contains(&self.text),
             TokenKind::Text | TokenKind::Heredoc => true,
             TokenKind::Symbol => self.closes(),
             TokenKind::NewLine | TokenKind::LineComment | TokenKind::BlockComment => false,
@@ -73,20 +73,20 @@ fn next(text: &str, depth: usize) -> Option<(Token<'_>, &str)> {
     let first = text.chars().next()?;
     let (kind, length) = match first {
         '\n' => (TokenKind::NewLine, 1),
-        '#' => (TokenKind::LineComment, line(text)),
-        '/' if text.starts_with("//") => (TokenKind::LineComment, line(text)),
+        '#' => (TokenKind::LineComment, line_length(text)),
+        '/' if text.starts_with("//") => (TokenKind::LineComment, line_length(text)),
         '/' if text.starts_with("/*") => {
             (TokenKind::BlockComment, text.find("*/").map_or(text.len(), |end| end + 2))
         }
         '"' if depth > MAX_STRING_DEPTH => (TokenKind::Text, text.len()),
-        '"' => (TokenKind::Text, string(text, depth + 1)),
-        '<' if text.starts_with("<<") => (TokenKind::Heredoc, heredoc(text)),
-        c if c.is_ascii_digit() => (TokenKind::Word, number(text)),
+        '"' => (TokenKind::Text, string_length(text, depth + 1)),
+        '<' if text.starts_with("<<") => (TokenKind::Heredoc, heredoc_length(text)),
+        c if c.is_ascii_digit() => (TokenKind::Word, number_length(text)),
         c if c != '-' && is_word(c) => {
             (TokenKind::Word, text.find(|c| !is_word(c)).unwrap_or(text.len()))
         }
         c => {
-            let symbol = SYMBOLS.iter().find(|symbol| text.starts_with(**symbol));
+            let symbol = MULTI_CHAR_SYMBOLS.iter().find(|symbol| text.starts_with(**symbol));
             (TokenKind::Symbol, symbol.map_or(c.len_utf8(), |symbol| symbol.len()))
         }
     };
@@ -100,11 +100,11 @@ pub fn is_word(c: char) -> bool {
 }
 
 /// Returns the length of the first line.
-fn line(text: &str) -> usize {
+fn line_length(text: &str) -> usize {
     text.find('\n').unwrap_or(text.len())
 }
 
-fn number(text: &str) -> usize {
+fn number_length(text: &str) -> usize {
     let digits = |text: &str| text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let mut length = digits(text);
     if let Some(fraction) = text[length..].strip_prefix('.') {
@@ -120,7 +120,7 @@ fn number(text: &str) -> usize {
 }
 
 /// Returns the length of the string at the start of a text, with its quotes and templates.
-fn string(text: &str, depth: usize) -> usize {
+fn string_length(text: &str, depth: usize) -> usize {
     let (mut rest, mut directives) = (&text[1..], 0_usize);
     while let Some(c) = rest.chars().next() {
         if let Some(directive) = rest.strip_prefix("%{") {
@@ -137,7 +137,7 @@ fn string(text: &str, depth: usize) -> usize {
             '\\' => rest.get(2..).unwrap_or_default(),
             _ if ["$${", "%%{"].iter().any(|escape| rest.starts_with(escape)) => &rest[3..],
             _ if ["${", "%{"].iter().any(|open| rest.starts_with(open)) => {
-                template(&rest[2..], depth)
+                skip_template(&rest[2..], depth)
             }
             c => &rest[c.len_utf8()..],
         };
@@ -146,7 +146,7 @@ fn string(text: &str, depth: usize) -> usize {
 }
 
 /// Returns the text after the `}` that ends a template.
-fn template(mut text: &str, depth: usize) -> &str {
+fn skip_template(mut text: &str, depth: usize) -> &str {
     let mut open = 1_usize;
     while let Some((token, rest)) = next(text, depth) {
         text = rest;
@@ -163,15 +163,15 @@ fn template(mut text: &str, depth: usize) -> &str {
 }
 
 /// Returns the length of the heredoc at the start of a text, up to its last marker.
-fn heredoc(text: &str) -> usize {
-    let marker = text[..line(text)].trim_start_matches("<<").trim_start_matches('-').trim();
-    let mut start = line(text);
+fn heredoc_length(text: &str) -> usize {
+    let marker = text[..line_length(text)].trim_start_matches("<<").trim_start_matches('-').trim();
+    let mut start = line_length(text);
     while start < text.len() {
         let rest = text[start..].trim_start();
         if let Some(after) = rest.strip_prefix(marker).filter(|after| !after.starts_with(is_word)) {
             return text.len() - after.len();
         }
-        start += 1 + line(&text[start + 1..]);
+        start += 1 + line_length(&text[start + 1..]);
     }
     start
 }

@@ -9,7 +9,7 @@ use super::function::{Function, FunctionArguments, FunctionResult};
 use crate::value::{Value, ValueData};
 
 /// Maximum number of elements that `range` returns.
-const MAX_RANGE: usize = 1 << 16;
+const MAX_RANGE_ELEMENTS: usize = 1 << 16;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("length", &["value"], "Returns the number of elements in a list or object, or of characters in a string.", length),
@@ -61,10 +61,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         index.map(Value::count).ok_or_else(|| "the list does not contain the value".to_owned())
     }),
     Function::new("alltrue", &["list"], "Returns true if all elements are true, or the list is empty.", |a| {
-        Ok(Value::bool(flags(a)?.into_iter().all(|flag| flag)))
+        Ok(Value::bool(boolean_list(a)?.into_iter().all(|flag| flag)))
     }),
     Function::new("anytrue", &["list"], "Returns true if at least one element is true.", |a| {
-        Ok(Value::bool(flags(a)?.into_iter().any(|flag| flag)))
+        Ok(Value::bool(boolean_list(a)?.into_iter().any(|flag| flag)))
     }),
 ];
 
@@ -77,7 +77,7 @@ fn is_empty(value: &Value) -> bool {
 }
 
 /// Returns a list of booleans. Accepts the strings `true` and `false`, as Terraform does.
-fn flags(a: &FunctionArguments<'_>) -> Result<Vec<bool>, String> {
+fn boolean_list(a: &FunctionArguments<'_>) -> Result<Vec<bool>, String> {
     let flag = |item: &Value| match item.data() {
         ValueData::Bool(flag) => Ok(*flag),
         ValueData::Text(text) if matches!(text.as_ref(), "true" | "false") => {
@@ -94,7 +94,7 @@ fn length(a: &FunctionArguments<'_>) -> FunctionResult {
         ValueData::List(items) => items.len(),
         ValueData::Object(members) => members.len(),
         ValueData::Text(text) => text.graphemes(true).count(),
-        _ => return Err(a.wrong(0, "a list, an object or a string", value)),
+        _ => return Err(a.type_error(0, "a list, an object or a string", value)),
     }))
 }
 
@@ -154,13 +154,14 @@ fn element(a: &FunctionArguments<'_>) -> FunctionResult {
     if count == 0 {
         return Err("the list is empty".to_owned());
     }
-    Ok(items[a.whole(1)?.rem_euclid(count) as usize].clone())
+    Ok(items[a.integer(1)?.rem_euclid(count) as usize].clone())
 }
 
 fn slice(a: &FunctionArguments<'_>) -> FunctionResult {
     let items = a.list(0)?;
     let index = |at| {
-        usize::try_from(a.whole(at)?).map_err(|_| format!("`{}` must not be negative", a.name(at)))
+        usize::try_from(a.integer(at)?)
+            .map_err(|_| format!("`{}` must not be negative", a.name(at)))
     };
     let (start, end) = (index(1)?, index(2)?);
     let part = items
@@ -183,8 +184,8 @@ fn range(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut numbers = Vec::new();
     let mut next = start;
     while if step > 0.0 { next < limit } else { next > limit } {
-        if numbers.len() == MAX_RANGE {
-            return Err(format!("the range has more than {MAX_RANGE} numbers"));
+        if numbers.len() == MAX_RANGE_ELEMENTS {
+            return Err(format!("the range has more than {MAX_RANGE_ELEMENTS} numbers"));
         }
         numbers.push(Value::number(next)?);
         next += step;
@@ -204,7 +205,7 @@ fn merge(a: &FunctionArguments<'_>) -> FunctionResult {
     let objects: Vec<&Value> =
         a.from(0).iter().filter(|value| *value.data() != ValueData::Null).collect();
     match objects.iter().find(|value| !matches!(value.data(), ValueData::Object(_))) {
-        Some(other) => Err(a.wrong(0, "an object", other)),
+        Some(other) => Err(a.type_error(0, "an object", other)),
         None => merge_objects(&objects, a.function_name() == "deepmerge"),
     }
 }

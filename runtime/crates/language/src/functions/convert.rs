@@ -42,7 +42,7 @@ fn to_string(a: &FunctionArguments<'_>) -> FunctionResult {
     match scalar_text(value) {
         Some(text) => Ok(Value::text(text)?),
         None if *value.data() == ValueData::Null => Ok(Value::null()),
-        None => Err(a.wrong(0, "a string, a number or a boolean", value)),
+        None => Err(a.type_error(0, "a string, a number or a boolean", value)),
     }
 }
 
@@ -57,7 +57,7 @@ fn to_number(a: &FunctionArguments<'_>) -> FunctionResult {
                 text.parse().ok().filter(|_| decimal).ok_or("the string is not a number")?;
             Ok(Value::number(number)?)
         }
-        _ => Err(a.wrong(0, "a string or a number", value)),
+        _ => Err(a.type_error(0, "a string or a number", value)),
     }
 }
 
@@ -70,7 +70,7 @@ fn to_bool(a: &FunctionArguments<'_>) -> FunctionResult {
             "false" => Ok(Value::bool(false)),
             _ => Err("the string is neither `true` nor `false`".to_owned()),
         },
-        _ => Err(a.wrong(0, "a string or a boolean", value)),
+        _ => Err(a.type_error(0, "a string or a boolean", value)),
     }
 }
 

@@ -92,9 +92,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
          password: `bcrypt(var.password, \"alice@web1\")`.",
         |a| {
             let password = a.text(0)?;
-            if password.len() > MAX_PASSWORD || password.contains('\0') {
+            if password.len() > MAX_PASSWORD_BYTES || password.contains('\0') {
                 return Err(format!(
-                    "`password` must have at most {MAX_PASSWORD} bytes, and no NUL character"
+                    "`password` must have at most {MAX_PASSWORD_BYTES} bytes, and no NUL character"
                 ));
             }
             let mut salt = [0; 16];
@@ -109,7 +109,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
 const BCRYPT_COST: u32 = 10;
 
 /// Maximum length of a password, in bytes. The algorithm ignores what follows.
-const MAX_PASSWORD: usize = 72;
+const MAX_PASSWORD_BYTES: usize = 72;
 
 #[cfg(test)]
 mod tests {

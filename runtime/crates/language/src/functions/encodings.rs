@@ -19,10 +19,11 @@ use crate::notation::DecodedValue;
 use crate::value::{MAX_WEIGHT, Value, ValueError};
 
 /// Maximum number of spaces with which `jsonencode` indents.
-const MAX_INDENT: i64 = 16;
+const MAX_INDENT_SPACES: i64 = 16;
 
 /// Characters that `urlencode` escapes.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const URL_ESCAPED_CHARS: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new(
@@ -62,7 +63,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Encodes the string as `UTF-8`, `UTF-16LE` or `UTF-16BE`, and the result as Base64.",
         |a| {
             let text = a.text(0)?;
-            let bytes = match UnicodeEncoding::named(a.text(1)?)? {
+            let bytes = match UnicodeEncoding::from_name(a.text(1)?)? {
                 UnicodeEncoding::Utf8 => text.as_bytes().to_vec(),
                 UnicodeEncoding::Utf16(bytes, _) => text.encode_utf16().flat_map(bytes).collect(),
             };
@@ -75,7 +76,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Decodes Base64, and the result from `UTF-8`, `UTF-16LE` or `UTF-16BE`.",
         |a| {
             let bytes = from_base64(a.text(0)?)?;
-            match UnicodeEncoding::named(a.text(1)?)? {
+            match UnicodeEncoding::from_name(a.text(1)?)? {
                 UnicodeEncoding::Utf8 => text(bytes),
                 UnicodeEncoding::Utf16(_, unit) => {
                     let (pairs, rest) = bytes.as_chunks();
@@ -87,7 +88,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         },
     ),
     Function::new("urlencode", &["string"], "Escapes the string for the query of a URL. A space becomes `+`.", |a| {
-        Ok(Value::text(utf8_percent_encode(a.text(0)?, ESCAPED).to_string().replace("%20", "+"))?)
+        Ok(Value::text(utf8_percent_encode(a.text(0)?, URL_ESCAPED_CHARS).to_string().replace("%20", "+"))?)
     }),
     Function::new("urldecode", &["string"], "Reverses `urlencode`.", |a| {
         let escaped = a.text(0)?;
@@ -107,7 +108,7 @@ enum UnicodeEncoding {
 }
 
 impl UnicodeEncoding {
-    fn named(name: &str) -> Result<Self, String> {
+    fn from_name(name: &str) -> Result<Self, String> {
         match name.to_ascii_uppercase().as_str() {
             "UTF-8" => Ok(Self::Utf8),
             "UTF-16LE" => Ok(Self::Utf16(u16::to_le_bytes, u16::from_le_bytes)),
@@ -135,9 +136,10 @@ fn json_encode(a: &FunctionArguments<'_>) -> FunctionResult {
     if a.count() == 1 {
         return Ok(Value::text(serde_jcs::to_string(&json).map_err(|_| failed)?)?);
     }
-    let spaces = Some(a.whole(1)?).filter(|spaces| (0..=MAX_INDENT).contains(spaces));
+    let spaces = Some(a.integer(1)?).filter(|spaces| (0..=MAX_INDENT_SPACES).contains(spaces));
     let spaces = " "
-        .repeat(spaces.ok_or_else(|| format!("`indent` must be from 0 to {MAX_INDENT}"))? as usize);
+        .repeat(spaces.ok_or_else(|| format!("`indent` must be from 0 to {MAX_INDENT_SPACES}"))?
+            as usize);
     let mut bytes = Vec::new();
     json.serialize(&mut Serializer::with_formatter(
         &mut bytes,

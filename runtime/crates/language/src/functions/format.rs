@@ -137,11 +137,13 @@ fn write(directive: &FormatDirective, value: &Value) -> Result<String, String> {
             _ => return wrong("a boolean"),
         },
         'd' | 'x' | 'X' | 'o' | 'b' => match value.data() {
-            ValueData::Number(number) if number.fract() == 0.0 => whole(directive, *number as i64),
+            ValueData::Number(number) if number.fract() == 0.0 => {
+                format_integer(directive, *number as i64)
+            }
             _ => return wrong("a whole number"),
         },
         'f' | 'e' | 'g' => match value.data() {
-            ValueData::Number(number) => fraction(directive, *number),
+            ValueData::Number(number) => format_float(directive, *number),
             _ => return wrong("a number"),
         },
         verb => return Err(format!("unknown verb `%{}` in `spec`", verb.escape_debug())),
@@ -157,7 +159,7 @@ fn json(value: &Value) -> Result<String, String> {
     serde_jcs::to_string(&json).map_err(|_| "cannot convert the value to JSON".to_owned())
 }
 
-fn whole(directive: &FormatDirective, number: i64) -> String {
+fn format_integer(directive: &FormatDirective, number: i64) -> String {
     let digits = match directive.verb {
         'x' => format!("{:x}", number.unsigned_abs()),
         'X' => format!("{:X}", number.unsigned_abs()),
@@ -165,27 +167,27 @@ fn whole(directive: &FormatDirective, number: i64) -> String {
         'b' => format!("{:b}", number.unsigned_abs()),
         _ => number.unsigned_abs().to_string(),
     };
-    signed(directive, number < 0, &digits)
+    with_sign(directive, number < 0, &digits)
 }
 
-fn fraction(directive: &FormatDirective, number: f64) -> String {
+fn format_float(directive: &FormatDirective, number: f64) -> String {
     let magnitude = number.abs();
     let digits = match directive.verb {
         'f' => format!("{magnitude:.*}", directive.precision.unwrap_or(6)),
-        'e' => exponent(&format!("{magnitude:.*e}", directive.precision.unwrap_or(6))),
+        'e' => to_go_exponent(&format!("{magnitude:.*e}", directive.precision.unwrap_or(6))),
         _ => magnitude.to_string(),
     };
-    signed(directive, number < 0.0, &digits)
+    with_sign(directive, number < 0.0, &digits)
 }
 
 /// Converts an exponent from Rust's form `1.5e3` to Go's form `1.5e+03`.
-fn exponent(text: &str) -> String {
+fn to_go_exponent(text: &str) -> String {
     let (mantissa, exponent) = text.split_once('e').unwrap_or((text, "0"));
     let (sign, digits) = exponent.strip_prefix('-').map_or(('+', exponent), |digits| ('-', digits));
     format!("{mantissa}e{sign}{digits:0>2}")
 }
 
-fn signed(directive: &FormatDirective, negative: bool, digits: &str) -> String {
+fn with_sign(directive: &FormatDirective, negative: bool, digits: &str) -> String {
     let sign = match () {
         () if negative => "-",
         () if directive.plus => "+",

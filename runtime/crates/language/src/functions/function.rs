@@ -224,25 +224,25 @@ impl<'a> FunctionArguments<'a> {
         self.function.parameters.get(index).copied().or(self.function.rest).unwrap_or("argument")
     }
 
-    pub(super) fn wrong(&self, index: usize, expected: &str, value: &Value) -> String {
+    pub(super) fn type_error(&self, index: usize, expected: &str, value: &Value) -> String {
         format!("`{}` must be {expected}, not {}", self.name(index), value.type_name())
     }
 
     pub(super) fn text(&self, index: usize) -> Result<&'a str, String> {
         match self.value(index)?.data() {
             ValueData::Text(text) => Ok(text),
-            _ => Err(self.wrong(index, "a string", self.value(index)?)),
+            _ => Err(self.type_error(index, "a string", self.value(index)?)),
         }
     }
 
     pub(super) fn number(&self, index: usize) -> Result<f64, String> {
         match self.value(index)?.data() {
             ValueData::Number(number) => Ok(*number),
-            _ => Err(self.wrong(index, "a number", self.value(index)?)),
+            _ => Err(self.type_error(index, "a number", self.value(index)?)),
         }
     }
 
-    pub(super) fn whole(&self, index: usize) -> Result<i64, String> {
+    pub(super) fn integer(&self, index: usize) -> Result<i64, String> {
         let number = self.number(index)?;
         if number.fract() != 0.0 {
             return Err(format!("`{}` must be a whole number", self.name(index)));
@@ -254,7 +254,7 @@ impl<'a> FunctionArguments<'a> {
     pub(super) fn list(&self, index: usize) -> Result<&'a [Value], String> {
         match self.value(index)?.data() {
             ValueData::List(items) => Ok(items),
-            _ => Err(self.wrong(index, "a list", self.value(index)?)),
+            _ => Err(self.type_error(index, "a list", self.value(index)?)),
         }
     }
 
@@ -264,7 +264,7 @@ impl<'a> FunctionArguments<'a> {
     ) -> Result<&'a std::collections::BTreeMap<String, Value>, String> {
         match self.value(index)?.data() {
             ValueData::Object(members) => Ok(members),
-            _ => Err(self.wrong(index, "an object", self.value(index)?)),
+            _ => Err(self.type_error(index, "an object", self.value(index)?)),
         }
     }
 }

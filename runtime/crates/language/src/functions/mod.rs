@@ -1,9 +1,9 @@
 //! The functions of the language, in one table. Their reference documentation is generated from
 //! it.
 //!
-//! Names and behaviour are those of Terraform. A function is pure: the same arguments give the
-//! same value on every machine. Functions that need more than the values of their arguments are
-//! [`SpecialFunction`], and the evaluator implements them.
+//! A function that Terraform also has keeps its name and behaviour. A function is pure: the same
+//! arguments give the same value on every machine. Functions that need more than the values of
+//! their arguments are [`SpecialFunction`], and the evaluator implements them.
 
 mod collections;
 mod convert;
@@ -23,9 +23,9 @@ mod versions;
 mod yaml;
 
 pub use function::{BoundedText, Function, FunctionBody, SLOW_STEPS, SpecialFunction, scalar_text};
-pub use structure::{compares_members, inspected, may_skip_members};
+pub use structure::{compares_members, inspected_parts, may_skip_members};
 
-const TABLES: [&[Function]; 13] = [
+const FUNCTION_TABLES: [&[Function]; 13] = [
     text::FUNCTIONS,
     format::FUNCTIONS,
     patterns::FUNCTIONS,
@@ -43,7 +43,7 @@ const TABLES: [&[Function]; 13] = [
 
 /// Returns all functions in the order of the reference.
 pub fn all() -> impl Iterator<Item = &'static Function> {
-    TABLES.into_iter().flatten()
+    FUNCTION_TABLES.into_iter().flatten()
 }
 
 pub fn names() -> impl Iterator<Item = &'static str> {

@@ -11,7 +11,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["prefix", "number"],
         "Returns the address with this number in a network. A negative number counts from the end.",
         |a| {
-            let (network, number) = (Network::of(a, 0)?, a.whole(1)?);
+            let (network, number) = (Network::from_argument(a, 0)?, a.integer(1)?);
             let offset = u128::from(number.unsigned_abs());
             let size = network.host_mask();
             let is_inside = if number < 0 { offset - 1 <= size } else { offset <= size };
@@ -27,7 +27,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["prefix"],
         "Returns the netmask of an IPv4 network: `255.255.255.0`.",
         |a| {
-            let network = Network::of(a, 0)?;
+            let network = Network::from_argument(a, 0)?;
             if network.bits != 32 {
                 return Err("only IPv4 networks have a netmask".to_owned());
             }
@@ -42,10 +42,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Returns the subnet with this number. Its prefix is longer by `newbits`.",
         |a| {
             let (network, number) = (
-                Network::of(a, 0)?,
-                u128::try_from(a.whole(2)?).map_err(|_| "`number` must not be negative")?,
+                Network::from_argument(a, 0)?,
+                u128::try_from(a.integer(2)?).map_err(|_| "`number` must not be negative")?,
             );
-            let subnet = network.longer(a, 1)?;
+            let subnet = network.first_subnet(a, 1)?;
             if number.checked_shr(subnet.length - network.length).unwrap_or(0) > 0 {
                 return Err("the network does not have so many subnets".to_owned());
             }
@@ -59,10 +59,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["prefix"],
         "Returns one subnet after the other. Each prefix is longer by the next of `newbits`.",
         |a| {
-            let (network, mut subnets) = (Network::of(a, 0)?, Vec::new());
+            let (network, mut subnets) = (Network::from_argument(a, 0)?, Vec::new());
             let mut next = Some(network.start);
             for index in 1..a.count() {
-                let subnet = network.longer(a, index)?;
+                let subnet = network.first_subnet(a, index)?;
                 // A larger subnet starts at the next multiple of its size.
                 let start = next
                     .and_then(|next| next.checked_add(subnet.host_mask()))
@@ -83,7 +83,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["prefix", "address"],
         "Returns true if the network contains an address or another network.",
         |a| {
-            let (network, text) = (Network::of(a, 0)?, a.text(1)?);
+            let (network, text) = (Network::from_argument(a, 0)?, a.text(1)?);
             let inner = Network::parse(text).or_else(|| {
                 Network::parse(&format!("{text}/{}", if text.contains(':') { 128 } else { 32 }))
             });
@@ -109,7 +109,7 @@ struct Network {
 }
 
 impl Network {
-    fn of(a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
+    fn from_argument(a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
         let wrong = || format!("`{}` must be a network such as `10.0.0.0/8`", a.name(index));
         Self::parse(a.text(index)?).ok_or_else(wrong)
     }
@@ -137,9 +137,9 @@ impl Network {
     }
 
     /// Returns the first subnet whose prefix is longer by the number in an argument.
-    fn longer(&self, a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
+    fn first_subnet(&self, a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
         let length =
-            u32::try_from(a.whole(index)?).ok().and_then(|more| self.length.checked_add(more));
+            u32::try_from(a.integer(index)?).ok().and_then(|more| self.length.checked_add(more));
         let length = length.filter(|length| *length <= self.bits);
         let wrong = || format!("`{}` must be from 0 to {}", a.name(index), self.bits - self.length);
         Ok(Self { length: length.ok_or_else(wrong)?, ..*self })

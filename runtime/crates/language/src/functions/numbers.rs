@@ -51,12 +51,12 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "parseint",
         &["string", "base"],
         "Converts a whole number in a base from 2 to 62: `parseint(\"ff\", 16)`. Above 36, upper-case letters follow the lower-case ones.",
-        parse_whole,
+        parse_integer,
     ),
 ];
 
-fn parse_whole(a: &FunctionArguments<'_>) -> FunctionResult {
-    let base = a.whole(1)?;
+fn parse_integer(a: &FunctionArguments<'_>) -> FunctionResult {
+    let base = a.integer(1)?;
     if !(2..=62).contains(&base) {
         return Err("`base` must be from 2 to 62".to_owned());
     }

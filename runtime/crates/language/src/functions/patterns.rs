@@ -7,13 +7,13 @@ use super::function::{BoundedText, Function, FunctionArguments, FunctionResult};
 use crate::value::Value;
 
 /// Maximum length of a pattern, in bytes.
-const MAX_PATTERN: usize = 4096;
+const MAX_PATTERN_BYTES: usize = 4096;
 
 /// Maximum memory of a compiled pattern, in bytes.
-const MAX_COMPILED: usize = 256 << 10;
+const MAX_COMPILED_BYTES: usize = 256 << 10;
 
 /// Maximum length of a searched text, in bytes.
-const MAX_SEARCHED: usize = 1 << 20;
+const MAX_SEARCHED_BYTES: usize = 1 << 20;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::pattern(
@@ -38,10 +38,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 fn compile(pattern: &str) -> Result<Regex, String> {
-    if pattern.len() > MAX_PATTERN {
-        return Err(format!("the pattern is longer than {MAX_PATTERN} bytes"));
+    if pattern.len() > MAX_PATTERN_BYTES {
+        return Err(format!("the pattern is longer than {MAX_PATTERN_BYTES} bytes"));
     }
-    let built = RegexBuilder::new(pattern).size_limit(MAX_COMPILED).build();
+    let built = RegexBuilder::new(pattern).size_limit(MAX_COMPILED_BYTES).build();
     built.map_err(|error| match error {
         regex::Error::CompiledTooBig(_) => "the pattern is too large".to_owned(),
         // The message of the error quotes the pattern, which may be sensitive.
@@ -50,10 +50,10 @@ fn compile(pattern: &str) -> Result<Regex, String> {
 }
 
 fn check_searched_text(text: &str) -> Result<&str, String> {
-    if text.len() > MAX_SEARCHED {
+    if text.len() > MAX_SEARCHED_BYTES {
         return Err(format!(
             "the string is longer than {} MiB, the limit for patterns",
-            MAX_SEARCHED >> 20
+            MAX_SEARCHED_BYTES >> 20
         ));
     }
     Ok(text)

@@ -6,7 +6,7 @@ use super::function::{Function, FunctionArguments, FunctionResult};
 use crate::value::{Value, ValueData};
 
 /// Maximum number of elements that `setproduct` returns.
-const MAX_PRODUCT: usize = 1 << 16;
+const MAX_PRODUCT_ELEMENTS: usize = 1 << 16;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("setunion", &["list"], "Returns the elements that any of the lists contains, without duplicates.", |a| {
@@ -36,7 +36,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &["list", "size"],
         "Splits the list into lists of at most `size` elements. Size 0 means no limit.",
         |a| {
-            let size = usize::try_from(a.whole(1)?).map_err(|_| "`size` must not be negative")?;
+            let size = usize::try_from(a.integer(1)?).map_err(|_| "`size` must not be negative")?;
             let chunks = a.list(0)?.chunks(if size == 0 { usize::MAX } else { size }).map(|chunk| Value::list(chunk.to_vec()));
             Ok(Value::list(chunks.collect::<Result<_, _>>()?)?)
         },
@@ -80,7 +80,7 @@ fn keys(items: &[Value]) -> Result<BTreeSet<String>, String> {
     items.iter().map(key).collect()
 }
 
-/// Returns the elements whose key `predicate`.
+/// Returns the elements whose key satisfies `predicate`.
 fn filter_by_key(items: &[Value], mut predicate: impl FnMut(String) -> bool) -> FunctionResult {
     let mut matching = Vec::new();
     for item in items {
@@ -91,7 +91,7 @@ fn filter_by_key(items: &[Value], mut predicate: impl FnMut(String) -> bool) -> 
     Ok(Value::list(matching)?)
 }
 
-/// Like [`keep`], for the elements of all arguments.
+/// Like [`filter_by_key`], for the elements of all arguments.
 fn select(a: &FunctionArguments<'_>, predicate: impl FnMut(String) -> bool) -> FunctionResult {
     let mut all = Vec::new();
     for index in 0..a.count() {
@@ -104,8 +104,8 @@ fn product(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut rows: Vec<Vec<Value>> = vec![Vec::new()];
     for index in 0..a.count() {
         let items = a.list(index)?;
-        if rows.len().saturating_mul(items.len()) > MAX_PRODUCT {
-            return Err(format!("there are more than {MAX_PRODUCT} combinations"));
+        if rows.len().saturating_mul(items.len()) > MAX_PRODUCT_ELEMENTS {
+            return Err(format!("there are more than {MAX_PRODUCT_ELEMENTS} combinations"));
         }
         rows = rows
             .iter()

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::value::{Value, ValueData};
 
 /// Functions that read only the outermost level of all their arguments.
-const SHALLOW: [&str; 12] = [
+const SHALLOW_FUNCTIONS: [&str; 12] = [
     "chunklist",
     "coalescelist",
     "concat",
@@ -23,7 +23,7 @@ const SHALLOW: [&str; 12] = [
 
 /// Returns true if the function can succeed although a member of an argument has failed.
 pub fn may_skip_members(function: &str) -> bool {
-    SHALLOW.contains(&function)
+    SHALLOW_FUNCTIONS.contains(&function)
         || compares_members(function)
         || matches!(function, "deepmerge" | "flatten" | "lookup" | "zipmap")
 }
@@ -33,11 +33,11 @@ pub fn may_skip_members(function: &str) -> bool {
 ///
 /// Returns `None` if the function reads all parts, or if one of those that it reads is not known
 /// yet.
-pub fn inspected<'v>(function: &str, arguments: &'v [Value]) -> Option<Vec<&'v Value>> {
+pub fn inspected_parts<'v>(function: &str, arguments: &'v [Value]) -> Option<Vec<&'v Value>> {
     let are_known = arguments.iter().all(Value::is_known);
     let mut parts: Vec<&Value> = arguments.iter().collect();
     match function {
-        _ if SHALLOW.contains(&function) => {}
+        _ if SHALLOW_FUNCTIONS.contains(&function) => {}
         "lookup" => parts.truncate(2),
         "zipmap" => parts.extend(elements(arguments.first()?)),
         "flatten" => add_lists(arguments.first()?, &mut parts)?,

@@ -79,7 +79,7 @@ fn title(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn indent(a: &FunctionArguments<'_>) -> FunctionResult {
     let spaces =
-        usize::try_from(a.whole(0)?).map_err(|_| "`spaces` must not be negative".to_owned())?;
+        usize::try_from(a.integer(0)?).map_err(|_| "`spaces` must not be negative".to_owned())?;
     let mut text = BoundedText::default();
     for (index, line) in a.text(1)?.split('\n').enumerate() {
         if index > 0 {
@@ -122,7 +122,7 @@ fn join(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn substr(a: &FunctionArguments<'_>) -> FunctionResult {
     let characters: Vec<&str> = a.text(0)?.graphemes(true).collect();
-    let (offset, length) = (a.whole(1)?, a.whole(2)?);
+    let (offset, length) = (a.integer(1)?, a.integer(2)?);
     let count = characters.len() as i64;
     let start = if offset < 0 { (count + offset).max(0) } else { offset.min(count) };
     let end = match length {

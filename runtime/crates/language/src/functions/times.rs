@@ -11,7 +11,8 @@ use super::function::{BoundedText, Function, FunctionArguments, FunctionResult};
 use crate::value::Value;
 
 /// Error for letters of a format that have no meaning.
-const UNKNOWN: &str = "`spec` contains letters without a meaning; write other text between `'`";
+const UNKNOWN_LETTERS_MESSAGE: &str =
+    "`spec` contains letters without a meaning; write other text between `'`";
 
 const RFC_3339: &str = "YYYY-MM-DD'T'hh:mm:ssZ";
 
@@ -40,14 +41,15 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Writes a time: `formatdate(\"DD MMM YYYY hh:mm ZZZ\", \"2018-01-04T23:12:01Z\")` is `04 Jan 2018 23:12 UTC`. Letters stand for \
          year `YYYY`, month `MMMM`, `MMM`, `MM`, day `DD`, weekday `EEEE`, `EEE`, hour `hh`, with AM and PM `HH` and `AA`, minute `mm`, \
          second `ss` and zone `ZZZZZ`, `ZZZZ`, `ZZZ`, `Z`. A single letter omits the leading zero. Text between `'` stays as it is.",
-        |a| OffsetTime::of(a, 1)?.write(a.text(0)?),
+        |a| OffsetTime::from_argument(a, 1)?.write(a.text(0)?),
     ),
     Function::new(
         "timeadd",
         &["time", "duration"],
         "Adds a duration, such as `1h30m` or `-10s`, to a time.",
         |a| {
-            let (moment, failed) = (OffsetTime::of(a, 0)?, "the result is beyond the year 9999");
+            let (moment, failed) =
+                (OffsetTime::from_argument(a, 0)?, "the result is beyond the year 9999");
             let duration = if a.text(1)? == "0" { "0s" } else { a.text(1)? };
             let duration: SignedDuration = duration
                 .parse()
@@ -61,7 +63,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "timecmp",
         &["time", "other"],
         "Returns -1 if the first time is earlier, 0 if both are equal, and 1 otherwise.",
-        |a| sign(OffsetTime::of(a, 0)?.timestamp.cmp(&OffsetTime::of(a, 1)?.timestamp)),
+        |a| {
+            sign(
+                OffsetTime::from_argument(a, 0)?
+                    .timestamp
+                    .cmp(&OffsetTime::from_argument(a, 1)?.timestamp),
+            )
+        },
     ),
 ];
 
@@ -79,7 +87,7 @@ struct OffsetTime {
 }
 
 impl OffsetTime {
-    fn of(a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
+    fn from_argument(a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
         let wrong = || format!("`{}` must be a time such as `2018-01-04T23:12:01Z`", a.name(index));
         Self::parse(a.text(index)?).ok_or_else(wrong)
     }
@@ -95,7 +103,7 @@ impl OffsetTime {
         let (mut text, mut rest) = (BoundedText::default(), spec);
         while let Some(first) = rest.chars().next() {
             if first == '\'' {
-                rest = literal(&rest[1..], &mut text)?;
+                rest = copy_quoted_text(&rest[1..], &mut text)?;
                 continue;
             }
             let length = match first.is_ascii_alphabetic() {
@@ -105,7 +113,7 @@ impl OffsetTime {
             let (part, after) = rest.split_at(length);
             rest = after;
             text.push(&if first.is_ascii_alphabetic() {
-                self.part(part)?
+                self.format_field(part)?
             } else {
                 part.to_owned()
             })?;
@@ -114,7 +122,7 @@ impl OffsetTime {
     }
 
     /// Returns the text for equal letters of a format.
-    fn part(&self, letters: &str) -> Result<String, String> {
+    fn format_field(&self, letters: &str) -> Result<String, String> {
         let local = self.local;
         let names =
             |names: &[&str], index: i8| names[usize::from(index.unsigned_abs()) - 1].to_owned();
@@ -124,7 +132,7 @@ impl OffsetTime {
         let short = |number: i8| match letters.len() {
             1 => Ok(number.to_string()),
             2 => Ok(format!("{number:02}")),
-            _ => Err(UNKNOWN.to_owned()),
+            _ => Err(UNKNOWN_LETTERS_MESSAGE.to_owned()),
         };
         Ok(match letters {
             "YYYY" => format!("{:04}", local.year()),
@@ -135,18 +143,18 @@ impl OffsetTime {
             "EEE" => day[..3].to_owned(),
             "AA" => half.to_owned(),
             "aa" => half.to_lowercase(),
-            "Z" | "ZZZ" | "ZZZZ" | "ZZZZZ" => self.zone(letters),
+            "Z" | "ZZZ" | "ZZZZ" | "ZZZZZ" => self.format_zone(letters),
             _ if letters.starts_with('M') => short(local.month())?,
             _ if letters.starts_with('D') => short(local.day())?,
             _ if letters.starts_with('h') => short(local.hour())?,
             _ if letters.starts_with('H') => short((local.hour() + 11) % 12 + 1)?,
             _ if letters.starts_with('m') => short(local.minute())?,
             _ if letters.starts_with('s') => short(local.second())?,
-            _ => return Err(UNKNOWN.to_owned()),
+            _ => return Err(UNKNOWN_LETTERS_MESSAGE.to_owned()),
         })
     }
 
-    fn zone(&self, letters: &str) -> String {
+    fn format_zone(&self, letters: &str) -> String {
         let seconds = self.offset.seconds();
         let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.unsigned_abs() / 60);
         match letters {
@@ -159,7 +167,7 @@ impl OffsetTime {
 }
 
 /// Copies the text up to the closing `'`. Two of them stand for one. Returns the rest.
-fn literal<'s>(mut rest: &'s str, text: &mut BoundedText) -> Result<&'s str, String> {
+fn copy_quoted_text<'s>(mut rest: &'s str, text: &mut BoundedText) -> Result<&'s str, String> {
     loop {
         let (part, after) =
             rest.split_once('\'').ok_or("`spec` has an opening `'` without a closing one")?;

@@ -8,16 +8,18 @@ use super::times;
 pub(super) const FUNCTIONS: &[Function] = &[Function::new(
     "version_compare",
     &["version", "other"],
-    "Returns -1 if the first version is older, 0 if both are equal, and 1 if it is newer. Versions are compared as by dpkg: numbers by \
+    "Returns -1 if the first version is older, 0 if both are equal, and 1 if it is newer. Versions are compared as by dpkg, but without its epochs and revisions: numbers by \
      value, and `~` before everything, so `1.0~rc1` is older than `1.0`.",
     |a| times::sign(compare(a.text(0)?, a.text(1)?)),
 )];
 
 fn compare<'v>(mut left: &'v str, mut right: &'v str) -> Ordering {
     while !left.is_empty() || !right.is_empty() {
-        let (words, numbers) =
-            (take(&mut left, &mut right, false), take(&mut left, &mut right, true));
-        let by_words = ranks(words.0).cmp(ranks(words.1));
+        let (words, numbers) = (
+            take_prefixes(&mut left, &mut right, false),
+            take_prefixes(&mut left, &mut right, true),
+        );
+        let by_words = character_ranks(words.0).cmp(character_ranks(words.1));
         let by_numbers = || {
             let [left, right] = [numbers.0, numbers.1].map(|digits| digits.trim_start_matches('0'));
             left.len().cmp(&right.len()).then_with(|| left.cmp(right))
@@ -31,7 +33,7 @@ fn compare<'v>(mut left: &'v str, mut right: &'v str) -> Ordering {
 }
 
 /// Removes the digits, or everything up to the next digit, from the start of both texts.
-fn take<'v>(left: &mut &'v str, right: &mut &'v str, digits: bool) -> (&'v str, &'v str) {
+fn take_prefixes<'v>(left: &mut &'v str, right: &mut &'v str, digits: bool) -> (&'v str, &'v str) {
     let one = |text: &mut &'v str| {
         let end = text.find(|c: char| c.is_ascii_digit() != digits).unwrap_or(text.len());
         let (part, rest) = text.split_at(end);
@@ -43,7 +45,7 @@ fn take<'v>(left: &mut &'v str, right: &mut &'v str, digits: bool) -> (&'v str, 
 
 /// Returns the rank of each character and of the end: `~` is the lowest, then the end, letters and
 /// all others.
-fn ranks(word: &str) -> impl Iterator<Item = u32> {
+fn character_ranks(word: &str) -> impl Iterator<Item = u32> {
     let rank = |c: char| match c {
         '~' => 0,
         c if c.is_ascii_alphabetic() => u32::from(c),

@@ -5,15 +5,15 @@ use std::rc::Rc;
 use minijinja::machinery::ast::{self, BinOpKind, CallArg, CompareOpKind, Expr, UnaryOpKind};
 use minijinja::value::ValueKind;
 
-use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue, OMITTED};
+use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue, OMITTED_ELSE_NAME};
 use super::statements::{Interpreter, JinjaScope};
 use super::{filters, methods, operators, predicates};
 
 /// Name under which a `filter` or `set` block passes its text to its filters.
-pub(super) const BLOCK_TEXT: &str = "";
+pub(super) const BLOCK_TEXT_VARIABLE: &str = "";
 
 /// Maximum number of elements of `range`.
-const MAX_RANGE: usize = 1 << 20;
+const MAX_RANGE_ELEMENTS: usize = 1 << 20;
 
 impl<'t> Interpreter<'t> {
     pub(super) fn evaluate(
@@ -33,7 +33,7 @@ impl<'t> Interpreter<'t> {
     /// Returns a value as a call gets or returns it. Ansible copies the template's own lists and
     /// dictionaries there, so later changes of them do not reach the copy. Those of variables stay
     /// shared.
-    pub(super) fn passed(&self, value: &JinjaValue) -> JinjaResult {
+    pub(super) fn copy_for_call(&self, value: &JinjaValue) -> JinjaResult {
         value.copy(&|part| self.is_literal(part))
     }
 
@@ -47,7 +47,7 @@ impl<'t> Interpreter<'t> {
     }
 
     fn argument(&mut self, expression: &'t Expr<'t>, scope: &Rc<JinjaScope>) -> JinjaResult {
-        self.evaluate(expression, scope).and_then(|value| self.passed(&value))
+        self.evaluate(expression, scope).and_then(|value| self.copy_for_call(&value))
     }
 
     fn compute(&mut self, expression: &'t Expr<'t>, scope: &Rc<JinjaScope>) -> JinjaResult {
@@ -71,7 +71,7 @@ impl<'t> Interpreter<'t> {
             }
             Expr::GetAttr(attribute) => {
                 let object = value(&attribute.expr)?;
-                methods::refuse_uncalled(&object, attribute.name)?;
+                methods::reject_uncalled_method(&object, attribute.name)?;
                 object.member(&attribute.name.into())
             }
             Expr::GetItem(item) => value(&item.expr)?.member(&value(&item.subscript_expr)?),
@@ -146,17 +146,17 @@ impl<'t> Interpreter<'t> {
                 match (value(&choice.test_expr)?.is_true()?, &choice.false_expr) {
                     (true, _) => value(&choice.true_expr),
                     (false, Some(otherwise)) => value(otherwise),
-                    (false, None) => Ok(JinjaValue::Undefined(OMITTED.into())),
+                    (false, None) => Ok(JinjaValue::Undefined(OMITTED_ELSE_NAME.into())),
                 }
             }
             Expr::Filter(filter) => {
-                let input = filter
-                    .expr
-                    .as_ref()
-                    .map_or_else(|| Ok(scope.get(BLOCK_TEXT).unwrap_or(JinjaValue::None)), value)?;
+                let input = filter.expr.as_ref().map_or_else(
+                    || Ok(scope.get(BLOCK_TEXT_VARIABLE).unwrap_or(JinjaValue::None)),
+                    value,
+                )?;
                 filters::apply(
                     filter.name,
-                    &self.passed(&input)?,
+                    &self.copy_for_call(&input)?,
                     &self.arguments(&filter.args, scope)?,
                 )
             }
@@ -256,13 +256,13 @@ impl<'t> Interpreter<'t> {
         match (receiver, name) {
             (Some(receiver), _) => {
                 let receiver = if matches!(name, "items" | "values") {
-                    self.passed(&receiver)?
+                    self.copy_for_call(&receiver)?
                 } else {
                     receiver
                 };
                 let result = methods::call(&receiver, name, &arguments)
                     .map_err(|error| format!("`{name}`: {error}"))?;
-                self.passed(&result)
+                self.copy_for_call(&result)
             }
             (None, "dict") => arguments.to_dict().map(JinjaValue::from),
             (None, "namespace") => arguments.to_dict().map(JinjaValue::namespace),
@@ -300,10 +300,11 @@ fn range(arguments: &JinjaArguments) -> JinjaResult {
     } else {
         (0, first.integer()?)
     };
-    let numbers: Vec<i64> =
-        operators::stepped(start, stop, step.or(1_i64).integer()?)?.take(MAX_RANGE + 1).collect();
-    if numbers.len() > MAX_RANGE {
-        return Err(format!("the range has more than {MAX_RANGE} numbers"));
+    let numbers: Vec<i64> = operators::stepped_range(start, stop, step.or(1_i64).integer()?)?
+        .take(MAX_RANGE_ELEMENTS + 1)
+        .collect();
+    if numbers.len() > MAX_RANGE_ELEMENTS {
+        return Err(format!("the range has more than {MAX_RANGE_ELEMENTS} numbers"));
     }
     Ok(numbers.into_iter().collect())
 }

@@ -31,7 +31,7 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
             });
         }
         "mandatory" if input.is_defined() => Ok(input.clone()),
-        "mandatory" => input.wrong("a value"),
+        "mandatory" => input.type_error("a value"),
         // An undefined value passes through all other filters, so that a later `default` can
         // replace it.
         _ if !input.is_defined() => Ok(input.clone()),
@@ -43,14 +43,14 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
         ),
         _ if let Some(undefined) = arguments.undefined() => Ok(undefined.clone()),
         _ => sequences::apply(name, input, arguments)
-            .unwrap_or_else(|| on_value(name, input, arguments)),
+            .unwrap_or_else(|| apply_to_value(name, input, arguments)),
     };
     result.map_err(|error| format!("`{name}`: {error}"))
 }
 
-fn on_value(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
+fn apply_to_value(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     match name {
-        "bool" => arguments.none(match input {
+        "bool" => arguments.return_if_empty(match input {
             JinjaValue::Text(text) => {
                 matches!(text.to_lowercase().as_str(), "yes" | "on" | "true" | "1")
             }
@@ -61,29 +61,29 @@ fn on_value(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> Jinja
             .bind(["default"])
             .map(|[default]| parse_float(input).map_or(default.or(0.0), JinjaValue::from)),
         "abs" => match input {
-            JinjaValue::Float(number) => arguments.none(number.abs()),
-            _ => arguments.none(input.integer()?.saturating_abs()),
+            JinjaValue::Float(number) => arguments.return_if_empty(number.abs()),
+            _ => arguments.return_if_empty(input.integer()?.saturating_abs()),
         },
         "round" => round(input, arguments),
         "pow" => arguments
             .bind(["y"])
             .and_then(|[exponent]| Ok(input.float()?.powf(exponent.float()?).into())),
-        "type_debug" => arguments.none(input.type_name()),
+        "type_debug" => arguments.return_if_empty(input.type_name()),
         "to_json" | "to_nice_json" | "tojson" => documents::to_json(name, input, arguments),
         "to_yaml" | "to_nice_yaml" => documents::to_yaml(name == "to_nice_yaml", input, arguments),
-        "from_json" => arguments.none(
+        "from_json" => arguments.return_if_empty(
             serde_json::from_str::<JinjaValue>(input.text()?).map_err(|error| error.to_string())?,
         ),
-        "from_yaml" => {
-            arguments.none(input.text().map_or_else(|_| Ok(input.clone()), documents::from_yaml)?)
-        }
+        "from_yaml" => arguments.return_if_empty(
+            input.text().map_or_else(|_| Ok(input.clone()), documents::from_yaml)?,
+        ),
         "regex_replace" => patterns::replace(input, arguments),
         "regex_search" => patterns::search(input, arguments),
         "regex_findall" => patterns::list_matches(input, arguments),
         "ipaddr" | "ipv4" | "ipv6" | "ipwrap" => addresses::apply(name, input, arguments),
-        "quote" => {
-            arguments.none(quote(&input.non_null().map_or(Ok(String::new()), JinjaValue::string)?))
-        }
+        "quote" => arguments.return_if_empty(quote(
+            &input.non_null().map_or(Ok(String::new()), JinjaValue::string)?,
+        )),
         "path_join" if input.is_list() => {
             let join = |path: String, part: &JinjaValue| match part.text()? {
                 part if part.starts_with('/') || path.is_empty() => {
@@ -91,56 +91,56 @@ fn on_value(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> Jinja
                 }
                 part => Ok(format!("{}/{part}", path.strip_suffix('/').unwrap_or(&path))),
             };
-            arguments.none(input.items()?.iter().try_fold(String::new(), join)?)
+            arguments.return_if_empty(input.items()?.iter().try_fold(String::new(), join)?)
         }
-        "urlencode" | "path_join" => on_text(name, input.text()?, arguments),
-        _ => on_text(name, &input.string()?, arguments),
+        "urlencode" | "path_join" => apply_to_text(name, input.text()?, arguments),
+        _ => apply_to_text(name, &input.string()?, arguments),
     }
 }
 
-fn on_text(name: &str, text: &str, arguments: &JinjaArguments) -> JinjaResult {
-    const IN_URL: &AsciiSet =
+fn apply_to_text(name: &str, text: &str, arguments: &JinjaArguments) -> JinjaResult {
+    const URL_ESCAPED_CHARS: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'/').remove(b'_').remove(b'.').remove(b'-').remove(b'~');
     let (directory, file_name) = text.split_at(text.rfind('/').map_or(0, |slash| slash + 1));
     match name {
-        "string" | "safe" | "path_join" => arguments.none(text),
-        "lower" | "upper" | "capitalize" | "split" => methods::of_text(text, name, arguments),
-        "trim" => methods::of_text(text, "strip", arguments),
-        "title" => arguments.none(methods::capitalise(text, |c| c.is_whitespace() || "-({[<".contains(c))),
+        "string" | "safe" | "path_join" => arguments.return_if_empty(text),
+        "lower" | "upper" | "capitalize" | "split" => methods::call_string_method(text, name, arguments),
+        "trim" => methods::call_string_method(text, "strip", arguments),
+        "title" => arguments.return_if_empty(methods::capitalise(text, |c| c.is_whitespace() || "-({[<".contains(c))),
         "center" => {
             let [width] = arguments.bind(["width"])?;
-            methods::of_text(text, name, &JinjaArguments { positional: vec![width.or(80_i64)], named: Vec::new() })
+            methods::call_string_method(text, name, &JinjaArguments { positional: vec![width.or(80_i64)], named: Vec::new() })
         }
         "replace" => {
             let [old, new, count] = arguments.bind(["old", "new", "count"])?;
             let positional = vec![old.string()?.into(), new.string()?.into(), count];
-            methods::of_text(text, name, &JinjaArguments { positional, named: Vec::new() })
+            methods::call_string_method(text, name, &JinjaArguments { positional, named: Vec::new() })
         }
         "format" if arguments.named.is_empty() => {
-            formats::percent(text, &JinjaValue::Tuple(arguments.positional.clone().into())).map(JinjaValue::from)
+            formats::format_percent(text, &JinjaValue::Tuple(arguments.positional.clone().into())).map(JinjaValue::from)
         }
-        "format" => formats::percent(text, &arguments.to_dict()?.into()).map(JinjaValue::from),
+        "format" => formats::format_percent(text, &arguments.to_dict()?.into()).map(JinjaValue::from),
         "indent" => indent(text, arguments),
         "comment" => comment(text, arguments),
-        "regex_escape" => arguments.none(patterns::escape(text)),
-        "basename" => arguments.none(file_name),
-        "dirname" => arguments.none(Some(directory.trim_end_matches('/')).filter(|name| !name.is_empty()).unwrap_or(directory)),
+        "regex_escape" => arguments.return_if_empty(patterns::escape(text)),
+        "basename" => arguments.return_if_empty(file_name),
+        "dirname" => arguments.return_if_empty(Some(directory.trim_end_matches('/')).filter(|name| !name.is_empty()).unwrap_or(directory)),
         "splitext" => {
             let extension = file_name.trim_start_matches('.').rsplit_once('.').map_or(0, |(_, extension)| extension.len() + 1);
             let (stem, extension) = text.split_at(text.len() - extension);
-            arguments.none((JinjaValue::from(stem), JinjaValue::from(extension)))
+            arguments.return_if_empty((JinjaValue::from(stem), JinjaValue::from(extension)))
         }
-        "b64encode" => arguments.none(STANDARD.encode(text)),
+        "b64encode" => arguments.return_if_empty(STANDARD.encode(text)),
         "b64decode" => {
             let bytes = STANDARD.decode(text.replace(['\n', ' '], "")).map_err(|_| "expected Base64")?;
-            arguments.none(String::from_utf8(bytes).map_err(|_| "the result is not UTF-8 text")?)
+            arguments.return_if_empty(String::from_utf8(bytes).map_err(|_| "the result is not UTF-8 text")?)
         }
-        "urlencode" => arguments.none(utf8_percent_encode(text, IN_URL).to_string()),
+        "urlencode" => arguments.return_if_empty(utf8_percent_encode(text, URL_ESCAPED_CHARS).to_string()),
         "e" | "escape" => {
             let entities = [("&", "&amp;"), ("<", "&lt;"), (">", "&gt;"), ("'", "&#39;"), ("\"", "&#34;")];
-            arguments.none(entities.iter().fold(text.to_owned(), |text, (character, entity)| text.replace(character, entity)))
+            arguments.return_if_empty(entities.iter().fold(text.to_owned(), |text, (character, entity)| text.replace(character, entity)))
         }
-        "md5" | "sha1" | "checksum" => arguments.none(digest(if name == "md5" { name } else { "sha1" }, text)?),
+        "md5" | "sha1" | "checksum" => arguments.return_if_empty(digest(if name == "md5" { name } else { "sha1" }, text)?),
         "hash" => arguments.bind(["hashtype"]).and_then(|[algorithm]| digest(algorithm.or("sha1").text()?, text)),
         _ => Err("the filter is not supported: compute the value in the manifest, and pass it as a variable".to_owned()),
     }
@@ -167,7 +167,7 @@ pub(super) fn truncate(number: f64) -> JinjaResult {
 }
 
 /// Removes the spaces around a number, and the underscores between its digits.
-fn bare_number(text: &str) -> String {
+fn strip_number_separators(text: &str) -> String {
     let is_between_digits = |index: usize| {
         text[..index].ends_with(|c: char| c.is_ascii_digit())
             && text[index + 1..].starts_with(|c: char| c.is_ascii_digit())
@@ -181,13 +181,15 @@ fn bare_number(text: &str) -> String {
 }
 
 fn parse_float(input: &JinjaValue) -> Option<f64> {
-    input.text().map_or_else(|_| input.float().ok(), |text| bare_number(text).parse().ok())
+    input
+        .text()
+        .map_or_else(|_| input.float().ok(), |text| strip_number_separators(text).parse().ok())
 }
 
 fn integer(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [default, base] = arguments.bind(["default", "base"])?;
     let exact = match (input, base.or(10_i64).integer()?) {
-        (JinjaValue::Text(text), 10) => bare_number(text).parse().ok(),
+        (JinjaValue::Text(text), 10) => strip_number_separators(text).parse().ok(),
         (JinjaValue::Text(text), 16) => {
             i64::from_str_radix(text.trim().trim_start_matches("0x"), 16).ok()
         }

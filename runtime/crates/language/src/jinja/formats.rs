@@ -6,12 +6,12 @@ use regex::{Captures, Regex};
 
 use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 
-static CONVERSION: LazyLock<Regex> = LazyLock::new(|| {
+static PERCENT_CONVERSION: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?s)%(?:\((?<name>[^)]*)\))?(?<flags>[-0+]*)(?<width>[0-9]*)(?:\.(?<precision>[0-9]+))?(?<type>.?)")
         .expect("valid")
 });
 
-static FIELD: LazyLock<Regex> = LazyLock::new(|| {
+static BRACE_FIELD: LazyLock<Regex> = LazyLock::new(|| {
     let spec = r"(?:(?<fill>.)?(?<align>[<>^]))?(?<flags>\+?0?)(?<width>[0-9]*)(?:\.(?<precision>[0-9]+))?(?<type>[a-zX]?)";
     Regex::new(&format!(r"\{{\{{|\}}\}}|\{{(?<name>\w*)(?::{spec})?\}}|(?<invalid>[{{}}])"))
         .expect("valid")
@@ -36,11 +36,11 @@ fn replace_each(
     Ok(result + &text[end..])
 }
 
-pub(super) fn percent(format: &str, values: &JinjaValue) -> JinjaResult<String> {
+pub(super) fn format_percent(format: &str, values: &JinjaValue) -> JinjaResult<String> {
     let mut remaining =
         if let JinjaValue::Tuple(items) = values { items.to_vec() } else { vec![values.clone()] }
             .into_iter();
-    let text = replace_each(&CONVERSION, format, |spec| {
+    let text = replace_each(&PERCENT_CONVERSION, format, |spec| {
         let value = match (&spec[0], group(spec, "name")) {
             ("%%", _) => return Ok("%".to_owned()),
             (_, "") => remaining.next().ok_or("the format has too few arguments")?,
@@ -65,9 +65,9 @@ pub(super) fn percent(format: &str, values: &JinjaValue) -> JinjaResult<String> 
     if is_complete { Ok(text) } else { Err("the format has too many arguments".to_owned()) }
 }
 
-pub(super) fn braces(format: &str, arguments: &JinjaArguments) -> JinjaResult<String> {
+pub(super) fn format_braces(format: &str, arguments: &JinjaArguments) -> JinjaResult<String> {
     let mut next = 0..;
-    replace_each(&FIELD, format, |spec| {
+    replace_each(&BRACE_FIELD, format, |spec| {
         let value = match (&spec[0], group(spec, "name")) {
             ("{{" | "}}", _) => return Ok(spec[0][1..].to_owned()),
             _ if spec.name("invalid").is_some() => {

@@ -6,20 +6,21 @@ use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue, position};
 use super::operators::position_in;
 use super::{formats, sequences};
 
-const OF_TEXT: &str = "capitalize casefold center count encode endswith expandtabs find format index isalnum isalpha isascii \
+const STRING_METHODS: &str = "capitalize casefold center count encode endswith expandtabs find format index isalnum isalpha isascii \
     isdecimal isdigit islower isnumeric isspace istitle isupper join ljust lower lstrip partition removeprefix removesuffix replace \
     rfind rindex rjust rpartition rsplit rstrip split splitlines startswith strip swapcase title translate upper zfill";
-const OF_LIST: &str = "append clear copy count extend index insert pop remove reverse sort";
-const OF_DICT: &str = "clear copy fromkeys get items keys pop popitem setdefault update values";
+const LIST_METHODS: &str = "append clear copy count extend index insert pop remove reverse sort";
+const DICT_METHODS: &str =
+    "clear copy fromkeys get items keys pop popitem setdefault update values";
 
 /// Fails if `name` is a method of the object. Ansible would give the method itself, even if a key
 /// has that name.
-pub(super) fn refuse_uncalled(object: &JinjaValue, name: &str) -> JinjaResult<()> {
+pub(super) fn reject_uncalled_method(object: &JinjaValue, name: &str) -> JinjaResult<()> {
     let methods = match object {
-        JinjaValue::Text(_) => OF_TEXT,
-        JinjaValue::List(_) => OF_LIST,
+        JinjaValue::Text(_) => STRING_METHODS,
+        JinjaValue::List(_) => LIST_METHODS,
         JinjaValue::Tuple(_) => "count index",
-        JinjaValue::Dict(_) => OF_DICT,
+        JinjaValue::Dict(_) => DICT_METHODS,
         JinjaValue::Bool(_) | JinjaValue::Integer(_) | JinjaValue::Float(_) => {
             "denominator hex imag numerator real"
         }
@@ -36,8 +37,8 @@ pub(super) fn refuse_uncalled(object: &JinjaValue, name: &str) -> JinjaResult<()
 
 pub(super) fn call(object: &JinjaValue, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     match (object, name) {
-        (JinjaValue::Text(text), _) => of_text(text, name, arguments),
-        (JinjaValue::Dict(dict), _) => of_dict(dict, name, arguments),
+        (JinjaValue::Text(text), _) => call_string_method(text, name, arguments),
+        (JinjaValue::Dict(dict), _) => call_dict_method(dict, name, arguments),
         (JinjaValue::Namespace(_), "cycle") => {
             let index =
                 object.member(&"index0".into())?.count()?.checked_rem(arguments.positional.len());
@@ -59,7 +60,7 @@ pub(super) fn call(object: &JinjaValue, name: &str, arguments: &JinjaArguments) 
         (JinjaValue::List(items), _) => {
             // An argument can be the list itself, so the method works on a copy.
             let mut changed = items.borrow().clone();
-            let result = of_list(&mut changed, name, arguments)?;
+            let result = call_list_method(&mut changed, name, arguments)?;
             items.replace(changed);
             Ok(result)
         }
@@ -71,7 +72,11 @@ fn unsupported() -> JinjaResult {
     Err("the method is not supported".to_owned())
 }
 
-fn of_list(items: &mut Vec<JinjaValue>, name: &str, arguments: &JinjaArguments) -> JinjaResult {
+fn call_list_method(
+    items: &mut Vec<JinjaValue>,
+    name: &str,
+    arguments: &JinjaArguments,
+) -> JinjaResult {
     match (name, arguments.positional.as_slice()) {
         ("sort", []) => {
             let [reverse] = arguments.bind(["reverse"])?;
@@ -103,15 +108,16 @@ fn of_list(items: &mut Vec<JinjaValue>, name: &str, arguments: &JinjaArguments) 
     Ok(JinjaValue::None)
 }
 
-fn of_dict(dict: &RefCell<Dict>, name: &str, arguments: &JinjaArguments) -> JinjaResult {
+fn call_dict_method(dict: &RefCell<Dict>, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     match name {
-        "items" => arguments.none(JinjaValue::from_iter(dict.borrow().pairs())),
-        "keys" => arguments
-            .none(dict.borrow().pairs().into_iter().map(|(key, _)| key).collect::<JinjaValue>()),
-        "values" => arguments.none(
+        "items" => arguments.return_if_empty(JinjaValue::from_iter(dict.borrow().pairs())),
+        "keys" => arguments.return_if_empty(
+            dict.borrow().pairs().into_iter().map(|(key, _)| key).collect::<JinjaValue>(),
+        ),
+        "values" => arguments.return_if_empty(
             dict.borrow().pairs().into_iter().map(|(_, value)| value).collect::<JinjaValue>(),
         ),
-        "copy" => arguments.none(dict.borrow().clone()),
+        "copy" => arguments.return_if_empty(dict.borrow().clone()),
         "update" => {
             let pairs = arguments.to_dict()?.pairs();
             pairs
@@ -190,23 +196,31 @@ fn split(text: &str, is_from_end: bool, arguments: &JinjaArguments) -> JinjaResu
     })
 }
 
-pub(super) fn of_text(text: &str, name: &str, arguments: &JinjaArguments) -> JinjaResult {
-    let all = |test: fn(char) -> bool| arguments.none(!text.is_empty() && text.chars().all(test));
+pub(super) fn call_string_method(
+    text: &str,
+    name: &str,
+    arguments: &JinjaArguments,
+) -> JinjaResult {
+    let all = |test: fn(char) -> bool| {
+        arguments.return_if_empty(!text.is_empty() && text.chars().all(test))
+    };
     let has = |test: fn(char) -> bool| text.chars().any(test);
     match name {
-        "lower" => arguments.none(text.to_lowercase()),
-        "upper" => arguments.none(text.to_uppercase()),
-        "capitalize" => arguments.none(capitalise(text, |_| false)),
-        "title" => arguments.none(capitalise(text, |c| !c.is_lowercase() && !c.is_uppercase())),
+        "lower" => arguments.return_if_empty(text.to_lowercase()),
+        "upper" => arguments.return_if_empty(text.to_uppercase()),
+        "capitalize" => arguments.return_if_empty(capitalise(text, |_| false)),
+        "title" => {
+            arguments.return_if_empty(capitalise(text, |c| !c.is_lowercase() && !c.is_uppercase()))
+        }
         "isdigit" | "isdecimal" | "isnumeric" if text.is_ascii() => all(|c| c.is_ascii_digit()),
         "isalpha" => all(char::is_alphabetic),
         "isalnum" => all(char::is_alphanumeric),
         "isspace" => all(is_space),
-        "islower" => arguments.none(has(char::is_lowercase) && !has(char::is_uppercase)),
-        "isupper" => arguments.none(has(char::is_uppercase) && !has(char::is_lowercase)),
-        "splitlines" => arguments.none(JinjaValue::from_iter(split_lines(text))),
+        "islower" => arguments.return_if_empty(has(char::is_lowercase) && !has(char::is_uppercase)),
+        "isupper" => arguments.return_if_empty(has(char::is_uppercase) && !has(char::is_lowercase)),
+        "splitlines" => arguments.return_if_empty(JinjaValue::from_iter(split_lines(text))),
         "split" | "rsplit" => split(text, name == "rsplit", arguments),
-        "format" => formats::braces(text, arguments).map(JinjaValue::from),
+        "format" => formats::format_braces(text, arguments).map(JinjaValue::from),
         "strip" | "lstrip" | "rstrip" => {
             let [characters] = arguments.bind(["chars"])?;
             let characters = characters.non_null().map(JinjaValue::text).transpose()?;
@@ -240,11 +254,11 @@ pub(super) fn of_text(text: &str, name: &str, arguments: &JinjaArguments) -> Jin
             )
             .into())
         }
-        _ => with_one_argument(text, name, arguments),
+        _ => call_unary_string_method(text, name, arguments),
     }
 }
 
-fn with_one_argument(text: &str, name: &str, arguments: &JinjaArguments) -> JinjaResult {
+fn call_unary_string_method(text: &str, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     let [argument] = arguments.bind(["value"])?;
     let index = |offset: Option<usize>| {
         offset.map_or(JinjaValue::Integer(-1), |offset| text[..offset].chars().count().into())

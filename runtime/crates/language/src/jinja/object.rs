@@ -11,7 +11,7 @@ use indexmap::IndexMap;
 pub(super) type JinjaResult<T = JinjaValue> = Result<T, String>;
 
 /// Name of the undefined result of `a if b` without `else`. It acts as an empty string.
-pub(super) const OMITTED: &str = "if without else";
+pub(super) const OMITTED_ELSE_NAME: &str = "if without else";
 
 #[derive(Debug, Clone)]
 pub(super) enum JinjaValue {
@@ -100,7 +100,7 @@ impl JinjaValue {
     }
 
     pub(super) fn is_omitted(&self) -> bool {
-        matches!(self, Self::Undefined(name) if &**name == OMITTED)
+        matches!(self, Self::Undefined(name) if &**name == OMITTED_ELSE_NAME)
     }
 
     /// Returns the identity of a list or dictionary.
@@ -160,7 +160,7 @@ impl JinjaValue {
     }
 
     /// Returns the error for an object that is not `expected`.
-    pub(super) fn wrong<T>(&self, expected: &str) -> JinjaResult<T> {
+    pub(super) fn type_error<T>(&self, expected: &str) -> JinjaResult<T> {
         Err(match self {
             Self::Undefined(name) => format!("`{name}` is undefined"),
             _ => format!("expected {expected}, found `{}`", self.type_name()),
@@ -169,7 +169,7 @@ impl JinjaValue {
 
     pub(super) fn is_true(&self) -> JinjaResult<bool> {
         Ok(match self {
-            Self::Undefined(_) if !self.is_omitted() => return self.wrong("a value"),
+            Self::Undefined(_) if !self.is_omitted() => return self.type_error("a value"),
             Self::Undefined(_) | Self::None => false,
             Self::Bool(_) | Self::Integer(_) | Self::Float(_) => self.float()? != 0.0,
             Self::Namespace(_) | Self::Macro(_) => true,
@@ -186,7 +186,7 @@ impl JinjaValue {
         match self {
             Self::Bool(flag) => Ok(i64::from(*flag)),
             Self::Integer(number) => Ok(*number),
-            _ => self.wrong("a whole number"),
+            _ => self.type_error("a whole number"),
         }
     }
 
@@ -198,12 +198,14 @@ impl JinjaValue {
     pub(super) fn float(&self) -> JinjaResult<f64> {
         match self {
             Self::Float(number) => Ok(*number),
-            _ => self.integer().map(|number| number as f64).or_else(|_| self.wrong("a number")),
+            _ => {
+                self.integer().map(|number| number as f64).or_else(|_| self.type_error("a number"))
+            }
         }
     }
 
     pub(super) fn text(&self) -> JinjaResult<&str> {
-        if let Self::Text(text) = self { Ok(text) } else { self.wrong("a string") }
+        if let Self::Text(text) = self { Ok(text) } else { self.type_error("a string") }
     }
 
     /// Returns a copy of the dictionary.
@@ -211,7 +213,7 @@ impl JinjaValue {
         if let Self::Dict(dict) = self {
             Ok(dict.borrow().clone())
         } else {
-            self.wrong("a dictionary")
+            self.type_error("a dictionary")
         }
     }
 
@@ -225,7 +227,7 @@ impl JinjaValue {
             Self::List(items) => items.borrow().len(),
             Self::Tuple(items) => items.len(),
             Self::Dict(dict) => dict.borrow().0.len(),
-            _ => return self.wrong("a string, list or dictionary"),
+            _ => return self.type_error("a string, list or dictionary"),
         })
     }
 
@@ -236,7 +238,7 @@ impl JinjaValue {
             Self::List(items) => items.borrow().clone(),
             Self::Tuple(items) => items.to_vec(),
             Self::Dict(dict) => dict.borrow().0.values().map(|(key, _)| key.clone()).collect(),
-            _ => return self.wrong("a string, list or dictionary"),
+            _ => return self.type_error("a string, list or dictionary"),
         })
     }
 
@@ -250,14 +252,14 @@ impl JinjaValue {
             Self::Tuple(items) => {
                 format!("{:?}", items.iter().map(Self::hash_key).collect::<JinjaResult<Vec<_>>>()?)
             }
-            _ => return self.wrong("a key of a dictionary"),
+            _ => return self.type_error("a key of a dictionary"),
         })
     }
 
     pub(super) fn equals(&self, other: &Self) -> JinjaResult<bool> {
         Ok(match (self, other) {
             (undefined @ Self::Undefined(_), _) | (_, undefined @ Self::Undefined(_)) => {
-                return undefined.wrong("a value");
+                return undefined.type_error("a value");
             }
             (Self::None, Self::None) => true,
             (Self::Text(left), Self::Text(right)) => left == right,
@@ -350,7 +352,7 @@ impl JinjaValue {
                     .map(|(key, value)| Ok(format!("{}: {}", repr(&key)?, repr(&value)?)));
                 format!("{{{}}}", pairs.collect::<JinjaResult<Vec<_>>>()?.join(", "))
             }
-            _ => return self.wrong("a value that can be printed"),
+            _ => return self.type_error("a value that can be printed"),
         })
     }
 }
@@ -446,7 +448,7 @@ impl JinjaArguments {
     }
 
     /// Returns `result` if there are no arguments.
-    pub(super) fn none(&self, result: impl Into<JinjaValue>) -> JinjaResult {
+    pub(super) fn return_if_empty(&self, result: impl Into<JinjaValue>) -> JinjaResult {
         self.bind([]).map(|[]| result.into())
     }
 
@@ -472,7 +474,7 @@ impl JinjaArguments {
     pub(super) fn to_dict(&self) -> JinjaResult<Dict> {
         let pair = |item: &JinjaValue| match item.items()?.as_slice() {
             [key, value] => Ok((key.clone(), value.clone())),
-            _ => item.wrong("a key and a value"),
+            _ => item.type_error("a key and a value"),
         };
         let pairs = match self.positional.as_slice() {
             [] => Vec::new(),

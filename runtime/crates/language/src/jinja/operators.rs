@@ -27,7 +27,7 @@ impl JinjaValue {
             _ => None,
         };
         if let (None, Self::Text(name)) = (&found, key) {
-            methods::refuse_uncalled(self, name)?;
+            methods::reject_uncalled_method(self, name)?;
         }
         found.map_or_else(|| Ok(Self::Undefined(key.string()?.into())), Ok)
     }
@@ -48,7 +48,11 @@ fn element(items: &[JinjaValue], index: i64) -> Option<JinjaValue> {
 }
 
 /// Returns the numbers from `start` up to, but not including, `stop`.
-pub(super) fn stepped(start: i64, stop: i64, step: i64) -> JinjaResult<impl Iterator<Item = i64>> {
+pub(super) fn stepped_range(
+    start: i64,
+    stop: i64,
+    step: i64,
+) -> JinjaResult<impl Iterator<Item = i64>> {
     if step == 0 {
         return Err("the step cannot be 0".to_owned());
     }
@@ -72,19 +76,19 @@ pub(super) fn slice(
         if index < 0 { index.saturating_add(length) } else { index }.clamp(lowest, highest)
     };
     let (first, end) = if step > 0 { (lowest, highest) } else { (highest, lowest) };
-    let indices = stepped(start.map_or(first, bound), stop.map_or(end, bound), step)?;
-    same_type(object, indices.filter_map(|index| element(&items, index)).collect())
+    let indices = stepped_range(start.map_or(first, bound), stop.map_or(end, bound), step)?;
+    sequence_like(object, indices.filter_map(|index| element(&items, index)).collect())
 }
 
 /// Returns a string, tuple or list like `model`, with these elements.
-fn same_type(model: &JinjaValue, items: Vec<JinjaValue>) -> JinjaResult {
+fn sequence_like(model: &JinjaValue, items: Vec<JinjaValue>) -> JinjaResult {
     match model {
         JinjaValue::Text(_) => {
             Ok(items.iter().map(JinjaValue::text).collect::<JinjaResult<String>>()?.into())
         }
         JinjaValue::Tuple(_) => Ok(JinjaValue::Tuple(items.into())),
         JinjaValue::List(_) => Ok(items.into()),
-        _ => model.wrong("a string or list"),
+        _ => model.type_error("a string or list"),
     }
 }
 
@@ -103,14 +107,14 @@ pub(super) fn binary(operator: BinOpKind, left: &JinjaValue, right: &JinjaValue)
             (left.string()? + &right.string()?).into()
         }
         (Op::Add, O::List(_), O::List(_)) | (Op::Add, O::Tuple(_), O::Tuple(_)) => {
-            same_type(left, [left.items()?, right.items()?].concat())?
+            sequence_like(left, [left.items()?, right.items()?].concat())?
         }
         (Op::Mul, sequence @ (O::Text(_) | O::List(_) | O::Tuple(_)), count)
         | (Op::Mul, count, sequence @ (O::Text(_) | O::List(_) | O::Tuple(_))) => match sequence {
             O::Text(text) => text.repeat(count.count()?).into(),
-            _ => same_type(sequence, vec![sequence.items()?; count.count()?].concat())?,
+            _ => sequence_like(sequence, vec![sequence.items()?; count.count()?].concat())?,
         },
-        (Op::Rem, O::Text(format), _) => formats::percent(format, right)?.into(),
+        (Op::Rem, O::Text(format), _) => formats::format_percent(format, right)?.into(),
         (Op::Div | Op::FloorDiv | Op::Rem, ..) if right.float()? == 0.0 => {
             return Err("division by zero".to_owned());
         }

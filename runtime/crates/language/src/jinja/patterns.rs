@@ -47,18 +47,20 @@ fn compile(
     Ok(builder)
 }
 
-fn failed(error: fancy_regex::Error) -> String {
+fn regex_error_message(error: fancy_regex::Error) -> String {
     format!("cannot use the pattern: {error}")
 }
 
 /// Returns all matches as Python finds them: an empty one can follow another match, but not another
 /// empty one.
 fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> JinjaResult<Vec<Captures<'t, str>>> {
-    let pattern = builder.build().map_err(failed)?;
+    let pattern = builder.build().map_err(regex_error_message)?;
     let mut not_empty: Option<Option<Regex>> = None;
     let (mut matches, mut position) = (Vec::new(), 0);
     let range = |captures: &Captures<'_, str>| captures.get(0).map_or(0..0, |whole| whole.range());
-    while let Some(captures) = pattern.captures_from_pos(text, position).map_err(failed)? {
+    while let Some(captures) =
+        pattern.captures_from_pos(text, position).map_err(regex_error_message)?
+    {
         let found = range(&captures);
         matches.push(captures);
         position = found.end;
@@ -71,7 +73,7 @@ fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> JinjaResult<Vec<Cap
                 .as_ref()
                 .map(|pattern| pattern.captures_from_pos(text, position))
                 .transpose()
-                .map_err(failed)?;
+                .map_err(regex_error_message)?;
             let longer = longer.flatten().filter(|captures| range(captures).start == position);
             position =
                 longer.as_ref().map_or(position + next.len_utf8(), |captures| range(captures).end);
@@ -137,8 +139,9 @@ pub(super) fn search(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRes
     let [ignores_case, multiline] = arguments.options().bind(["ignorecase", "multiline"])?;
     let (text, (pattern, groups)) =
         (input.string()?, arguments.positional.split_first().ok_or("expected a pattern")?);
-    let pattern = compile(pattern, &ignores_case, &multiline)?.build().map_err(failed)?;
-    let Some(captures) = pattern.captures(text.as_str()).map_err(failed)? else {
+    let pattern =
+        compile(pattern, &ignores_case, &multiline)?.build().map_err(regex_error_message)?;
+    let Some(captures) = pattern.captures(text.as_str()).map_err(regex_error_message)? else {
         return Ok(JinjaValue::None);
     };
     let value = |name: &str| Ok(group(&captures, name)?.map_or(JinjaValue::None, JinjaValue::from));
@@ -170,8 +173,12 @@ pub(super) fn list_matches(input: &JinjaValue, arguments: &JinjaArguments) -> Ji
 pub(super) fn find(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult<Option<usize>> {
     let [pattern, ignores_case, multiline] =
         arguments.bind(["pattern", "ignorecase", "multiline"])?;
-    let pattern = compile(&pattern, &ignores_case, &multiline)?.build().map_err(failed)?;
-    Ok(pattern.find(input.string()?.as_str()).map_err(failed)?.map(|found| found.start()))
+    let pattern =
+        compile(&pattern, &ignores_case, &multiline)?.build().map_err(regex_error_message)?;
+    Ok(pattern
+        .find(input.string()?.as_str())
+        .map_err(regex_error_message)?
+        .map(|found| found.start()))
 }
 
 pub(super) fn escape(text: &str) -> String {

@@ -20,7 +20,7 @@ pub(super) fn test(
     let result = match name {
         "defined" => input.is_defined(),
         "undefined" => !input.is_defined(),
-        _ if !input.is_defined() => return input.wrong("a value"),
+        _ if !input.is_defined() => return input.type_error("a value"),
         "none" => matches!(input, JinjaValue::None),
         "boolean" => matches!(input, JinjaValue::Bool(_)),
         "true" => matches!(input, JinjaValue::Bool(true)),
@@ -36,7 +36,8 @@ pub(super) fn test(
         "even" => input.integer()? % 2 == 0,
         "odd" => input.integer()? % 2 != 0,
         "lower" | "upper" => {
-            methods::of_text(&input.string()?, &format!("is{name}"), arguments)?.is_true()?
+            methods::call_string_method(&input.string()?, &format!("is{name}"), arguments)?
+                .is_true()?
         }
         "abs" | "is_abs" => input.text()?.starts_with('/'),
         "any" => input
@@ -54,12 +55,12 @@ pub(super) fn test(
         "match" => return Ok(patterns::find(input, arguments)? == Some(0)),
         "search" | "regex" => return Ok(patterns::find(input, arguments)?.is_some()),
         "version" | "version_compare" => return version(input, arguments),
-        _ => return with_one_argument(name, input, arguments),
+        _ => return test_with_argument(name, input, arguments),
     };
     arguments.bind([]).map(|[]| result)
 }
 
-fn with_one_argument(
+fn test_with_argument(
     name: &str,
     input: &JinjaValue,
     arguments: &JinjaArguments,

@@ -14,21 +14,21 @@ pub(super) fn apply(
     arguments: &JinjaArguments,
 ) -> Option<JinjaResult> {
     let filter: fn(&str, &JinjaValue, &JinjaArguments) -> JinjaResult = match name {
-        "length" | "count" => |_, input, arguments| arguments.none(input.length()?),
-        "list" => |_, input, arguments| arguments.none(input.items()?),
+        "length" | "count" => |_, input, arguments| arguments.return_if_empty(input.length()?),
+        "list" => |_, input, arguments| arguments.return_if_empty(input.items()?),
         "first" | "last" => |name, input, arguments| {
-            arguments.none(
+            arguments.return_if_empty(
                 JinjaValue::from(input.items()?)
                     .member(&JinjaValue::Integer(if name == "first" { 0 } else { -1 }))?,
             )
         },
         "reverse" => |_, input, arguments| {
             let sequence = if input.text().is_ok() { input.clone() } else { input.items()?.into() };
-            arguments.none(operators::slice(&sequence, None, None, -1)?)
+            arguments.return_if_empty(operators::slice(&sequence, None, None, -1)?)
         },
-        "items" => {
-            |_, input, arguments| arguments.none(JinjaValue::from_iter(input.dict()?.pairs()))
-        }
+        "items" => |_, input, arguments| {
+            arguments.return_if_empty(JinjaValue::from_iter(input.dict()?.pairs()))
+        },
         "join" => join,
         "sort" | "min" | "max" => sort,
         "dictsort" => dictsort,
@@ -65,7 +65,7 @@ pub(super) fn apply(
 }
 
 /// Returns the member at a path such as `a.0.b`, or the item itself without a path.
-fn at(item: &JinjaValue, path: &JinjaValue) -> JinjaResult {
+fn member_at_path(item: &JinjaValue, path: &JinjaValue) -> JinjaResult {
     let Some(path) = path.non_null() else { return Ok(item.clone()) };
     let step = |object: JinjaValue, name: &str| match name.parse::<usize>() {
         Ok(index) => object.member(&index.into()),
@@ -106,7 +106,7 @@ fn join(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult 
     let texts = input
         .items()?
         .iter()
-        .map(|item| at(item, &path)?.string())
+        .map(|item| member_at_path(item, &path)?.string())
         .collect::<JinjaResult<Vec<_>>>()?;
     Ok(texts.join(&separator.or("").string()?).into())
 }
@@ -125,7 +125,7 @@ fn sort(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResu
     let key = |item: &JinjaValue| {
         paths
             .iter()
-            .map(|path| sort_key(at(item, path)?, &is_case_sensitive))
+            .map(|path| sort_key(member_at_path(item, path)?, &is_case_sensitive))
             .collect::<JinjaResult>()
     };
     let keyed = input
@@ -159,7 +159,7 @@ fn group_by(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRes
         arguments.bind(["attribute", "default", "case_sensitive"])?;
     let mut groups: Vec<(JinjaValue, JinjaValue, Vec<JinjaValue>)> = Vec::new();
     for item in input.items()? {
-        let value = at(&item, &path)?.or(default.clone());
+        let value = member_at_path(&item, &path)?.or(default.clone());
         let key = sort_key(value.clone(), &is_case_sensitive)?;
         match position(&groups.iter().map(|(key, ..)| key.clone()).collect::<Vec<_>>(), &key)? {
             Some(index) => groups[index].2.push(item),
@@ -192,7 +192,7 @@ fn unique(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResul
     let is_exact =
         path.non_null().is_none() && input.items()?.iter().any(|item| item.hash_key().is_err());
     let is_case_sensitive = if is_exact { true.into() } else { is_case_sensitive };
-    distinct(input.items()?, |item| sort_key(at(item, &path)?, &is_case_sensitive))
+    distinct(input.items()?, |item| sort_key(member_at_path(item, &path)?, &is_case_sensitive))
 }
 
 /// Keeps the order of the inputs. In Ansible, the order of strings changes from run to run.
@@ -216,7 +216,7 @@ fn set_operation(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> 
 fn sum(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [path, start] = arguments.bind(["attribute", "start"])?;
     input.items()?.iter().try_fold(start.or(0_i64), |sum, item| {
-        operators::binary(BinOpKind::Add, &sum, &at(item, &path)?)
+        operators::binary(BinOpKind::Add, &sum, &member_at_path(item, &path)?)
     })
 }
 
@@ -235,7 +235,7 @@ fn map(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     items
         .iter()
         .map(|item| {
-            at(item, &path).map(|value| {
+            member_at_path(item, &path).map(|value| {
                 default.non_null().map_or(value.clone(), |default| value.or(default.clone()))
             })
         })
@@ -249,7 +249,7 @@ fn select(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRe
     };
     let (test, mut retained) = (arguments.split_first(), Vec::new());
     for item in items_or_none(input)? {
-        let value = at(&item, path)?;
+        let value = member_at_path(&item, path)?;
         let passes = test.as_ref().map_or_else(
             || value.is_true(),
             |(test, rest)| predicates::test(test.text()?, &value, rest),

@@ -8,7 +8,7 @@ use minijinja::machinery::Span;
 use minijinja::machinery::ast::{self, Expr, Stmt};
 
 use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue};
-use super::{FUEL, ParsedTemplate};
+use super::{MAX_FUEL, ParsedTemplate};
 
 /// Maximum number of macros and templates that are running at once.
 const MAX_CALL_DEPTH: usize = 64;
@@ -65,7 +65,7 @@ pub(super) struct Interpreter<'t> {
     /// Name and line of the running template.
     pub(super) position: (&'t str, usize),
     /// Name of the template whose absence stopped the run.
-    pub(super) needed: Option<String>,
+    pub(super) missing_template: Option<String>,
 }
 
 impl<'t> Interpreter<'t> {
@@ -89,7 +89,7 @@ impl<'t> Interpreter<'t> {
             call_depth: 0,
             steps: 0,
             position: ("", 1),
-            needed: None,
+            missing_template: None,
         }
     }
 
@@ -102,8 +102,8 @@ impl<'t> Interpreter<'t> {
     pub(super) fn step(&mut self, span: Span) -> JinjaResult<()> {
         self.position.1 = usize::from(span.start_line);
         self.steps += 1;
-        if self.steps > FUEL {
-            Err(format!("the template is out of fuel after {FUEL} steps"))
+        if self.steps > MAX_FUEL {
+            Err(format!("the template is out of fuel after {MAX_FUEL} steps"))
         } else {
             Ok(())
         }
@@ -135,7 +135,7 @@ impl<'t> Interpreter<'t> {
         match value {
             JinjaValue::Undefined(_) => self.output.push(value.string()?.into()),
             JinjaValue::None => {}
-            value => self.output.push(self.passed(&value)?),
+            value => self.output.push(self.copy_for_call(&value)?),
         }
         Ok(())
     }
@@ -156,7 +156,7 @@ impl<'t> Interpreter<'t> {
     }
 
     /// Runs code of the template `name`.
-    fn within<T>(
+    fn in_template<T>(
         &mut self,
         name: &'t str,
         run: impl FnOnce(&mut Self) -> JinjaResult<T>,
@@ -175,7 +175,7 @@ impl<'t> Interpreter<'t> {
 
     fn find(&mut self, name: &str) -> JinjaResult<Option<(&'t str, &'t Stmt<'t>)>> {
         let Some((name, template)) = self.templates.get_key_value(name) else {
-            self.needed = Some(name.to_owned());
+            self.missing_template = Some(name.to_owned());
             return Err(String::new());
         };
         Ok(template.as_ref().map(|template| (*name, &template.tree)))
@@ -193,7 +193,7 @@ impl<'t> Interpreter<'t> {
             let (name, tree) =
                 self.find(&name)?.ok_or(format!("the template `{name}` does not exist"))?;
             collect_blocks(name, std::slice::from_ref(tree), &mut self.layout.blocks);
-            self.within(name, |this| this.statement(tree, scope))?;
+            self.in_template(name, |this| this.statement(tree, scope))?;
         }
         self.layout = outer;
         Ok(())
@@ -222,11 +222,13 @@ impl<'t> Interpreter<'t> {
             }
             Stmt::ForLoop(each) => self.run_loop(each, scope),
             Stmt::Set(set) => assign(&set.target, self.evaluate(&set.expr, scope)?, scope),
-            Stmt::SetBlock(set) => {
-                assign(&set.target, self.filtered(&set.body, set.filter.as_ref(), scope)?, scope)
-            }
+            Stmt::SetBlock(set) => assign(
+                &set.target,
+                self.capture_and_filter(&set.body, set.filter.as_ref(), scope)?,
+                scope,
+            ),
             Stmt::FilterBlock(block) => self
-                .filtered(&block.body, Some(&block.filter), scope)
+                .capture_and_filter(&block.body, Some(&block.filter), scope)
                 .and_then(|text| self.print(text)),
             Stmt::WithBlock(with) => {
                 let inner = scope.inner();
@@ -303,7 +305,7 @@ impl<'t> Interpreter<'t> {
             .join(" ")
     }
 
-    fn filtered(
+    fn capture_and_filter(
         &mut self,
         body: &'t [Stmt<'t>],
         filter: Option<&'t Expr<'t>>,
@@ -313,7 +315,7 @@ impl<'t> Interpreter<'t> {
         let text = self.capture(|this| this.run(body, &inner))?;
         self.layout.parent = parent;
         let Some(filter) = filter else { return Ok(text) };
-        inner.set(super::expressions::BLOCK_TEXT, text);
+        inner.set(super::expressions::BLOCK_TEXT_VARIABLE, text);
         self.evaluate(filter, &inner)
     }
 
@@ -418,7 +420,7 @@ impl<'t> Interpreter<'t> {
             definitions.split_first().ok_or("the block has no `super()`")?;
         let inner = scope.inner();
         inner.set("super", self.define(Callable::Block(overridden.to_vec(), Rc::clone(scope))));
-        self.within(template, |this| this.run(&block.body, &inner))
+        self.in_template(template, |this| this.run(&block.body, &inner))
     }
 
     pub(super) fn call_macro(&mut self, index: usize, arguments: JinjaArguments) -> JinjaResult {
@@ -437,7 +439,7 @@ impl<'t> Interpreter<'t> {
             take("caller").unwrap_or_else(|| JinjaValue::Undefined("caller".into())),
         );
         let first_default = definition.args.len() - definition.defaults.len();
-        self.within(template, |this| {
+        self.in_template(template, |this| {
             for (index, parameter) in definition.args.iter().enumerate() {
                 let Expr::Var(parameter) = parameter else {
                     return Err("expected the name of a parameter".to_owned());
@@ -458,7 +460,7 @@ impl<'t> Interpreter<'t> {
         })?;
         scope.set("varargs", JinjaValue::Tuple(positional.collect()));
         scope.set("kwargs", JinjaArguments { positional: Vec::new(), named }.to_dict()?.into());
-        self.within(template, |this| this.capture(|this| this.run(&definition.body, &scope)))
+        self.in_template(template, |this| this.capture(|this| this.run(&definition.body, &scope)))
     }
 }
 

@@ -53,7 +53,7 @@ impl AttributeType {
     /// # Errors
     /// If it is not a type, nests too deep, or has a union or enum that is empty or too large.
     pub fn parse(json: &Json) -> Result<Self, InvalidTypeError> {
-        if nesting(json) > 2 * MAX_TYPE_DEPTH {
+        if nesting_depth(json) > 2 * MAX_TYPE_DEPTH {
             return Err(InvalidTypeError {
                 reason: format!("the type is nested deeper than {MAX_TYPE_DEPTH} levels"),
             });
@@ -215,10 +215,10 @@ pub fn holds_reserved_key(value: &Json) -> bool {
     }
 }
 
-fn nesting(json: &Json) -> usize {
+fn nesting_depth(json: &Json) -> usize {
     match json {
-        Json::Array(list) => 1 + list.iter().map(nesting).max().unwrap_or(0),
-        Json::Object(map) => 1 + map.values().map(nesting).max().unwrap_or(0),
+        Json::Array(list) => 1 + list.iter().map(nesting_depth).max().unwrap_or(0),
+        Json::Object(map) => 1 + map.values().map(nesting_depth).max().unwrap_or(0),
         _ => 0,
     }
 }

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::attribute_type::InvalidTypeError;
 
 /// Maximum length of a pattern, in bytes.
-const MAX_PATTERN: usize = 512;
+const MAX_PATTERN_BYTES: usize = 512;
 
 /// Maximum size of a compiled pattern, in bytes. Patterns come from untrusted modules.
-const MAX_COMPILED: usize = 64 << 10;
+const MAX_COMPILED_BYTES: usize = 64 << 10;
 
 /// Maximum length of a form's description, in bytes.
-const MAX_NAME: usize = 120;
+const MAX_DESCRIPTION_BYTES: usize = 120;
 
 /// Pattern that a string must match, with its description.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,14 +40,17 @@ impl TextForm {
 
     pub(super) fn check(&self) -> Result<(), InvalidTypeError> {
         let refuse = |reason: &str| Err(InvalidTypeError { reason: reason.to_owned() });
-        if self.pattern.len() > MAX_PATTERN {
+        if self.pattern.len() > MAX_PATTERN_BYTES {
             return refuse(&format!(
-                "the pattern of a text exceeds the limit of {MAX_PATTERN} bytes"
+                "the pattern of a text exceeds the limit of {MAX_PATTERN_BYTES} bytes"
             ));
         }
-        if self.is.is_empty() || self.is.len() > MAX_NAME || escape(&self.is) != self.is {
+        if self.is.is_empty()
+            || self.is.len() > MAX_DESCRIPTION_BYTES
+            || escape(&self.is) != self.is
+        {
             return refuse(&format!(
-                "the description of a text must have 1 to {MAX_NAME} bytes without control characters"
+                "the description of a text must have 1 to {MAX_DESCRIPTION_BYTES} bytes without control characters"
             ));
         }
         // The parser's own message quotes the pattern over several lines.
@@ -57,7 +60,7 @@ impl TextForm {
     }
 
     fn regex(&self) -> Result<Regex, regex::Error> {
-        RegexBuilder::new(&self.anchored()).size_limit(MAX_COMPILED).build()
+        RegexBuilder::new(&self.anchored()).size_limit(MAX_COMPILED_BYTES).build()
     }
 }
 
@@ -90,10 +93,10 @@ mod tests {
         let bad = [
             form("(", "a word"),
             form("[a-z]{1,60}{1,60}{1,60}", "a word"),
-            form(&"a".repeat(MAX_PATTERN + 1), "a word"),
+            form(&"a".repeat(MAX_PATTERN_BYTES + 1), "a word"),
             form("a", ""),
             form("a", "a\u{1b}[31m"),
-            form("a", &"a".repeat(MAX_NAME + 1)),
+            form("a", &"a".repeat(MAX_DESCRIPTION_BYTES + 1)),
         ];
         for bad in bad {
             assert!(bad.check().is_err(), "{bad:?}");

@@ -238,7 +238,7 @@ struct NodeDecoder {
 }
 
 impl NodeDecoder {
-    fn wrong(&self) -> ExpressionError {
+    fn members_error(&self) -> ExpressionError {
         ExpressionError::Members(self.kind)
     }
 
@@ -249,7 +249,7 @@ impl NodeDecoder {
     fn text(&mut self) -> Result<String, ExpressionError> {
         match self.next()? {
             Json::String(text) => Ok(text),
-            _ => Err(self.wrong()),
+            _ => Err(self.members_error()),
         }
     }
 
@@ -295,7 +295,7 @@ fn decode_kind(mut members: NodeDecoder) -> Result<ExpressionKind, ExpressionErr
             ExpressionKind::Fact((0..m.rest.len()).map(|_| m.text()).collect::<Result<_, _>>()?)
         }
         "export" => {
-            let resource = m.text()?.parse().map_err(|_| m.wrong())?;
+            let resource = m.text()?.parse().map_err(|_| m.members_error())?;
             ExpressionKind::Export { resource, attribute: m.text()? }
         }
         "iterator" => ExpressionKind::Iterator(m.text()?),
@@ -314,7 +314,7 @@ fn decode_kind(mut members: NodeDecoder) -> Result<ExpressionKind, ExpressionErr
         "negate" => ExpressionKind::Negate(m.boxed()?),
         "list" => ExpressionKind::List(m.expressions()?),
         "object" => decode_object(m)?,
-        "secret" => ExpressionKind::Secret(m.text()?.parse().map_err(|_| m.wrong())?),
+        "secret" => ExpressionKind::Secret(m.text()?.parse().map_err(|_| m.members_error())?),
         "fail" => ExpressionKind::Fail(m.text()?),
         "for_list" | "for_text" | "for_object" | "for_group" => {
             ExpressionKind::For(Box::new(decode_for(m)?))
@@ -323,11 +323,11 @@ fn decode_kind(mut members: NodeDecoder) -> Result<ExpressionKind, ExpressionErr
             let operator = Operator::ALL
                 .into_iter()
                 .find(|operator| operator.symbol() == symbol)
-                .ok_or_else(|| m.wrong())?;
+                .ok_or_else(|| m.members_error())?;
             ExpressionKind::Binary { operator, left: m.boxed()?, right: m.boxed()? }
         }
     };
-    if members.rest.len() > 0 { Err(members.wrong()) } else { Ok(kind) }
+    if members.rest.len() > 0 { Err(members.members_error()) } else { Ok(kind) }
 }
 
 fn decode_object(members: &mut NodeDecoder) -> Result<ExpressionKind, ExpressionError> {

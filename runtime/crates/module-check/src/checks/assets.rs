@@ -12,16 +12,20 @@ use crate::probe::Probe;
 use crate::rule::ContractRule;
 use crate::sample::Sample;
 use crate::subject::{CompiledSample, asset_for, refusal_message};
-use crate::values::NO_NAME;
+use crate::values::UNKNOWN_NAME;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let mut asked = false;
     for subject in subjects {
         asked |= !subject.compiled.assets.is_empty();
-        subject.compiled.assets.iter().for_each(|request| named(probe, &subject.sample, request));
-        listed(probe, subject);
-        unknown_slot(probe, subject);
-        sensitive(probe, subject);
+        subject
+            .compiled
+            .assets
+            .iter()
+            .for_each(|request| check_request_names(probe, &subject.sample, request));
+        check_listed_assets(probe, subject);
+        check_unknown_slot(probe, subject);
+        check_sensitive_content(probe, subject);
     }
     if !asked {
         let reason = "no declaration requests an asset";
@@ -30,7 +34,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
 }
 
 /// Checks that a request names attributes of `describe`, and has a checksum if it is a URL.
-fn named(probe: &Probe<'_>, sample: &Sample, request: &AssetRequest) {
+fn check_request_names(probe: &Probe<'_>, sample: &Sample, request: &AssetRequest) {
     probe.ledger.tried(ContractRule::AssetsNamed);
     let slot = escape(&request.slot);
     let described = |path: &str| {
@@ -77,7 +81,7 @@ fn is_described(description: &Description, path: &AttributePath) -> bool {
 }
 
 /// Checks that `validate` lists exactly the assets that were requested and assigned.
-fn listed(probe: &Probe<'_>, subject: &CompiledSample) {
+fn check_listed_assets(probe: &Probe<'_>, subject: &CompiledSample) {
     let Some(validated) = &subject.validated else { return };
     if !subject.compiled.assets.is_empty() {
         probe.ledger.tried(ContractRule::AssignSlots);
@@ -91,10 +95,13 @@ fn listed(probe: &Probe<'_>, subject: &CompiledSample) {
     }
 }
 
-fn unknown_slot(probe: &Probe<'_>, subject: &CompiledSample) {
-    let Some(answer) =
-        probe.assign(&subject.sample, &subject.compiled.desired, NO_NAME, &asset_for(NO_NAME))
-    else {
+fn check_unknown_slot(probe: &Probe<'_>, subject: &CompiledSample) {
+    let Some(answer) = probe.assign(
+        &subject.sample,
+        &subject.compiled.desired,
+        UNKNOWN_NAME,
+        &asset_for(UNKNOWN_NAME),
+    ) else {
         return;
     };
     probe.ledger.tried(ContractRule::AssignSlots);
@@ -109,7 +116,7 @@ fn unknown_slot(probe: &Probe<'_>, subject: &CompiledSample) {
 
 /// Checks assets with sensitive content. Content from an attribute's value can be sensitive, and
 /// the name of the asset is then that of a secret slot.
-fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
+fn check_sensitive_content(probe: &Probe<'_>, subject: &CompiledSample) {
     let mut desired = subject.compiled.desired.clone();
     let (mut assigned, mut names) = (BTreeSet::new(), Vec::new());
     for (index, request) in subject.compiled.assets.iter().enumerate() {
@@ -137,7 +144,7 @@ fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
     }
     // The host compares the state with placeholders to the final state in the same way.
     if let Some(plain) = &subject.desired
-        && renamed(&desired, &names) != *plain
+        && with_renamed_assets(&desired, &names) != *plain
     {
         probe.fail(
             ContractRule::AssignSlots,
@@ -168,17 +175,17 @@ fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
 }
 
 /// Returns a state with its assets renamed.
-fn renamed(state: &Json, names: &[(String, String)]) -> Json {
+fn with_renamed_assets(state: &Json, names: &[(String, String)]) -> Json {
     match state {
         Json::String(text) => {
             let other =
                 names.iter().find(|(name, _)| name == text).map_or(text, |(_, other)| other);
             Json::from(other.as_str())
         }
-        Json::Array(list) => list.iter().map(|member| renamed(member, names)).collect(),
+        Json::Array(list) => list.iter().map(|member| with_renamed_assets(member, names)).collect(),
         Json::Object(map) => map
             .iter()
-            .map(|(key, value)| (key.clone(), renamed(value, names)))
+            .map(|(key, value)| (key.clone(), with_renamed_assets(value, names)))
             .collect::<serde_json::Map<_, _>>()
             .into(),
         other => other.clone(),

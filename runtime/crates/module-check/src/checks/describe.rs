@@ -10,14 +10,14 @@ use crate::rule::ContractRule;
 use crate::subject::CompiledSample;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    documented(probe);
+    check_documentation(probe);
     check_capability_requests(probe);
     check_needed_capabilities(probe, subjects);
 }
 
-fn documented(probe: &Probe<'_>) {
+fn check_documentation(probe: &Probe<'_>) {
     probe.ledger.tried(ContractRule::DescribeDocumented);
-    for (name, text) in texts(probe.description()) {
+    for (name, text) in documentation_texts(probe.description()) {
         if text.trim().is_empty() {
             probe.fail(
                 ContractRule::DescribeDocumented,
@@ -28,7 +28,7 @@ fn documented(probe: &Probe<'_>) {
     }
 }
 
-fn texts(description: &Description) -> Vec<(String, &str)> {
+fn documentation_texts(description: &Description) -> Vec<(String, &str)> {
     let mut texts = vec![("the type".to_owned(), description.summary.as_str())];
     texts.extend(
         description

@@ -26,10 +26,10 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
         .chain(ensure.aliases.iter().map(|(alias, _)| alias));
     for word in words {
         is_of_type(probe, word);
-        accepted(probe, subjects, &ensure, word);
+        check_word_accepted(probe, subjects, &ensure, word);
     }
     for (alias, word) in &ensure.aliases {
-        same_state(probe, subjects, alias, word);
+        check_alias_state(probe, subjects, alias, word);
     }
 }
 
@@ -46,14 +46,19 @@ fn is_of_type(probe: &Probe<'_>, word: &str) {
 }
 
 /// Finds a declaration with `word` that `compile` accepts, and checks the value in its test view.
-fn accepted(probe: &Probe<'_>, subjects: &[CompiledSample], ensure: &Ensure, word: &str) {
+fn check_word_accepted(
+    probe: &Probe<'_>,
+    subjects: &[CompiledSample],
+    ensure: &Ensure,
+    word: &str,
+) {
     let has_word = |subject: &&CompiledSample| {
         subject.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word)
     };
     if let Some(subject) = subjects.iter().find(has_word) {
         probe.ledger.tried(ContractRule::EnsureWords);
         let viewed = subject.view.as_ref().and_then(|view| view.attributes.get(ENSURE));
-        return canonical(probe, ensure, word, &subject.sample, viewed);
+        return check_canonical_word(probe, ensure, word, &subject.sample, viewed);
     }
     let mut refusals = Vec::new();
     for sample in candidates(probe, subjects, word) {
@@ -63,11 +68,11 @@ fn accepted(probe: &Probe<'_>, subjects: &[CompiledSample], ensure: &Ensure, wor
             Some(Ok(compiled)) => {
                 probe.ledger.tried(ContractRule::EnsureWords);
                 let viewed = viewed_ensure(probe, &sample, &compiled);
-                return canonical(probe, ensure, word, &sample, viewed.as_ref());
+                return check_canonical_word(probe, ensure, word, &sample, viewed.as_ref());
             }
         }
     }
-    never_accepted(probe, word, refusals);
+    report_never_accepted(probe, word, refusals);
 }
 
 /// Returns the accepted declarations with `ensure` set to `word`: once complete, and once with
@@ -88,7 +93,11 @@ fn candidates(probe: &Probe<'_>, subjects: &[CompiledSample], word: &str) -> Vec
 
 /// Reports a word that no declaration accepts. The rule fails only if all refusals name `ensure`.
 /// Any other refusal means that something else is missing.
-fn never_accepted(probe: &Probe<'_>, word: &str, refusals: Vec<(Sample, DefinitionRefusal)>) {
+fn report_never_accepted(
+    probe: &Probe<'_>,
+    word: &str,
+    refusals: Vec<(Sample, DefinitionRefusal)>,
+) {
     let blames_word = |refusal: &DefinitionRefusal| refusal.attribute.as_deref() == Some(ENSURE);
     match refusals.iter().find(|(_, refusal)| !blames_word(refusal)).or(refusals.first()) {
         Some((sample, refusal)) if blames_word(refusal) => {
@@ -115,7 +124,7 @@ fn viewed_ensure(
 }
 
 /// Checks that the test view shows the word itself, or the word that it is an alias of.
-fn canonical(
+fn check_canonical_word(
     probe: &Probe<'_>,
     ensure: &Ensure,
     word: &str,
@@ -137,7 +146,7 @@ fn canonical(
 }
 
 /// Checks that an alias and its word compile to the same state.
-fn same_state(probe: &Probe<'_>, subjects: &[CompiledSample], alias: &str, word: &str) {
+fn check_alias_state(probe: &Probe<'_>, subjects: &[CompiledSample], alias: &str, word: &str) {
     for subject in subjects
         .iter()
         .filter(|s| s.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word))

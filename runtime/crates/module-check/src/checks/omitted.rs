@@ -12,11 +12,11 @@ use crate::subject::{CompiledSample, refusal_message};
 const MAX_SUBJECTS: usize = 12;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    defaults(probe, subjects);
-    waiting(probe, subjects);
+    check_defaults(probe, subjects);
+    check_deferred_attributes(probe, subjects);
 }
 
-fn defaults(probe: &Probe<'_>, subjects: &[CompiledSample]) {
+fn check_defaults(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description();
     let of_ensure = |name: &str| {
         description
@@ -32,13 +32,13 @@ fn defaults(probe: &Probe<'_>, subjects: &[CompiledSample]) {
         probe.ledger.not_applicable(ContractRule::DefaultOmitted, "no attribute has a default");
         return;
     }
-    each_omitted(probe, subjects, default, |subject, attribute, sample| {
+    for_each_omitted(probe, subjects, default, |subject, attribute, sample| {
         match probe.compile(sample) {
             // Other attributes can forbid the value, although omitting it is valid.
             None | Some(Err(_)) => return,
             Some(Ok(_)) => probe.ledger.tried(ContractRule::DefaultOmitted),
         }
-        if let Some(difference) = difference(probe, subject, sample) {
+        if let Some(difference) = first_difference(probe, subject, sample) {
             let what = format!(
                 "setting `{}` to its default differs from omitting it: {difference}",
                 attribute.name
@@ -50,7 +50,7 @@ fn defaults(probe: &Probe<'_>, subjects: &[CompiledSample]) {
 
 /// Calls `check` for each attribute that a declaration omits, with the attribute set to the result
 /// of `value`.
-fn each_omitted(
+fn for_each_omitted(
     probe: &Probe<'_>,
     subjects: &[CompiledSample],
     value: impl Fn(&Attribute) -> Option<Json>,
@@ -72,7 +72,11 @@ fn each_omitted(
 
 /// Returns the first difference between the results for `sample` and for the subject's own
 /// declaration.
-fn difference(probe: &Probe<'_>, subject: &CompiledSample, sample: &Sample) -> Option<String> {
+fn first_difference(
+    probe: &Probe<'_>,
+    subject: &CompiledSample,
+    sample: &Sample,
+) -> Option<String> {
     match probe.compile(sample)? {
         Err(refusal) => {
             return Some(format!("`compile` rejects the default: {}", refusal_message(&refusal)));
@@ -90,7 +94,7 @@ fn difference(probe: &Probe<'_>, subject: &CompiledSample, sample: &Sample) -> O
     None
 }
 
-fn waiting(probe: &Probe<'_>, subjects: &[CompiledSample]) {
+fn check_deferred_attributes(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description();
     for subject in subjects.iter().take(MAX_SUBJECTS) {
         for attribute in description
@@ -99,7 +103,7 @@ fn waiting(probe: &Probe<'_>, subjects: &[CompiledSample]) {
             .filter(|a| !a.identity && !a.source && a.checksum_of.is_none())
         {
             if subject.sample.attributes.contains_key(&attribute.name) {
-                wait_for(probe, subject, &attribute.name);
+                check_deferred_attribute(probe, subject, &attribute.name);
             }
         }
     }
@@ -111,7 +115,7 @@ fn waiting(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     }
 }
 
-fn wait_for(probe: &Probe<'_>, subject: &CompiledSample, name: &str) {
+fn check_deferred_attribute(probe: &Probe<'_>, subject: &CompiledSample, name: &str) {
     let (answer, reads) = probe.compile_waiting(&subject.sample, &[name]);
     let Some(answer) = answer else { return };
     if reads.waiting.borrow().is_empty() {

@@ -8,7 +8,7 @@ use crate::subject::CompiledSample;
 use crate::transcript::{InstanceReuse, OtherProcess, Transcript};
 
 /// Rules that a transcript checks.
-const RULES: [ContractRule; 3] =
+const TRANSCRIPT_RULES: [ContractRule; 3] =
     [ContractRule::DescribeStable, ContractRule::CompilePure, ContractRule::AnswersRepeat];
 
 pub(crate) fn check(
@@ -24,7 +24,7 @@ pub(crate) fn check(
     // The second answer of an instance replaces the first.
     let repeated = Transcript::of(probe.module, &twice, InstanceReuse::One);
     let reversed = Transcript::of(probe.module, &backwards, InstanceReuse::One);
-    let described = described_again(probe);
+    let described = has_stable_description(probe);
     for function in fresh.answers.keys() {
         probe.ledger.tried(rule_of(function));
     }
@@ -44,7 +44,7 @@ pub(crate) fn check(
     );
     match other {
         Ok(other) => compare(probe, &fresh, &other, "in another process with another environment"),
-        Err(why) => RULES.iter().for_each(|rule| {
+        Err(why) => TRANSCRIPT_RULES.iter().for_each(|rule| {
             probe.ledger.not_tried(*rule, format!("not compared with another process: {why}"))
         }),
     }
@@ -52,13 +52,13 @@ pub(crate) fn check(
 
 /// Returns true if one instance returns the same description three times, and it is the one from
 /// loading.
-fn described_again(probe: &Probe<'_>) -> bool {
+fn has_stable_description(probe: &Probe<'_>) -> bool {
     let Ok(mut session) = probe.module.session("describe") else { return true };
     (0..3).all(|_| match session.describe() {
         Ok(Ok(description)) => description == *probe.description(),
         Ok(Err(_)) => false,
         Err(error) => {
-            probe.broken(&error, None);
+            probe.record_failed_call(&error, None);
             true
         }
     })

@@ -37,7 +37,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let mut found = 0;
     for subject in known {
         for desired in [subject.desired.as_ref(), None] {
-            found += edges(probe, subject, desired, &peers, &prerequisites);
+            found += check_edges(probe, subject, desired, &peers, &prerequisites);
         }
     }
     if found == 0 {
@@ -77,7 +77,7 @@ fn foreign_peer() -> Peer {
 }
 
 /// Checks the orders that one resource derives. Returns the number of orders for an action.
-fn edges(
+fn check_edges(
     probe: &Probe<'_>,
     subject: &CompiledSample,
     desired: Option<&Json>,
@@ -102,12 +102,17 @@ fn edges(
     };
     probe.ledger.tried(ContractRule::RelationshipsOwn);
     for edge in &edges {
-        ends(probe, subject, edge, peers);
+        check_edge_ends(probe, subject, edge, peers);
     }
-    edges.iter().filter(|edge| action(probe, subject, edge, prerequisites)).count()
+    edges.iter().filter(|edge| check_action_edge(probe, subject, edge, prerequisites)).count()
 }
 
-fn ends(probe: &Probe<'_>, subject: &CompiledSample, edge: &DerivedEdge, peers: &[Peer]) {
+fn check_edge_ends(
+    probe: &Probe<'_>,
+    subject: &CompiledSample,
+    edge: &DerivedEdge,
+    peers: &[Peer],
+) {
     for end in [&edge.prerequisite, &edge.dependent] {
         if !peers.iter().any(|peer| peer.id == *end) {
             let what = format!("a derived order names `{end}`, which is not in the catalog");
@@ -124,7 +129,7 @@ fn ends(probe: &Probe<'_>, subject: &CompiledSample, edge: &DerivedEdge, peers: 
 }
 
 /// Returns true if the edge is for an action. Checks that its dependent lists this action.
-fn action(
+fn check_action_edge(
     probe: &Probe<'_>,
     subject: &CompiledSample,
     edge: &DerivedEdge,

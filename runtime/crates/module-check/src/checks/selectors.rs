@@ -10,7 +10,7 @@ use crate::probe::{Probe, ProbeResult, RefusalKind};
 use crate::rule::ContractRule;
 use crate::subject::{CompiledSample, refusal_message};
 use crate::values;
-use crate::values::NO_NAME;
+use crate::values::UNKNOWN_NAME;
 
 /// Maximum number of values of one attribute that are compared with each other.
 const MAX_VALUES: usize = 4;
@@ -51,17 +51,20 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
         );
     }
     for comparison in [&equal, &replace, &drift] {
-        comparison.check(probe, NO_NAME, &[json!("a"), json!("b")], false, None);
+        comparison.check(probe, UNKNOWN_NAME, &[json!("a"), json!("b")], false, None);
     }
-    migrations(probe, subjects, description.schema_version);
+    check_migrations(probe, subjects, description.schema_version);
     if selectors.can_replace() {
-        subjects.iter().for_each(|subject| replaceable(probe, subject));
+        subjects.iter().for_each(|subject| check_selected_attributes(probe, subject));
     }
 }
 
 /// Checks that the host finds each selected attribute in the desired state, and can delete the
 /// object.
-fn replaceable(probe: &Probe<'_>, CompiledSample { sample, desired, .. }: &CompiledSample) {
+fn check_selected_attributes(
+    probe: &Probe<'_>,
+    CompiledSample { sample, desired, .. }: &CompiledSample,
+) {
     let (Some(desired), selectors) = (desired, &probe.description().selectors) else { return };
     let is_missing =
         |name: &&String| sample.attributes.contains_key(*name) && desired.get(name).is_none();
@@ -159,13 +162,13 @@ impl ComparisonFunction {
     }
 }
 
-fn recorded(subject: &CompiledSample) -> Option<RecordedState> {
+fn recorded_state(subject: &CompiledSample) -> Option<RecordedState> {
     Some(RecordedState { inputs: subject.desired.clone()?, outputs: Some(json!({})) })
 }
 
 /// Checks that the module migrates only state of older versions.
-fn migrations(probe: &Probe<'_>, subjects: &[CompiledSample], version: u32) {
-    let Some(recorded) = subjects.iter().find_map(recorded) else { return };
+fn check_migrations(probe: &Probe<'_>, subjects: &[CompiledSample], version: u32) {
+    let Some(recorded) = subjects.iter().find_map(recorded_state) else { return };
     let earlier = (1..version).rev().take(MAX_VALUES);
     for from in earlier.chain([0, version, version.saturating_add(1)]) {
         let ask = || probe.module.session("migrate")?.migrate(from, &recorded);

@@ -24,7 +24,7 @@ const REQUIRED_RULES: [ContractRule; 3] =
 const MAX_SUBJECTS: usize = 12;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    footprints(probe, subjects);
+    check_footprints(probe, subjects);
     let known = subjects.iter().filter(|subject| subject.validated.is_some());
     for subject in known.take(MAX_SUBJECTS) {
         let Some(desired) = &subject.desired else { continue };
@@ -34,7 +34,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     }
 }
 
-fn footprints(probe: &Probe<'_>, subjects: &[CompiledSample]) {
+fn check_footprints(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     for subject in subjects {
         let (Some(footprint), Some(validated)) = (&subject.footprint, &subject.validated) else {
             continue;
@@ -61,7 +61,7 @@ fn check_mutation(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutati
     };
     probe.ledger.tried(rule);
     let Ok(validated) = answer else { return };
-    let severity = match can_be_compiled(probe, subject, &mutation.state, &validated) {
+    let severity = match compile_test_view(probe, subject, &mutation.state, &validated) {
         RoundTrip::SameState => return,
         // A test view or a `compile` that breaks its own rule proves nothing about `validate`.
         _ if REQUIRED_RULES.iter().any(|required| probe.ledger.has_failed(*required)) => {
@@ -75,19 +75,25 @@ fn check_mutation(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutati
         RoundTrip::Rejected | RoundTrip::OtherState => FindingSeverity::Failure,
     };
     let what = format!("`validate` accepts a state in which {}", mutation.what);
-    probe.find(rule, severity, Some(&subject.sample), what, Some(shortened(&mutation.state)));
+    probe.find(
+        rule,
+        severity,
+        Some(&subject.sample),
+        what,
+        Some(truncate_long_texts(&mutation.state)),
+    );
 }
 
 /// Shortens very long texts in a state for display.
-fn shortened(state: &Json) -> Json {
+fn truncate_long_texts(state: &Json) -> Json {
     match state {
         Json::String(text) if text.len() > 200 => {
             Json::from(format!("{}… ({} bytes)", truncate(text, 40), text.len()))
         }
-        Json::Array(list) => list.iter().map(shortened).collect(),
+        Json::Array(list) => list.iter().map(truncate_long_texts).collect(),
         Json::Object(map) => map
             .iter()
-            .map(|(key, value)| (key.clone(), shortened(value)))
+            .map(|(key, value)| (key.clone(), truncate_long_texts(value)))
             .collect::<serde_json::Map<_, _>>()
             .into(),
         other => other.clone(),
@@ -106,7 +112,7 @@ enum RoundTrip {
 }
 
 /// Compiles the test view of `state` and compares the result with `state`.
-fn can_be_compiled(
+fn compile_test_view(
     probe: &Probe<'_>,
     subject: &CompiledSample,
     state: &Json,
@@ -114,7 +120,7 @@ fn can_be_compiled(
 ) -> RoundTrip {
     let Some(Ok(view)) = probe.view(&subject.sample, state) else { return RoundTrip::Rejected };
     let mut round_trip = RoundTrip::Rejected;
-    for sample in candidates(probe, subject, &view, validated) {
+    for sample in samples_for_view(probe, subject, &view, validated) {
         let Ok(sample) = sample.canonical(probe.description()) else { continue };
         let Some(Ok(compiled)) = probe.compile(&sample) else { continue };
         if subject::assign_all(probe, &sample, &compiled).as_ref() == Some(state) {
@@ -127,7 +133,7 @@ fn can_be_compiled(
 
 /// Returns the declarations that can belong to a test view: the subject's own with the values of
 /// the view, with and without its assets.
-fn candidates(
+fn samples_for_view(
     probe: &Probe<'_>,
     subject: &CompiledSample,
     view: &TestedState,

@@ -27,7 +27,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     for attribute in
         probe.description().attributes.clone().iter().filter(|attribute| attribute.exported)
     {
-        subjects.iter().for_each(|subject| exported(probe, subject, attribute));
+        subjects.iter().for_each(|subject| check_exported_value(probe, subject, attribute));
     }
 }
 
@@ -102,7 +102,7 @@ fn is_unmanaged(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribu
 
 /// Checks that the exported value equals the compiled one. An attribute that is not managed may
 /// have no value. Reports other attributes that the export reads.
-fn exported(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribute) {
+fn check_exported_value(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribute) {
     let (answer, reads) = probe.export(&subject.sample, &attribute.name);
     let Some(answer) = answer else { return };
     let name = &attribute.name;

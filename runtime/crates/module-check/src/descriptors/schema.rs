@@ -9,19 +9,19 @@ use runtime_model::provider::ProviderDescription;
 use serde_json::{Map, Value as Json, json};
 
 /// URI of the schema's dialect.
-const DIALECT: &str = "https://json-schema.org/draft/2020-12/schema";
+const DIALECT_URI: &str = "https://json-schema.org/draft/2020-12/schema";
 
 /// Largest whole number that JSON represents exactly.
 const MAX_INTEGER: i64 = 1 << 53;
 
 /// Pattern of a resource address: a type and a name, with a dot between them.
-const ADDRESS: &str = "^[a-z][a-z0-9_]{0,62}\\.[A-Za-z0-9_][A-Za-z0-9_.:-]{0,254}$";
+const ADDRESS_PATTERN: &str = "^[a-z][a-z0-9_]{0,62}\\.[A-Za-z0-9_][A-Za-z0-9_.:-]{0,254}$";
 
 /// Returns the schema of a declaration of the type.
 pub fn schema(description: &Description) -> Json {
-    let mut schema = object(&description.attributes, &description.blocks);
+    let mut schema = object_schema(&description.attributes, &description.blocks);
     let head = [
-        ("$schema", json!(DIALECT)),
+        ("$schema", json!(DIALECT_URI)),
         ("title", json!(description.type_name)),
         ("description", json!(description.summary)),
     ];
@@ -35,10 +35,10 @@ pub fn schema(description: &Description) -> Json {
 
 /// Returns the schema of a provider's options block.
 pub fn options_schema(provider: &ProviderDescription) -> Json {
-    let mut schema = object(&provider.options, &[]);
+    let mut schema = object_schema(&provider.options, &[]);
     let title = format!("{} of {}", provider.name, provider.type_name);
     let head = [
-        ("$schema", json!(DIALECT)),
+        ("$schema", json!(DIALECT_URI)),
         ("title", json!(title)),
         ("description", json!(provider.summary)),
     ];
@@ -48,22 +48,22 @@ pub fn options_schema(provider: &ProviderDescription) -> Json {
 
 /// Returns the schema of an object that allows only these attributes, by name or alias, and these
 /// blocks.
-fn object(attributes: &[Attribute], blocks: &[Block]) -> Map<String, Json> {
+fn object_schema(attributes: &[Attribute], blocks: &[Block]) -> Map<String, Json> {
     let mut properties = Map::new();
     let mut conditions = Vec::new();
     let mut required = Vec::new();
     for attribute in attributes {
-        properties.insert(attribute.name.clone(), value(attribute));
+        properties.insert(attribute.name.clone(), attribute_schema(attribute));
         for alias in &attribute.aliases {
-            properties.insert(alias.clone(), alias_of(attribute));
+            properties.insert(alias.clone(), alias_schema(attribute));
         }
         if attribute.required && attribute.aliases.is_empty() {
             required.push(attribute.name.clone());
         }
-        conditions.extend(spellings(attribute));
+        conditions.extend(any_spelling_required(attribute));
     }
     for block in blocks {
-        properties.insert(block.name.clone(), child(block));
+        properties.insert(block.name.clone(), block_schema(block));
         if block.required {
             required.push(block.name.clone());
         }
@@ -83,7 +83,7 @@ fn object(attributes: &[Attribute], blocks: &[Block]) -> Map<String, Json> {
 
 /// Returns the condition that an attribute is set under one of its names only. An optional
 /// attribute can also be omitted.
-fn spellings(attribute: &Attribute) -> Option<Json> {
+fn any_spelling_required(attribute: &Attribute) -> Option<Json> {
     if attribute.aliases.is_empty() {
         return None;
     }
@@ -95,8 +95,8 @@ fn spellings(attribute: &Attribute) -> Option<Json> {
     Some(json!({ "oneOf": choices }))
 }
 
-fn value(attribute: &Attribute) -> Json {
-    let mut schema = of_type(&attribute.attribute_type);
+fn attribute_schema(attribute: &Attribute) -> Json {
+    let mut schema = type_schema(&attribute.attribute_type);
     if attribute.nullable && attribute.attribute_type != AttributeType::Any {
         schema = json!({ "anyOf": [schema, { "type": "null" }] });
     }
@@ -112,8 +112,8 @@ fn value(attribute: &Attribute) -> Json {
     schema
 }
 
-fn alias_of(attribute: &Attribute) -> Json {
-    let mut schema = value(attribute);
+fn alias_schema(attribute: &Attribute) -> Json {
+    let mut schema = attribute_schema(attribute);
     if let Json::Object(schema) = &mut schema {
         schema.insert("description".to_owned(), json!(format!("Alias of `{}`.", attribute.name)));
         schema.remove("default");
@@ -121,7 +121,7 @@ fn alias_of(attribute: &Attribute) -> Json {
     schema
 }
 
-fn of_type(ty: &AttributeType) -> Json {
+fn type_schema(ty: &AttributeType) -> Json {
     match ty {
         AttributeType::Boolean => json!({ "type": "boolean" }),
         AttributeType::Integer => {
@@ -129,22 +129,22 @@ fn of_type(ty: &AttributeType) -> Json {
         }
         AttributeType::Number => json!({ "type": "number" }),
         AttributeType::String => json!({ "type": "string" }),
-        AttributeType::Resource => json!({ "type": "string", "pattern": ADDRESS }),
+        AttributeType::Resource => json!({ "type": "string", "pattern": ADDRESS_PATTERN }),
         AttributeType::Any => json!({}),
-        AttributeType::List(member) => json!({ "type": "array", "items": of_type(member) }),
+        AttributeType::List(member) => json!({ "type": "array", "items": type_schema(member) }),
         AttributeType::Map(member) => {
-            json!({ "type": "object", "additionalProperties": of_type(member) })
+            json!({ "type": "object", "additionalProperties": type_schema(member) })
         }
         AttributeType::Union(members) => {
-            json!({ "anyOf": members.iter().map(of_type).collect::<Vec<_>>() })
+            json!({ "anyOf": members.iter().map(type_schema).collect::<Vec<_>>() })
         }
         AttributeType::Enum(words) => json!({ "enum": words }),
         AttributeType::Text(form) => json!({ "type": "string", "pattern": form.anchored() }),
     }
 }
 
-fn child(block: &Block) -> Json {
-    let one = Json::Object(object(&block.attributes, &[]));
+fn block_schema(block: &Block) -> Json {
+    let one = Json::Object(object_schema(&block.attributes, &[]));
     let mut schema = match block.kind {
         BlockKind::Single => one,
         BlockKind::Repeated if block.required => {

@@ -33,7 +33,9 @@ pub(super) fn check(resource: &Resource, module: &Module) -> Result<(), Admissio
         ("affected paths", footprint.affected_paths == resource.affected_paths),
     ];
     match same.into_iter().find(|(_, same)| !same) {
-        Some((what, _)) => Err(AdmissionError::Disagrees { resource: resource.id.clone(), what }),
+        Some((what, _)) => {
+            Err(AdmissionError::CatalogMismatch { resource: resource.id.clone(), what })
+        }
         None => Ok(()),
     }
 }

@@ -19,7 +19,7 @@ pub enum AdmissionError {
     #[error(transparent)]
     Bundle(#[from] BundleError),
     /// Policy refuses components, secrets, health checks, or access that resources declare.
-    #[error("{}", lines(.0))]
+    #[error("{}", join_lines(.0))]
     Policy(Vec<Refusal>),
     /// The component cannot be loaded.
     #[error("cannot load the component of the resource type `{type_name}`")]
@@ -33,7 +33,7 @@ pub enum AdmissionError {
     #[error(
         "the component {digest} does not match the catalog: expected `{expected}`, found `{found}`"
     )]
-    OtherModule {
+    ModuleMismatch {
         digest: ComponentDigest,
         /// Type and schema version in the catalog.
         expected: String,
@@ -55,7 +55,7 @@ pub enum AdmissionError {
     },
     /// The module and the catalog disagree about a resource.
     #[error("the catalog and the module disagree on the {what} of `{resource}`")]
-    Disagrees {
+    CatalogMismatch {
         resource: ResourceId,
         /// Name of the part that differs.
         what: &'static str,
@@ -67,7 +67,7 @@ pub enum AdmissionError {
     #[error("invalid `{attribute}` of `{resource}` in the catalog: {reason}")]
     Deferred { resource: ResourceId, attribute: String, reason: String },
     /// The bundle was compiled for a node with other facts.
-    #[error("the bundle was compiled for another node: {}", lines(.0))]
+    #[error("the bundle was compiled for another node: {}", join_lines(.0))]
     TargetFacts(Vec<FactDifference>),
 }
 
@@ -121,8 +121,8 @@ impl AdmissionError {
             Self::TargetFacts(_) => {
                 Some("compile the manifest with `--target` and the facts of this node".to_owned())
             }
-            Self::Disagrees { .. }
-            | Self::OtherModule { .. }
+            Self::CatalogMismatch { .. }
+            | Self::ModuleMismatch { .. }
             | Self::Definition { .. }
             | Self::Order(_)
             | Self::Deferred { .. } => Some("compile the manifest again".to_owned()),
@@ -131,6 +131,6 @@ impl AdmissionError {
     }
 }
 
-fn lines<T: ToString>(items: &[T]) -> String {
+fn join_lines<T: ToString>(items: &[T]) -> String {
     items.iter().map(T::to_string).collect::<Vec<_>>().join("\n")
 }

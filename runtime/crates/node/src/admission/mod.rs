@@ -103,7 +103,8 @@ pub fn admit(
     if !refusals.is_empty() {
         return Err(AdmissionError::Policy(refusals));
     }
-    let policy_record = record::text(&catalog, &granted, &of_providers.granted, &secret_readers);
+    let policy_record =
+        record::to_json_text(&catalog, &granted, &of_providers.granted, &secret_readers);
     let modules = modules::load(&bundle, &catalog, granted, engine)?;
     let providers = providers::load(&bundle, &catalog, of_providers.granted, engine)?;
     recompute::check(&catalog, &modules, &providers)?;

@@ -74,9 +74,13 @@ pub(super) fn load(
             module.description().schema_version
         );
         if expected != found {
-            return Err(AdmissionError::OtherModule { digest: entry.component, expected, found });
+            return Err(AdmissionError::ModuleMismatch {
+                digest: entry.component,
+                expected,
+                found,
+            });
         }
-        modules.insert(name, admitted(module, granted.grant)?);
+        modules.insert(name, admit_module(module, granted.grant)?);
     }
     Ok(modules)
 }
@@ -100,12 +104,14 @@ pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModule
             .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?
         {
             LoadedComponent::Type(module) => {
-                drop(builtins.modules.insert(name, admitted(module, *grant)?))
+                drop(builtins.modules.insert(name, admit_module(module, *grant)?))
             }
             LoadedComponent::Provider(provider) => {
                 let of_type = builtins.providers.entry(provider.type_name().clone()).or_default();
-                of_type
-                    .insert(provider.name().clone(), super::providers::admitted(provider, *grant)?);
+                of_type.insert(
+                    provider.name().clone(),
+                    super::providers::admit_provider(provider, *grant)?,
+                );
             }
         }
     }
@@ -128,7 +134,7 @@ pub fn stored_module(
         required: &BTreeSet::new(),
     };
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
-    admitted(engine.load(bytes).ok().filter(|module| module.type_name() == name)?, *grant).ok()
+    admit_module(engine.load(bytes).ok().filter(|module| module.type_name() == name)?, *grant).ok()
 }
 
 /// Returns the permissions of a module that is not loaded, without effects and assets. `None` if
@@ -148,9 +154,9 @@ pub fn module_permissions(
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
     Some(Permissions {
         resource: String::new(),
-        slots: String::new(),
+        slot_prefix: String::new(),
         module: host_access::ModuleLabel { name: name.to_string(), digest: digest.to_string() },
-        requested: requested(name, capabilities).ok()?,
+        requested: requested_capabilities(name, capabilities).ok()?,
         grant: grant.into(),
         effects: Vec::new(),
         assets: BTreeMap::new(),
@@ -160,13 +166,13 @@ pub fn module_permissions(
     })
 }
 
-fn admitted(module: Module, grant: Grant) -> Result<AdmittedModule, AdmissionError> {
-    let requested = requested(module.type_name(), &module.description().capabilities)?;
+fn admit_module(module: Module, grant: Grant) -> Result<AdmittedModule, AdmissionError> {
+    let requested = requested_capabilities(module.type_name(), &module.description().capabilities)?;
     Ok(AdmittedModule { module, grant: Arc::new(grant), requested })
 }
 
 /// Returns the capabilities that the module `name` requests.
-pub(super) fn requested(
+pub(super) fn requested_capabilities(
     name: &TypeName,
     capabilities: &[Capability],
 ) -> Result<Arc<Vec<CapabilityRequest>>, AdmissionError> {

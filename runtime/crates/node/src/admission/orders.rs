@@ -77,14 +77,17 @@ pub(super) fn check_derived(catalog: &Catalog, modules: &Modules) -> Result<(), 
     let derived: BTreeSet<Edge> = edges.into_sorted().into_iter().collect();
     let in_catalog: BTreeSet<Edge> =
         catalog.edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
-    match difference(&derived, &in_catalog) {
+    match first_edge_difference(&derived, &in_catalog) {
         Some(error) => Err(AdmissionError::Order(error)),
         None => Ok(()),
     }
 }
 
 /// Returns the first difference between the derived edges and those of the catalog.
-fn difference(derived: &BTreeSet<Edge>, in_catalog: &BTreeSet<Edge>) -> Option<OrderError> {
+fn first_edge_difference(
+    derived: &BTreeSet<Edge>,
+    in_catalog: &BTreeSet<Edge>,
+) -> Option<OrderError> {
     let same_ends = |edge: &Edge, other: &&Edge| {
         (&edge.prerequisite, &edge.dependent) == (&other.prerequisite, &other.dependent)
     };
@@ -133,7 +136,7 @@ pub(super) fn check_reads(catalog: &Catalog, modules: &Modules) -> Result<(), Ad
         references.map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
     for resource in &catalog.resources {
         for (attribute, expression) in expressions(resource) {
-            for (read, name) in reads(expression) {
+            for (read, name) in referenced_values(expression) {
                 let description = modules[&read.type_name].module.description();
                 let exported = description.attribute(name).is_some_and(|found| found.exported);
                 if !exported && description.output(name).is_none() {
@@ -171,7 +174,7 @@ fn expressions(resource: &Resource) -> Vec<(&str, &Expression)> {
     all
 }
 
-fn reads(expression: &Expression) -> Vec<(&ResourceId, &str)> {
+fn referenced_values(expression: &Expression) -> Vec<(&ResourceId, &str)> {
     let mut found = Vec::new();
     expression.walk(&mut |part| {
         if let ExpressionKind::Export { resource, attribute } = &part.kind {
@@ -199,7 +202,7 @@ mod tests {
 
     fn message(derived: &[Edge], in_catalog: &[Edge]) -> String {
         let set = |edges: &[Edge]| edges.iter().cloned().collect();
-        difference(&set(derived), &set(in_catalog))
+        first_edge_difference(&set(derived), &set(in_catalog))
             .map(|error| error.to_string())
             .unwrap_or_default()
     }

@@ -18,7 +18,7 @@ use runtime_model::report::{Note, Severity};
 use runtime_policy::{Decision, ModuleIdentity, Policy};
 
 use super::deferred::{OptionLiterals, check_options};
-use super::modules::{ComponentGrant, requested};
+use super::modules::{ComponentGrant, requested_capabilities};
 use super::{AdmissionError, AdmittedProvider, AdmittedProviders, required_access};
 
 /// Providers that policy allows to run, by resource type and name.
@@ -42,7 +42,7 @@ pub(super) fn decide(
     let mut decisions = ProviderDecisions { granted: GrantedProviders::new(), notes: Vec::new() };
     let mut refusals = Vec::new();
     let forced_providers: BTreeSet<(&TypeName, &ProviderName)> =
-        catalog.resources.iter().filter_map(forced).collect();
+        catalog.resources.iter().filter_map(forced_provider).collect();
     for (type_name, known) in &catalog.providers {
         for (name, entry) in known {
             let Ok(module) = module_name(type_name, name) else { continue };
@@ -75,7 +75,7 @@ pub(super) fn decide(
     if refusals.is_empty() { Ok(decisions) } else { Err(AdmissionError::Policy(refusals)) }
 }
 
-fn forced(resource: &Resource) -> Option<(&TypeName, &ProviderName)> {
+fn forced_provider(resource: &Resource) -> Option<(&TypeName, &ProviderName)> {
     Some((&resource.id.type_name, resource.providers.as_ref()?.forced.as_ref()?))
 }
 
@@ -86,7 +86,7 @@ pub(super) fn provider_preferences(
 ) -> BTreeMap<TypeName, ProviderPreference> {
     let preference = |type_name: &TypeName| ProviderPreference {
         forced: None,
-        used: policy.used_provider(type_name).cloned(),
+        required_by_policy: policy.used_provider(type_name).cloned(),
         forbidden: policy.forbidden_providers(type_name),
     };
     catalog.modules.keys().map(|type_name| (type_name.clone(), preference(type_name))).collect()
@@ -112,7 +112,7 @@ pub(super) fn load(
                 "the provider {name} of {type_name}, schema version {}",
                 entry.schema_version
             );
-            let other = |found| AdmissionError::OtherModule {
+            let other = |found| AdmissionError::ModuleMismatch {
                 digest: entry.component,
                 expected: expected.clone(),
                 found,
@@ -133,17 +133,18 @@ pub(super) fn load(
                 return Err(other(found));
             }
             let of_type = providers.entry(type_name.clone()).or_default();
-            of_type.insert(name, admitted(provider, granted.grant)?);
+            of_type.insert(name, admit_provider(provider, granted.grant)?);
         }
     }
     Ok(providers)
 }
 
-pub(super) fn admitted(
+pub(super) fn admit_provider(
     provider: Provider,
     grant: Grant,
 ) -> Result<AdmittedProvider, AdmissionError> {
-    let requested = requested(&provider.module_name(), &provider.description().capabilities)?;
+    let requested =
+        requested_capabilities(&provider.module_name(), &provider.description().capabilities)?;
     Ok(AdmittedProvider { provider, grant: Arc::new(grant), requested })
 }
 
@@ -174,7 +175,8 @@ fn check_candidate(
     candidate: &ProviderOptions,
 ) -> Result<(), AdmissionError> {
     let failed = |source| AdmissionError::Definition { resource: resource.id.clone(), source };
-    let disagrees = |what| Err(AdmissionError::Disagrees { resource: resource.id.clone(), what });
+    let disagrees =
+        |what| Err(AdmissionError::CatalogMismatch { resource: resource.id.clone(), what });
     let desired = resource.state.desired().map(|desired| desired.json());
     let desired = desired.as_ref();
     match candidate {
@@ -208,7 +210,7 @@ fn check_candidate(
                 NoOptionsAnswer::Rejected(_) | NoOptionsAnswer::Accepted => {
                     disagrees("provider refusal")
                 }
-                NoOptionsAnswer::Unknown => Ok(()),
+                NoOptionsAnswer::DependsOnAssets => Ok(()),
                 NoOptionsAnswer::Failed(source) => Err(failed(source)),
             }
         }
@@ -221,7 +223,7 @@ enum NoOptionsAnswer {
     Rejected((String, Option<String>)),
     Accepted,
     /// The answer depends on the content of assets, which is unknown here.
-    Unknown,
+    DependsOnAssets,
     Failed(DefinitionError),
 }
 
@@ -239,7 +241,7 @@ fn answer_without_options(
         .footprint(&resource.id, base, no_options())
         .and_then(|_| provider.compile_options(&resource.id, no_options()));
     let validated = match compiled {
-        Ok(compiled) if !compiled.assets.is_empty() => return NoOptionsAnswer::Unknown,
+        Ok(compiled) if !compiled.assets.is_empty() => return NoOptionsAnswer::DependsOnAssets,
         Ok(compiled) => provider.validate(&compiled.desired, base, desired).map(drop),
         Err(error) => Err(error),
     };

@@ -39,7 +39,10 @@ fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionEr
     if resource.state != CatalogState::Skipped
         && module.description().has_providers != resource.providers.is_some()
     {
-        return Err(AdmissionError::Disagrees { resource: resource.id.clone(), what: "providers" });
+        return Err(AdmissionError::CatalogMismatch {
+            resource: resource.id.clone(),
+            what: "providers",
+        });
     }
     let (desired, semantics) = match &resource.state {
         CatalogState::Compiled { desired, semantics } => (desired, semantics),
@@ -49,15 +52,15 @@ fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionEr
     let validated = module.validate(&desired.json());
     let validated = validated
         .map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
-    match difference(resource, semantics, &validated) {
-        Some(what) => Err(AdmissionError::Disagrees { resource: resource.id.clone(), what }),
+    match first_differing_part(resource, semantics, &validated) {
+        Some(what) => Err(AdmissionError::CatalogMismatch { resource: resource.id.clone(), what }),
         None => Ok(()),
     }
 }
 
 /// Returns the first part in which the module differs from the catalog. The pattern names every
 /// field, so that a new one cannot be forgotten.
-fn difference(
+fn first_differing_part(
     resource: &Resource,
     semantics: &Semantics,
     validated: &ValidatedState,

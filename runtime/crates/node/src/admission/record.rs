@@ -30,7 +30,7 @@ use super::modules::ComponentGrant;
 use super::providers::GrantedProviders;
 
 /// Returns the record as JSON text.
-pub(super) fn text(
+pub(super) fn to_json_text(
     catalog: &Catalog,
     granted: &BTreeMap<TypeName, ComponentGrant>,
     providers: &GrantedProviders,
@@ -42,13 +42,13 @@ pub(super) fn text(
             .filter(|(_, users)| users.keys().any(|id| id.type_name == *name))
             .map(|(secret, _)| secret)
             .collect();
-        (name.to_string(), of_module(catalog.modules[name].component, granted, &secrets))
+        (name.to_string(), module_record(catalog.modules[name].component, granted, &secrets))
     };
     let of_provider = |(type_name, name, granted): (&TypeName, &ProviderName, &ComponentGrant)| {
         let module = module_name(type_name, name).ok()?;
         Some((
             module.to_string(),
-            of_module(catalog.providers[type_name][name].component, granted, &[]),
+            module_record(catalog.providers[type_name][name].component, granted, &[]),
         ))
     };
     let providers = providers.iter().flat_map(|(type_name, known)| {
@@ -58,7 +58,7 @@ pub(super) fn text(
         .to_string()
 }
 
-fn of_module(
+fn module_record(
     component: ComponentDigest,
     granted: &ComponentGrant,
     secrets: &[&SecretName],
@@ -71,24 +71,24 @@ fn of_module(
         "component": component,
         "by": granted.by,
         "files": {
-            "read": patterns(read),
-            "write": patterns(write),
-            "deny": patterns(deny),
-            "secrets": patterns(secret_files),
+            "read": pattern_texts(read),
+            "write": pattern_texts(write),
+            "deny": pattern_texts(deny),
+            "secrets": pattern_texts(secret_files),
             "setuid": setuid,
             "chown": chown,
             "links": links,
             "code": code,
         },
         "accounts": accounts,
-        "objects": objects(granted_objects),
+        "objects": object_grant_json(granted_objects),
         "facts": facts,
         "secrets": secrets,
         "limits": { "memory": memory, "deadline_ms": deadline.map(|deadline| deadline.as_millis() as u64) },
     })
 }
 
-fn objects(grant: &ObjectGrant) -> Json {
+fn object_grant_json(grant: &ObjectGrant) -> Json {
     let ObjectGrant { everything, rows, maintenance, commands, unconfined_queries, deny } = grant;
     let names = |names: &[NamePattern]| {
         names.iter().map(|name| name.as_str().to_owned()).collect::<Vec<_>>()
@@ -107,6 +107,6 @@ fn objects(grant: &ObjectGrant) -> Json {
     })
 }
 
-fn patterns(patterns: &[PathPattern]) -> Vec<&str> {
+fn pattern_texts(patterns: &[PathPattern]) -> Vec<&str> {
     patterns.iter().map(PathPattern::as_str).collect()
 }

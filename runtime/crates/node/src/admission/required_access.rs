@@ -36,7 +36,7 @@ pub fn of_provider(
         };
         required.extend(of_resource(resource));
         if let Some(Footprint { claims, effects, .. }) = candidate.added() {
-            required.extend(of(effects, claims));
+            required.extend(from_effects_and_claims(effects, claims));
         }
     }
     required
@@ -55,9 +55,10 @@ pub fn of_resource(resource: &Resource) -> impl Iterator<Item = RequiredAccess> 
             RequiredAccess::Object { domain: Domain::Process, verb: "run" | "query", .. }
         )
     };
-    let objects = of(&resource.effects, &resource.claims).filter(move |access| !is_program(access));
+    let objects = from_effects_and_claims(&resource.effects, &resource.claims)
+        .filter(move |access| !is_program(access));
     objects
-        .chain(own_group(resource))
+        .chain(own_group_access(resource))
         .chain(semantics.into_iter().flat_map(|semantics| of_state(resource, semantics)))
 }
 
@@ -86,7 +87,7 @@ pub fn of_state<'r>(
 }
 
 /// A new user joins the group of its name, if that exists and no other is declared.
-fn own_group(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
+fn own_group_access(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
     resource.effects.iter().flat_map(RequiredAccess::of_effect).filter_map(|access| match access {
         RequiredAccess::Object { domain: Domain::User, verb: "create", name } => {
             Some(RequiredAccess::OwnGroup(name))
@@ -95,7 +96,7 @@ fn own_group(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
     })
 }
 
-fn of<'c>(
+fn from_effects_and_claims<'c>(
     effects: &'c [Effect],
     claims: &'c [Claim],
 ) -> impl Iterator<Item = RequiredAccess> + use<'c> {

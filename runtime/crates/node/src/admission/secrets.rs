@@ -18,7 +18,7 @@ pub(super) fn decide(
     bundle: BundleDigest,
     policy: &Policy,
 ) -> Result<SecretReaders, AdmissionError> {
-    let refusals = policy.secret_refusals(&catalog.owner, bundle, &uses(catalog));
+    let refusals = policy.secret_refusals(&catalog.owner, bundle, &secret_uses(catalog));
     if refusals.is_empty() {
         Ok(policy.secret_readers(catalog, bundle))
     } else {
@@ -27,7 +27,7 @@ pub(super) fn decide(
 }
 
 /// Returns the resources whose expressions read each secret.
-pub fn uses(catalog: &Catalog) -> SecretUses<'_> {
+pub fn secret_uses(catalog: &Catalog) -> SecretUses<'_> {
     let mut uses = SecretUses::new();
     for resource in &catalog.resources {
         let mut reads = SecretReads::default();

@@ -21,7 +21,7 @@ pub(super) fn check(
 }
 
 fn difference(path: &str, expected: &Json, facts: &Facts) -> Option<FactDifference> {
-    let found = at(facts, path);
+    let found = fact_at_path(facts, path);
     (found != *expected).then(|| FactDifference {
         path: path.to_owned(),
         expected: expected.clone(),
@@ -30,7 +30,7 @@ fn difference(path: &str, expected: &Json, facts: &Facts) -> Option<FactDifferen
 }
 
 /// Returns the fact at a dotted path, or null if there is none. An empty path returns all facts.
-fn at(all: &Facts, path: &str) -> Json {
+fn fact_at_path(all: &Facts, path: &str) -> Json {
     all.get(path.split('.').filter(|_| !path.is_empty())).unwrap_or(Json::Null)
 }
 

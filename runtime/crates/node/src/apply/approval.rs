@@ -15,7 +15,7 @@ use crate::resolve::ResolvedResource;
 
 /// Returns a text that differs once the file at `path` has changed, or anything in the directory
 /// there.
-pub(super) fn stamp(node: &Arc<Node>, path: &Key) -> Option<String> {
+pub(super) fn change_stamp(node: &Arc<Node>, path: &Key) -> Option<String> {
     node.file_stamp(&path.0).or_else(|| {
         let (reader, mut paths, mut listed) =
             (Retirement::new(node, "", &[]), vec![path.0.clone()], 0);
@@ -47,8 +47,10 @@ impl PlanApproval {
         let changing =
             plan.report.resources.iter().enumerate().filter(|(_, planned)| planned.is_planned());
         let changed_files = plan.premises.iter().filter_map(|(id, premises)| {
-            let (path, _) =
-                premises.files.iter().find(|(path, planned)| stamp(node, path) != *planned)?;
+            let (path, _) = premises
+                .files
+                .iter()
+                .find(|(path, planned)| change_stamp(node, path) != *planned)?;
             Some((id.clone(), path.clone()))
         });
         Self {
@@ -60,7 +62,7 @@ impl PlanApproval {
 
     /// Returns the reason why the plan does not permit the `needed` change of the object with this
     /// stable id.
-    pub(super) fn forbids(
+    pub(super) fn refusal_reason(
         &self,
         resolved: &ResolvedResource,
         needed: &ResourceReport,

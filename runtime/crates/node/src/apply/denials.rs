@@ -8,7 +8,7 @@ use super::verdict;
 use super::verdict::{AttemptActivity, DeniedCall, FailureVerdict};
 
 /// Returns the changes and denials that the host has observed so far.
-pub(super) fn of(attempt: &mut Attempt) -> AttemptActivity {
+pub(super) fn attempt_activity(attempt: &mut Attempt) -> AttemptActivity {
     let host = attempt.host();
     let denial = host.denied_change().or_else(|| host.denials().0.last());
     let denial =
@@ -18,9 +18,9 @@ pub(super) fn of(attempt: &mut Attempt) -> AttemptActivity {
 
 /// Returns a refusal if the module tried to change the node during a check. Its result cannot be
 /// trusted then (invariant I6).
-pub(super) fn wrote_in_check(module: &str, attempt: &mut Attempt) -> Option<FailureVerdict> {
+pub(super) fn refuse_write_in_check(module: &str, attempt: &mut Attempt) -> Option<FailureVerdict> {
     attempt.host().denied_change()?;
-    let activity = of(attempt);
+    let activity = attempt_activity(attempt);
     let denial = activity.denial.clone().expect("a denied change has a denial");
     let message = format!("the module tried to change the node during a check: {}", denial.message);
     Some(verdict::refusal(module, ReportedPhase::Check, message, None, &activity))

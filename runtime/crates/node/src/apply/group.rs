@@ -10,7 +10,7 @@ use crate::resolve::ResolvedResource;
 
 /// Returns the control group for the programs of `resolved`. `None` if it may not run programs, or
 /// the node has no control groups. The first program creates the group.
-pub(super) fn of(resolved: &ResolvedResource) -> Option<ControlGroup> {
+pub(super) fn control_group_for(resolved: &ResolvedResource) -> Option<ControlGroup> {
     let runs = |actions: &[String]| actions.iter().any(|action| action == "run");
     let may_run = resolved
         .has_effect(|effect| effect.domain == Domain::Process.as_str() && runs(&effect.actions));
@@ -18,7 +18,7 @@ pub(super) fn of(resolved: &ResolvedResource) -> Option<ControlGroup> {
 }
 
 /// Ends every process in the control group that an intent names.
-pub(super) fn end(path: &str) -> Result<(), String> {
+pub(super) fn end_processes(path: &str) -> Result<(), String> {
     match ControlGroup::named(path) {
         Ok(None) => Ok(()),
         Ok(Some(group)) => group.end().map_err(|error| error_chain(&error)),

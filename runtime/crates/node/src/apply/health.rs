@@ -12,7 +12,7 @@ use runtime_model::health::{Health, HealthFormat, HealthReport, HealthStatus};
 use serde_json::Value as Json;
 
 /// Maximum length of a stored message, in bytes.
-const MAX_MESSAGE: usize = 1_000;
+const MAX_MESSAGE_BYTES: usize = 1_000;
 
 /// Runs all checks, and returns the worst result. With several, its message names each command that
 /// is not ok. Blocks.
@@ -58,7 +58,7 @@ fn run_once(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
         Duration::from_millis(health.timeout_ms),
     ) {
         Ok(report) => {
-            let (status, message) = read(health.format, &report);
+            let (status, message) = parse_result(health.format, &report);
             (status, message.map(|message| escape_and_truncate(&message)))
         }
         Err(error) => {
@@ -70,7 +70,7 @@ fn run_once(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
     }
 }
 
-fn read(format: HealthFormat, report: &ProcessReport) -> (HealthStatus, Option<String>) {
+fn parse_result(format: HealthFormat, report: &ProcessReport) -> (HealthStatus, Option<String>) {
     let code = match report.ended {
         ProcessStatus::Exited(code) => code,
         ProcessStatus::Killed(signal) => {
@@ -79,13 +79,13 @@ fn read(format: HealthFormat, report: &ProcessReport) -> (HealthStatus, Option<S
         ProcessStatus::TimedOut => return (HealthStatus::Unknown, Some("timed out".to_owned())),
     };
     match format {
-        HealthFormat::Exit => exit(code, report),
-        HealthFormat::Nagios => nagios(code, &report.stdout),
-        HealthFormat::Goss => goss(code, &report.stdout),
+        HealthFormat::Exit => parse_exit_code(code, report),
+        HealthFormat::Nagios => parse_nagios(code, &report.stdout),
+        HealthFormat::Goss => parse_goss(code, &report.stdout),
     }
 }
 
-fn exit(code: u8, report: &ProcessReport) -> (HealthStatus, Option<String>) {
+fn parse_exit_code(code: u8, report: &ProcessReport) -> (HealthStatus, Option<String>) {
     if code == 0 {
         return (HealthStatus::Ok, None);
     }
@@ -99,7 +99,7 @@ fn exit(code: u8, report: &ProcessReport) -> (HealthStatus, Option<String>) {
 }
 
 /// Parses the exit code and the first line of output, without the performance data after `|`.
-fn nagios(code: u8, stdout: &[u8]) -> (HealthStatus, Option<String>) {
+fn parse_nagios(code: u8, stdout: &[u8]) -> (HealthStatus, Option<String>) {
     let status = match code {
         0 => HealthStatus::Ok,
         1 => HealthStatus::Warning,
@@ -110,7 +110,7 @@ fn nagios(code: u8, stdout: &[u8]) -> (HealthStatus, Option<String>) {
     (status, line.map(|line| line.split('|').next().unwrap_or_default().trim().to_owned()))
 }
 
-fn goss(code: u8, stdout: &[u8]) -> (HealthStatus, Option<String>) {
+fn parse_goss(code: u8, stdout: &[u8]) -> (HealthStatus, Option<String>) {
     let answer: Option<Json> = serde_json::from_slice(stdout).ok();
     let count = |name: &str| answer.as_ref()?.get("summary")?.get(name)?.as_u64();
     match (count("failed-count"), count("test-count")) {
@@ -132,7 +132,7 @@ fn first_line(bytes: &[u8]) -> Option<String> {
 }
 
 fn escape_and_truncate(text: &str) -> String {
-    escape(&truncate(text, MAX_MESSAGE))
+    escape(&truncate(text, MAX_MESSAGE_BYTES))
 }
 
 #[cfg(test)]
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn read_parses_each_format() {
         let read = |format, code, stdout: &str| {
-            read(format, &report(ProcessStatus::Exited(code), stdout, ""))
+            parse_result(format, &report(ProcessStatus::Exited(code), stdout, ""))
         };
         assert_eq!(read(HealthFormat::Exit, 0, "x"), (HealthStatus::Ok, None));
         assert_eq!(
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn unfinished_check_is_not_well() {
         for ended in [ProcessStatus::Killed(9), ProcessStatus::TimedOut] {
-            assert!(!read(HealthFormat::Exit, &report(ended, "", "")).0.is_healthy());
+            assert!(!parse_result(HealthFormat::Exit, &report(ended, "", "")).0.is_healthy());
         }
     }
 }

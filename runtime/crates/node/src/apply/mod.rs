@@ -35,13 +35,13 @@ pub use crate::apply::shared_actions::SharedActions;
 /// Receives the progress of a run, in the order of events.
 pub trait RunObserver: Send + Sync {
     /// Called before the first resource, with the number of resources.
-    fn begun(&self, total: usize);
+    fn run_started(&self, total: usize);
 
     /// Called when a resource starts. A resource that ends without starting gets no such call.
     fn started(&self, _: &ResourceId) {}
 
     /// Called when a resource has ended.
-    fn resource(&self, report: &ResourceReport);
+    fn resource_finished(&self, report: &ResourceReport);
 }
 
 fn journal_action(action: Action) -> runtime_state::journal::IntentAction {

@@ -18,7 +18,7 @@ use super::run::WalkState;
 use crate::resolve::{NodeResource, ResolvedCatalog, ResolvedResource};
 
 /// Maximum total size of the planned files, in bytes.
-pub(super) const MAX_CONTENT: usize = 24 << 20;
+pub(super) const MAX_TOTAL_CONTENT_BYTES: usize = 24 << 20;
 
 /// Planned objects of the resources that have not ended yet.
 #[derive(Default)]
@@ -41,7 +41,7 @@ impl PlannedFiles {
         if !catalog.resources.iter().any(|resource| validates(&resource.effects)) {
             return Self::default();
         }
-        let mut remaining_bytes = MAX_CONTENT;
+        let mut remaining_bytes = MAX_TOTAL_CONTENT_BYTES;
         let mut resources = BTreeMap::new();
         for (planned, resource) in plan.resources.iter().zip(&catalog.resources) {
             let known = match planned {
@@ -49,7 +49,7 @@ impl PlannedFiles {
                 NodeResource::Ended(_) => continue,
                 NodeResource::Deferred(_) => None,
                 NodeResource::Resolved(resolved) => {
-                    runtime.block_on(objects(run, resolved, &mut remaining_bytes))
+                    runtime.block_on(planned_objects(run, resolved, &mut remaining_bytes))
                 }
             };
             resources.insert(resource.id.clone(), known);
@@ -64,7 +64,10 @@ impl PlannedFiles {
 
     /// Returns the planned objects of all resources except `own`, and the resources whose objects
     /// are unknown.
-    pub(super) fn others(&self, own: &ResourceId) -> (Vec<PlannedObject>, Vec<ResourceId>) {
+    pub(super) fn objects_of_others(
+        &self,
+        own: &ResourceId,
+    ) -> (Vec<PlannedObject>, Vec<ResourceId>) {
         let resources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut objects, mut unknown) = (Vec::new(), Vec::new());
         for (id, known) in resources.iter().filter(|(id, _)| *id != own) {
@@ -79,7 +82,7 @@ impl PlannedFiles {
 
 /// Loads the content of planned objects and subtracts its size from `remaining_bytes`, in bytes.
 /// Returns `None` if it does not fit.
-pub(super) fn load(
+pub(super) fn load_contents(
     host: &HostContext,
     planned: Vec<PlannedObject<FileContent>>,
     remaining_bytes: &mut usize,
@@ -93,7 +96,7 @@ pub(super) fn load(
     Some(objects)
 }
 
-async fn objects(
+async fn planned_objects(
     run: &WalkState,
     resolved: &ResolvedResource,
     remaining_bytes: &mut usize,
@@ -106,7 +109,9 @@ async fn objects(
     match attempt.check(&resolved.desired, &LifecycleContext::default()).await.ok()? {
         CheckResult::InSync(_) | CheckResult::Skipped(_) => Some(Vec::new()),
         CheckResult::CannotPlan(_) => None,
-        CheckResult::NeedsApply(needed) => load(attempt.host(), needed.planned, remaining_bytes),
+        CheckResult::NeedsApply(needed) => {
+            load_contents(attempt.host(), needed.planned, remaining_bytes)
+        }
     }
 }
 

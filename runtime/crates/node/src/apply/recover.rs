@@ -60,7 +60,7 @@ pub struct SettledIntents {
     /// Resources whose operation is still open.
     pub unresolved: BTreeMap<ResourceId, UnresolvedIntent>,
     /// Time that recovery used of each resource's deadline.
-    pub spent: BTreeMap<ResourceId, Duration>,
+    pub recovery_time: BTreeMap<ResourceId, Duration>,
 }
 
 /// Settles the intents in `open` with `modules`, one at a time and in the given order.
@@ -74,7 +74,7 @@ pub async fn recover(
     for intent in open {
         let began = Instant::now();
         let recovered = recover_one(intent, modules, node, journal).await?;
-        *recovery.spent.entry(intent.resource.clone()).or_default() += began.elapsed();
+        *recovery.recovery_time.entry(intent.resource.clone()).or_default() += began.elapsed();
         match recovered {
             Ok(()) => recovery.recovered.push(intent.resource.clone()),
             Err(unresolved) if intent.status.is_lost() || unresolved.has_leftover => {
@@ -102,7 +102,7 @@ async fn recover_one(
 ) -> Result<Result<(), UnresolvedIntent>, JournalError> {
     // Processes of the interrupted change must end first, or they would go on changing the object.
     if let Some(path) = &intent.cgroup
-        && let Err(why) = group::end(path)
+        && let Err(why) = group::end_processes(path)
     {
         let reason = format!("cannot end the processes of the change: {why}");
         return Ok(Err(UnresolvedIntent {
@@ -177,7 +177,9 @@ async fn run_module_recovery(
     );
     let provider = match &desired_state.provider {
         None => None,
-        Some(recorded) => Some(provider(intent, recorded, desired, &validated, providers, limits)?),
+        Some(recorded) => {
+            Some(usable_provider(intent, recorded, desired, &validated, providers, limits)?)
+        }
     };
     permissions.provider = provider.as_ref().map(|provider| provider.name().to_string());
     let assets: Arc<dyn AssetSource> = Arc::new(NoAssets);
@@ -203,7 +205,7 @@ async fn run_module_recovery(
         LifecycleContext { staging_name: Some(staging_name), ..LifecycleContext::default() };
     let desired = canonical_json(desired).map_err(unresolved)?;
     let ended = attempt.recover(&desired, &operation, &reason).await;
-    let activity = denials::of(&mut attempt);
+    let activity = denials::attempt_activity(&mut attempt);
     let module = intent.resource.type_name.as_str();
     let has_leftover = matches!(&ended, Err(AttemptError::Module(error)) if error.effect == EffectClass::PartialChange);
     let verdict = match ended {
@@ -220,7 +222,7 @@ async fn run_module_recovery(
 
 /// Returns a provider that can recover its part: the same component, or one with the same schema
 /// version.
-fn provider(
+fn usable_provider(
     intent: &OpenIntent,
     recorded: &RecordedProvider,
     desired: &Json,

@@ -86,7 +86,7 @@ pub struct WalkState {
     /// True if files are read even if they have not changed since the last run.
     pub full: bool,
     /// Time that recovery used of each resource's deadline.
-    pub spent: BTreeMap<ResourceId, Duration>,
+    pub recovery_time: BTreeMap<ResourceId, Duration>,
 }
 
 impl WalkState {
@@ -123,8 +123,8 @@ impl WalkState {
         let known =
             |outputs: Option<Json>, without| outputs.map_or(without, AvailableOutputs::Known);
         let available = match report.outcome {
-            Outcome::Changed => known(outputs, AvailableOutputs::Silent),
-            Outcome::Unchanged => known(outputs.or_else(recorded), AvailableOutputs::Silent),
+            Outcome::Changed => known(outputs, AvailableOutputs::NoneReturned),
+            Outcome::Unchanged => known(outputs.or_else(recorded), AvailableOutputs::NoneReturned),
             Outcome::Skipped => known(recorded(), AvailableOutputs::Skipped),
             Outcome::WouldChange => {
                 AvailableOutputs::WouldChange { lasting: outputs, recorded: recorded() }
@@ -139,7 +139,7 @@ impl WalkState {
     /// used.
     pub(super) fn started(&self, id: &ResourceId) -> Instant {
         let now = Instant::now();
-        self.spent.get(id).and_then(|spent| now.checked_sub(*spent)).unwrap_or(now)
+        self.recovery_time.get(id).and_then(|spent| now.checked_sub(*spent)).unwrap_or(now)
     }
 
     /// Returns the host context of a new instance, for an attempt that began at `started`.
@@ -163,7 +163,7 @@ impl WalkState {
         let safety = self.groups.safety(attempt, resolved, reason).await?.unwrap_or_default();
         let conflicts = self.groups.conflicts(attempt, &resolved.id().type_name, reason).await?;
         let own = conflicts.into_iter().find(|conflict| conflict.resources.contains(resolved.id()));
-        Ok((resolved.not_held(safety.claims), own.map(|conflict| conflict.message)))
+        Ok((resolved.claims_not_held(safety.claims), own.map(|conflict| conflict.message)))
     }
 
     /// Adds claims to `resolved`, or returns the reason why it cannot have them.

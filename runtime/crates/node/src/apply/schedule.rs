@@ -11,10 +11,10 @@ use runtime_model::report::Outcome;
 pub(super) struct Schedule {
     /// Number of prerequisites that have not ended, for each resource. `None` for a resource that
     /// ended without starting.
-    waiting: Vec<Option<usize>>,
+    pending_prerequisites: Vec<Option<usize>>,
     dependents: Vec<Vec<usize>>,
     ready: BTreeSet<usize>,
-    ended: usize,
+    ended_count: usize,
 }
 
 /// A resource that cannot start because a prerequisite did not succeed.
@@ -50,7 +50,12 @@ impl Schedule {
             dependents[prerequisite].push(dependent);
         }
         let ready = (0..count).filter(|index| waiting[*index] == 0).collect();
-        Self { waiting: waiting.into_iter().map(Some).collect(), dependents, ready, ended: 0 }
+        Self {
+            pending_prerequisites: waiting.into_iter().map(Some).collect(),
+            dependents,
+            ready,
+            ended_count: 0,
+        }
     }
 
     /// Returns the first resource in catalog order that may start and that `is_free` accepts.
@@ -62,7 +67,7 @@ impl Schedule {
     }
 
     /// Returns the resources that must end before the one at `index`, directly or through others.
-    pub(super) fn required_by(&self, index: usize) -> BTreeSet<usize> {
+    pub(super) fn transitive_prerequisites(&self, index: usize) -> BTreeSet<usize> {
         let mut required = BTreeSet::new();
         // The catalog has each resource after those that it requires.
         for other in (0..index).rev() {
@@ -78,17 +83,17 @@ impl Schedule {
 
     /// Returns true if every resource has ended.
     #[cfg(test)]
-    pub(super) fn is_over(&self) -> bool {
-        self.ended == self.waiting.len()
+    pub(super) fn all_ended(&self) -> bool {
+        self.ended_count == self.pending_prerequisites.len()
     }
 
     /// Marks a resource as ended, which may allow others to start. Returns the resources that can
     /// now never start, and marks them as ended too.
     pub(super) fn end(&mut self, index: usize, outcome: Outcome) -> Vec<UnmetResource> {
-        self.ended += 1;
+        self.ended_count += 1;
         if outcome.meets_requirement() {
             for dependent in self.dependents[index].clone() {
-                if let Some(count) = &mut self.waiting[dependent] {
+                if let Some(count) = &mut self.pending_prerequisites[dependent] {
                     *count -= 1;
                     if *count == 0 {
                         self.ready.insert(dependent);
@@ -102,11 +107,11 @@ impl Schedule {
 
     /// Marks all resources that have not started as ended, and returns them in catalog order.
     pub(super) fn abandon(&mut self) -> Vec<usize> {
-        let blocked = (0..self.waiting.len())
-            .filter(|index| self.waiting[*index].is_some_and(|count| count > 0));
+        let blocked = (0..self.pending_prerequisites.len())
+            .filter(|index| self.pending_prerequisites[*index].is_some_and(|count| count > 0));
         let rest: BTreeSet<usize> = blocked.chain(std::mem::take(&mut self.ready)).collect();
-        rest.iter().for_each(|index| self.waiting[*index] = None);
-        self.ended += rest.len();
+        rest.iter().for_each(|index| self.pending_prerequisites[*index] = None);
+        self.ended_count += rest.len();
         rest.into_iter().collect()
     }
 
@@ -115,10 +120,10 @@ impl Schedule {
         let mut causes = vec![(index, outcome)];
         while let Some((cause, outcome)) = causes.pop() {
             for dependent in self.dependents[cause].clone() {
-                if self.waiting[dependent].take().is_none() {
+                if self.pending_prerequisites[dependent].take().is_none() {
                     continue;
                 }
-                self.ended += 1;
+                self.ended_count += 1;
                 unmet.push(UnmetResource { index: dependent, prerequisite: cause, outcome });
                 causes.push((dependent, Outcome::Unmet));
             }
@@ -206,9 +211,9 @@ mod tests {
         assert_eq!(schedule.next(|_| true), None);
         assert!(schedule.end(0, Outcome::Skipped).is_empty());
         assert_eq!(schedule.next(|_| true), Some(2));
-        assert!(!schedule.is_over());
+        assert!(!schedule.all_ended());
         schedule.end(2, Outcome::Unchanged);
-        assert!(schedule.is_over());
+        assert!(schedule.all_ended());
     }
 
     #[test]
@@ -220,7 +225,7 @@ mod tests {
         let blocked: Vec<_> = unmet.iter().map(|u| (u.index, u.prerequisite, u.outcome)).collect();
         assert_eq!(blocked, [(1, 0, Outcome::Failed), (2, 1, Outcome::Unmet)]);
         schedule.end(3, Outcome::Unchanged);
-        assert!(schedule.is_over());
+        assert!(schedule.all_ended());
         assert_eq!(schedule.next(|_| true), None);
     }
 
@@ -232,7 +237,7 @@ mod tests {
         assert_eq!(schedule.end(0, Outcome::Failed).len(), 1);
         assert!(schedule.end(1, Outcome::Changed).is_empty());
         assert_eq!(schedule.next(|_| true), None);
-        assert!(schedule.is_over());
+        assert!(schedule.all_ended());
         assert!(schedule.abandon().is_empty());
     }
 
@@ -242,6 +247,6 @@ mod tests {
         assert_eq!(schedule.next(|_| true), Some(0));
         assert_eq!(schedule.abandon(), [1, 2]);
         schedule.end(0, Outcome::Failed);
-        assert!(schedule.is_over());
+        assert!(schedule.all_ended());
     }
 }

@@ -43,7 +43,7 @@ impl Subscriptions {
     }
 
     /// Returns true if `subscriber` may owe a refresh.
-    pub(super) fn may_owe(&self, subscriber: &ResourceId) -> bool {
+    pub(super) fn may_owe_refresh(&self, subscriber: &ResourceId) -> bool {
         self.sources.contains_key(subscriber) || self.open_obligations.contains_key(subscriber)
     }
 
@@ -56,7 +56,7 @@ impl Subscriptions {
 
     /// Returns the resources whose changes would refresh `subscriber`, sorted. For a dry run
     /// (noop) only.
-    pub(super) fn would_owe(&self, subscriber: &ResourceId) -> Vec<ResourceId> {
+    pub(super) fn planned_refresh_sources(&self, subscriber: &ResourceId) -> Vec<ResourceId> {
         let would_change = self.would_change.lock().unwrap_or_else(PoisonError::into_inner);
         let sources = self
             .sources
@@ -96,7 +96,10 @@ mod tests {
         let subscriptions = Subscriptions::new(&edges, &[]);
         assert_eq!(subscriptions.subscribers(&id("file.a")), [id("service.w")]);
         assert_eq!(subscriptions.subscribers(&id("file.b")), []);
-        assert!(subscriptions.may_owe(&id("service.w")) && !subscriptions.may_owe(&id("file.a")));
+        assert!(
+            subscriptions.may_owe_refresh(&id("service.w"))
+                && !subscriptions.may_owe_refresh(&id("file.a"))
+        );
     }
 
     #[test]
@@ -111,9 +114,12 @@ mod tests {
             &[edge("file.a", "service.w", EdgeReason::Notify)],
             &[open_obligations],
         );
-        assert_eq!(subscriptions.would_owe(&id("service.w")), [id("file.z")]);
+        assert_eq!(subscriptions.planned_refresh_sources(&id("service.w")), [id("file.z")]);
         subscriptions.note_would_change(&id("file.other"));
         subscriptions.note_would_change(&id("file.a"));
-        assert_eq!(subscriptions.would_owe(&id("service.w")), [id("file.a"), id("file.z")]);
+        assert_eq!(
+            subscriptions.planned_refresh_sources(&id("service.w")),
+            [id("file.a"), id("file.z")]
+        );
     }
 }

@@ -72,7 +72,7 @@ pub(super) fn refusal(
     hint: Option<String>,
     activity: &AttemptActivity,
 ) -> FailureVerdict {
-    let effect = effect(EffectClass::BeforeChange, activity.changed);
+    let effect = corrected_effect(EffectClass::BeforeChange, activity.changed);
     let failure = Failure {
         module: module.into(),
         phase,
@@ -87,7 +87,7 @@ pub(super) fn refusal(
 
 /// Returns the verdict on a check that requests a shared action without permission. Continuing
 /// without the action would make a change that the module did not plan.
-pub(super) fn no_such_action(module: &str, action: &str, why: &str) -> FailureVerdict {
+pub(super) fn unpermitted_action(module: &str, action: &str, why: &str) -> FailureVerdict {
     let failure = Failure {
         module: module.into(),
         phase: ReportedPhase::Check,
@@ -101,7 +101,7 @@ pub(super) fn no_such_action(module: &str, action: &str, why: &str) -> FailureVe
 }
 
 /// Returns the verdict on a refresh that moved the object out of its desired state.
-pub(super) fn not_as_desired(module: &str, changes: &[GuestChange]) -> FailureVerdict {
+pub(super) fn diverged_after_refresh(module: &str, changes: &[GuestChange]) -> FailureVerdict {
     let mut verdict = not_converged(module, changes);
     let reasons: Vec<&str> = changes.iter().map(|change| change.reason.as_str()).collect();
     verdict.failure.message =
@@ -140,7 +140,7 @@ fn of_call(
     let failure = Failure {
         module: module.into(),
         phase,
-        effect: effect(EffectClass::UnknownOutcome, activity.changed),
+        effect: corrected_effect(EffectClass::UnknownOutcome, activity.changed),
         attribute: None,
         message: error.to_string(),
         hint: error.fault.hint(),
@@ -158,7 +158,7 @@ fn of_module(
     let failure = Failure {
         module: module.into(),
         phase,
-        effect: effect(error.effect, activity.changed),
+        effect: corrected_effect(error.effect, activity.changed),
         attribute: error.diagnostic.attribute,
         message: error.diagnostic.message,
         hint: error.diagnostic.hint,
@@ -180,7 +180,7 @@ fn with_denial(mut verdict: FailureVerdict, activity: &AttemptActivity) -> Failu
 
 /// Corrects the effect that a module reported. Without an allowed change it is always
 /// `BeforeChange`, and with one it never is.
-fn effect(reported: EffectClass, changed: bool) -> EffectClass {
+fn corrected_effect(reported: EffectClass, changed: bool) -> EffectClass {
     match (changed, reported) {
         (false, _) => EffectClass::BeforeChange,
         (true, EffectClass::BeforeChange) => EffectClass::PartialChangeUnknown,

@@ -11,7 +11,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use host_access::{Domain, PATH};
-use runtime_model::catalog::{Catalog, Claim, DIRECTORY, Effect, PERMISSIONS, Resource};
+use runtime_model::catalog::{
+    Catalog, Claim, DIRECTORY_QUALIFIER, Effect, PERMISSIONS_QUALIFIER, Resource,
+};
 use runtime_model::key::Key;
 use runtime_model::properties::Properties;
 use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
@@ -52,18 +54,18 @@ pub fn walk(
 ) -> Result<Vec<ResourceReport>, JournalError> {
     let count = plan.resources.len();
     register_providers(run, catalog, &plan);
-    let editors = editors(catalog, &plan);
+    let editors = editors_by_file(catalog, &plan);
     let walk = Walk {
         run,
         schedule: Schedule::new(catalog),
         planned: plan.resources.into_iter().map(Some).collect(),
         reports: vec![None; count],
         active_count: 0,
-        edited: BTreeSet::new(),
+        files_being_edited: BTreeSet::new(),
         editors,
         runs_command: false,
         missing_directories: BTreeMap::new(),
-        changed: 0,
+        changed_count: 0,
         postponed: VecDeque::new(),
         journal_error: None,
         stopping: false,
@@ -163,7 +165,7 @@ impl Drop for ActiveJob<'_, '_> {
         let catalog = walk.catalog;
         walk.runs_command &= !walk.is_serial(self.job.index);
         for file in edited_files(catalog, self.job.index) {
-            walk.edited.remove(file);
+            walk.files_being_edited.remove(file);
         }
         match self.ended.take() {
             Some(Ok(ended))
@@ -185,7 +187,7 @@ struct ResourceJob {
     index: usize,
     input: JobInput,
     /// Number of changes before its start. It may have missed any later one.
-    changed: usize,
+    changed_count_at_start: usize,
 }
 
 #[derive(Clone)]
@@ -199,7 +201,7 @@ enum JobInput {
 fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
     let claims = catalog.resources[index].claims.iter();
     claims
-        .filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY)
+        .filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY_QUALIFIER)
         .map(|claim| &claim.key)
 }
 
@@ -207,10 +209,10 @@ fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
 #[derive(Default)]
 struct FileEditors {
     /// Number of editors that have not converged yet.
-    open: usize,
+    pending_count: usize,
     converged: Vec<Arc<ResolvedResource>>,
     /// Number of editors in `converged` that ended before the last change of the file.
-    outdated: usize,
+    outdated_count: usize,
 }
 
 /// Returns the files of which a resource declares a part.
@@ -218,11 +220,14 @@ fn files_with_parts(resource: &Resource) -> BTreeSet<&Key> {
     let claims = resource
         .claims
         .iter()
-        .filter(|claim| claim.is_on_part_of_file() && claim.qualifier != PERMISSIONS);
+        .filter(|claim| claim.is_on_part_of_file() && claim.qualifier != PERMISSIONS_QUALIFIER);
     claims.map(|claim| &claim.key).collect()
 }
 
-fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key, FileEditors> {
+fn editors_by_file<'c>(
+    catalog: &'c Catalog,
+    plan: &ResolvedCatalog,
+) -> BTreeMap<&'c Key, FileEditors> {
     let runs = catalog
         .resources
         .iter()
@@ -230,7 +235,7 @@ fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key
         .filter(|(_, planned)| !matches!(planned, NodeResource::Ended(_)));
     let mut editors = BTreeMap::<_, FileEditors>::new();
     runs.flat_map(|(resource, _)| files_with_parts(resource))
-        .for_each(|file| editors.entry(file).or_default().open += 1);
+        .for_each(|file| editors.entry(file).or_default().pending_count += 1);
     editors
 }
 
@@ -238,7 +243,7 @@ fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key
 /// time.
 fn runs_alone(resource: &Resource) -> bool {
     resource
-        .any_program("run")
+        .any_program_effect("run")
         .is_some_and(|effect| effect.qualifier.as_deref() != Some("parallel"))
 }
 
@@ -261,14 +266,14 @@ struct Walk<'a> {
     /// Number of resources in progress.
     active_count: usize,
     /// Files of which resources in progress change a part.
-    edited: BTreeSet<&'a Key>,
+    files_being_edited: BTreeSet<&'a Key>,
     editors: BTreeMap<&'a Key, FileEditors>,
     /// True while a [serial](Self::is_serial) resource is in progress.
     runs_command: bool,
     /// Directories of new objects in a plan. True for one that nothing creates.
     missing_directories: BTreeMap<Vec<u8>, bool>,
     /// Number of resources that have changed the node.
-    changed: usize,
+    changed_count: usize,
     /// Resources that an obstacle stopped, with their result. They
     /// are retried once all others have ended, if there were further changes.
     postponed: VecDeque<(ResourceJob, TurnResult)>,
@@ -286,7 +291,8 @@ impl Walk<'_> {
             self.stop();
         }
         while !self.stopping {
-            let (catalog, edited, runs_command) = (self.catalog, &self.edited, self.runs_command);
+            let (catalog, edited, runs_command) =
+                (self.catalog, &self.files_being_edited, self.runs_command);
             let is_free = |index| {
                 edited_files(catalog, index).all(|file| !edited.contains(file))
                     && !(runs_command && runs_alone(&catalog.resources[index]))
@@ -308,8 +314,8 @@ impl Walk<'_> {
             self.observer.started(&self.catalog.resources[index].id);
             self.active_count += 1;
             self.runs_command |= self.is_serial(index);
-            self.edited.extend(edited_files(self.catalog, index));
-            return Some(ResourceJob { index, input, changed: self.changed });
+            self.files_being_edited.extend(edited_files(self.catalog, index));
+            return Some(ResourceJob { index, input, changed_count_at_start: self.changed_count });
         }
         None
     }
@@ -329,18 +335,18 @@ impl Walk<'_> {
             .filter(|_| has_converged)
         {
             let Some(editors) = self.editors.get_mut(file) else { continue };
-            editors.open -= 1;
+            editors.pending_count -= 1;
             if outcome == Outcome::Changed {
-                editors.outdated = editors.converged.len();
+                editors.outdated_count = editors.converged.len();
             }
             if let JobInput::Resolved(resolved) = &job.input {
                 editors.converged.push(Arc::clone(resolved));
             }
-            if editors.open == 0 {
+            if editors.pending_count == 0 {
                 earlier.extend(
                     editors
                         .converged
-                        .drain(..editors.outdated)
+                        .drain(..editors.outdated_count)
                         .map(|resolved| (resolved.id().clone(), resolved)),
                 );
             }
@@ -363,9 +369,9 @@ impl Walk<'_> {
     fn next_postponed(&mut self) -> Option<ResourceJob> {
         while self.active_count == 0 {
             let (job, ended) = self.postponed.pop_front()?;
-            if job.changed < self.changed {
+            if job.changed_count_at_start < self.changed_count {
                 self.active_count += 1;
-                return Some(ResourceJob { changed: self.changed, ..job });
+                return Some(ResourceJob { changed_count_at_start: self.changed_count, ..job });
             }
             self.finish(job.index, Ok(ended));
         }
@@ -378,7 +384,8 @@ impl Walk<'_> {
             self.finish(job.index, Ok(ended));
         }
         for index in self.schedule.abandon() {
-            let report = self.unstarted(index, Outcome::NotReached, "the run stopped early".into());
+            let report =
+                self.unstarted_report(index, Outcome::NotReached, "the run stopped early".into());
             self.store_report(index, report);
         }
         match self.journal_error {
@@ -395,7 +402,8 @@ impl Walk<'_> {
         match ended {
             Ok(mut ended) => {
                 if self.is_unknown(&ended)
-                    && self.is_provided(index, ended.report.reason.as_deref().unwrap_or_default())
+                    && self
+                        .plan_may_provide(index, ended.report.reason.as_deref().unwrap_or_default())
                 {
                     (ended.report.outcome, ended.report.incomplete_preview) =
                         (Outcome::WouldChange, ended.report.reason.take());
@@ -406,7 +414,7 @@ impl Walk<'_> {
                 }
                 let report = self.run.note_outputs(ended);
                 let outcome = report.outcome;
-                self.changed += usize::from(outcome == Outcome::Changed);
+                self.changed_count += usize::from(outcome == Outcome::Changed);
                 if outcome == Outcome::WouldChange {
                     self.run.subscriptions.note_would_change(&report.id);
                 }
@@ -415,7 +423,7 @@ impl Walk<'_> {
                 }
                 self.store_report(index, report);
                 for unmet in self.schedule.end(index, outcome) {
-                    self.unmet(&unmet);
+                    self.report_unmet(&unmet);
                 }
             }
             Err(error) => {
@@ -435,7 +443,7 @@ impl Walk<'_> {
         }
         let mut required = self
             .schedule
-            .required_by(index)
+            .transitive_prerequisites(index)
             .into_iter()
             .filter_map(|other| self.reports[other].as_ref());
         if let Some(changing) = required.find(|report| report.outcome == Outcome::WouldChange) {
@@ -495,13 +503,13 @@ impl Walk<'_> {
     /// Returns true if a change of this plan may bring what the resource at `index` lacks for this
     /// `reason`: the change of a resource that it requires, that claims the missing object, or that
     /// installs a package.
-    fn is_provided(&self, index: usize, reason: &str) -> bool {
+    fn plan_may_provide(&self, index: usize, reason: &str) -> bool {
         let lacks_file = reason.contains("`/") && reason.contains("does not exist");
         let provides = |claim: &Claim| {
             reason.contains(&format!("`{}`", claim.key))
                 || (lacks_file && claim.domain == Domain::Package.as_str())
         };
-        let required = self.schedule.required_by(index);
+        let required = self.schedule.transitive_prerequisites(index);
         let would_change = |other: &usize| {
             self.reports[*other]
                 .as_ref()
@@ -521,15 +529,15 @@ impl Walk<'_> {
         (0..self.reports.len()).filter(would_change).any(is_provider)
     }
 
-    fn unmet(&mut self, unmet: &UnmetResource) {
+    fn report_unmet(&mut self, unmet: &UnmetResource) {
         let prerequisite = &self.catalog.resources[unmet.prerequisite].id;
         let reason =
             format!("requires `{prerequisite}` ({})", unmet.outcome.as_str().replace('-', " "));
-        let report = self.unstarted(unmet.index, Outcome::Unmet, reason);
+        let report = self.unstarted_report(unmet.index, Outcome::Unmet, reason);
         self.store_report(unmet.index, report);
     }
 
-    fn unstarted(&self, index: usize, outcome: Outcome, reason: String) -> ResourceReport {
+    fn unstarted_report(&self, index: usize, outcome: Outcome, reason: String) -> ResourceReport {
         let id = self.catalog.resources[index].id.clone();
         ResourceReport {
             outcome,
@@ -541,7 +549,7 @@ impl Walk<'_> {
 
     fn store_report(&mut self, index: usize, report: ResourceReport) {
         self.run.node.end(&report.id.to_string(), report.outcome.meets_requirement());
-        self.observer.resource(&report);
+        self.observer.resource_finished(&report);
         self.reports[index] = Some(report);
     }
 }

@@ -95,7 +95,7 @@ fn is_masked(text: &str) -> bool {
 struct SilentObserver;
 
 impl RunObserver for SilentObserver {
-    fn begun(&self, _: usize) {}
+    fn run_started(&self, _: usize) {}
 
-    fn resource(&self, _: &ResourceReport) {}
+    fn resource_finished(&self, _: &ResourceReport) {}
 }

@@ -17,13 +17,13 @@ use crate::error::NodeError;
 use crate::request::NodeRequest;
 
 /// Maximum size of a file whose content a manifest can contain, in bytes.
-const MAX_CONTENT: usize = 256 << 10;
+const MAX_CONTENT_BYTES: usize = 256 << 10;
 
 /// Time limit for package managers and systemd.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Kinds of objects that can be exported: resource types whose attributes the node knows.
-const TYPES: [&str; 5] = ["file", "user", "group", "package", "service"];
+const EXPORTABLE_TYPES: [&str; 5] = ["file", "user", "group", "package", "service"];
 
 /// Object to export, written as `TYPE:NAME`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,10 +37,13 @@ impl FromStr for ExportedObject {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (type_name, name) = text.split_once(':').unwrap_or((text, ""));
-        let type_name = TYPES.into_iter().find(|known| *known == type_name);
+        let type_name = EXPORTABLE_TYPES.into_iter().find(|known| *known == type_name);
         match type_name {
             Some(type_name) if !name.is_empty() => Ok(Self { type_name, name: name.to_owned() }),
-            _ => Err(format!("write `TYPE:NAME`, where the type is one of {}", TYPES.join(", "))),
+            _ => Err(format!(
+                "write `TYPE:NAME`, where the type is one of {}",
+                EXPORTABLE_TYPES.join(", ")
+            )),
         }
     }
 }
@@ -62,9 +65,9 @@ pub enum ExportError {
     #[error("the node has no {type_name} `{name}`")]
     Missing { type_name: &'static str, name: String },
     #[error("`{0}` is not text, or larger than 256 KiB")]
-    NoText(String),
+    NotText(String),
     #[error("`{0}` is neither a file, a directory nor a symbolic link")]
-    Special(String),
+    SpecialFile(String),
     #[error(transparent)]
     Call(#[from] HostCallError),
     #[error(transparent)]
@@ -74,7 +77,7 @@ pub enum ExportError {
 impl ExportError {
     /// Returns true if the object does not exist, or a manifest cannot contain it.
     pub fn is_about_object(&self) -> bool {
-        matches!(self, Self::Missing { .. } | Self::NoText(_) | Self::Special(_))
+        matches!(self, Self::Missing { .. } | Self::NotText(_) | Self::SpecialFile(_))
             || matches!(
                 self,
                 Self::Call(
@@ -88,7 +91,7 @@ impl ExportError {
     /// Returns advice for the user.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::NoText(path) => Some(format!(
+            Self::NotText(path) => Some(format!(
                 "copy it beside the manifest, and write `source` instead of exporting `file:{path}`"
             )),
             _ => None,
@@ -98,11 +101,11 @@ impl ExportError {
 
 /// Returns the text of a manifest that declares the objects as they are.
 pub fn export(request: &ExportRequest) -> Result<String, NodeError> {
-    manifest(&RunContext::open(&request.node)?, request).map_err(NodeError::from)
+    manifest_text(&RunContext::open(&request.node)?, request).map_err(NodeError::from)
 }
 
-fn manifest(context: &RunContext, request: &ExportRequest) -> Result<String, ExportError> {
-    let (node, deadline) = (&context.node, Instant::now() + TIMEOUT);
+fn manifest_text(context: &RunContext, request: &ExportRequest) -> Result<String, ExportError> {
+    let (node, deadline) = (&context.node, Instant::now() + QUERY_TIMEOUT);
     let mut manifest = ExportedManifest::default();
     for object in &request.objects {
         add(&mut manifest, context, &request.node, object, deadline)?;
@@ -140,10 +143,12 @@ fn add(
     let (node, ExportedObject { type_name, name }) = (&context.node, object);
     let missing = || ExportError::Missing { type_name, name: name.clone() };
     let attributes = match *type_name {
-        "file" => {
-            file(node, name, context.inspect(request, name.as_bytes())?.ok_or_else(missing)?)?
-        }
-        "user" => user(node, name)?.ok_or_else(missing)?,
+        "file" => file_attributes(
+            node,
+            name,
+            context.inspect(request, name.as_bytes())?.ok_or_else(missing)?,
+        )?,
+        "user" => user_attributes(node, name)?.ok_or_else(missing)?,
         "group" => {
             let group = node.group(name)?.ok_or_else(missing)?;
             vec![("name", json!(name)), ("gid", json!(group.id))]
@@ -157,7 +162,7 @@ fn add(
                 ("hold", if package.held { json!(true) } else { Json::Null }),
             ]
         }
-        _ => service(node, name, deadline)?.ok_or_else(missing)?,
+        _ => service_attributes(node, name, deadline)?.ok_or_else(missing)?,
     };
     manifest.add(type_name, name, attributes);
     Ok(())
@@ -165,7 +170,7 @@ fn add(
 
 type Attributes = Vec<(&'static str, Json)>;
 
-fn user(node: &Node, name: &str) -> Result<Option<Attributes>, ExportError> {
+fn user_attributes(node: &Node, name: &str) -> Result<Option<Attributes>, ExportError> {
     let Some(user) = node.user(name)? else { return Ok(None) };
     let groups = if user.groups.is_empty() { Json::Null } else { json!(user.groups) };
     let comment = if user.comment.is_empty() { Json::Null } else { json!(user.comment) };
@@ -183,7 +188,11 @@ fn user(node: &Node, name: &str) -> Result<Option<Attributes>, ExportError> {
     ]))
 }
 
-fn service(node: &Node, name: &str, deadline: Instant) -> Result<Option<Attributes>, ExportError> {
+fn service_attributes(
+    node: &Node,
+    name: &str,
+    deadline: Instant,
+) -> Result<Option<Attributes>, ExportError> {
     let unit = if name.contains('.') { name.to_owned() } else { format!("{name}.service") };
     let Ok(unit) = UnitName::parse(&unit) else { return Ok(None) };
     let state = node.systemd().unit(&unit, deadline)?;
@@ -202,7 +211,7 @@ fn service(node: &Node, name: &str, deadline: Instant) -> Result<Option<Attribut
     Ok(Some(vec![("name", json!(short)), ("ensure", ensure), ("enabled", is_enabled)]))
 }
 
-fn file(
+fn file_attributes(
     node: &Node,
     path: &str,
     InspectedObject { observation: found, content }: InspectedObject,
@@ -212,15 +221,15 @@ fn file(
     let group = group.map_or_else(|| json!(found.group), Json::from);
     let text = |bytes: Option<Vec<u8>>| {
         let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-        let text = text.filter(|text| text.len() <= MAX_CONTENT && !text.contains('\0'));
-        text.map(Json::from).ok_or_else(|| ExportError::NoText(path.to_owned()))
+        let text = text.filter(|text| text.len() <= MAX_CONTENT_BYTES && !text.contains('\0'));
+        text.map(Json::from).ok_or_else(|| ExportError::NotText(path.to_owned()))
     };
     let mode = ("mode", json!(format!("{:04o}", found.mode)));
     let (ensure, rest) = match found.kind {
         FileKind::Symlink => (json!("symlink"), vec![("target", text(found.target)?)]),
         FileKind::Directory => (json!("directory"), vec![mode]),
         FileKind::File => (Json::Null, vec![mode, ("content", text(content)?)]),
-        _ => return Err(ExportError::Special(path.to_owned())),
+        _ => return Err(ExportError::SpecialFile(path.to_owned())),
     };
     Ok([vec![("path", json!(path)), ("ensure", ensure), ("owner", owner), ("group", group)], rest]
         .concat())

@@ -16,7 +16,7 @@ use runtime_state::{
 
 use crate::error::NodeError;
 use crate::stored_report;
-use crate::time::milliseconds;
+use crate::time::now_unix_ms;
 
 /// Request to read the state of a node.
 #[derive(Debug, Clone)]
@@ -155,7 +155,7 @@ pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
             owner: owner.clone(),
             object: object.clone(),
             undeleted,
-            at: milliseconds(),
+            at: now_unix_ms(),
         })
     };
     if *noop {

@@ -87,7 +87,7 @@ impl<'c> PolicyNeeds<'c> {
             self.builtins,
             self.catalog,
             &self.modules,
-            &secrets::uses(self.catalog),
+            &secrets::secret_uses(self.catalog),
             &self.compiled,
             &self.unknown,
         )

@@ -28,8 +28,10 @@ pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
     }
     // Programs of deferred resources are known only after these are compiled here. Sensitive values
     // make no difference.
-    let context =
-        RunContext::with_policy(request, Policy::trusting(&needs.policy(), request.builtins))?;
+    let context = RunContext::with_policy(
+        request,
+        Policy::with_unrestricted_builtins(&needs.policy(), request.builtins),
+    )?;
     let admitted = context.admit(bundle)?;
     let unread = SecretValue::of(&json!("unread"));
     let secrets = catalog.node_secrets.iter().map(|name| (name.clone(), unread.clone())).collect();

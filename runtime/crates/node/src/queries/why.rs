@@ -39,7 +39,7 @@ pub fn why(request: &StateRequest, query: &str) -> Result<Vec<ManagedObject>, No
     let mut visited = BTreeSet::new();
     holdings
         .retain(|holding| visited.insert((holding.owner.clone(), holding.held.resource.clone())));
-    holdings.into_iter().map(|holding| managed(view, holding)).collect()
+    holdings.into_iter().map(|holding| managed_object(view, holding)).collect()
 }
 
 /// Returns `path` without the links in its directory.
@@ -67,7 +67,7 @@ fn matches_query(claim: &Claim, query: &str) -> bool {
 }
 
 /// Looks for the resource in the reports of its manifest, the newest first.
-fn managed(
+fn managed_object(
     view: &StateView,
     ClaimHolding { owner, held }: ClaimHolding,
 ) -> Result<ManagedObject, NodeError> {

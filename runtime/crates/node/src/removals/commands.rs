@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::PATH;
 use runtime_model::catalog::{Catalog, Claim, Resource};
-use runtime_model::conventions::{SURROUNDINGS, agree, undone_paths};
+use runtime_model::conventions::{COMMAND_CONTEXT_FIELDS, fields_match, undone_paths};
 use runtime_model::ids::ResourceId;
 use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
 /// Returns the undeclared commands that a new resource declares again, each with its new address.
-pub(crate) fn renamed(
+pub(crate) fn renamed_commands(
     catalog: &Catalog,
     recorded: &BTreeMap<ResourceId, ResourceRecord>,
 ) -> Vec<(ResourceId, ResourceId)> {
@@ -29,8 +29,8 @@ pub(crate) fn renamed(
         let position = new.iter().position(|(new, desired)| {
             new.type_name == id.type_name
                 && !last["command"].is_null()
-                && agree(&["command", "creates"], &last, desired)
-                && agree(&SURROUNDINGS, &last, desired)
+                && fields_match(&["command", "creates"], &last, desired)
+                && fields_match(&COMMAND_CONTEXT_FIELDS, &last, desired)
         })?;
         Some((id.clone(), new.remove(position).0.clone()))
     };
@@ -50,9 +50,10 @@ pub(crate) fn is_left_to_undo(
         |resource: &Resource| match resource.state.desired().map(|desired| desired.json()) {
             Some(desired) => {
                 let shares =
-                    |field: &str| !last[field].is_null() && agree(&[field], &last, &desired);
+                    |field: &str| !last[field].is_null() && fields_match(&[field], &last, &desired);
                 // Instances of one `for_each` have the same words, and run in other places.
-                let may_be_same = is_new(resource) || agree(&SURROUNDINGS, &last, &desired);
+                let may_be_same =
+                    is_new(resource) || fields_match(&COMMAND_CONTEXT_FIELDS, &last, &desired);
                 shares("creates")
                     || (may_be_same && ["command", "undo", "unless"].into_iter().any(shares))
             }

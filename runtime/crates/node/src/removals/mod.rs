@@ -18,7 +18,8 @@ use host_functions::Node;
 use host_functions::retire::{Retirement, unit_at};
 use runtime_engine::on_large_stack;
 use runtime_model::catalog::{
-    Catalog, CatalogModule, CatalogState, Claim, DIRECTORY, Edge, EdgeReason, REST, Resource,
+    Catalog, CatalogModule, CatalogState, Claim, DIRECTORY_QUALIFIER, Edge, EdgeReason,
+    REST_QUALIFIER, Resource,
 };
 use runtime_model::conventions::{copies_of_line, declared_lines, is_sudo_rule};
 use runtime_model::description::is_within;
@@ -36,17 +37,17 @@ use crate::admission::{
 use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
 use crate::error::NodeError;
-use crate::migration::records;
+use crate::migration::load_records;
 use crate::removals::old_objects::{
-    ClaimsOf, content_claims, declared_claims, dropped_parts, heirs, left_to_rules,
-    may_be_respelled, moved, with_real_paths,
+    ClaimsOf, content_claims, declared_claims, dropped_parts, heirs, may_be_respelled,
+    moved_resources, renames_left_to_rules, with_real_paths,
 };
 use crate::removals::undeclared::own_claim;
 use crate::resolve::{TypeModules, denial, removal};
 use crate::stored_report;
 
 /// Maximum size of a file in which copies of a line are counted, in bytes.
-const MAX_TEXT: u64 = 64 << 20;
+const MAX_SCANNED_FILE_BYTES: u64 = 64 << 20;
 
 /// Objects that stay although their manifest wants them deleted.
 #[derive(Default)]
@@ -96,12 +97,13 @@ pub(crate) fn add(
     limit: bool,
 ) -> Result<KeptObjects, NodeError> {
     let owner = admitted.catalog.owner.clone();
-    let left_to_rules = left_to_rules(admitted, view, || Ok(holders(view, &owner)?.0))?;
+    let left_to_rules =
+        renames_left_to_rules(admitted, view, || Ok(claims_by_holder(view, &owner)?.0))?;
     if !view.deletes_removed(&owner)? {
         return Ok(KeptObjects { noted: left_to_rules, ..KeptObjects::default() });
     }
-    let mut recorded = records(view, admitted)?.recorded;
-    let (mut own, others) = holders(view, &owner)?;
+    let mut recorded = load_records(view, admitted)?.recorded;
+    let (mut own, others) = claims_by_holder(view, &owner)?;
     let builtins = OnceCell::new();
     let module = |id: &ResourceId| {
         Some(modules(admitted, context, &builtins, id).ok()?.module.module.clone())
@@ -173,7 +175,9 @@ pub(crate) fn add(
             true => {
                 contents.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other))
             }
-            false => in_use.iter().any(|other| other.overlaps(claim) && !other.leaves_room(claim)),
+            false => {
+                in_use.iter().any(|other| other.overlaps(claim) && !other.can_coexist_with(claim))
+            }
         };
         if claims.iter().any(is_used) {
             // A file that gives access keeps what the run has written, and no resource would see
@@ -247,8 +251,8 @@ pub(crate) fn add(
             .find(is_new)
             .or_else(|| skipped.next())
             .map(|heir| format!("`{}` may declare it now", heir.id));
-        if let Some(why) =
-            heir_reason.or_else(|| foreign_content(&context.node, recorded, claims, last_applied))
+        if let Some(why) = heir_reason
+            .or_else(|| foreign_content_reason(&context.node, recorded, claims, last_applied))
         {
             kept_objects.noted.insert(id.clone());
             notes.push(kept_note(id, &why));
@@ -316,10 +320,10 @@ pub(crate) fn add(
         undeclared.map(|id| whole.get(id).copied().unwrap_or(id)).collect::<BTreeSet<_>>().len();
     let objects = recorded.len() - whole.values().filter(|of| declared.contains(*of)).count();
     if limit && undeclared * 2 > objects {
-        return Err(NodeError::ManyRemovals { owner, removals: undeclared, objects });
+        return Err(NodeError::TooManyRemovals { owner, removals: undeclared, objects });
     }
     admitted.notes.extend(notes);
-    extend(admitted, removals, &recorded);
+    extend_catalog(admitted, removals, &recorded);
     Ok(kept_objects)
 }
 
@@ -348,7 +352,7 @@ fn gives_access_as_whole(claim: &Claim) -> bool {
 
 /// Returns the paths of the resources that delete an object, with those that runs have created for
 /// them.
-pub(crate) fn paths(
+pub(crate) fn removed_paths(
     catalog: &Catalog,
     recorded: &BTreeMap<ResourceId, ResourceRecord>,
 ) -> BTreeSet<Vec<u8>> {
@@ -396,7 +400,7 @@ fn may_take_over(resource: &Resource, id: &ResourceId, held: &[Claim]) -> bool {
         })
     };
     let meets = |own: &Claim, old: &Claim| match own.qualifier.as_str() {
-        REST => old.domain == PATH && lists(own, old),
+        REST_QUALIFIER => old.domain == PATH && lists(own, old),
         _ => own.is_on_part_of_file() && old.is_on_part_of_file() && own.key == old.key,
     };
     resource.id.type_name != id.type_name
@@ -405,7 +409,7 @@ fn may_take_over(resource: &Resource, id: &ResourceId, held: &[Claim]) -> bool {
 
 /// Returns the reason to keep a file whose content its module cannot judge, because the record has
 /// none, or only a secret.
-fn foreign_content(
+fn foreign_content_reason(
     node: &Node,
     recorded: &ResourceRecord,
     held: &[Claim],
@@ -418,27 +422,31 @@ fn foreign_content(
     })?;
     let text = || {
         Some(
-            String::from_utf8_lossy(&node.root().read_file(path.as_bytes(), MAX_TEXT).ok()??)
-                .into_owned(),
+            String::from_utf8_lossy(
+                &node.root().read_file(path.as_bytes(), MAX_SCANNED_FILE_BYTES).ok()??,
+            )
+            .into_owned(),
         )
     };
     if let Some(copies) = copies_of_line(&inputs, text) {
         return (copies > 1).then(|| format!("`{path}` has the line once more"));
     }
     let inner = properties.files.iter().flatten().map(|name| format!("{path}/{name}"));
-    inner.chain([path.to_owned()]).find_map(|path| match node.size_and_time(path.as_bytes())? {
-        (1.., _) if properties.has_no_content() && properties.files.is_none() => {
-            Some(format!("`{path}` has content that it did not declare"))
+    inner.chain([path.to_owned()]).find_map(|path| {
+        match node.file_size_and_mtime(path.as_bytes())? {
+            (1.., _) if properties.has_no_content() && properties.files.is_none() => {
+                Some(format!("`{path}` has content that it did not declare"))
+            }
+            (_, written) if recorded.secrets.is_some() && written > last_applied => {
+                Some(format!("somebody has changed `{path}` since the last run"))
+            }
+            _ => None,
         }
-        (_, written) if recorded.secrets.is_some() && written > last_applied => {
-            Some(format!("somebody has changed `{path}` since the last run"))
-        }
-        _ => None,
     })
 }
 
 /// Returns true if `edges` lead from one resource to another.
-fn has_path(edges: &[Edge], from: &ResourceId, to: &ResourceId) -> bool {
+fn is_reachable(edges: &[Edge], from: &ResourceId, to: &ResourceId) -> bool {
     let (mut open, mut visited) = (vec![from], BTreeSet::new());
     while let Some(id) = open.pop() {
         open.extend(
@@ -467,7 +475,7 @@ fn separate_old_objects(
             && !unresolved.contains_key(id)
             && !left_to_rules.contains(id)
     };
-    let moved = moved(admitted, own, |id| {
+    let moved = moved_resources(admitted, own, |id| {
         recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded))
     });
     let mut kept_objects = KeptObjects {
@@ -507,8 +515,8 @@ fn kept_note(id: &ResourceId, why: &str) -> Note {
 
 /// Returns true if `inner` is a path in the directory of `outer`, which is more than a part of it.
 fn lies_in(inner: &Claim, outer: &Claim) -> bool {
-    let is_directory =
-        outer.domain == PATH && matches!(outer.qualifier.as_str(), "" | REST | DIRECTORY);
+    let is_directory = outer.domain == PATH
+        && matches!(outer.qualifier.as_str(), "" | REST_QUALIFIER | DIRECTORY_QUALIFIER);
     let path = inner.key.0.strip_prefix(outer.key.0.as_slice());
     is_directory && inner.domain == PATH && path.is_some_and(|path| path.starts_with(b"/"))
 }
@@ -522,19 +530,22 @@ pub(crate) fn rename<T>(entries: &mut BTreeMap<ResourceId, T>, moved: &[(Resourc
 
 /// Returns the records that pass to another address, because another resource of their type
 /// declares the object now. Those in `moved` have the address for an old object by then.
-pub(crate) fn renamed(
+pub(crate) fn renamed_records(
     view: &StateView,
     admitted: &AdmittedBundle,
     moved: &[(ResourceId, ResourceId)],
 ) -> Result<Vec<(ResourceId, ResourceId)>, NodeError> {
     let recorded = view.recorded_of(&admitted.catalog.owner)?;
-    let (own, _) = holders(view, &admitted.catalog.owner)?;
+    let (own, _) = claims_by_holder(view, &admitted.catalog.owner)?;
     let interrupted = view.interrupted_creations(&admitted.catalog.owner)?;
     let mut renamed = heirs(&admitted.catalog, &own, |id| {
         recorded.contains_key(id) || interrupted.contains_key(id)
     });
     rename(&mut renamed, moved);
-    Ok(renamed.into_iter().chain(commands::renamed(&admitted.catalog, &recorded)).collect())
+    Ok(renamed
+        .into_iter()
+        .chain(commands::renamed_commands(&admitted.catalog, &recorded))
+        .collect())
 }
 
 /// Returns the resources in the newest report of an apply.
@@ -569,7 +580,7 @@ pub(crate) fn failed_deletions(
 }
 
 /// Returns the claims of the owner by resource, and those of all other owners.
-fn holders(
+fn claims_by_holder(
     view: &StateView,
     owner: &OwnerName,
 ) -> Result<(ClaimsOf, Vec<ClaimHolding>), NodeError> {
@@ -618,7 +629,7 @@ fn deletion(
     let follows_home = resource.effects.iter().any(|effect| {
         effect.domain == Domain::User.as_str() && effect.qualifier.as_deref() == Some("home")
     });
-    match other_object(id, held, &resource.claims).filter(|_| !follows_home) {
+    match uncovered_claim(id, held, &resource.claims).filter(|_| !follows_home) {
         Some(other) if other.domain == PATH => {
             Err(format!("a symbolic link leads from its path to `{}`", other.key))
         }
@@ -633,7 +644,7 @@ fn deletion(
 ///
 /// The real path of an object below a symbolic link counts on purpose: the link may lead elsewhere
 /// by the time of the deletion.
-fn other_object<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Option<&'c Claim> {
+fn uncovered_claim<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Option<&'c Claim> {
     let own = own_claim(id, deleted)?;
     let backup = [own.key.0.as_slice(), b".~"].concat();
     // Of a file that the resource had to itself, only the declared keys go.
@@ -650,7 +661,7 @@ fn other_object<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Op
 /// Adds the resources with their orders: after everything that used to depend on them, and before
 /// everything that is refreshed because of them. The old object of a resource that names another
 /// one is deleted once the new one exists.
-fn extend(
+fn extend_catalog(
     admitted: &mut AdmittedBundle,
     removals: Vec<Deletion>,
     recorded: &BTreeMap<ResourceId, ResourceRecord>,
@@ -752,7 +763,9 @@ fn extend(
         // An account cannot go while a service runs under it.
         if has_claim(removal, |claim| claim.domain == Domain::User.as_str()) {
             let units = removals.iter().filter(|it| {
-                has_claim(it, |claim| claim.qualifier == REST || unit_at(&claim.key.0).is_some())
+                has_claim(it, |claim| {
+                    claim.qualifier == REST_QUALIFIER || unit_at(&claim.key.0).is_some()
+                })
             });
             orders.extend(units.map(|unit| (*unit, removal)));
         }
@@ -772,8 +785,8 @@ fn extend(
         }
     }
     for (first, later) in orders {
-        if !has_path(&catalog.edges, &first.id, &later.id)
-            && !has_path(&catalog.edges, &later.id, &first.id)
+        if !is_reachable(&catalog.edges, &first.id, &later.id)
+            && !is_reachable(&catalog.edges, &later.id, &first.id)
         {
             let (prerequisite, dependent, source) =
                 (first.id.clone(), later.id.clone(), first.source.clone());

@@ -10,7 +10,8 @@ use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::{Module, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
-    Catalog, CatalogState, Claim, DIRECTORY, PERMISSIONS, REST, Resource,
+    Catalog, CatalogState, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER,
+    Resource,
 };
 use runtime_model::description::ABSENT;
 use runtime_model::digest::AssetDigest;
@@ -31,7 +32,7 @@ pub(crate) type ClaimsOf = BTreeMap<ResourceId, Vec<Claim>>;
 
 /// Returns the resources that name another object than in the last run. Each has a new address for
 /// the old object: `file.site["/srv/old"]`.
-pub(crate) fn moved(
+pub(crate) fn moved_resources(
     admitted: &AdmittedBundle,
     own: &ClaimsOf,
     is_deletable: impl Fn(&ResourceId) -> bool,
@@ -55,7 +56,7 @@ pub(crate) fn moved(
             && (&held.key, &held.qualifier) != (&claim.key, &claim.qualifier)
             && !own[id].iter().filter(is_part).any(is_shared);
         let can_delete = admitted.modules.get(&id.type_name)?.module.description().can_delete();
-        (is_other && can_delete && is_deletable(id)).then(|| address(id, held))?
+        (is_other && can_delete && is_deletable(id)).then(|| old_object_address(id, held))?
     };
     let resources = admitted.catalog.resources.iter();
     resources.filter_map(|resource| Some((resource.id.clone(), old_address(resource)?))).collect()
@@ -101,7 +102,7 @@ pub(crate) fn heirs(
 
 /// Returns the resources that name their object differently than in the last run, and whose type
 /// has a rule for that: it is the same object, or the resource replaces it.
-pub(crate) fn left_to_rules(
+pub(crate) fn renames_left_to_rules(
     admitted: &AdmittedBundle,
     view: &StateView,
     own: impl Fn() -> Result<ClaimsOf, NodeError>,
@@ -169,7 +170,7 @@ fn with_literals(mut last: Json, state: &CatalogState) -> Json {
 
 /// Returns the address for the old object of `id`. A name that is too long is replaced by its
 /// digest.
-fn address(id: &ResourceId, held: &Claim) -> Option<ResourceId> {
+fn old_object_address(id: &ResourceId, held: &Claim) -> Option<ResourceId> {
     let (group, key) = id.split_key().unwrap_or_else(|| (id.clone(), String::new()));
     let key = format!("{key} {} {}", held.key, held.qualifier);
     group
@@ -203,7 +204,7 @@ pub(crate) fn declared_claims(admitted: &AdmittedBundle, node: &Node) -> BTreeSe
 pub(crate) fn content_claims(resource: &Resource) -> impl Iterator<Item = &Claim> {
     let has_no_content = LazyCell::new(|| Properties::of(resource).has_no_content());
     resource.all_claims().filter(move |claim| match claim.qualifier.as_str() {
-        REST | PERMISSIONS | DIRECTORY => false,
+        REST_QUALIFIER | PERMISSIONS_QUALIFIER | DIRECTORY_QUALIFIER => false,
         "" => claim.domain != PATH || !*has_no_content,
         _ => true,
     })
@@ -254,8 +255,9 @@ pub(crate) fn dropped_parts(
             let is_held = with_real_paths(node, &claims).iter().all(|claim| held.contains(claim));
             let is_dropped =
                 is_held && claims.iter().all(|claim| created.contains(claim) && !is_used(claim));
-            let Some(address) =
-                own_claim(id, &claims).filter(|_| is_dropped).and_then(|claim| address(id, claim))
+            let Some(address) = own_claim(id, &claims)
+                .filter(|_| is_dropped)
+                .and_then(|claim| old_object_address(id, claim))
             else {
                 continue;
             };

@@ -19,7 +19,7 @@ use crate::context::RunContext;
 use crate::error::NodeError;
 
 /// Directory in the state directory. Each file has the digest of its component as name.
-const DIRECTORY: &str = "modules";
+const MODULES_DIRECTORY: &str = "modules";
 
 /// Adds the stored modules of the types that the bundle no longer has, as far as the policy allows
 /// them.
@@ -29,12 +29,12 @@ pub(crate) fn load(
     context: &RunContext,
     state: &Path,
 ) -> Result<(), NodeError> {
-    if !state.join(DIRECTORY).exists() {
+    if !state.join(MODULES_DIRECTORY).exists() {
         return Ok(());
     }
     for (id, digest) in view.deleting_components(&admitted.catalog.owner)? {
         if !admitted.modules.contains_key(&id.type_name)
-            && let Ok(bytes) = fs::read(state.join(DIRECTORY).join(digest.hex()))
+            && let Ok(bytes) = fs::read(state.join(MODULES_DIRECTORY).join(digest.hex()))
             && ComponentDigest::of(&bytes) == digest
             && let Some(module) =
                 admission::stored_module(&id.type_name, &bytes, &context.policy, &context.engine)
@@ -59,7 +59,7 @@ pub(crate) fn store(
         .filter(|resource| resource.removed == Removed::Delete && !resource.is_removal);
     let digests: BTreeSet<ComponentDigest> =
         deleting.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
-    let directory = state.join(DIRECTORY);
+    let directory = state.join(MODULES_DIRECTORY);
     for digest in digests.into_iter().filter(|digest| builtins.with_digest(digest).is_none()) {
         let path = directory.join(digest.hex());
         if path.exists() {
@@ -81,7 +81,7 @@ pub(crate) fn store(
 
 /// Removes the modules that no record names.
 pub(crate) fn prune(view: &StateView, state: &Path) -> Result<(), NodeError> {
-    for entry in fs::read_dir(state.join(DIRECTORY)).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(state.join(MODULES_DIRECTORY)).into_iter().flatten().flatten() {
         if !view.names_component(&entry.file_name().to_string_lossy())? {
             fs::remove_file(entry.path()).map_err(failed("remove", &entry.path()))?;
         }

@@ -15,14 +15,14 @@ use crate::error::NodeError;
 use crate::removals::old_objects::content_claims;
 
 /// Maximum number of resources that have their own note.
-const MAX_NAMED: usize = 20;
+const MAX_INDIVIDUAL_NOTES: usize = 20;
 
 /// Returns the open refreshes. Closes those whose subscriber is no longer declared.
 pub(crate) fn open_obligations(
     store: &mut Store,
     admitted: &AdmittedBundle,
 ) -> Result<Vec<OpenObligation>, NodeError> {
-    let declared = declared(admitted);
+    let declared = declared_ids(admitted);
     let open = store.view().open_obligations(&admitted.catalog.owner)?;
     let (open, gone): (Vec<_>, Vec<_>) =
         open.into_iter().partition(|owed| declared.contains(&owed.subscriber));
@@ -39,7 +39,7 @@ pub(crate) fn forget(
     recorded: &mut BTreeMap<ResourceId, ResourceRecord>,
     retained: &BTreeSet<ResourceId>,
 ) -> Result<(), NodeError> {
-    let mut declared = declared(admitted);
+    let mut declared = declared_ids(admitted);
     declared.extend(retained);
     let gone: Vec<ResourceId> =
         recorded.keys().filter(|id| !declared.contains(id)).cloned().collect();
@@ -47,16 +47,16 @@ pub(crate) fn forget(
     if gone.is_empty() { Ok(()) } else { Ok(store.forget(&admitted.catalog.owner, &gone)?) }
 }
 
-fn declared(admitted: &AdmittedBundle) -> BTreeSet<&ResourceId> {
+fn declared_ids(admitted: &AdmittedBundle) -> BTreeSet<&ResourceId> {
     admitted.catalog.resources.iter().map(|resource| &resource.id).collect()
 }
 
 /// Returns a report for each resource that is no longer declared but has an interrupted change.
-pub(crate) fn unresolved(
+pub(crate) fn unresolved_reports(
     admitted: &AdmittedBundle,
     unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
 ) -> Vec<ResourceReport> {
-    let declared = declared(admitted);
+    let declared = declared_ids(admitted);
     let left = unresolved.iter().filter(|(id, _)| !declared.contains(id));
     left.map(|(id, why)| ResourceReport {
         outcome: Outcome::Unresolved,
@@ -81,7 +81,7 @@ pub(crate) fn notes(
     let claims: BTreeSet<&Claim> =
         admitted.catalog.resources.iter().flat_map(Resource::all_claims).collect();
     let managed: BTreeSet<_> = claims.iter().map(|claim| (&claim.domain, &claim.key)).collect();
-    let declared = declared(admitted);
+    let declared = declared_ids(admitted);
     let (mut objects, mut same): (BTreeMap<ResourceId, Claim>, BTreeSet<ResourceId>) =
         Default::default();
     let mut parts: BTreeMap<(ResourceId, String), Claim> = BTreeMap::new();
@@ -139,7 +139,7 @@ pub(crate) fn notes(
             }
         } else if objects
             .get(&resource)
-            .is_none_or(|other| rank(&resource, &claim) < rank(&resource, other))
+            .is_none_or(|other| claim_rank(&resource, &claim) < claim_rank(&resource, other))
         {
             objects.insert(resource, claim);
         }
@@ -218,9 +218,11 @@ fn is_dropped_file(
 
 /// Returns a note for each object. The last one has the hint.
 fn kept_notes(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
-    let more = objects.len().saturating_sub(MAX_NAMED);
-    let named =
-        objects.into_iter().take(MAX_NAMED).chain((more > 0).then(|| format!("{more} more")));
+    let more = objects.len().saturating_sub(MAX_INDIVIDUAL_NOTES);
+    let named = objects
+        .into_iter()
+        .take(MAX_INDIVIDUAL_NOTES)
+        .chain((more > 0).then(|| format!("{more} more")));
     let note = |object| Note {
         severity: Severity::Info,
         message: format!("no longer declared: {object}, kept"),
@@ -239,11 +241,11 @@ pub(crate) fn own_claim<'c>(
     resource: &ResourceId,
     claims: impl IntoIterator<Item = &'c Claim>,
 ) -> Option<&'c Claim> {
-    claims.into_iter().min_by_key(|claim| rank(resource, claim))
+    claims.into_iter().min_by_key(|claim| claim_rank(resource, claim))
 }
 
 /// Ranks the claims of a resource. The claim on its own object is the lowest.
-fn rank(resource: &ResourceId, claim: &Claim) -> (bool, bool, bool, usize) {
+fn claim_rank(resource: &ResourceId, claim: &Claim) -> (bool, bool, bool, usize) {
     (
         claim.domain != resource.type_name.as_str(),
         claim.domain != PATH,

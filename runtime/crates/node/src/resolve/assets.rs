@@ -43,15 +43,15 @@ impl RunAssets {
     }
 }
 
-fn asset(digest: &Digest) -> AssetDigest {
+fn to_asset_digest(digest: &Digest) -> AssetDigest {
     AssetDigest::from_bytes(digest.0)
 }
 
 impl AssetSource for RunAssets {
     fn size(&self, digest: &Digest) -> Option<u64> {
-        match self.node_asset(asset(digest)) {
+        match self.node_asset(to_asset_digest(digest)) {
             Some(bytes) => Some(bytes.len() as u64),
-            None => self.bundle.asset_size(asset(digest)).ok(),
+            None => self.bundle.asset_size(to_asset_digest(digest)).ok(),
         }
     }
 
@@ -64,12 +64,12 @@ impl AssetSource for RunAssets {
     }
 
     fn open(&self, digest: &Digest) -> io::Result<Box<dyn Read + Send>> {
-        if let Some(bytes) = self.node_asset(asset(digest)) {
+        if let Some(bytes) = self.node_asset(to_asset_digest(digest)) {
             return Ok(Box::new(Cursor::new(bytes)));
         }
         let reader = self
             .bundle
-            .asset_reader(asset(digest))
+            .asset_reader(to_asset_digest(digest))
             .map_err(|error| io::Error::new(io::ErrorKind::NotFound, error))?;
         Ok(Box::new(reader))
     }

@@ -37,8 +37,8 @@ pub(super) struct NodeValues {
     /// Exports being read, outermost first.
     reading: RefCell<Vec<String>>,
     /// First output that was read but is not known.
-    pub(super) unread: RefCell<Option<UnknownOutput>>,
-    /// Number of outputs that were [assumed](super::Outputs::assume). `None` if none may be.
+    pub(super) first_unknown_output: RefCell<Option<UnknownOutput>>,
+    /// Number of outputs that were assumed. `None` if none may be.
     assumed: Cell<Option<usize>>,
     pub(super) inputs: RefCell<EvaluatedInputs>,
 }
@@ -49,7 +49,7 @@ impl NodeValues {
             sources: Arc::clone(sources),
             resolving: RefCell::default(),
             reading: RefCell::default(),
-            unread: RefCell::default(),
+            first_unknown_output: RefCell::default(),
             assumed: Cell::new(None),
             inputs: RefCell::default(),
         }
@@ -80,7 +80,7 @@ impl NodeValues {
         }
         read.map_err(|unread| {
             let message = unread.message();
-            self.unread.borrow_mut().get_or_insert(unread);
+            self.first_unknown_output.borrow_mut().get_or_insert(unread);
             message
         })
     }
@@ -144,9 +144,9 @@ impl NodeScope for AttributeScope {
         self.0.reading.borrow_mut().pop();
         let json = match read {
             Ok(_) if parameters.has_failed() => {
-                return Err(parameters.explain(DefinitionError::Parameter).message);
+                return Err(parameters.to_resolve_error(DefinitionError::Parameter).message);
             }
-            read => read.map_err(|error| parameters.explain(error).message)?,
+            read => read.map_err(|error| parameters.to_resolve_error(error).message)?,
         };
         let value = slots::reveal(&json, &parameters.slots());
         let value = value.map_err(|error| format!("cannot read `{id}.{attribute}`: {error}"))?;
@@ -197,7 +197,7 @@ impl DeferredAttributes {
         Self { options: Some(provider), ..Self::new(node, id) }
     }
 
-    fn of(&self, block: Option<usize>) -> Self {
+    fn for_block(&self, block: Option<usize>) -> Self {
         let (node, reads) = (Rc::clone(&self.node), Rc::clone(&self.reads));
         Self { node, id: self.id.clone(), block, options: None, known: RefCell::default(), reads }
     }
@@ -244,7 +244,7 @@ impl DeferredAttributes {
                 Some(named.nth(*index).ok_or_else(unknown)?.0)
             }
         };
-        self.of(block).read(path.name.as_deref().ok_or_else(unknown)?)
+        self.for_block(block).read(path.name.as_deref().ok_or_else(unknown)?)
     }
 
     fn blocks(&self) -> &[DeferredBlock] {
@@ -375,7 +375,7 @@ impl DeferredAttributes {
 
     /// Converts the error of a definition. After a failed read, the message is the reason of that
     /// failure.
-    pub(super) fn explain(&self, error: DefinitionError) -> ResolveError {
+    pub(super) fn to_resolve_error(&self, error: DefinitionError) -> ResolveError {
         match error {
             DefinitionError::Parameter => {
                 let why = self.reads.failure.borrow_mut().take();
@@ -413,7 +413,7 @@ impl Parameters for DeferredAttributes {
             self.blocks().iter().enumerate().filter(|(_, child_block)| child_block.name == block);
         let child = |(index, child_block): (usize, &DeferredBlock)| ChildBlock {
             label: child_block.label.clone(),
-            parameters: Rc::new(self.of(Some(index))),
+            parameters: Rc::new(self.for_block(Some(index))),
         };
         Ok(named.map(child).collect())
     }

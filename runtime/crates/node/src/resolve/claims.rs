@@ -9,7 +9,9 @@ use std::sync::{Arc, OnceLock};
 
 use host_functions::Node;
 use host_functions::tree::{ObjectHolder, PathClaims};
-use runtime_model::catalog::{Catalog, Claim, DIRECTORY, PERMISSIONS, REST};
+use runtime_model::catalog::{
+    Catalog, Claim, DIRECTORY_QUALIFIER, PERMISSIONS_QUALIFIER, REST_QUALIFIER,
+};
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 use runtime_model::properties::{OWNERSHIP, Properties};
@@ -20,7 +22,7 @@ use super::NodeResource;
 use crate::admission::{AdmittedBundle, AdmittedModule};
 
 /// Suffix of a claim on a tree.
-const TREE: &[u8] = b"/**";
+const TREE_SUFFIX: &[u8] = b"/**";
 
 /// Directories of claims, each with its real path if symbolic links lead elsewhere.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -30,11 +32,11 @@ impl RealDirectories {
     /// Adds claims on the real paths to the claims of a resource.
     pub fn add_claims(&mut self, node: &Node, claims: &mut Vec<Claim>) {
         let mut real_claim = |claim: &Claim| {
-            let (directory, rest) = split(claim, claims)?;
+            let (directory, rest) = split_claim_path(claim, claims)?;
             let real = self
                 .0
                 .entry(directory.to_vec())
-                .or_insert_with(|| linked(node, directory))
+                .or_insert_with(|| real_path_if_different(node, directory))
                 .as_deref()?;
             let key = Key([real.strip_suffix(b"/").unwrap_or(real), rest].concat());
             Some(Claim { key, ..claim.clone() }).filter(|real| real.key != claim.key)
@@ -49,12 +51,12 @@ impl RealDirectories {
 
     /// Returns true if each directory still has the same real path.
     pub fn are_current(&self, node: &Node) -> bool {
-        self.0.iter().all(|(directory, real)| linked(node, directory) == *real)
+        self.0.iter().all(|(directory, real)| real_path_if_different(node, directory) == *real)
     }
 }
 
 /// Returns the real path of a directory, if it is another one.
-fn linked(node: &Node, directory: &[u8]) -> Option<Vec<u8>> {
+fn real_path_if_different(node: &Node, directory: &[u8]) -> Option<Vec<u8>> {
     node.real_directory(if directory.is_empty() { b"/" } else { directory })
         .filter(|real| real != directory)
 }
@@ -62,11 +64,11 @@ fn linked(node: &Node, directory: &[u8]) -> Option<Vec<u8>> {
 /// Splits the path of a claim into the directory whose links are resolved, and the rest: a name,
 /// or the suffix of a tree. A link at the top of a tree is not resolved if `claims` contains the
 /// link itself.
-fn split<'c>(claim: &'c Claim, claims: &[Claim]) -> Option<(&'c [u8], &'c [u8])> {
+fn split_claim_path<'c>(claim: &'c Claim, claims: &[Claim]) -> Option<(&'c [u8], &'c [u8])> {
     let path = claim.key.0.as_slice();
     let is_claimed =
         |top: &&[u8]| claims.iter().any(|other| other.domain == "path" && other.key.0 == *top);
-    let object = path.strip_suffix(TREE).filter(is_claimed).unwrap_or(path);
+    let object = path.strip_suffix(TREE_SUFFIX).filter(is_claimed).unwrap_or(path);
     let slash = object.iter().rposition(|byte| *byte == b'/').filter(|_| claim.domain == "path")?;
     Some(path.split_at(slash))
 }
@@ -77,7 +79,7 @@ fn split<'c>(claim: &'c Claim, claims: &[Claim]) -> Option<(&'c [u8], &'c [u8])>
 pub(super) struct CatalogClaims {
     catalog: Arc<Catalog>,
     /// True for each resource that takes its claims, in the order of the catalog.
-    takes: Vec<bool>,
+    takes_claims: Vec<bool>,
     by_path: OnceLock<BTreeMap<Vec<u8>, Vec<ClaimEntry>>>,
     properties: Vec<OnceLock<Properties>>,
     /// For owner, group and mode, whether a type has that attribute.
@@ -99,7 +101,7 @@ impl CatalogClaims {
             }
             NodeResource::Resolved(_) | NodeResource::Deferred(_) => true,
         };
-        let (takes, properties) =
+        let (takes_claims, properties) =
             resources.iter().map(|resource| (takes(resource), OnceLock::new())).unzip();
         let has = |module: &AdmittedModule, name| {
             module.module.description().attributes.iter().any(|attribute| attribute.name == name)
@@ -109,7 +111,7 @@ impl CatalogClaims {
         });
         Self {
             catalog: Arc::clone(&admitted.catalog),
-            takes,
+            takes_claims,
             by_path: OnceLock::new(),
             properties,
             attributes: attributes.collect(),
@@ -123,8 +125,12 @@ impl CatalogClaims {
     fn by_path(&self) -> &BTreeMap<Vec<u8>, Vec<ClaimEntry>> {
         self.by_path.get_or_init(|| {
             let mut by_path = BTreeMap::<_, Vec<ClaimEntry>>::new();
-            for (index, resource) in
-                self.catalog.resources.iter().enumerate().filter(|(index, _)| self.takes[*index])
+            for (index, resource) in self
+                .catalog
+                .resources
+                .iter()
+                .enumerate()
+                .filter(|(index, _)| self.takes_claims[*index])
             {
                 for Claim { key, qualifier, .. } in
                     resource.all_claims().filter(|claim| claim.domain == "path")
@@ -133,7 +139,8 @@ impl CatalogClaims {
                         .entry(key.0.clone())
                         .or_default()
                         .push(ClaimEntry { index, qualifier: qualifier.clone() });
-                    let Some(directory) = key.0.strip_suffix(b"**").filter(|_| qualifier == REST)
+                    let Some(directory) =
+                        key.0.strip_suffix(b"**").filter(|_| qualifier == REST_QUALIFIER)
                     else {
                         continue;
                     };
@@ -152,10 +159,13 @@ impl CatalogClaims {
 
     /// Returns the entries on `path` and then those on the trees around it, nearest first, each
     /// with its key.
-    fn around<'c>(&'c self, path: &'c [u8]) -> impl Iterator<Item = (&'c [u8], &'c ClaimEntry)> {
+    fn entries_covering<'c>(
+        &'c self,
+        path: &'c [u8],
+    ) -> impl Iterator<Item = (&'c [u8], &'c ClaimEntry)> {
         let slashes = path.iter().enumerate().rev().filter(|(_, byte)| **byte == b'/');
         let keys = std::iter::once(path.to_vec())
-            .chain(slashes.map(|(slash, _)| [&path[..slash], TREE].concat()));
+            .chain(slashes.map(|(slash, _)| [&path[..slash], TREE_SUFFIX].concat()));
         let found = keys.filter_map(|key| self.by_path().get_key_value(&key));
         found.flat_map(|(key, entries)| entries.iter().map(move |entry| (key.as_slice(), entry)))
     }
@@ -167,7 +177,9 @@ impl CatalogClaims {
 
 impl PathClaims for CatalogClaims {
     fn other_holder(&self, path: &[u8], resource: &str) -> Option<ObjectHolder> {
-        let holders = self.around(path).filter(|(_, entry)| entry.qualifier != PERMISSIONS);
+        let holders = self
+            .entries_covering(path)
+            .filter(|(_, entry)| entry.qualifier != PERMISSIONS_QUALIFIER);
         holders
             .map(|(key, entry)| ObjectHolder { resource: self.address(entry), path: key.to_vec() })
             .find(|holder| holder.resource != resource)
@@ -181,20 +193,23 @@ impl PathClaims for CatalogClaims {
     ) -> Option<[bool; 3]> {
         let own = self
             .by_path()
-            .get(&[directory, TREE].concat())?
+            .get(&[directory, TREE_SUFFIX].concat())?
             .iter()
             .find(|entry| self.address(entry) == resource)?;
         let mut declared = None;
-        for (key, entry) in self.around(path).filter(|(_, entry)| entry.index != own.index) {
-            let (theirs, is_tree) = (self.properties(entry.index), key.ends_with(TREE));
-            let is_nearer = key.strip_suffix(TREE).unwrap_or(key).len() > directory.len();
+        for (key, entry) in
+            self.entries_covering(path).filter(|(_, entry)| entry.index != own.index)
+        {
+            let (theirs, is_tree) = (self.properties(entry.index), key.ends_with(TREE_SUFFIX));
+            let is_nearer = key.strip_suffix(TREE_SUFFIX).unwrap_or(key).len() > directory.len();
             // An archive leaves to `permissions` what it does not declare itself.
-            let fills_in =
-                is_tree && entry.qualifier == PERMISSIONS && own.qualifier != PERMISSIONS;
+            let fills_in = is_tree
+                && entry.qualifier == PERMISSIONS_QUALIFIER
+                && own.qualifier != PERMISSIONS_QUALIFIER;
             let is_specific = match entry.qualifier.as_str() {
-                DIRECTORY => false,
-                REST => is_nearer && theirs.files.is_none(),
-                PERMISSIONS => is_nearer,
+                DIRECTORY_QUALIFIER => false,
+                REST_QUALIFIER => is_nearer && theirs.files.is_none(),
+                PERMISSIONS_QUALIFIER => is_nearer,
                 _ => true,
             };
             if is_specific || fills_in {

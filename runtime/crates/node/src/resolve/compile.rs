@@ -25,7 +25,7 @@ use super::error::ResolveError;
 /// Compiles the attributes of a resource, or the options of its provider. Adds inline content to
 /// `node_assets`. `sources` are the files in the bundle, by the path of the attribute that names
 /// them.
-pub(super) fn compile_here<D: Definition>(
+pub(super) fn compile_on_node<D: Definition>(
     definition: &D,
     id: &ResourceId,
     attributes: &Rc<DeferredAttributes>,
@@ -69,7 +69,7 @@ impl CompileContext for NodeCompileContext<'_> {
     }
 
     fn failed(&self, error: DefinitionError) -> ResolveError {
-        self.attributes.explain(error)
+        self.attributes.to_resolve_error(error)
     }
 
     fn broken(&self, what: String) -> ResolveError {

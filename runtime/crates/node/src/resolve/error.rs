@@ -17,7 +17,7 @@ impl ResolveError {
 
     /// Creates an error for a component that gives another result here than on the controller.
     pub(super) fn refused(message: impl Into<String>) -> Self {
-        Self::failed(message).with(
+        Self::failed(message).with_outcome_and_hint(
             Outcome::Refused,
             "compile the manifest with `--target` and the facts of this node",
         )
@@ -27,7 +27,7 @@ impl ResolveError {
         Self { outcome: Outcome::Refused, message: refusal.reason.clone(), hint: refusal.hint() }
     }
 
-    pub(super) fn with(self, outcome: Outcome, hint: impl Into<String>) -> Self {
+    pub(super) fn with_outcome_and_hint(self, outcome: Outcome, hint: impl Into<String>) -> Self {
         Self { outcome, hint: Some(hint.into()), ..self }
     }
 

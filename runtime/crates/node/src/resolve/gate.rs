@@ -14,15 +14,18 @@ use super::attributes::{AttributeScope, NodeValues};
 ///
 /// # Errors
 /// Returns a message if a condition cannot be evaluated, is sensitive, or is not a boolean.
-pub(super) fn closed(resource: &Resource, node: &Rc<NodeValues>) -> Result<Option<String>, String> {
+pub(super) fn closed_reason(
+    resource: &Resource,
+    node: &Rc<NodeValues>,
+) -> Result<Option<String>, String> {
     let Some(control) = &resource.control else { return Ok(None) };
     if let Some(condition) = &control.if_
-        && !holds("if", condition, node)?
+        && !evaluate_condition("if", condition, node)?
     {
         return Ok(Some("`control { if }` is false on this node".into()));
     }
     if let Some(condition) = &control.unless
-        && holds("unless", condition, node)?
+        && evaluate_condition("unless", condition, node)?
     {
         return Ok(Some("`control { unless }` is true on this node".into()));
     }
@@ -30,7 +33,7 @@ pub(super) fn closed(resource: &Resource, node: &Rc<NodeValues>) -> Result<Optio
 }
 
 /// Returns the report of a resource whose gate is closed.
-pub(super) fn skipped(resource: &Resource, reason: String) -> Box<ResourceReport> {
+pub(super) fn skipped_report(resource: &Resource, reason: String) -> Box<ResourceReport> {
     Box::new(ResourceReport {
         outcome: Outcome::Skipped,
         action: Action::Skip,
@@ -39,7 +42,11 @@ pub(super) fn skipped(resource: &Resource, reason: String) -> Box<ResourceReport
     })
 }
 
-fn holds(word: &str, condition: &Expression, node: &Rc<NodeValues>) -> Result<bool, String> {
+fn evaluate_condition(
+    word: &str,
+    condition: &Expression,
+    node: &Rc<NodeValues>,
+) -> Result<bool, String> {
     match evaluate_on_node(condition, &AttributeScope(Rc::clone(node))) {
         Ok(evaluated) if evaluated.sensitive => Err(format!(
             "`control {{ {word} }}` cannot depend on a sensitive value ({})",

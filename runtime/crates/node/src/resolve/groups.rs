@@ -89,17 +89,17 @@ impl TypeGroups {
     }
 
     /// Returns true if the module has reported that its claims never depend on the node.
-    pub(super) fn has_no_safety(&self, type_name: &TypeName) -> bool {
+    pub(super) fn lacks_safety_inspection(&self, type_name: &TypeName) -> bool {
         self.unsupported_types().0.contains(type_name)
     }
 
     /// Returns the capabilities that the node offers to the type, if they were requested before.
-    pub(super) fn offered(&self, type_name: &TypeName) -> Option<Arc<Vec<String>>> {
+    pub(super) fn offered_capabilities(&self, type_name: &TypeName) -> Option<Arc<Vec<String>>> {
         self.offered.lock().unwrap_or_else(PoisonError::into_inner).get(type_name).cloned()
     }
 
     /// Stores the capabilities that the node offers to the type.
-    pub(super) fn note_offered(
+    pub(super) fn note_offered_capabilities(
         &self,
         type_name: &TypeName,
         offered: Vec<String>,

@@ -63,7 +63,7 @@ impl<'a> Inspection<'a> {
         for planned in resources.iter_mut() {
             let NodeResource::Resolved(resolved) = planned else { continue };
             let type_name = &resolved.id().type_name;
-            if self.groups.has_no_safety(type_name) || types.insert(type_name.clone()) {
+            if self.groups.lacks_safety_inspection(type_name) || types.insert(type_name.clone()) {
                 inspect(planned);
             } else {
                 others.push(planned);
@@ -92,7 +92,7 @@ impl<'a> Inspection<'a> {
         resolved: &mut ResolvedResource,
     ) -> Result<(), Box<ResourceReport>> {
         let safety = self.safety(resolved).await.map_err(|failure| failure.to_report(resolved))?;
-        if let Some(claim) = resolved.not_held(safety.claims.clone()).first() {
+        if let Some(claim) = resolved.claims_not_held(safety.claims.clone()).first() {
             return Err(InspectionFailure::undeclared(claim).to_report(resolved));
         }
         resolved.set_safety(safety);
@@ -115,7 +115,7 @@ impl<'a> Inspection<'a> {
         resolved: &ResolvedResource,
     ) -> Result<NodeFootprint, InspectionFailure> {
         self.check_capabilities(resolved).await?;
-        if self.groups.has_no_safety(&resolved.id().type_name) {
+        if self.groups.lacks_safety_inspection(&resolved.id().type_name) {
             return Ok(NodeFootprint::default());
         }
         let mut attempt = self.attempt(resolved).await?;
@@ -131,12 +131,15 @@ impl<'a> Inspection<'a> {
         resolved: &ResolvedResource,
     ) -> Result<(), InspectionFailure> {
         let type_name = &resolved.id().type_name;
-        let offered = match self.groups.offered(type_name) {
+        let offered = match self.groups.offered_capabilities(type_name) {
             Some(offered) => offered,
             None => {
                 let mut attempt = self.attempt(resolved).await?;
                 let offered = attempt.capabilities().await;
-                self.groups.note_offered(type_name, self.finish(resolved, offered, &mut attempt)?)
+                self.groups.note_offered_capabilities(
+                    type_name,
+                    self.finish(resolved, offered, &mut attempt)?,
+                )
             }
         };
         match resolved.capabilities().iter().find(|needed| {

@@ -38,7 +38,7 @@ use host_functions::Node;
 pub use inspect::InspectionTraces;
 pub use outputs::{AvailableOutputs, RunOutputs};
 pub use provider::ResolvedProvider;
-pub use removal::{TypeModules, denial, is_of_configuration, listed_parts, removal};
+pub use removal::{TypeModules, denial, is_configuration_slot, listed_parts, removal};
 pub use resolved::ResolvedResource;
 use resource::ResolveFailure;
 use runtime_engine::declaration::providers::NodeIdentity;
@@ -101,7 +101,7 @@ pub fn resolve(
         let mut resolved: Vec<_> = all
             .map(|index| resource::resolve(NodeValues::new(&sources), index, &mut node_assets))
             .collect();
-        removal::configure(&mut resolved, &secrets);
+        removal::refresh_credentials(&mut resolved, &secrets);
         resolved
     });
     let assets = Arc::new(RunAssets::new(admitted.bundle.clone(), node_assets, secrets));

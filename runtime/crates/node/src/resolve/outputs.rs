@@ -25,7 +25,7 @@ pub enum AvailableOutputs {
     /// The resource was skipped, and no earlier run recorded its outputs.
     Skipped,
     /// The module returned no outputs, and no earlier run recorded any.
-    Silent,
+    NoneReturned,
 }
 
 /// Outputs of one run, as they become known. Clones share the same data.
@@ -56,13 +56,15 @@ impl RunOutputs {
         let available = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned();
         let unread = |why| UnknownOutput { resource: id.clone(), output: output.name.clone(), why };
         let json = match available.as_deref() {
-            None => return Err(unread(UnknownReason::NotYet)),
+            None => return Err(unread(UnknownReason::NotFinished)),
             Some(AvailableOutputs::WouldChange { lasting, .. }) => lasting
                 .as_ref()
                 .and_then(|lasting| lasting.get(&output.name))
                 .ok_or_else(|| unread(UnknownReason::WouldChange))?,
             Some(AvailableOutputs::Skipped) => return Err(unread(UnknownReason::Skipped)),
-            Some(AvailableOutputs::Silent) => return Err(unread(UnknownReason::Silent)),
+            Some(AvailableOutputs::NoneReturned) => {
+                return Err(unread(UnknownReason::NoneReturned));
+            }
             Some(AvailableOutputs::Known(outputs)) => {
                 outputs.get(&output.name).ok_or_else(|| unread(UnknownReason::NotRecorded))?
             }
@@ -87,10 +89,10 @@ pub(super) struct UnknownOutput {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum UnknownReason {
-    NotYet,
+    NotFinished,
     WouldChange,
     Skipped,
-    Silent,
+    NoneReturned,
     NotRecorded,
     OtherType,
 }
@@ -116,7 +118,7 @@ impl UnknownOutput {
             })
         };
         let failed = |outcome, message: String, hint: &str| {
-            ResolveError::failed(message).with(outcome, hint).report(resource)
+            ResolveError::failed(message).with_outcome_and_hint(outcome, hint).report(resource)
         };
         let again = "the outputs are recorded when the module changes the object";
         match why {
@@ -139,12 +141,12 @@ impl UnknownOutput {
                 );
                 ended(Outcome::Unmet, reason)
             }
-            UnknownReason::NotYet => failed(
+            UnknownReason::NotFinished => failed(
                 Outcome::Refused,
                 format!("reads {name}, but the bundle does not order `{read}` first"),
                 "compile the manifest again",
             ),
-            UnknownReason::Silent => failed(
+            UnknownReason::NoneReturned => failed(
                 Outcome::Failed,
                 format!(
                     "reads {name}, but `{read}` returned no outputs, and no earlier run recorded any"
@@ -203,14 +205,14 @@ mod tests {
         let id = |name: &str| format!("exec.{name}").parse::<ResourceId>().unwrap();
         let outputs = RunOutputs::default();
         outputs.note(id("a"), AvailableOutputs::Known(json!({"id": "x", "token": "t", "size": 1})));
-        outputs.note(id("b"), AvailableOutputs::Silent);
+        outputs.note(id("b"), AvailableOutputs::NoneReturned);
         let read = |name: &str, output: &Output| outputs.clone().read(&id(name), output);
         assert_eq!(read("a", &output("id", false)), Ok(Value::text("x").unwrap()));
         assert!(read("a", &output("token", true)).unwrap().marks().is_sensitive());
         assert_eq!(read("a", &output("size", false)).unwrap_err().why, UnknownReason::OtherType);
         assert_eq!(read("a", &output("more", false)).unwrap_err().why, UnknownReason::NotRecorded);
-        assert_eq!(read("b", &output("id", false)).unwrap_err().why, UnknownReason::Silent);
+        assert_eq!(read("b", &output("id", false)).unwrap_err().why, UnknownReason::NoneReturned);
         let early = read("c", &output("id", false)).unwrap_err();
-        assert!(early.why == UnknownReason::NotYet && early.message().contains("`exec.c.id`"));
+        assert!(early.why == UnknownReason::NotFinished && early.message().contains("`exec.c.id`"));
     }
 }

@@ -16,7 +16,7 @@ use runtime_model::ids::ResourceId;
 use crate::admission::{AdmittedModule, AdmittedProvider};
 
 /// Memory limit of an attempt if policy sets none, in bytes.
-const MEMORY_BYTES: usize = 64 << 20;
+const DEFAULT_MEMORY_LIMIT_BYTES: usize = 64 << 20;
 
 /// Returns the permissions that the host calls of `resource` are checked against.
 pub(super) fn of(
@@ -37,7 +37,7 @@ pub(crate) fn for_effects(
     let sensitivity = if semantics.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
     Permissions {
         resource: id.to_string(),
-        slots: id.slot_path(),
+        slot_prefix: id.slot_path(),
         module: ModuleLabel {
             name: id.type_name.to_string(),
             digest: admitted.module.digest().to_string(),
@@ -77,7 +77,7 @@ pub(super) fn of_provider(
     }
     Permissions {
         resource: id.to_string(),
-        slots: id.slot_path(),
+        slot_prefix: id.slot_path(),
         module: ModuleLabel {
             name: admitted.provider.module_name().to_string(),
             digest: admitted.provider.digest().to_string(),
@@ -99,11 +99,11 @@ pub(super) fn limits_of_provider(
 ) -> AttemptLimits {
     let granted = admitted.grant.limits;
     let deadline = granted.deadline.map_or(limits.deadline, |granted| limits.deadline.min(granted));
-    AttemptLimits { memory_bytes: memory(granted.memory), deadline }
+    AttemptLimits { memory_bytes: memory_limit_bytes(granted.memory), deadline }
 }
 
-fn memory(granted: Option<u64>) -> usize {
-    granted.map_or(MEMORY_BYTES, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX))
+fn memory_limit_bytes(granted: Option<u64>) -> usize {
+    granted.map_or(DEFAULT_MEMORY_LIMIT_BYTES, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX))
 }
 
 fn host_effect(effect: &Effect) -> PermittedEffect {
@@ -137,7 +137,7 @@ pub(crate) fn limits_for(admitted: &AdmittedModule, timeout_ms: u64) -> AttemptL
     let own = Duration::from_millis(timeout_ms);
     let granted = admitted.grant.limits;
     AttemptLimits {
-        memory_bytes: memory(granted.memory),
+        memory_bytes: memory_limit_bytes(granted.memory),
         deadline: granted.deadline.map_or(own, |granted| own.min(granted)),
     }
 }

@@ -25,7 +25,7 @@ use serde_json::Value as Json;
 use super::assets::NodeAssets;
 use super::attributes::{DeferredAttributes, NodeValues};
 use super::check_against_catalog::check_footprint;
-use super::compile::compile_here;
+use super::compile::compile_on_node;
 use super::error::ResolveError;
 use super::permissions;
 use super::resolved::ResolvedResource;
@@ -140,7 +140,7 @@ pub(super) fn resolve(
     let preference =
         ProviderPreference { forced: providers.forced.clone(), ..sources.preference(&resource.id) };
     let name = select(&resource.id.type_name, &candidates, &sources.identity, &preference);
-    let name = name.map_err(|why| unselected(resource, why))?;
+    let name = name.map_err(|why| selection_failure_report(resource, why))?;
     let options =
         resolve_options(node, resource, &name, &providers.candidates[&name], resolved, node_assets);
     options.map_err(|error| {
@@ -151,7 +151,10 @@ pub(super) fn resolve(
 }
 
 /// Returns the report of a resource for which no provider can be selected.
-fn unselected(resource: &Resource, why: ProviderSelectionError) -> Box<ResourceReport> {
+fn selection_failure_report(
+    resource: &Resource,
+    why: ProviderSelectionError,
+) -> Box<ResourceReport> {
     let error = ResolveError::failed(why.to_string());
     match &why {
         ProviderSelectionError::None(reason) => Box::new(ResourceReport {
@@ -163,11 +166,11 @@ fn unselected(resource: &Resource, why: ProviderSelectionError) -> Box<ResourceR
         ProviderSelectionError::Ambiguous { .. } => {
             let row = format!("provider \"{}\" {{\n  use = \"NAME\"\n}}", resource.id.type_name);
             let hint = format!("select one in the policy file:\n{row}");
-            error.with(Outcome::Failed, hint).report(resource)
+            error.with_outcome_and_hint(Outcome::Failed, hint).report(resource)
         }
         ProviderSelectionError::Forbidden(_) => {
             let hint = "remove `meta { provider }`, or allow the provider in the policy file";
-            error.with(Outcome::Refused, hint).report(resource)
+            error.with_outcome_and_hint(Outcome::Refused, hint).report(resource)
         }
     }
 }
@@ -203,7 +206,7 @@ fn resolve_options(
         }
         ProviderOptions::Compiled { options, semantics, added } => {
             let validated =
-                definition.validate(options).map_err(|error| attributes.explain(error))?;
+                definition.validate(options).map_err(|error| attributes.to_resolve_error(error))?;
             if validated.semantics != *semantics {
                 let message = "the provider interprets its options differently on this node than in the bundle";
                 return Err(ResolveError::refused(message));
@@ -212,7 +215,7 @@ fn resolve_options(
         }
         ProviderOptions::Deferred { sources, added, .. } => {
             let compiled =
-                compile_here(&definition, &resource.id, &attributes, sources, node_assets)?;
+                compile_on_node(&definition, &resource.id, &attributes, sources, node_assets)?;
             node.sources.secrets.store(&attributes.slots());
             (compiled.desired, compiled.validated, added)
         }

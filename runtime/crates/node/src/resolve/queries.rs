@@ -9,7 +9,7 @@ use runtime_model::node_query::NodeQuery;
 use serde_json::Value as Json;
 
 /// Maximum duration of reading the installed packages.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const PACKAGE_QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Answers of one run. Each question is asked once, before its first use, so that a run does not
 /// contradict itself.
@@ -53,7 +53,7 @@ impl QueryAnswers {
     fn read_packages(&self) -> Result<BTreeMap<String, String>, String> {
         let packages = self
             .node
-            .installed_packages(Instant::now() + TIMEOUT)
+            .installed_packages(Instant::now() + PACKAGE_QUERY_TIMEOUT)
             .map_err(|error| error.to_string())?;
         Ok(packages.into_iter().map(|package| (package.name, package.version)).collect())
     }

@@ -13,7 +13,7 @@ use runtime_model::catalog::{
     CatalogState, Claim, Effect, Footprint, ProviderCandidates, ProviderOptions, Removed, Resource,
     SourcePosition,
 };
-use runtime_model::description::CONFIGURATION;
+use runtime_model::description::CONFIGURATION_BLOCK;
 use runtime_model::desired_state::DesiredState;
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
 use runtime_model::secret::slot_of;
@@ -65,7 +65,7 @@ pub fn removal(
         Ok::<_, String>((desired, validated, provider.transpose()?, recorded))
     })?;
     let mut footprint = validated.footprint;
-    footprint.effects.extend(reads(recorded.effects, &footprint.effects));
+    footprint.effects.extend(additional_read_effects(recorded.effects, &footprint.effects));
     Ok(Resource {
         id: id.clone(),
         source: SourcePosition { file: String::new(), line: 1, column: 1 },
@@ -130,7 +130,7 @@ fn single_values(values: &Json) -> Vec<Json> {
 
 /// Returns the effects that are not in `known`, reduced to reading. The run needs them to compare
 /// the object with its last declaration.
-fn reads(mut effects: Vec<Effect>, known: &[Effect]) -> Vec<Effect> {
+fn additional_read_effects(mut effects: Vec<Effect>, known: &[Effect]) -> Vec<Effect> {
     let is_known = |effect: &Effect| {
         known.iter().any(|known| (&known.domain, &known.key) == (&effect.domain, &effect.key))
     };
@@ -160,7 +160,7 @@ fn with_provider(
 /// Returns the reason why policy does not let `resource` delete its object.
 pub fn denial(admitted: &AdmittedModule, resource: &Resource) -> Option<String> {
     let required = required_access::of_resource(resource).collect();
-    runtime_policy::outside(
+    runtime_policy::refuse_outside_grant(
         &resource.id.type_name,
         admitted.module.digest(),
         &required,
@@ -175,7 +175,7 @@ impl ResolvedResource {
     pub fn removal(&self, recorded: &ResourceRecord) -> Result<Self, String> {
         let inputs = with_credentials(
             recorded.inputs.json(),
-            &self.desired.json()[CONFIGURATION],
+            &self.desired.json()[CONFIGURATION_BLOCK],
             self.module().description(),
         );
         let recorded = ResourceRecord { inputs: canonical_json(&inputs)?, ..recorded.clone() };
@@ -194,18 +194,22 @@ impl ResolvedResource {
     /// server.
     fn with_credentials_of(&self, sibling: &Self, secrets: &RunSecrets) -> Option<Self> {
         let (description, own) = (self.module().description(), self.desired.json());
-        let current = sibling.desired.json().get(CONFIGURATION)?.clone();
-        let mut names =
-            description.attributes_of(Some(CONFIGURATION)).iter().map(|attribute| &attribute.name);
-        if names.any(|name| description.locates(name) && current[name] != own[CONFIGURATION][name])
-        {
+        let current = sibling.desired.json().get(CONFIGURATION_BLOCK)?.clone();
+        let mut names = description
+            .attributes_of(Some(CONFIGURATION_BLOCK))
+            .iter()
+            .map(|attribute| &attribute.name);
+        if names.any(|name| {
+            description.is_location_attribute(name)
+                && current[name] != own[CONFIGURATION_BLOCK][name]
+        }) {
             return None;
         }
         // A resource can use only its own slots.
         let mut text = current.to_string();
         for slot in &sibling.secrets {
             let (_, attribute) = slot.as_str().split_once('/')?;
-            if is_of_configuration(slot) {
+            if is_configuration_slot(slot) {
                 let copy = format!("{}/{attribute}", self.id().slot_path());
                 secrets.copy(slot, copy.parse().ok()?);
                 text = text.replace(slot.as_str(), &copy);
@@ -221,18 +225,19 @@ impl ResolvedResource {
 }
 
 /// Returns true for a slot in the block `configuration`.
-pub fn is_of_configuration(slot: &SecretSlot) -> bool {
-    let path = slot.as_str().split_once('/').and_then(|(_, path)| path.strip_prefix(CONFIGURATION));
+pub fn is_configuration_slot(slot: &SecretSlot) -> bool {
+    let path =
+        slot.as_str().split_once('/').and_then(|(_, path)| path.strip_prefix(CONFIGURATION_BLOCK));
     path.is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_'))
 }
 
 /// Gives each deletion the current credentials of its type. Requires a large stack.
-pub(super) fn configure(
+pub(super) fn refresh_credentials(
     resources: &mut [Result<Box<ResolvedResource>, ResolveFailure>],
     secrets: &RunSecrets,
 ) {
     let has_configuration = |it: &&mut Box<ResolvedResource>| {
-        it.provider.is_none() && it.module().description().block(CONFIGURATION).is_some()
+        it.provider.is_none() && it.module().description().block(CONFIGURATION_BLOCK).is_some()
     };
     let (deletions, declared): (Vec<_>, Vec<_>) =
         resources.iter_mut().flatten().filter(has_configuration).partition(|it| it.is_removal());

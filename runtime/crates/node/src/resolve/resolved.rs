@@ -127,7 +127,10 @@ impl ResolvedResource {
     /// Returns all claims: from the catalog, from the provider, and from the inspection of the
     /// node.
     pub fn claims(&self) -> impl Iterator<Item = &Claim> {
-        let provider = self.provider.as_ref().and_then(|provider| added(self.resource(), provider));
+        let provider = self
+            .provider
+            .as_ref()
+            .and_then(|provider| provider_footprint(self.resource(), provider));
         let safety = self.safety.iter().flat_map(|safety| &safety.claims);
         self.resource()
             .claims
@@ -219,7 +222,7 @@ impl ResolvedResource {
     }
 
     /// Returns those of `claims` that the resource does not hold yet.
-    pub fn not_held(&self, claims: Vec<Claim>) -> Vec<Claim> {
+    pub fn claims_not_held(&self, claims: Vec<Claim>) -> Vec<Claim> {
         claims.into_iter().filter(|claim| !self.claims().any(|own| own.covers(claim))).collect()
     }
 
@@ -241,7 +244,7 @@ impl ResolvedResource {
             .filter_map(RequiredAccess::of_claim)
             .filter(|access| !is_other_name(access))
             .collect();
-        runtime_policy::outside(
+        runtime_policy::refuse_outside_grant(
             &self.id().type_name,
             self.module().digest(),
             &required,
@@ -351,6 +354,9 @@ impl ResolvedResource {
 }
 
 /// Returns the claims, effects and paths that the selected provider adds to a resource.
-fn added<'r>(resource: &'r Resource, provider: &ResolvedProvider) -> Option<&'r Footprint> {
+fn provider_footprint<'r>(
+    resource: &'r Resource,
+    provider: &ResolvedProvider,
+) -> Option<&'r Footprint> {
     resource.providers.as_ref()?.candidates.get(provider.name())?.added()
 }

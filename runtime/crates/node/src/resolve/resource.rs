@@ -12,7 +12,7 @@ use runtime_model::report::ResourceReport;
 use super::assets::NodeAssets;
 use super::attributes::{DeferredAttributes, NodeValues};
 use super::check_against_catalog::check_state;
-use super::compile::compile_here;
+use super::compile::compile_on_node;
 use super::error::ResolveError;
 use super::outputs::UnknownOutput;
 use super::resolved::{EvaluatedInputs, ResolvedResource};
@@ -38,7 +38,7 @@ pub(super) fn resolve(
     let resolved = resolve_with(&node, index, node_assets);
     // An unknown output takes precedence, because the module may have misinterpreted the failed
     // read.
-    match node.unread.take() {
+    match node.first_unknown_output.take() {
         Some(unread) => Err(ResolveFailure::Deferred(unread)),
         None => resolved.map_err(ResolveFailure::Ended),
     }
@@ -50,10 +50,10 @@ fn resolve_with(
     node_assets: &mut NodeAssets,
 ) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
     let resource = &node.sources.catalog.resources[index];
-    if let Some(reason) = gate::closed(resource, node)
+    if let Some(reason) = gate::closed_reason(resource, node)
         .map_err(|message| ResolveError::failed(message).report(resource))?
     {
-        return Err(gate::skipped(resource, reason));
+        return Err(gate::skipped_report(resource, reason));
     }
     *node.resolving.borrow_mut() = Some(resource.id.clone());
     let (desired, semantics) = match &resource.state {
@@ -62,7 +62,7 @@ fn resolve_with(
             unreachable!("the catalog is checked: a skipped state has a closed gate")
         }
         CatalogState::Deferred { sources, .. } => {
-            let (desired, semantics) = compiled(node, resource, sources, node_assets)
+            let (desired, semantics) = compile_deferred(node, resource, sources, node_assets)
                 .map_err(|error| error.report(resource))?;
             (desired, Some(Box::new(semantics)))
         }
@@ -78,19 +78,24 @@ fn resolve_with(
 }
 
 /// Compiles the desired state of a deferred resource, and checks it against the catalog.
-fn compiled(
+fn compile_deferred(
     node: &Rc<NodeValues>,
     resource: &Resource,
     sources: &BTreeMap<String, AssetDigest>,
     node_assets: &mut NodeAssets,
 ) -> Result<(CanonicalJson, Semantics), ResolveError> {
     let attributes = Rc::new(DeferredAttributes::new(Rc::clone(node), resource.id.clone()));
-    let compiled =
-        compile_here(node.module(&resource.id), &resource.id, &attributes, sources, node_assets)?;
+    let compiled = compile_on_node(
+        node.module(&resource.id),
+        &resource.id,
+        &attributes,
+        sources,
+        node_assets,
+    )?;
     check_state(&node.sources, resource, &compiled).map_err(ResolveError::refused)?;
     let admitted = node.sources.module(&resource.id);
     let required = required_access::of_state(resource, &compiled.validated.semantics).collect();
-    if let Some(refusal) = runtime_policy::outside(
+    if let Some(refusal) = runtime_policy::refuse_outside_grant(
         &resource.id.type_name,
         admitted.module.digest(),
         &required,

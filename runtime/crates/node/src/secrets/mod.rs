@@ -22,13 +22,13 @@ use serde_json::Value as Json;
 use zeroize::Zeroizing;
 
 /// Maximum size of a secret, in bytes.
-pub const MAX_SECRET: u64 = 64 << 10;
+pub const MAX_SECRET_BYTES: u64 = 64 << 10;
 
 /// Maximum number of secrets whose text is searched for in outputs.
-const MAX_SECRETS: usize = 1_000;
+const MAX_MASKED_SECRETS: usize = 1_000;
 
 /// Permission bits that a secret and its directory must not have.
-const OTHERS: u32 = 0o077;
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
 
 /// Secrets of the node by name.
 pub type NodeSecrets = BTreeMap<SecretName, SecretValue>;
@@ -50,8 +50,8 @@ pub fn read(directory: &Path, names: &[SecretName]) -> Result<NodeSecrets, Secre
 /// Returns the text of every secret in `directory`, and each of its lines, because programs often
 /// print single lines. Ignores files that [`read`] would reject, and a missing directory.
 #[expect(clippy::disallowed_methods, reason = "lists the directory of secrets")]
-pub fn texts(directory: &Path) -> Vec<Zeroizing<String>> {
-    let names = std::fs::read_dir(directory).into_iter().flatten().take(MAX_SECRETS);
+pub fn texts_to_mask(directory: &Path) -> Vec<Zeroizing<String>> {
+    let names = std::fs::read_dir(directory).into_iter().flatten().take(MAX_MASKED_SECRETS);
     let names =
         names.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<SecretName>().ok());
     let values = names
@@ -80,7 +80,7 @@ fn open_directory(directory: &Path, first: &SecretName) -> Result<OwnedFd, Secre
     let opened = rustix::fs::open(directory, flags, Mode::empty()).map_err(failed)?;
     check_private(directory).map_err(|source| SecretError::Directory { source })?;
     let stat = rustix::fs::fstat(&opened).map_err(failed)?;
-    check(directory, &stat)?;
+    check_owner_and_mode(directory, &stat)?;
     Ok(opened)
 }
 
@@ -105,24 +105,24 @@ fn read_one(
     if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
         return Err(SecretError::NotAFile { path });
     }
-    check(&path, &stat)?;
+    check_owner_and_mode(&path, &stat)?;
     let mut bytes =
-        Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_SECRET).unwrap_or(0) + 1));
-    let read = File::from(file).take(MAX_SECRET + 1).read_to_end(&mut bytes);
+        Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_SECRET_BYTES).unwrap_or(0) + 1));
+    let read = File::from(file).take(MAX_SECRET_BYTES + 1).read_to_end(&mut bytes);
     read.map_err(|source| SecretError::Io { path: path.clone(), source })?;
-    if bytes.len() as u64 > MAX_SECRET {
-        return Err(SecretError::TooLarge { path, cap: MAX_SECRET });
+    if bytes.len() as u64 > MAX_SECRET_BYTES {
+        return Err(SecretError::TooLarge { path, cap: MAX_SECRET_BYTES });
     }
     let text = std::str::from_utf8(&bytes).map_err(|_| SecretError::NotText { path })?;
     Ok(SecretValue::of(&Json::String(text.strip_suffix('\n').unwrap_or(text).to_owned())))
 }
 
 /// Checks that only root or the user of this process could have written or read the file.
-fn check(path: &Path, stat: &Stat) -> Result<(), SecretError> {
+fn check_owner_and_mode(path: &Path, stat: &Stat) -> Result<(), SecretError> {
     if stat.st_uid != 0 && stat.st_uid != rustix::process::geteuid().as_raw() {
         return Err(SecretError::Owner { path: path.to_owned(), owner: stat.st_uid });
     }
-    if stat.st_mode & OTHERS != 0 {
+    if stat.st_mode & GROUP_AND_OTHER_BITS != 0 {
         return Err(SecretError::Access { path: path.to_owned(), mode: stat.st_mode & 0o7777 });
     }
     Ok(())
@@ -220,9 +220,9 @@ mod tests {
         );
         directory.put("binary", b"\xff\xfe");
         assert!(matches!(directory.read("binary"), Err(SecretError::NotText { .. })));
-        directory.put("large", &vec![b'x'; MAX_SECRET as usize + 1]);
+        directory.put("large", &vec![b'x'; MAX_SECRET_BYTES as usize + 1]);
         assert!(matches!(directory.read("large"), Err(SecretError::TooLarge { .. })));
-        directory.put("largest", &vec![b'x'; MAX_SECRET as usize]);
+        directory.put("largest", &vec![b'x'; MAX_SECRET_BYTES as usize]);
         directory.read("largest").unwrap();
         symlink(directory.path("largest"), directory.path("link")).unwrap();
         assert!(matches!(directory.read("link"), Err(SecretError::NotAFile { .. })));

@@ -33,10 +33,10 @@ impl Traces {
 
     /// Returns the check of an earlier run.
     pub fn of(&self, id: &ResourceId) -> Option<CheckTrace> {
-        Some(ResourceTrace::decode(self.earlier(id)?)?.check)
+        Some(ResourceTrace::decode(self.earlier_encoded_trace(id)?)?.check)
     }
 
-    fn earlier(&self, id: &ResourceId) -> Option<&[u8]> {
+    fn earlier_encoded_trace(&self, id: &ResourceId) -> Option<&[u8]> {
         let address = id.to_string();
         let found = self
             .sorted
@@ -49,7 +49,7 @@ impl Traces {
     pub fn add(&self, resource: &ResolvedResource, check: CheckTrace) {
         self.programs.fetch_add(check.calls.runs_programs().into(), Ordering::Relaxed);
         let encoded = ResourceTrace::new(resource, check).encode();
-        let new = (self.earlier(resource.id()) != Some(&encoded)).then_some(encoded);
+        let new = (self.earlier_encoded_trace(resource.id()) != Some(&encoded)).then_some(encoded);
         self.current
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -72,16 +72,16 @@ impl Traces {
         });
         let run =
             run.map(|run| RunTrace { programs: self.programs.load(Ordering::Relaxed), ..run });
-        // `--full` may have found a change that the earlier trace misses.
+        // A trace that this run has not confirmed goes. `--full` may have found a change that it
+        // misses, and a value in it may have become sensitive.
         let newest = |report: &ResourceReport| {
-            let trace = current
-                .get(&report.id)
-                .and_then(Option::as_deref)
-                .or_else(|| self.earlier(&report.id));
-            trace.filter(|_| is_converged(report)).unwrap_or_default()
+            let confirmed = current.get(&report.id).filter(|_| is_converged(report));
+            confirmed
+                .and_then(|new| new.as_deref().or_else(|| self.earlier_encoded_trace(&report.id)))
+                .unwrap_or_default()
         };
         let differs = |report: &ResourceReport| {
-            newest(report) != self.earlier(&report.id).unwrap_or_default()
+            newest(report) != self.earlier_encoded_trace(&report.id).unwrap_or_default()
         };
         if run.is_some() || self.file.run.is_some() || reports.iter().any(differs) {
             self.file.write(

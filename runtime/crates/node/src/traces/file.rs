@@ -31,7 +31,7 @@ pub struct TraceFile {
 impl TraceFile {
     /// Reads the traces of `owner`. A missing file has none.
     pub fn read(location: &StateLocation, owner: &OwnerName) -> Self {
-        let origin = this_program().ok().zip(machine(&location.root).ok());
+        let origin = executable_identity().ok().zip(machine(&location.root).ok());
         let origin = origin
             .map(|(program, machine)| format!("{program} {machine:?} {}", location.root.display()));
         let mut file = Self {
@@ -120,7 +120,7 @@ impl TraceFile {
 
 /// Identifies the running executable by its version, file and modification time.
 #[expect(clippy::disallowed_methods, reason = "looks at our own program")]
-fn this_program() -> io::Result<String> {
+fn executable_identity() -> io::Result<String> {
     let file = std::fs::metadata("/proc/self/exe")?;
     let (seconds, nanoseconds) = (file.mtime(), file.mtime_nsec());
     Ok(format!(

@@ -20,7 +20,7 @@ use super::run::{RunInputs, RunTrace};
 use crate::admission::module_permissions;
 
 /// Number of consecutive resources that a thread takes at a time.
-const BATCH: usize = 16;
+const RESOURCES_PER_BATCH: usize = 16;
 
 /// Request to repeat the last apply of a manifest.
 pub struct TraceReplay<'r> {
@@ -66,9 +66,9 @@ impl TraceReplay<'_> {
     /// # Panics
     /// If a thread cannot start, or panics.
     pub fn run(&self, file: &TraceFile) -> Option<ReplayResult> {
-        let run = file.run.as_ref().filter(|run| run.has_inputs(&self.inputs))?;
+        let run = file.run.as_ref().filter(|run| run.has_same_inputs(&self.inputs))?;
         // A program may wait for long, and must not hold up the others of a batch.
-        let batch_size = if run.programs > 0 { 1 } else { BATCH };
+        let batch_size = if run.programs > 0 { 1 } else { RESOURCES_PER_BATCH };
         run.announce_packages(self.inputs.node);
         let mut permissions = BTreeMap::new();
         for (name, module) in &run.modules {
@@ -103,7 +103,7 @@ impl TraceReplay<'_> {
             }
         };
         thread::scope(|scope| {
-            for _ in 1..self.threads(run).min(file.count().div_ceil(batch_size)) {
+            for _ in 1..self.thread_count(run).min(file.count().div_ceil(batch_size)) {
                 scope.spawn(work);
             }
             work();
@@ -117,7 +117,7 @@ impl TraceReplay<'_> {
 
     /// Returns the number of threads. More than one for each processor helps only while calls wait,
     /// as programs and the inspections of services do.
-    fn threads(&self, run: &RunTrace) -> usize {
+    fn thread_count(&self, run: &RunTrace) -> usize {
         let processors = thread::available_parallelism().map_or(1, usize::from);
         (processors + run.inspections.len() + run.programs).min(self.parallelism)
     }

@@ -15,7 +15,7 @@ use crate::resolve::ResolvedResource;
 /// A check that found nothing to do.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CheckTrace {
-    /// Digest of the [`arguments`].
+    /// Result of [`arguments_digest`].
     pub arguments: [u8; 32],
     pub calls: Trace,
     /// Result of the check, apart from the state on record.
@@ -77,7 +77,7 @@ impl ResourceTrace {
 
 /// Returns a digest of the arguments of a check: the component, the state on record and the
 /// remaining time.
-pub fn arguments(recorded: &ResourceRecord, remaining_ms: u64) -> [u8; 32] {
+pub fn arguments_digest(recorded: &ResourceRecord, remaining_ms: u64) -> [u8; 32] {
     let outputs = recorded.outputs.as_ref().map(ToString::to_string);
     let observed = recorded.observed.as_ref().map(|observed| observed.text());
     let mut digest = Sha256::new();

@@ -86,24 +86,28 @@ impl ManifestTrace {
         SourceTrace { request, questions, answers }: SourceTrace,
         key: &FingerprintKey,
     ) -> Self {
-        Self { request: keyed(key, &request), questions, answers: keyed(key, &answers) }
+        Self {
+            request: keyed_digest(key, &request),
+            questions,
+            answers: keyed_digest(key, &answers),
+        }
     }
 
     /// Returns true if the options, the manifest and the files that the command line names are the
     /// same.
-    pub fn has_request(&self, compiler: &dyn ManifestCompiler, key: &FingerprintKey) -> bool {
-        compiler.request_digest().is_some_and(|request| keyed(key, &request) == self.request)
+    pub fn has_same_request(&self, compiler: &dyn ManifestCompiler, key: &FingerprintKey) -> bool {
+        compiler.request_digest().is_some_and(|request| keyed_digest(key, &request) == self.request)
     }
 
     /// Returns true if all other files and facts that the compilation has read are the same.
-    pub fn has_answers(&self, compiler: &dyn ManifestCompiler, key: &FingerprintKey) -> bool {
+    pub fn has_same_answers(&self, compiler: &dyn ManifestCompiler, key: &FingerprintKey) -> bool {
         compiler
             .answers_digest(&self.questions)
-            .is_some_and(|answers| keyed(key, &answers) == self.answers)
+            .is_some_and(|answers| keyed_digest(key, &answers) == self.answers)
     }
 }
 
-fn keyed(key: &FingerprintKey, digest: &[u8; 32]) -> [u8; 32] {
+fn keyed_digest(key: &FingerprintKey, digest: &[u8; 32]) -> [u8; 32] {
     key.digest("manifest", [digest.as_slice()])
 }
 
@@ -145,7 +149,7 @@ impl RunTrace {
             facts: inputs.node.facts().gathered().keys().cloned().collect(),
             directories,
             packages: packages.map(|effect| effect.key.0.clone()).collect(),
-            modules: modules(admitted),
+            modules: traced_modules(admitted),
             inspections: resolved.inspections.clone()?,
             skipped,
             notes: Vec::new(),
@@ -166,7 +170,7 @@ impl RunTrace {
 
     /// Returns true if admission and resolution would have the same inputs now, apart from
     /// inspections.
-    pub(super) fn has_inputs(&self, inputs: &RunInputs<'_>) -> bool {
+    pub(super) fn has_same_inputs(&self, inputs: &RunInputs<'_>) -> bool {
         for group in &self.facts {
             inputs.node.facts().get([group]);
         }
@@ -185,7 +189,7 @@ fn is_traceable(catalog: &Catalog) -> bool {
         && node_queries(catalog).is_empty()
 }
 
-fn modules(admitted: &AdmittedBundle) -> BTreeMap<TypeName, TracedModule> {
+fn traced_modules(admitted: &AdmittedBundle) -> BTreeMap<TypeName, TracedModule> {
     let traced = |capabilities: &[Capability], schema_version| TracedModule {
         capabilities: capabilities.to_vec(),
         schema_version,

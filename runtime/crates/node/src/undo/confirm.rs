@@ -1,9 +1,9 @@
 //! Makes the node take a run back by itself, unless somebody confirms it in time:
 //! `apply --confirm`, and `confirm` of a firewall.
 //!
-//! Before the first change, the run stores this program, writes the file `pending`, and starts a
-//! unit that also starts at boot. Whoever renames that file first decides: the confirmation, or the
-//! unit.
+//! Before the first change, the run writes the file `pending`, stores this program, and starts a
+//! unit that also starts at boot. The confirmation removes that file, and the unit renames it.
+//! Whichever comes first decides.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,20 +21,20 @@ use crate::error::NodeError;
 use crate::request::NodeRequest;
 use crate::undo::{UndoRequest, undo_run};
 
-const UNIT: &str = "runtime-confirm.service";
+const CONFIRM_UNIT: &str = "runtime-confirm.service";
 const UNIT_PATH: &str = "/etc/systemd/system/runtime-confirm.service";
 
 /// Names of the file while the run awaits its confirmation, once the time is over, and after the
 /// undo.
-const PENDING: &str = "pending";
-const EXPIRED: &str = "expired";
-const UNDONE: &str = "undone";
+const PENDING_FILE: &str = "pending";
+const EXPIRED_FILE: &str = "expired";
+const UNDONE_FILE: &str = "undone";
 
 /// File that a restart removes. Unlike the id of the boot, it also shows the restart of a
 /// container.
-const SAME_BOOT: &str = "/run/runtime-confirm";
+const SAME_BOOT_MARKER: &str = "/run/runtime-confirm";
 
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A run that awaits its confirmation.
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,19 +50,19 @@ struct PendingConfirmation {
 pub(crate) struct Confirmation {
     /// `None` if the run has no log.
     run: Option<(NodeRequest, RunId)>,
-    within: Mutex<Option<Duration>>,
+    time_limit: Mutex<Option<Duration>>,
 }
 
 impl Confirmation {
     pub(crate) fn of(request: &NodeRequest, run: &RunId, has_log: bool) -> Self {
-        Self { run: has_log.then(|| (request.clone(), run.clone())), within: Mutex::default() }
+        Self { run: has_log.then(|| (request.clone(), run.clone())), time_limit: Mutex::default() }
     }
 
     /// Makes the node take the run back unless it is confirmed `within` this time after its end.
     /// The first time counts.
     pub(crate) fn request(&self, within: Duration) -> Result<(), NodeError> {
         let (request, run) = self.run.as_ref().ok_or(NodeError::UndoDisabled)?;
-        let mut armed = self.within.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut armed = self.time_limit.lock().unwrap_or_else(PoisonError::into_inner);
         if armed.is_none() {
             arm(request, run, within)?;
             *armed = Some(within);
@@ -70,18 +70,22 @@ impl Confirmation {
         Ok(())
     }
 
-    pub(crate) fn within(&self) -> Option<Duration> {
-        *self.within.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn time_limit(&self) -> Option<Duration> {
+        *self.time_limit.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[expect(clippy::disallowed_methods, reason = "controls the program's own unit")]
 fn systemctl(arguments: &[&str]) -> Result<(), NodeError> {
     let output = Command::new("systemctl").args(arguments).env("PATH", "/usr/bin:/bin").output();
-    let output = output
-        .map_err(|error| NodeError::CannotAwait(format!("cannot run `systemctl`: {error}")))?;
+    let output = output.map_err(|error| {
+        NodeError::CannotAwaitConfirmation(format!("cannot run `systemctl`: {error}"))
+    })?;
     let message = || {
-        NodeError::CannotAwait(host_access::text::with_output("`systemctl` failed", &output.stderr))
+        NodeError::CannotAwaitConfirmation(host_access::text::with_output(
+            "`systemctl` failed",
+            &output.stderr,
+        ))
     };
     if output.status.success() { Ok(()) } else { Err(message()) }
 }
@@ -89,7 +93,7 @@ fn systemctl(arguments: &[&str]) -> Result<(), NodeError> {
 /// Fails while a run awaits its confirmation. Its undo would meet the changes of another run.
 pub(crate) fn refuse_pending(request: &NodeRequest) -> Result<(), NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
-    let pending = [PENDING, EXPIRED]
+    let pending = [PENDING_FILE, EXPIRED_FILE]
         .iter()
         .find_map(|name| read_json::<PendingConfirmation>(&logs.file(name)));
     pending.map_or(Ok(()), |pending| Err(NodeError::AwaitsConfirmation { run: pending.run }))
@@ -98,7 +102,9 @@ pub(crate) fn refuse_pending(request: &NodeRequest) -> Result<(), NodeError> {
 #[expect(clippy::disallowed_methods, reason = "stores this program and its unit")]
 fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeError> {
     if request.root != Path::new("/") || !Path::new("/run/systemd/system").is_dir() {
-        return Err(NodeError::CannotAwait("it needs the running system, with systemd".to_owned()));
+        return Err(NodeError::CannotAwaitConfirmation(
+            "it needs the running system, with systemd".to_owned(),
+        ));
     }
     let logs = UndoLogs::of(&request.state_dir)?;
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
@@ -114,7 +120,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
         policy,
     ];
     if words.iter().any(|word| word.contains(|c: char| c.is_control() || "\"\\$%".contains(c))) {
-        return Err(NodeError::CannotAwait(
+        return Err(NodeError::CannotAwaitConfirmation(
             "the path of the state or the policy has a special character".to_owned(),
         ));
     }
@@ -126,9 +132,9 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
     );
     let process = rustix::process::getpid().as_raw_nonzero().get();
     let armed = || {
-        fs::write(SAME_BOOT, "").map_err(failed("write", Path::new(SAME_BOOT)))?;
+        fs::write(SAME_BOOT_MARKER, "").map_err(failed("write", Path::new(SAME_BOOT_MARKER)))?;
         write_json(
-            &logs.file(PENDING),
+            &logs.file(PENDING_FILE),
             &PendingConfirmation { run: run.clone(), within, process },
         )?;
         let _ = fs::remove_file(&program);
@@ -136,7 +142,9 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
             .and_then(|_| fs::File::open(&program)?.sync_all())
             .map_err(failed("write", &program))?;
         fs::write(UNIT_PATH, unit).map_err(failed("write", Path::new(UNIT_PATH)))?;
-        [&["enable", UNIT][..], &["restart", UNIT]].into_iter().try_for_each(systemctl)?;
+        [&["enable", CONFIRM_UNIT][..], &["restart", CONFIRM_UNIT]]
+            .into_iter()
+            .try_for_each(systemctl)?;
         // The unit and its link must outlast a loss of power.
         let directory =
             fs::File::open("/etc/systemd/system").map_err(failed("open", Path::new(UNIT_PATH)))?;
@@ -150,12 +158,12 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
 /// Removes all that awaits a confirmation.
 #[expect(clippy::disallowed_methods, reason = "removes this program's copy and its unit")]
 fn disarm(logs: &UndoLogs) {
-    let _ = fs::remove_file(logs.file(PENDING));
+    let _ = fs::remove_file(logs.file(PENDING_FILE));
     // What stays behind does nothing without that file.
-    let _ = systemctl(&["disable", "--no-reload", UNIT]);
+    let _ = systemctl(&["disable", "--no-reload", CONFIRM_UNIT]);
     let _ = (
         fs::remove_file(UNIT_PATH),
-        fs::remove_file(SAME_BOOT),
+        fs::remove_file(SAME_BOOT_MARKER),
         fs::remove_file(logs.file("program")),
         systemctl(&["daemon-reload"]),
     );
@@ -174,16 +182,16 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
             .map(|pending| pending.run)
             .filter(|id| id.as_str().starts_with(run))
     };
-    if let Some(run) = named(PENDING)
-        && fs::remove_file(logs.file(PENDING)).is_ok()
+    if let Some(run) = named(PENDING_FILE)
+        && fs::remove_file(logs.file(PENDING_FILE)).is_ok()
     {
         private_directory::sync(&logs.file(".")).map_err(StoreError::from)?;
         disarm(&logs);
         return Ok(Some(run));
     }
     match (
-        named(EXPIRED).or_else(|| named(UNDONE)),
-        read_json::<PendingConfirmation>(&logs.file(PENDING)),
+        named(EXPIRED_FILE).or_else(|| named(UNDONE_FILE)),
+        read_json::<PendingConfirmation>(&logs.file(PENDING_FILE)),
     ) {
         (Some(run), _) => Err(NodeError::TooLateToConfirm { run }),
         (None, Some(other)) => Err(NodeError::AwaitsConfirmation { run: other.run }),
@@ -199,9 +207,9 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
 #[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
-    let (pending, expired) = (logs.file(PENDING), logs.file(EXPIRED));
+    let (pending, expired) = (logs.file(PENDING_FILE), logs.file(EXPIRED_FILE));
     if let Some(PendingConfirmation { within, process, .. }) =
-        read_json::<PendingConfirmation>(&pending).filter(|_| Path::new(SAME_BOOT).exists())
+        read_json::<PendingConfirmation>(&pending).filter(|_| Path::new(SAME_BOOT_MARKER).exists())
     {
         let is_running = || {
             rustix::process::Pid::from_raw(process)
@@ -210,20 +218,20 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
         let mut ended = Instant::now();
         while pending.exists() && ended.elapsed() < within {
             ended = if is_running() { Instant::now() } else { ended };
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
     let _ = fs::rename(&pending, &expired);
     let Some(PendingConfirmation { run, .. }) = read_json(&expired) else { return Ok(None) };
     let report = loop {
         match undo_run(request, &UndoRequest { run: Some(run.to_string()), packages: false }) {
-            Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL),
+            Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL_INTERVAL),
             // The run was killed before its first change.
             Err(NodeError::NoLog { .. }) => break None,
             undone => break Some(undone?.1),
         }
     };
     disarm(&logs);
-    fs::rename(&expired, logs.file(UNDONE)).map_err(failed("rename", &expired))?;
+    fs::rename(&expired, logs.file(UNDONE_FILE)).map_err(failed("rename", &expired))?;
     Ok(report)
 }

@@ -9,7 +9,7 @@ pub(crate) mod confirm;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use host_functions::undo::{NewLog, StepEffect, Undo, UndoStep};
+use host_functions::undo::{LogSettings, StepEffect, Undo, UndoStep};
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
@@ -52,11 +52,11 @@ pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Rep
             LockedState::Exclusive(Some(store))
         }
     };
-    undo_in(&mut Session::new(request, state, OpenedParts::default())?, what)
+    undo_in_session(&mut Session::new(request, state, OpenedParts::default())?, what)
 }
 
 /// Takes a run back within a session, which may be that of an apply.
-pub(crate) fn undo_in(
+pub(crate) fn undo_in_session(
     session: &mut Session<'_>,
     what: &UndoRequest,
 ) -> Result<(RunId, Report), NodeError> {
@@ -187,7 +187,7 @@ pub(crate) fn complete_interrupted(session: &mut Session<'_>) -> Result<Option<R
     {
         return Ok(None);
     }
-    undo_in(session, &UndoRequest::default()).map(|(_, report)| Some(report))
+    undo_in_session(session, &UndoRequest::default()).map(|(_, report)| Some(report))
 }
 
 /// Fails if an undo was killed. The node is then partly in its old state, and a plan cannot
@@ -214,13 +214,18 @@ pub fn forget_old_contents(request: &NodeRequest) -> Result<usize, NodeError> {
     Ok(count)
 }
 
-fn new_log(directory: PathBuf, header: &LogHeader, key: String, limits: UndoLimits) -> NewLog {
-    NewLog { directory, header: serde_json::json!(header), key, room: limits.bytes }
+fn new_log(directory: PathBuf, header: &LogHeader, key: String, limits: UndoLimits) -> LogSettings {
+    LogSettings {
+        directory,
+        header: serde_json::json!(header),
+        key,
+        max_content_bytes: limits.bytes,
+    }
 }
 
 /// Returns the identity of a release: its manifest, files and variables. The digest of a bundle
 /// changes with the salt of its secrets.
-pub(crate) fn release_of(
+pub(crate) fn release_identity(
     admitted: &AdmittedBundle,
     request: &NodeRequest,
 ) -> Result<String, NodeError> {
@@ -454,7 +459,7 @@ fn is_undone(logs: &[StoredLog], log: &StoredLog) -> bool {
 
 fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> ResourceReport {
     /// Maximum number of reasons in the title.
-    const MAX_REASONS: usize = 3;
+    const MAX_REASONS_IN_TITLE: usize = 3;
     let made: Vec<&UndoStep> = steps.iter().copied().filter(|step| step.is_change()).collect();
     let change = |step: &&UndoStep| {
         let after = if step.effect == StepEffect::Run {
@@ -484,7 +489,7 @@ fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> Resour
         _ => None,
     };
     let mut reasons: Vec<String> = steps.iter().filter_map(reason).collect();
-    let mut log = reasons.split_off(reasons.len().min(MAX_REASONS));
+    let mut log = reasons.split_off(reasons.len().min(MAX_REASONS_IN_TITLE));
     log.extend(
         made.iter()
             .filter_map(|step| Some(format!("warning: `{}`: {}", step.subject, step.warning?))),

@@ -15,7 +15,7 @@ use super::PolicyParser;
 use crate::ObjectRows;
 
 /// Attributes of `processes`.
-const PROCESSES: [&str; 10] = [
+const PROCESSES_ATTRIBUTES: [&str; 10] = [
     "run",
     "query",
     CONNECT,
@@ -30,15 +30,20 @@ const PROCESSES: [&str; 10] = [
 
 impl PolicyParser<'_> {
     pub(super) fn packages(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.named(block, HostInterface::Packages, &[("names", Domain::Package)], rows);
+        self.parse_names_and_verbs(
+            block,
+            HostInterface::Packages,
+            &[("names", Domain::Package)],
+            rows,
+        );
     }
 
     pub(super) fn systemd(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.named(block, HostInterface::Systemd, &[("units", Domain::Unit)], rows);
+        self.parse_names_and_verbs(block, HostInterface::Systemd, &[("units", Domain::Unit)], rows);
     }
 
     pub(super) fn kernel(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.named(
+        self.parse_names_and_verbs(
             block,
             HostInterface::Kernel,
             &[("parameters", Domain::Parameter), ("tables", Domain::Firewall)],
@@ -61,12 +66,12 @@ impl PolicyParser<'_> {
             || !block.body.has_attribute("read")
         {
             let lists = [("users", Domain::User), ("groups", Domain::Group)];
-            self.named(block, HostInterface::Accounts, &lists, rows);
+            self.parse_names_and_verbs(block, HostInterface::Accounts, &lists, rows);
         }
     }
 
     /// Parses a block that has lists of names and one list of verbs.
-    fn named(
+    fn parse_names_and_verbs(
         &mut self,
         block: &Block,
         interface: HostInterface,
@@ -99,7 +104,7 @@ impl PolicyParser<'_> {
                 interface.as_str(),
                 lists.join(" or ")
             );
-            self.problem(
+            self.report_problem(
                 block.ident.span(),
                 &message,
                 Some("`verbs` lists the allowed operations on the named objects"),
@@ -117,9 +122,11 @@ impl PolicyParser<'_> {
         let mut verbs = Vec::new();
         for (text, span) in self.texts(attribute) {
             match interface.verb(&text) {
-                Some("read") if interface.is_public() => {
-                    self.problem(span, "`read` needs no grant: remove it from the list", None)
-                }
+                Some("read") if interface.is_public() => self.report_problem(
+                    span,
+                    "`read` needs no grant: remove it from the list",
+                    None,
+                ),
                 Some(verb) => verbs.push(verb),
                 None => {
                     let known = [interface.verbs(), interface.maintenance()].concat();
@@ -130,7 +137,7 @@ impl PolicyParser<'_> {
                     let block = format!("`{}`", interface.as_str());
                     let allowed =
                         AllowedNames { block: &block, attributes: &known, blocks: &[], later: &[] };
-                    self.unknown(span, &text, "verb", &allowed);
+                    self.report_unknown(span, &text, "verb", &allowed);
                 }
             }
         }
@@ -143,7 +150,7 @@ impl PolicyParser<'_> {
         rows.mentioned_interfaces.insert(HostInterface::Processes);
         let (mut inputs, mut stdin, mut open_umask, mut commands) =
             (InputGrant::default(), None, None, Vec::new());
-        for attribute in self.attributes(block, &PROCESSES) {
+        for attribute in self.attributes(block, &PROCESSES_ATTRIBUTES) {
             match attribute.key.as_str() {
                 CONNECT => {
                     let sockets = self.sockets(attribute);
@@ -175,7 +182,7 @@ impl PolicyParser<'_> {
         for (text, span) in self.texts(attribute) {
             match ArgumentsPattern::parse([text.as_str()]) {
                 Ok(pattern) => sockets.push(pattern),
-                Err(error) => self.problem(span, &error.to_string(), None),
+                Err(error) => self.report_problem(span, &error.to_string(), None),
             }
         }
         sockets
@@ -192,7 +199,7 @@ impl PolicyParser<'_> {
     fn commands(&mut self, attribute: &Attribute) -> Vec<ArgumentsPattern> {
         let Some(array) = attribute.value.as_array() else {
             let message = format!("`{}` must be a list of command lines", attribute.key.as_str());
-            self.problem(
+            self.report_problem(
                 attribute.value.span(),
                 &message,
                 Some("write `[[\"/usr/sbin/nginx\", \"-t\"]]`"),
@@ -202,7 +209,7 @@ impl PolicyParser<'_> {
         let mut commands = Vec::new();
         for item in array.iter() {
             let Some(texts) = item.as_array() else {
-                self.problem(
+                self.report_problem(
                     item.span(),
                     "a command line must be a list of strings",
                     Some("write `[\"/usr/sbin/nginx\", \"-t\"]`"),
@@ -216,7 +223,7 @@ impl PolicyParser<'_> {
                 .collect();
             match ArgumentsPattern::parse(texts.iter().map(String::as_str)) {
                 Ok(pattern) => commands.push(pattern),
-                Err(error) => self.problem(item.span(), &error.to_string(), None),
+                Err(error) => self.report_problem(item.span(), &error.to_string(), None),
             }
         }
         commands

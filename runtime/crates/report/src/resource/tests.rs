@@ -112,9 +112,21 @@ fn refused_and_skipped_show_reasons() {
 #[test]
 fn unconverged_resources_show_reasons() {
     let resources = vec![
-        samples::because("package.web", Outcome::NoProvider, "no provider serves `alpine`"),
-        samples::because("service.web", Outcome::CannotPlan, "services do not run below `--root`"),
-        samples::because("file.last", Outcome::NotReached, "the run stopped at the first failure"),
+        samples::resource_with_reason(
+            "package.web",
+            Outcome::NoProvider,
+            "no provider serves `alpine`",
+        ),
+        samples::resource_with_reason(
+            "service.web",
+            Outcome::CannotPlan,
+            "services do not run below `--root`",
+        ),
+        samples::resource_with_reason(
+            "file.last",
+            Outcome::NotReached,
+            "the run stopped at the first failure",
+        ),
     ];
     assert_snapshot!(plain(&samples::applied(resources)), @"
     apply of site

@@ -106,12 +106,12 @@ impl JournalHandle {
     /// If the resource already has an open intent ([`StoreError::Blocked`]), or the write fails.
     /// The caller must then change nothing.
     pub async fn intend(&self, intention: NewIntent) -> Result<IntentToken, JournalError> {
-        self.ask_intent(intention)?.await.map_err(|_| JournalError::Closed)?
+        self.request_intent(intention)?.await.map_err(|_| JournalError::Closed)?
     }
 
     /// Blocking form of [`JournalHandle::intend`]. Panics in asynchronous code.
     pub fn intend_blocking(&self, intention: NewIntent) -> Result<IntentToken, JournalError> {
-        self.ask_intent(intention)?.blocking_recv().map_err(|_| JournalError::Closed)?
+        self.request_intent(intention)?.blocking_recv().map_err(|_| JournalError::Closed)?
     }
 
     /// Settles an intent of this run. Returns at once: the entry is written with the next
@@ -202,15 +202,15 @@ impl JournalHandle {
     /// # Errors
     /// Returns the first error since the last flush.
     pub async fn flush(&self) -> Result<(), JournalError> {
-        self.ask_flush()?.await.map_err(|_| JournalError::Closed)?
+        self.request_flush()?.await.map_err(|_| JournalError::Closed)?
     }
 
     /// Blocking form of [`JournalHandle::flush`]. Panics in asynchronous code.
     pub fn flush_blocking(&self) -> Result<(), JournalError> {
-        self.ask_flush()?.blocking_recv().map_err(|_| JournalError::Closed)?
+        self.request_flush()?.blocking_recv().map_err(|_| JournalError::Closed)?
     }
 
-    fn ask_intent(
+    fn request_intent(
         &self,
         intention: NewIntent,
     ) -> Result<oneshot::Receiver<Result<IntentToken, JournalError>>, JournalError> {
@@ -218,7 +218,7 @@ impl JournalHandle {
         self.send(WriterRequest::Intend(Box::new(intention), reply)).map(|()| answer)
     }
 
-    fn ask_flush(&self) -> Result<oneshot::Receiver<Result<(), JournalError>>, JournalError> {
+    fn request_flush(&self) -> Result<oneshot::Receiver<Result<(), JournalError>>, JournalError> {
         let (reply, answer) = oneshot::channel();
         self.send(WriterRequest::Flush(reply)).map(|()| answer)
     }

@@ -21,7 +21,7 @@ use crate::{
 
 const DIRECTORY: &str = "RUNTIME_TEST_CRASH_DIRECTORY";
 const MOMENT: &str = "RUNTIME_TEST_CRASH_MOMENT";
-const CHILD: &str = "node::journal::crash_tests::a_whole_run";
+const CHILD: &str = "journal::crash_tests::a_whole_run";
 
 /// Performs a complete run and returns its number of moments. The process kills itself at moment
 /// `kill_at`, counted from 1.

@@ -8,7 +8,7 @@ use runtime_model::ids::RunId;
 use rustix::rand::{GetRandomFlags, getrandom};
 
 const PREFIX: &str = ".runtime-";
-const DIGITS: usize = 32;
+const HEX_DIGITS: usize = 32;
 
 /// Temporary name under which an operation stages an object, next to the one it will replace. It
 /// is `.runtime-` and 32 lower-case hex digits. Nothing else on a node uses such names, so any
@@ -36,7 +36,8 @@ impl RecordedStagingName {
     /// Returns true if `name`, a directory entry, is a staging name.
     pub fn is(name: &[u8]) -> bool {
         name.strip_prefix(PREFIX.as_bytes()).is_some_and(|hex| {
-            hex.len() == DIGITS && hex.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+            hex.len() == HEX_DIGITS
+                && hex.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
         })
     }
 }
@@ -70,7 +71,7 @@ pub fn random_name() -> String {
 }
 
 fn random_hex() -> String {
-    let mut bytes = [0_u8; DIGITS / 2];
+    let mut bytes = [0_u8; HEX_DIGITS / 2];
     let mut filled = 0;
     while filled < bytes.len() {
         // Without flags, `getrandom` fails only if a signal interrupts it. The loop then retries.

@@ -31,10 +31,10 @@ pub const MAX_WRITE_DELAY: Duration = Duration::from_millis(20);
 const GATHER_TIME: Duration = Duration::from_millis(1);
 
 /// Settlement detail of an intent whose caller stopped waiting for it.
-const CANCELLED: &str = "cancelled before the change started";
+const CANCELLED_DETAIL: &str = "cancelled before the change started";
 
 /// Maximum number of requests in one transaction.
-const MAX_ROUND: usize = 1024;
+const MAX_BATCH_REQUESTS: usize = 1024;
 
 /// Request to the writer thread.
 pub(super) enum WriterRequest {
@@ -144,7 +144,7 @@ impl JournalWriter {
             } else {
                 Duration::ZERO
             };
-        while !round.stop && round.intends.len() + self.deferred.len() < MAX_ROUND {
+        while !round.stop && round.intends.len() + self.deferred.len() < MAX_BATCH_REQUESTS {
             match self.inbox.recv_timeout(until.saturating_duration_since(Instant::now())) {
                 Ok(request) => self.enqueue(request, &mut round),
                 Err(RecvTimeoutError::Timeout) => break,
@@ -250,7 +250,7 @@ impl JournalWriter {
                 let settlement = Settlement {
                     ending: IntentOutcome::NotStarted,
                     record: None,
-                    detail: Some(CANCELLED.into()),
+                    detail: Some(CANCELLED_DETAIL.into()),
                     closes: Vec::new(),
                 };
                 self.defer(DeferredWrite::Settle {

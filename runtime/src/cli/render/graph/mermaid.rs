@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use super::{ArrowKind, Graph};
 
 /// Characters that need no escape in a label, in addition to letters and digits.
-const PLAIN: &str = " _-.:/,()";
+const UNESCAPED_PUNCTUATION: &str = " _-.:/,()";
 
 pub(super) fn render(graph: &Graph) -> String {
     let mut text = "flowchart LR\n".to_owned();
@@ -27,7 +27,7 @@ pub(super) fn render(graph: &Graph) -> String {
 }
 
 fn escaped(text: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || PLAIN.contains(c);
+    let plain = |c: char| c.is_alphanumeric() || UNESCAPED_PUNCTUATION.contains(c);
     text.chars()
         .map(|c| if plain(c) { c.to_string() } else { format!("#{};", u32::from(c)) })
         .collect()

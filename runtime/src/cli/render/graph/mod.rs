@@ -17,7 +17,7 @@ use super::reason;
 use crate::cli::args::GraphFormat;
 
 /// Maximum length of one reason in a label, in characters.
-const REASON_CHARS: usize = 80;
+const MAX_REASON_CHARS: usize = 80;
 
 /// Resources of a bundle and their order.
 pub(in crate::cli) struct Graph {
@@ -119,7 +119,7 @@ fn arrow(from: usize, to: usize, edges: &[&EdgeReason]) -> Arrow {
         from,
         to,
         kind,
-        reasons: listed(&|edge| truncate(reason(edge), REASON_CHARS)),
+        reasons: listed(&|edge| truncate(reason(edge), MAX_REASON_CHARS)),
         words: listed(&word),
     }
 }
@@ -139,13 +139,14 @@ fn connected(catalog: &Catalog, id: &ResourceId) -> BTreeSet<ResourceId> {
         return BTreeSet::new();
     }
     let before =
-        reached(id, catalog.edges.iter().map(|edge| (&edge.dependent, &edge.prerequisite)));
-    let after = reached(id, catalog.edges.iter().map(|edge| (&edge.prerequisite, &edge.dependent)));
+        reachable_from(id, catalog.edges.iter().map(|edge| (&edge.dependent, &edge.prerequisite)));
+    let after =
+        reachable_from(id, catalog.edges.iter().map(|edge| (&edge.prerequisite, &edge.dependent)));
     before.union(&after).cloned().collect()
 }
 
 /// Returns `start` and everything that the steps reach from it.
-fn reached<'c>(
+fn reachable_from<'c>(
     start: &ResourceId,
     steps: impl Iterator<Item = (&'c ResourceId, &'c ResourceId)>,
 ) -> BTreeSet<ResourceId> {

@@ -13,14 +13,14 @@ use super::{Arrow, ArrowKind, Graph};
 
 /// Maximum number of resources and of lines between columns, together. A larger picture is
 /// unreadable and takes long to draw.
-const MAX_PIECES: usize = 1_500;
+const MAX_LAYOUT_NODES: usize = 1_500;
 
 /// Maximum length of a name in a box, in characters.
-const MAX_NAME: usize = 48;
+const MAX_NAME_CHARS: usize = 48;
 
 /// Draws the graph, or returns `None` if it is too large.
 pub(super) fn render(graph: &Graph) -> Option<String> {
-    if pieces(graph) > MAX_PIECES {
+    if count_layout_nodes(graph) > MAX_LAYOUT_NODES {
         return None;
     }
     let mut picture = VisualGraph::new(Orientation::LeftToRight);
@@ -40,7 +40,7 @@ pub(super) fn render(graph: &Graph) -> Option<String> {
     Some(writer.finalize().replace("font-size: 15px; font-family: Times, serif", font))
 }
 
-fn pieces(graph: &Graph) -> usize {
+fn count_layout_nodes(graph: &Graph) -> usize {
     let mut columns = vec![0_usize; graph.resources.len()];
     // Arrows are sorted by their source, so its column is already final.
     for arrow in &graph.arrows {
@@ -51,11 +51,14 @@ fn pieces(graph: &Graph) -> usize {
 }
 
 fn element(name: &str) -> Element {
-    let name = truncate(name, MAX_NAME);
+    let name = truncate(name, MAX_NAME_CHARS);
     let characters = u32::try_from(name.chars().count()).unwrap_or(u32::MAX);
     let size = Point::new(18.0 + 7.5 * f64::from(characters), 26.0);
-    let look =
-        StyleAttr { fill_color: Some(Color::new(0xf6f8_faff)), rounded: 5, ..look(0x5760_6aff) };
+    let look = StyleAttr {
+        fill_color: Some(Color::new(0xf6f8_faff)),
+        rounded: 5,
+        ..style_attributes(0x5760_6aff)
+    };
     let mut element = Element::create_with_properties(
         ShapeKind::new_box(&name),
         look,
@@ -78,12 +81,12 @@ fn line(arrow: &Arrow) -> Line {
         LineEndKind::Arrow,
         style,
         &arrow.words,
-        &look(colour),
+        &style_attributes(colour),
         &None,
         &None,
     )
 }
 
-fn look(colour: u32) -> StyleAttr {
+fn style_attributes(colour: u32) -> StyleAttr {
     StyleAttr { line_color: Color::new(colour), line_width: 1, ..StyleAttr::simple() }
 }

@@ -106,13 +106,13 @@ fn around_keeps_connected_resources() {
 }
 
 /// Returns the names of `count` files.
-fn files(count: usize) -> Vec<String> {
+fn file_ids(count: usize) -> Vec<String> {
     (0..count).map(|number| format!("file.f{number}")).collect()
 }
 
 #[test]
 fn svg_rejects_large_graphs() {
-    let (many, few) = (files(1_501), files(60));
+    let (many, few) = (file_ids(1_501), file_ids(60));
     let graph =
         Graph::of(&catalog(&many.iter().map(String::as_str).collect::<Vec<_>>(), &[]), None)
             .unwrap();

@@ -8,7 +8,7 @@ use super::{AttributeNamespace, DeclarationChecker, first_sentence};
 use crate::manifest::{DeclarationPart, ManifestBlock};
 
 impl DeclarationChecker<'_> {
-    pub(super) fn blocks(&mut self) {
+    pub(super) fn check_blocks(&mut self) {
         let declaration = self.declaration;
         if declaration.blocks.len() > MAX_CHILD_BLOCKS {
             let summary = format!("`{}` has more than {MAX_CHILD_BLOCKS} blocks", declaration.id);
@@ -20,13 +20,15 @@ impl DeclarationChecker<'_> {
         }
         for (index, block) in declaration.blocks.iter().enumerate() {
             match self.description.block(&block.name) {
-                Some(described) => self.block(DeclarationPart::Block(index), block, described),
+                Some(described) => {
+                    self.check_block(DeclarationPart::Block(index), block, described)
+                }
                 None => self.refuse(self.unknown_block(block)),
             }
         }
         let description = self.description;
         for described in &description.blocks {
-            self.occurrences(described);
+            self.check_occurrences(described);
         }
     }
 
@@ -49,8 +51,8 @@ impl DeclarationChecker<'_> {
         Diagnostic::error(&block.span, summary).hint(hint)
     }
 
-    fn block(&mut self, part: DeclarationPart, block: &ManifestBlock, described: &Block) {
-        self.labels(block, described);
+    fn check_block(&mut self, part: DeclarationPart, block: &ManifestBlock, described: &Block) {
+        self.check_labels(block, described);
         let subject = match block.labels.first() {
             Some((label, _)) => format!("the block `{} \"{label}\"`", block.name),
             None => format!("the block `{}`", block.name),
@@ -63,10 +65,10 @@ impl DeclarationChecker<'_> {
             subject,
             kind: format!("the block `{}`", block.name),
         };
-        self.attributes(&namespace);
+        self.check_attributes(&namespace);
     }
 
-    fn labels(&mut self, block: &ManifestBlock, described: &Block) {
+    fn check_labels(&mut self, block: &ManifestBlock, described: &Block) {
         let name = &block.name;
         // The key is the label.
         if block.for_each.is_some() {
@@ -89,7 +91,7 @@ impl DeclarationChecker<'_> {
     }
 
     /// Checks the number of blocks of one name, and that their labels differ.
-    fn occurrences(&mut self, described: &Block) {
+    fn check_occurrences(&mut self, described: &Block) {
         let declaration = self.declaration;
         let name = &described.name;
         let mut earlier_blocks: Vec<&ManifestBlock> = Vec::new();

@@ -6,7 +6,7 @@ use runtime_language::names::split_local;
 use runtime_model::ids::ResourceId;
 
 /// Maximum number of exports that may read one another in a chain.
-pub(super) const MAX_EXPORTS: usize = 64;
+pub(super) const MAX_EXPORT_DEPTH: usize = 64;
 
 /// A local, attribute, export or `for_each` under evaluation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl EvaluationStack {
         })
     }
 
-    pub(super) fn exports(&self) -> usize {
+    pub(super) fn export_depth(&self) -> usize {
         self.frames.iter().filter(|frame| matches!(frame, EvaluationFrame::Export(..))).count()
     }
 

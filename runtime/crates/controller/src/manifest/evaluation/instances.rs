@@ -16,7 +16,7 @@ use runtime_model::node_query::NodeQuery;
 use runtime_model::secret::SECRET_FUNCTION;
 
 use super::evaluation_stack::{EvaluationFrame, EvaluationStack};
-use super::roles::{relate_to_roles, with_member};
+use super::roles::{expand_role_relations, with_member};
 use super::scope::ExpressionScope;
 use super::{Evaluation, ExportReadError, ExportedValue, Exports};
 use crate::manifest::{
@@ -27,7 +27,7 @@ use crate::manifest::{
 const MAX_INSTANCES: usize = 100_000;
 
 /// Cost of an edge in evaluation steps, because it takes space in the catalog.
-const STEPS_OF_ORDER: usize = 4;
+const STEPS_PER_EDGE: usize = 4;
 
 /// Instances of one resource with `for_each`.
 #[derive(Clone)]
@@ -35,7 +35,7 @@ pub(super) struct InstanceGroup {
     /// Values of `each.value` by key.
     members: Arc<BTreeMap<String, Value>>,
     /// Addresses of the instances by key.
-    pub(super) value: Value,
+    pub(super) addresses: Value,
 }
 
 /// Defers all reads of other resources, because their instances are not known yet.
@@ -55,7 +55,7 @@ impl Exports for DeferredExports {
 impl Evaluation {
     /// Replaces resources with `for_each` by their instances, and evaluates computed addresses in
     /// `meta` blocks.
-    pub(super) fn expanded(mut self) -> Self {
+    pub(super) fn expand_instances(mut self) -> Self {
         self.add_roles();
         let is_plain = |one: &Declaration| {
             matches!(one.repetition, Repetition::Single)
@@ -85,16 +85,16 @@ impl Evaluation {
         let first_empty = resources.len();
         resources.extend(empty.into_iter().map(without_each));
         for declaration in &mut resources {
-            self.relate(declaration);
+            self.resolve_computed_relations(declaration);
             if let Err(failure) = self.repeat_blocks(declaration) {
                 self.report(failure.map(|message| message.within(Some(&declaration.id))));
             }
         }
-        relate_to_roles(&mut resources, |count, span| {
-            self.spend(STEPS_OF_ORDER * count, span).map_err(|failure| self.report(failure)).is_ok()
+        expand_role_relations(&mut resources, |count, span| {
+            self.spend(STEPS_PER_EDGE * count, span).map_err(|failure| self.report(failure)).is_ok()
         });
         while resources.len() > first_empty {
-            if let Err(failure) = self.bridge_last(&mut resources) {
+            if let Err(failure) = self.remove_last_keeping_order(&mut resources) {
                 self.report(failure);
             }
         }
@@ -110,7 +110,10 @@ impl Evaluation {
     }
 
     /// Removes the last resource. Those that came after it then require those that came before it.
-    fn bridge_last(&self, resources: &mut Vec<Declaration>) -> Result<(), EvaluationError> {
+    fn remove_last_keeping_order(
+        &self,
+        resources: &mut Vec<Declaration>,
+    ) -> Result<(), EvaluationError> {
         let Some(Declaration { id, span, meta, .. }) = resources.pop() else { return Ok(()) };
         let mut earlier = [meta.require, meta.subscribe, meta.subscribe_role].concat();
         let mut later: BTreeSet<ResourceId> = [meta.before, meta.notify, meta.notify_role]
@@ -134,7 +137,7 @@ impl Evaluation {
                 .flatten();
             later.extend(follows.map(|_| other.clone()));
         }
-        self.spend(STEPS_OF_ORDER * earlier.len() * later.len(), &span)?;
+        self.spend(STEPS_PER_EDGE * earlier.len() * later.len(), &span)?;
         for resource in resources.iter_mut().filter(|resource| later.contains(&resource.id)) {
             resource.meta.require.extend(
                 earlier.iter().filter(|(other, _)| *other != resource.id && *other != id).cloned(),
@@ -154,7 +157,7 @@ impl Evaluation {
             stack: &EvaluationStack::default(),
             repetition: &Repetition::Single,
         };
-        let group = self.group(&declaration.id, &scope, &declaration.span, 0)?;
+        let group = self.instance_group(&declaration.id, &scope, &declaration.span, 0)?;
         if resources.len() + group.members.len() > MAX_INSTANCES + self.manifest.resources.len() {
             let summary =
                 format!("`for_each` creates more than {MAX_INSTANCES} resources in this manifest");
@@ -177,7 +180,7 @@ impl Evaluation {
     }
 
     /// Returns the instances of a resource with `for_each`. Errors are reported only once.
-    pub(super) fn group(
+    pub(super) fn instance_group(
         &self,
         id: &ResourceId,
         scope: &ExpressionScope<'_>,
@@ -223,7 +226,7 @@ impl Evaluation {
                 continue;
             };
             let members = evaluate(expression, &scope, 0)
-                .and_then(|value| members(&value, &expression.span))?;
+                .and_then(|value| for_each_members(&value, &expression.span))?;
             self.spend(members.len() * (1 + block.attributes.len()), &expression.span)?;
             for member in members {
                 if !is_label(&member.0) {
@@ -257,7 +260,7 @@ impl Evaluation {
     }
 
     /// Evaluates the computed addresses in a `meta` block.
-    fn relate(&self, declaration: &mut Declaration) {
+    fn resolve_computed_relations(&self, declaration: &mut Declaration) {
         for (relation, expression) in Arc::clone(&declaration.meta.computed).iter() {
             let repetition = &declaration.repetition;
             let scope = ExpressionScope {
@@ -271,7 +274,7 @@ impl Evaluation {
                 if let (ExpressionKind::Group(group), true) = (&expression.kind, named.is_empty()) {
                     named.insert(group.clone());
                 }
-                self.spend(STEPS_OF_ORDER * named.len(), &expression.span)?;
+                self.spend(STEPS_PER_EDGE * named.len(), &expression.span)?;
                 Ok(named)
             });
             match named {
@@ -324,7 +327,7 @@ fn addresses(
         {
             Err(deferred_value_error(relation.as_str(), expression))
         }
-        _ => Err(EvaluationError::Fatal(Box::new(relation.no_address(span)))),
+        _ => Err(EvaluationError::Fatal(Box::new(relation.not_an_address_error(span)))),
     };
     items.into_iter().map(address).collect()
 }
@@ -334,7 +337,7 @@ fn group_of(
     value: &Value,
     span: &SourceSpan,
 ) -> Result<InstanceGroup, EvaluationError> {
-    let members = members(value, span)?;
+    let members = for_each_members(value, span)?;
     let mut instances = BTreeMap::new();
     for key in members.keys() {
         if key.is_empty() {
@@ -355,7 +358,7 @@ fn group_of(
         .map_err(|error| EvaluationError::fatal(span, error.to_string()))?;
     Ok(InstanceGroup {
         members: Arc::new(members),
-        value: instances.marked(&Marks::tainted(taint_of_keys(value))),
+        addresses: instances.marked(&Marks::tainted(taint_of_keys(value))),
     })
 }
 
@@ -369,7 +372,7 @@ pub(super) fn taint_of_keys(for_each: &Value) -> Taint {
 }
 
 /// Returns the members of a map. In a list, each string is its own key.
-pub(super) fn members(
+pub(super) fn for_each_members(
     value: &Value,
     span: &SourceSpan,
 ) -> Result<BTreeMap<String, Value>, EvaluationError> {
@@ -430,7 +433,7 @@ pub(super) fn members(
 }
 
 /// Returns `each.key`. It has the taint of the member.
-pub(super) fn key_of(key: &str, member: &Value) -> Value {
+pub(super) fn each_key(key: &str, member: &Value) -> Value {
     Value::text(key)
         .unwrap_or_else(|_| Value::null())
         .marked(&Marks::tainted(member.own_marks().taint()))

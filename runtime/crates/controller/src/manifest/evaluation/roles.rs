@@ -18,10 +18,10 @@ use serde_json::Value as Json;
 
 use super::Evaluation;
 use super::evaluation_stack::EvaluationStack;
-use super::instances::{DeferredExports, key_of, members, taint_of_keys};
+use super::instances::{DeferredExports, each_key, for_each_members, taint_of_keys};
 use super::scope::ExpressionScope;
-use crate::manifest::resource::joined;
-use crate::manifest::roles::{SOURCE, directory_of};
+use crate::manifest::resource::join_conditions;
+use crate::manifest::roles::{SOURCE_ATTRIBUTE, directory_of};
 use crate::manifest::{
     AttributeMap, Declaration, Gate, Manifest, ManifestAttribute, ManifestBlock, MetaBlock,
     Repetition,
@@ -29,7 +29,7 @@ use crate::manifest::{
 
 /// Maximum number of roles in a manifest, and of the resources and values that they add.
 const MAX_ROLES: usize = 10_000;
-const MAX_ADDED: usize = 200_000;
+const MAX_ITEMS_FROM_ROLES: usize = 200_000;
 
 /// Bytes of a role's text that cost one step for each instance.
 const BYTES_PER_STEP: usize = 2;
@@ -73,8 +73,8 @@ impl Evaluation {
         span: &SourceSpan,
     ) -> ForEachMember {
         ForEachMember {
-            key: self.carried(&key_of(&name, &value), span).kind,
-            value: self.carried(&value, span).kind,
+            key: self.expression_keeping_marks(&each_key(&name, &value), span).kind,
+            value: self.expression_keeping_marks(&value, span).kind,
             name,
         }
     }
@@ -95,8 +95,12 @@ impl Evaluation {
         let (instances, taint) = self.instances_of(role)?;
         // A host that chooses the instances also decides if their resources exist, and what the
         // outputs are.
-        let host_decides = (taint != Taint::None)
-            .then(|| self.carried(&Value::bool(true).marked(&Marks::tainted(taint)), &role.span));
+        let host_decides = (taint != Taint::None).then(|| {
+            self.expression_keeping_marks(
+                &Value::bool(true).marked(&Marks::tainted(taint)),
+                &role.span,
+            )
+        });
         let guarded = host_decides.clone().map(|condition| with_condition(role, condition));
         let role = guarded.as_ref().unwrap_or(role);
         if instances.is_empty() {
@@ -109,11 +113,12 @@ impl Evaluation {
             // Each instance copies the expressions of the role.
             let spent = self.spend(1 + body.sources.bytes() / BYTES_PER_STEP, &role.span);
             totals.is_over_limit =
-                spent.is_err() || totals.roles > MAX_ROLES || totals.items > MAX_ADDED;
+                spent.is_err() || totals.roles > MAX_ROLES || totals.items > MAX_ITEMS_FROM_ROLES;
             spent?;
             if totals.is_over_limit {
-                let limits =
-                    format!("{MAX_ROLES} roles, or {MAX_ADDED} resources and values in them");
+                let limits = format!(
+                    "{MAX_ROLES} roles, or {MAX_ITEMS_FROM_ROLES} resources and values in them"
+                );
                 return Err(EvaluationError::fatal(
                     &role.span,
                     format!("the manifest has more than {limits}"),
@@ -161,7 +166,9 @@ impl Evaluation {
     /// Reports variables that the role does not have or that are missing, and unsupported content.
     fn check_role(&self, role: &Declaration, body: &Manifest) {
         let id = &role.id;
-        for (name, attribute) in role.attributes.iter().filter(|(name, _)| *name != SOURCE) {
+        for (name, attribute) in
+            role.attributes.iter().filter(|(name, _)| *name != SOURCE_ATTRIBUTE)
+        {
             if !body.variables.contains_key(name) {
                 let error = Diagnostic::error(
                     &attribute.name_span,
@@ -173,14 +180,15 @@ impl Evaluation {
             }
         }
         for (name, variable) in &body.variables {
-            if [SOURCE, FOR_EACH].contains(&name.as_str()) {
+            if [SOURCE_ATTRIBUTE, FOR_EACH].contains(&name.as_str()) {
                 let error = Diagnostic::error(
                     &variable.span,
                     format!("a variable of a role cannot be called `{name}`"),
                 );
                 self.add(error.hint("choose another name: the attribute of a `role` block has a meaning of its own".to_owned()));
             }
-            if !variable.has_default && !variable.is_hole && !role.attributes.contains_key(name) {
+            if !variable.has_default && !variable.has_errors && !role.attributes.contains_key(name)
+            {
                 let error =
                     Diagnostic::error(&role.span, format!("`{id}` needs the variable `{name}`"));
                 self.add(error.related(&variable.span, "declared here"));
@@ -228,7 +236,7 @@ impl Evaluation {
                 "a key of `for_each` is empty or too long",
             )),
         };
-        let instances = members(&for_each, &expression.span)?
+        let instances = for_each_members(&for_each, &expression.span)?
             .into_iter()
             .map(instance)
             .collect::<Result<_, _>>()?;
@@ -258,7 +266,7 @@ impl Evaluation {
         }
         let mut too_long = Vec::new();
         let mut declare = |one: &Declaration| {
-            let declared = in_role(one, id, role, member);
+            let declared = resource_in_role(one, id, role, member);
             if declared.is_none() {
                 too_long.push(Diagnostic::error(
                     &one.span,
@@ -275,7 +283,7 @@ impl Evaluation {
             manifest.resources.push(resource);
         }
         let local = |(name, value): (&String, &Expression)| {
-            let value = renamed(value, id).map_leaves(&mut |leaf| match leaf {
+            let value = qualify_role_names(value, id).map_leaves(&mut |leaf| match leaf {
                 // An invalid value of a variable: the message names the role that got it.
                 ExpressionKind::Fail(message) => ExpressionKind::Fail(format!("`{id}`: {message}")),
                 leaf => leaf,
@@ -305,13 +313,14 @@ fn with_condition(role: &Declaration, condition: Expression) -> Declaration {
         .as_ref()
         .map(|gate| (gate.if_.clone(), gate.unless.clone()))
         .unwrap_or_default();
-    let control = Some(Arc::new(Gate { if_: joined(if_, Some(condition), Operator::And), unless }));
+    let control =
+        Some(Arc::new(Gate { if_: join_conditions(if_, Some(condition), Operator::And), unless }));
     Declaration { meta: MetaBlock { control, ..role.meta.clone() }, ..role.clone() }
 }
 
 /// Replaces roles in `require` and similar lists by their resources. `may_add` gets the number of
 /// new orders.
-pub(super) fn relate_to_roles(
+pub(super) fn expand_role_relations(
     resources: &mut [Declaration],
     may_add: impl Fn(usize, &SourceSpan) -> bool,
 ) {
@@ -346,7 +355,7 @@ pub(super) fn relate_to_roles(
 }
 
 /// Returns a resource of a role as a part of the manifest. `None` if its address would be too long.
-fn in_role(
+fn resource_in_role(
     one: &Declaration,
     id: &ResourceId,
     role: &Declaration,
@@ -356,18 +365,18 @@ fn in_role(
         let attribute = |it: &ManifestAttribute| {
             Box::new(ManifestAttribute {
                 name_span: it.name_span.clone(),
-                value: renamed(&it.value, id),
+                value: qualify_role_names(&it.value, id),
             })
         };
         attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect()
     };
     let block = |block: &ManifestBlock| ManifestBlock {
-        for_each: block.for_each.as_ref().map(|expression| renamed(expression, id)),
+        for_each: block.for_each.as_ref().map(|expression| qualify_role_names(expression, id)),
         attributes: attributes(&block.attributes),
         ..block.clone()
     };
     let repetition = match &one.repetition {
-        Repetition::Group(expression) => Repetition::Group(renamed(expression, id)),
+        Repetition::Group(expression) => Repetition::Group(qualify_role_names(expression, id)),
         other => other.clone(),
     };
     Some(Declaration {
@@ -392,8 +401,10 @@ fn meta_in_role(
             own.iter().filter_map(|(other, span)| Some((other.within(id).ok()?, span.clone())));
         own.chain(outer.iter().cloned()).collect()
     };
-    let computed =
-        own.computed.iter().map(|(relation, expression)| (*relation, renamed(expression, id)));
+    let computed = own
+        .computed
+        .iter()
+        .map(|(relation, expression)| (*relation, qualify_role_names(expression, id)));
     let outer_computed = outer
         .computed
         .iter()
@@ -401,15 +412,18 @@ fn meta_in_role(
     let gate = |gate: &Gate, change: &dyn Fn(&Expression) -> Expression| {
         [gate.if_.as_ref().map(change), gate.unless.as_ref().map(change)]
     };
-    let [inner_if, inner_unless] =
-        own.control.as_ref().map(|own| gate(own, &|it| renamed(it, id))).unwrap_or_default();
+    let [inner_if, inner_unless] = own
+        .control
+        .as_ref()
+        .map(|own| gate(own, &|it| qualify_role_names(it, id)))
+        .unwrap_or_default();
     let [outer_if, outer_unless] = outer
         .control
         .as_ref()
         .map(|outer| gate(outer, &|it| with_member(it, member)))
         .unwrap_or_default();
-    let if_ = joined(outer_if, inner_if, Operator::And);
-    let unless = joined(outer_unless, inner_unless, Operator::Or);
+    let if_ = join_conditions(outer_if, inner_if, Operator::And);
+    let unless = join_conditions(outer_unless, inner_unless, Operator::Or);
     MetaBlock {
         require: related(&own.require, &outer.require),
         before: related(&own.before, &outer.before),
@@ -431,7 +445,7 @@ fn meta_in_role(
 }
 
 /// Returns an expression of a role with the names that its parts have in the manifest.
-fn renamed(expression: &Expression, role: &ResourceId) -> Expression {
+fn qualify_role_names(expression: &Expression, role: &ResourceId) -> Expression {
     let within = |id: ResourceId| id.within(role).unwrap_or(id);
     expression.clone().map_leaves(&mut |leaf| match leaf {
         // Names with a dot, such as `host.name`, mean the same everywhere.

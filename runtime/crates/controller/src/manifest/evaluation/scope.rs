@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::evaluate::{
-    Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, selects_secret,
+    Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, secret_selection_error,
 };
 use runtime_language::names::{host_member, local_of, output, parameter, split_local};
 use runtime_language::source::SourceText;
@@ -16,8 +16,8 @@ use runtime_model::ids::ResourceId;
 use runtime_model::node_query::NodeQuery;
 use serde_json::Value as Json;
 
-use super::evaluation_stack::{EvaluationFrame, MAX_EXPORTS};
-use super::instances::key_of;
+use super::evaluation_stack::{EvaluationFrame, MAX_EXPORT_DEPTH};
+use super::instances::each_key;
 use super::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
 use crate::manifest::{FileError, Manifest, ManifestVariable, Repetition};
 
@@ -44,8 +44,11 @@ impl ExpressionScope<'_> {
     }
 
     /// Returns the path of a file relative to the manifest's directory.
-    fn located(&self, path: &str, span: &SourceSpan) -> Result<String, EvaluationError> {
-        self.evaluation.manifest.located(path, span).map_err(|error| unreadable(path, &error, span))
+    fn resolve_path(&self, path: &str, span: &SourceSpan) -> Result<String, EvaluationError> {
+        self.evaluation
+            .manifest
+            .resolve_path(path, span)
+            .map_err(|error| unreadable_file_error(path, &error, span))
     }
 
     fn parse_template(
@@ -143,12 +146,15 @@ impl EvaluationScope for ExpressionScope<'_> {
             return known.clone();
         }
         let manifest = &self.evaluation.manifest;
-        let expression = manifest.locals.get(name).ok_or_else(|| unknown(manifest, name, span))?;
+        let expression =
+            manifest.locals.get(name).ok_or_else(|| unknown_local_error(manifest, name, span))?;
         let stack = self.stack.within(frame, depth);
         let scope = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*self };
         let value = evaluate(expression, &scope, depth);
         let value = match manifest.parameters.get(name) {
-            Some(variable) => value.and_then(|value| accepted(variable, value, &expression.span)),
+            Some(variable) => {
+                value.and_then(|value| accept_variable_value(variable, value, &expression.span))
+            }
             None => value,
         };
         self.evaluation.state().locals.insert(name.to_owned(), value.clone());
@@ -183,7 +189,7 @@ impl EvaluationScope for ExpressionScope<'_> {
             let marked_bytes =
                 if self.evaluation.taint(path) == Taint::System { fact.weight() } else { 0 };
             self.evaluation.spend((marked_bytes / 64) as usize, span)?;
-            return Ok(self.evaluation.tainted(path, &fact));
+            return Ok(self.evaluation.tainted_fact(path, &fact));
         }
         let siblings = above.as_ref().map(Value::ordered_members).unwrap_or_default();
         self.evaluation.spend(siblings.len(), span)?;
@@ -217,10 +223,10 @@ impl EvaluationScope for ExpressionScope<'_> {
         if let Some(failure) = self.cycle(&frame, span) {
             return Err(failure);
         }
-        if self.stack.exports() >= MAX_EXPORTS {
+        if self.stack.export_depth() >= MAX_EXPORT_DEPTH {
             return Err(EvaluationError::fatal(
                 span,
-                format!("more than {MAX_EXPORTS} resources read each other in a chain"),
+                format!("more than {MAX_EXPORT_DEPTH} resources read each other in a chain"),
             ));
         }
         let stack = self.stack.within(frame, depth);
@@ -248,7 +254,7 @@ impl EvaluationScope for ExpressionScope<'_> {
     }
 
     fn group(&self, group: &ResourceId, span: &SourceSpan, depth: u32) -> EvaluationResult {
-        Ok(self.evaluation.group(group, self, span, depth)?.value)
+        Ok(self.evaluation.instance_group(group, self, span, depth)?.addresses)
     }
 
     fn each(&self, part: EachPart, span: &SourceSpan, depth: u32) -> EvaluationResult {
@@ -256,20 +262,25 @@ impl EvaluationScope for ExpressionScope<'_> {
             return Err(EvaluationError::fatal(span, "`each` is not available here"));
         };
         match part {
-            EachPart::Key => Ok(key_of(key, value)),
+            EachPart::Key => Ok(each_key(key, value)),
             EachPart::Value if value.is_known() => Ok(value.clone()),
             // Exports of other resources can be read by now.
-            EachPart::Value => evaluate(&self.evaluation.carried(value, span), self, depth),
+            EachPart::Value => {
+                evaluate(&self.evaluation.expression_keeping_marks(value, span), self, depth)
+            }
         }
     }
 
     fn file(&self, path: &str, span: &SourceSpan) -> Result<Arc<str>, EvaluationError> {
-        let path = &self.located(path, span)?;
+        let path = &self.resolve_path(path, span)?;
         if let Some(known) = self.evaluation.state().files.get(path) {
             return Ok(known.clone());
         }
-        let bytes =
-            self.evaluation.files.read(path).map_err(|error| unreadable(path, &error, span))?;
+        let bytes = self
+            .evaluation
+            .files
+            .read(path)
+            .map_err(|error| unreadable_file_error(path, &error, span))?;
         let text = String::from_utf8(bytes).map_err(|_| {
             let failure =
                 EvaluationError::fatal(span, format!("the file `{path}` is not UTF-8 text"));
@@ -284,22 +295,28 @@ impl EvaluationScope for ExpressionScope<'_> {
     }
 
     fn file_bytes(&self, path: &str, span: &SourceSpan) -> Result<Vec<u8>, EvaluationError> {
-        let path = &self.located(path, span)?;
-        self.evaluation.files.read(path).map_err(|error| unreadable(path, &error, span))
+        let path = &self.resolve_path(path, span)?;
+        self.evaluation.files.read(path).map_err(|error| unreadable_file_error(path, &error, span))
     }
 
     fn file_exists(&self, path: &str, span: &SourceSpan) -> Result<bool, EvaluationError> {
-        let path = &self.located(path, span)?;
-        self.evaluation.files.exists(path).map_err(|error| unreadable(path, &error, span))
+        let path = &self.resolve_path(path, span)?;
+        self.evaluation
+            .files
+            .exists(path)
+            .map_err(|error| unreadable_file_error(path, &error, span))
     }
 
     fn files(&self, directory: &str, span: &SourceSpan) -> Result<Vec<String>, EvaluationError> {
-        let directory = &self.located(directory, span)?;
-        self.evaluation.files.list(directory).map_err(|error| unreadable(directory, &error, span))
+        let directory = &self.resolve_path(directory, span)?;
+        self.evaluation
+            .files
+            .list(directory)
+            .map_err(|error| unreadable_file_error(directory, &error, span))
     }
 
     fn template(&self, path: &str, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
-        let located = self.located(path, span)?;
+        let located = self.resolve_path(path, span)?;
         if let Some(known) = self.evaluation.state().templates.get(&located) {
             return Ok(known.clone());
         }
@@ -328,7 +345,7 @@ impl EvaluationScope for ExpressionScope<'_> {
 }
 
 /// Returns the error for a local that does not exist. Only outputs of roles are not checked before.
-fn unknown(manifest: &Manifest, name: &str, span: &SourceSpan) -> EvaluationError {
+fn unknown_local_error(manifest: &Manifest, name: &str, span: &SourceSpan) -> EvaluationError {
     let Some((role, own)) = split_local(name) else {
         return EvaluationError::catchable(span, format!("unknown local `{name}`"));
     };
@@ -345,9 +362,13 @@ fn unknown(manifest: &Manifest, name: &str, span: &SourceSpan) -> EvaluationErro
 
 /// Returns the value of a variable from its default, or from a `role` block. `span` is the position
 /// of the value.
-fn accepted(variable: &ManifestVariable, value: Value, span: &SourceSpan) -> EvaluationResult {
+fn accept_variable_value(
+    variable: &ManifestVariable,
+    value: Value,
+    span: &SourceSpan,
+) -> EvaluationResult {
     if variable.sensitive && !value.marks().is_sensitive() && value.marks().is_selected() {
-        return Err(EvaluationError::Fatal(Box::new(selects_secret(span))));
+        return Err(EvaluationError::Fatal(Box::new(secret_selection_error(span))));
     }
     variable.accept(value).map_err(|mismatch| {
         let failure = EvaluationError::fatal(
@@ -358,7 +379,7 @@ fn accepted(variable: &ManifestVariable, value: Value, span: &SourceSpan) -> Eva
     })
 }
 
-fn unreadable(path: &str, error: &FileError, span: &SourceSpan) -> EvaluationError {
+fn unreadable_file_error(path: &str, error: &FileError, span: &SourceSpan) -> EvaluationError {
     EvaluationError::fatal(span, format!("cannot read the file `{path}`"))
         .map(|message| message.label(error.describe()))
 }

@@ -1,7 +1,7 @@
 //! Marks what a host reports, so that it cannot select secrets and files.
 
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::evaluate::selects_file;
+use runtime_language::evaluate::file_selection_error;
 use runtime_language::slots::to_node_expression;
 use runtime_language::value::{FileUse, Marks, Taint, Value, ValueData};
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
@@ -27,9 +27,9 @@ impl Evaluation {
     }
 
     /// Returns the value of the fact at `path` with its taint.
-    pub(super) fn tainted(&self, path: &[String], fact: &Value) -> Value {
+    pub(super) fn tainted_fact(&self, path: &[String], fact: &Value) -> Value {
         match self.taint(path) {
-            Taint::System => system_fact(fact),
+            Taint::System => taint_system_fact(fact),
             taint => fact.clone().marked(&Marks::tainted(taint)),
         }
     }
@@ -48,18 +48,21 @@ impl Evaluation {
                 || private_files.any(|private| private.to_lowercase() == name)
         };
         match taint {
-            Taint::Host => Err(Box::new(selects_file(span))),
+            Taint::Host => Err(Box::new(file_selection_error(span))),
             Taint::System if is_private() => Err(Box::new(
-                selects_file(span).note("no fact may select a manifest, hosts or variables"),
+                file_selection_error(span)
+                    .note("no fact may select a manifest, hosts or variables"),
             )),
             Taint::System | Taint::None => Ok(()),
         }
     }
 
     /// Returns an expression that gives `value` with all of its marks.
-    pub(super) fn carried(&self, value: &Value, span: &SourceSpan) -> Expression {
+    pub(super) fn expression_keeping_marks(&self, value: &Value, span: &SourceSpan) -> Expression {
         let marks = value.marks();
-        let member = |member: &Value| self.carried(&member.clone().marked(value.own_marks()), span);
+        let member = |member: &Value| {
+            self.expression_keeping_marks(&member.clone().marked(value.own_marks()), span)
+        };
         let is_tracked = self.private_files.is_some()
             && (marks.taint() != Taint::None || marks.file() != FileUse::None);
         let kind = match value.data() {
@@ -83,8 +86,10 @@ impl Evaluation {
             }
             // The marks of a condition pass to the result.
             _ => {
-                let condition =
-                    self.carried(&Value::bool(true).marked(&Marks::tainted(marks.taint())), span);
+                let condition = self.expression_keeping_marks(
+                    &Value::bool(true).marked(&Marks::tainted(marks.taint())),
+                    span,
+                );
                 let [condition, then, otherwise] = [
                     condition,
                     to_node_expression(value, false, span),
@@ -100,7 +105,7 @@ impl Evaluation {
 
 /// Returns true for a word, a version or the name of an architecture. Files for one host, such as
 /// `db1.key`, have other names.
-fn is_plain(text: &str) -> bool {
+fn is_generic_system_value(text: &str) -> bool {
     let is_word =
         |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphabetic() || c == ' ');
     let is_version = text
@@ -112,14 +117,19 @@ fn is_plain(text: &str) -> bool {
 }
 
 /// Taints a fact that describes the system. A text that is not plain counts as any other fact.
-fn system_fact(fact: &Value) -> Value {
+fn taint_system_fact(fact: &Value) -> Value {
     let plain = match fact.data() {
         ValueData::Null | ValueData::Bool(_) | ValueData::Number(_) => Some(fact.clone()),
-        ValueData::Text(text) if is_plain(text) => Some(fact.clone()),
-        ValueData::List(items) => Value::list(items.iter().map(system_fact).collect()).ok(),
-        ValueData::Object(members) if members.keys().all(|key| key.split('_').all(is_plain)) => {
+        ValueData::Text(text) if is_generic_system_value(text) => Some(fact.clone()),
+        ValueData::List(items) => Value::list(items.iter().map(taint_system_fact).collect()).ok(),
+        ValueData::Object(members)
+            if members.keys().all(|key| key.split('_').all(is_generic_system_value)) =>
+        {
             Value::object(
-                members.iter().map(|(key, member)| (key.clone(), system_fact(member))).collect(),
+                members
+                    .iter()
+                    .map(|(key, member)| (key.clone(), taint_system_fact(member)))
+                    .collect(),
             )
             .ok()
         }

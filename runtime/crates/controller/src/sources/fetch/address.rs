@@ -7,7 +7,7 @@ use std::str::FromStr;
 use url::Url;
 
 /// Maximum length of an address, in bytes.
-const MAX_LENGTH: usize = 2_048;
+const MAX_ADDRESS_BYTES: usize = 2_048;
 
 /// A normalized `https` address: lower-case host, no default port, no `.` and `..`, no fragment,
 /// no credentials.
@@ -118,8 +118,8 @@ impl UrlPrefix {
 
 /// Rejects characters that the URL parser would silently remove.
 fn check_text(text: &str) -> Result<(), String> {
-    if text.len() > MAX_LENGTH {
-        return Err(format!("longer than {MAX_LENGTH} bytes"));
+    if text.len() > MAX_ADDRESS_BYTES {
+        return Err(format!("longer than {MAX_ADDRESS_BYTES} bytes"));
     }
     if text.chars().any(|c| c.is_control() || c.is_whitespace()) {
         return Err("white space and control characters are not allowed".to_owned());
@@ -191,7 +191,7 @@ mod tests {
             assert!(error.contains(why), "{bad}: {error}");
         }
         assert!(
-            Address::parse(&format!("https://example.org/{}", "a".repeat(MAX_LENGTH)))
+            Address::parse(&format!("https://example.org/{}", "a".repeat(MAX_ADDRESS_BYTES)))
                 .unwrap_err()
                 .contains("longer")
         );

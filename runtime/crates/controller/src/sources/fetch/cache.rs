@@ -15,14 +15,14 @@ use super::AcquireError;
 use crate::sources::{DownloadDirectories, hash};
 
 /// Subdirectory of the cache.
-const DIRECTORY: &str = "sources";
+const CACHE_SUBDIRECTORY: &str = "sources";
 
 /// Name prefix of incomplete files.
-const PART: &str = ".part-";
+const PARTIAL_FILE_PREFIX: &str = ".part-";
 
 /// Age at which incomplete files are deleted. No download takes that long, so their process was
 /// killed.
-const STALE: Duration = Duration::from_secs(48 * 3_600);
+const STALE_FILE_AGE: Duration = Duration::from_secs(48 * 3_600);
 
 /// Open cache directory.
 pub(super) struct DownloadCache {
@@ -35,7 +35,7 @@ impl DownloadCache {
     /// Opens the cache. If it is not usable, logs a warning and uses a temporary directory.
     pub(super) fn open(directories: &DownloadDirectories) -> io::Result<Self> {
         if let Some(cache) = &directories.cache {
-            match create_private(&cache.join(DIRECTORY)) {
+            match create_private(&cache.join(CACHE_SUBDIRECTORY)) {
                 Ok(directory) => {
                     remove_stale(&directory);
                     return Ok(Self { directory, _own: None });
@@ -83,8 +83,8 @@ impl DownloadCache {
     }
 
     /// Creates a temporary file for a download. It is deleted on drop.
-    pub(super) fn part(&self) -> io::Result<NamedTempFile> {
-        tempfile::Builder::new().prefix(PART).tempfile_in(&self.directory)
+    pub(super) fn create_partial_file(&self) -> io::Result<NamedTempFile> {
+        tempfile::Builder::new().prefix(PARTIAL_FILE_PREFIX).tempfile_in(&self.directory)
     }
 
     /// Moves a complete download into the cache.
@@ -99,13 +99,14 @@ impl DownloadCache {
 fn remove_stale(directory: &Path) {
     let Ok(entries) = fs::read_dir(directory) else { return };
     for entry in entries.flatten() {
-        let is_part = entry.file_name().to_str().is_some_and(|name| name.starts_with(PART));
+        let is_part =
+            entry.file_name().to_str().is_some_and(|name| name.starts_with(PARTIAL_FILE_PREFIX));
         let age = entry
             .metadata()
             .and_then(|found| found.modified())
             .ok()
             .and_then(|time| time.elapsed().ok());
-        if is_part && age.is_some_and(|age| age > STALE) {
+        if is_part && age.is_some_and(|age| age > STALE_FILE_AGE) {
             let _ = fs::remove_file(entry.path());
         }
     }
@@ -127,7 +128,7 @@ mod tests {
         let cache = DownloadCache::open(&directories).unwrap();
         let digest = AssetDigest::of(b"bytes");
         assert_eq!(cache.size(digest, 10).unwrap(), None);
-        let mut part = cache.part().unwrap();
+        let mut part = cache.create_partial_file().unwrap();
         part.write_all(b"bytes").unwrap();
         cache.put(part, digest).unwrap();
         assert_eq!(cache.size(digest, 10).unwrap(), Some(5));
@@ -139,7 +140,7 @@ mod tests {
         for path in [&old, &new] {
             fs::write(path, "x").unwrap();
         }
-        let long_ago = std::time::SystemTime::now() - 2 * STALE;
+        let long_ago = std::time::SystemTime::now() - 2 * STALE_FILE_AGE;
         File::options().write(true).open(&old).unwrap().set_modified(long_ago).unwrap();
         DownloadCache::open(&directories).unwrap();
         assert!(!old.exists() && new.exists());
@@ -153,7 +154,7 @@ mod tests {
             scratch: directory.path().to_owned(),
         })
         .unwrap();
-        drop(cache.part().unwrap());
+        drop(cache.create_partial_file().unwrap());
         let path = cache.directory.clone();
         assert!(path.exists());
         drop(cache);

@@ -17,13 +17,13 @@ use crate::sources::RedirectError;
 const MAX_REDIRECTS: usize = 5;
 
 /// Timeout for connecting, and for each read and write.
-const MAX_SILENCE: Duration = Duration::from_secs(30);
+const IO_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum size of the response headers, in bytes.
-const MAX_HEAD: usize = 64 << 10;
+const MAX_HEADER_BYTES: usize = 64 << 10;
 
 /// Maximum length of an `ETag` or `Last-Modified` value to send back, in bytes.
-const MAX_VALIDATOR: usize = 256;
+const MAX_VALIDATOR_BYTES: usize = 256;
 
 /// HTTP client with proxy settings.
 pub(super) struct Client {
@@ -36,14 +36,14 @@ pub(super) struct Client {
 pub(super) struct DownloadSource<'a> {
     pub(super) client: &'a Client,
     pub(super) address: &'a Address,
-    pub(super) allowed: &'a dyn Fn(&Address) -> bool,
+    pub(super) allows_redirect: &'a dyn Fn(&Address) -> bool,
 }
 
 /// Rest of a body. The server sends it only if the body has not changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RemainingRange {
     /// Number of bytes already received.
-    pub(super) from: u64,
+    pub(super) offset: u64,
     /// `ETag` or `Last-Modified` value of the earlier response.
     pub(super) validator: String,
 }
@@ -51,7 +51,7 @@ pub(super) struct RemainingRange {
 /// Response with a body.
 pub(super) struct HttpResponse {
     /// Offset of this part in the whole body. 0 unless the server continues an earlier part.
-    pub(super) from: u64,
+    pub(super) offset: u64,
     /// Size of the whole body in bytes, if the server reports it.
     pub(super) total: Option<u64>,
     /// `ETag` or `Last-Modified` value, if the server sends one.
@@ -81,10 +81,10 @@ impl Client {
             .user_agent(concat!("runtime/", env!("CARGO_PKG_VERSION")))
             // Disable compression, because the checksum applies to the original bytes.
             .accept_encoding("identity")
-            .timeout_connect(Some(MAX_SILENCE))
-            .timeout_per_read(Some(MAX_SILENCE))
-            .timeout_per_write(Some(MAX_SILENCE))
-            .max_response_header_size(MAX_HEAD)
+            .timeout_connect(Some(IO_TIMEOUT))
+            .timeout_per_read(Some(IO_TIMEOUT))
+            .timeout_per_write(Some(IO_TIMEOUT))
+            .max_response_header_size(MAX_HEADER_BYTES)
             .build();
         Self { agent: config.new_agent(), proxy, logins }
     }
@@ -95,7 +95,7 @@ impl Client {
         rest: Option<&RemainingRange>,
         deadline: Instant,
     ) -> Result<Response<Body>, AcquireError> {
-        let proxy = self.proxy.of(address).map(ureq::Proxy::new).transpose();
+        let proxy = self.proxy.proxy_for(address).map(ureq::Proxy::new).transpose();
         let proxy =
             proxy.map_err(|_| AcquireError::Proxy { reason: "invalid proxy URL".to_owned() })?;
         let mut request = self
@@ -106,12 +106,12 @@ impl Client {
             });
         if let Some(rest) = rest {
             request = request
-                .header(header::RANGE, format!("bytes={}-", rest.from))
+                .header(header::RANGE, format!("bytes={}-", rest.offset))
                 .header(header::IF_RANGE, &rest.validator);
         }
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         let request = request.config().proxy(proxy).timeout_global(Some(left)).build();
-        request.call().map_err(|error| explain(error, address))
+        request.call().map_err(|error| convert_http_error(error, address))
     }
 }
 
@@ -142,7 +142,7 @@ impl DownloadSource<'_> {
             let without_query = location.split(['?', '#']).next().unwrap_or_default();
             refuse(truncate(without_query, 200), RedirectError::NotAnAddress { reason })
         })?;
-        if (self.allowed)(&to) {
+        if (self.allows_redirect)(&to) {
             return Ok(to);
         }
         Err(refuse(to.without_query(), RedirectError::NotAllowed { prefix: to.suggested_prefix() }))
@@ -152,7 +152,7 @@ impl DownloadSource<'_> {
 /// Returns the target of a redirect.
 fn redirect_target(response: &Response<Body>) -> Option<String> {
     let is_redirect = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
-    let location = text(response.headers(), header::LOCATION).filter(|_| is_redirect)?;
+    let location = header_text(response.headers(), header::LOCATION).filter(|_| is_redirect)?;
     Some(location.to_owned())
 }
 
@@ -162,11 +162,11 @@ fn parse_response(
 ) -> Result<HttpResponse, AcquireError> {
     let headers = response.headers();
     let length = response.body().content_length();
-    let (from, total) = match (response.status(), rest) {
+    let (offset, total) = match (response.status(), rest) {
         (StatusCode::OK, _) => (0, length),
         (StatusCode::PARTIAL_CONTENT, Some(rest)) => {
-            match text(headers, header::CONTENT_RANGE).and_then(range) {
-                Some((from, total)) if from == rest.from => (from, total),
+            match header_text(headers, header::CONTENT_RANGE).and_then(parse_content_range) {
+                Some((offset, total)) if offset == rest.offset => (offset, total),
                 // Another range than requested cannot be combined with the existing part.
                 _ => return Err(AcquireError::Status { status: 206 }),
             }
@@ -174,11 +174,16 @@ fn parse_response(
         (status, _) => return Err(AcquireError::Status { status: status.as_u16() }),
     };
     let validator = validator(headers);
-    Ok(HttpResponse { from, total, validator, body: Box::new(response.into_body().into_reader()) })
+    Ok(HttpResponse {
+        offset,
+        total,
+        validator,
+        body: Box::new(response.into_body().into_reader()),
+    })
 }
 
 /// Parses `bytes 5-9/10`. Returns the offset, and the size of the whole body.
-fn range(text: &str) -> Option<(u64, Option<u64>)> {
+fn parse_content_range(text: &str) -> Option<(u64, Option<u64>)> {
     let (range, total) = text.strip_prefix("bytes ")?.split_once('/')?;
     let (from, _) = range.split_once('-')?;
     Some((from.trim().parse().ok()?, total.trim().parse().ok()))
@@ -186,17 +191,17 @@ fn range(text: &str) -> Option<(u64, Option<u64>)> {
 
 /// Returns a value for `If-Range`: a strong `ETag`, otherwise `Last-Modified`.
 fn validator(headers: &HeaderMap) -> Option<String> {
-    let tag = text(headers, header::ETAG).filter(|tag| tag.starts_with('"'));
-    let found = tag.or_else(|| text(headers, header::LAST_MODIFIED))?;
-    (found.len() <= MAX_VALIDATOR).then(|| found.to_owned())
+    let tag = header_text(headers, header::ETAG).filter(|tag| tag.starts_with('"'));
+    let found = tag.or_else(|| header_text(headers, header::LAST_MODIFIED))?;
+    (found.len() <= MAX_VALIDATOR_BYTES).then(|| found.to_owned())
 }
 
-fn text(headers: &HeaderMap, name: header::HeaderName) -> Option<&str> {
+fn header_text(headers: &HeaderMap, name: header::HeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
 }
 
 /// Converts an error of the HTTP client, with a clearer message for common ones.
-fn explain(error: Error, address: &Address) -> AcquireError {
+fn convert_http_error(error: Error, address: &Address) -> AcquireError {
     let host = address.host();
     match error {
         Error::Timeout(_) => AcquireError::Unreachable { host, reason: "timed out".to_owned() },
@@ -210,12 +215,12 @@ fn explain(error: Error, address: &Address) -> AcquireError {
         Error::BadUri(_) | Error::Http(_) => {
             AcquireError::NotAnAddress { reason: "rejected by the HTTP client".to_owned() }
         }
-        Error::Io(error) => explain_io(&error, host),
+        Error::Io(error) => convert_io_error(&error, host),
         other => AcquireError::Unreachable { host, reason: other.to_string() },
     }
 }
 
-fn explain_io(error: &io::Error, host: String) -> AcquireError {
+fn convert_io_error(error: &io::Error, host: String) -> AcquireError {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match tls {
         Some(error) => AcquireError::Tls { host, reason: error.to_string() },
@@ -229,10 +234,10 @@ mod tests {
 
     #[test]
     fn range_and_validator_parse_strictly() {
-        assert_eq!(range("bytes 5-9/10"), Some((5, Some(10))));
-        assert_eq!(range("bytes 5-9/*"), Some((5, None)));
+        assert_eq!(parse_content_range("bytes 5-9/10"), Some((5, Some(10))));
+        assert_eq!(parse_content_range("bytes 5-9/*"), Some((5, None)));
         for bad in ["", "bytes */10", "items 5-9/10", "bytes -9/10", "bytes 5/10"] {
-            assert_eq!(range(bad), None, "{bad}");
+            assert_eq!(parse_content_range(bad), None, "{bad}");
         }
         let of = |pairs: &[(header::HeaderName, &str)]| {
             validator(

@@ -10,16 +10,16 @@ use sha2::{Digest as _, Sha256};
 
 use super::client::{DownloadSource, HttpResponse, RemainingRange};
 use super::{AcquireError, DownloadProgress};
-use crate::sources::CHUNK;
+use crate::sources::READ_BUFFER_BYTES;
 
 /// Maximum number of attempts to resume a download.
 const MAX_RESUMES: u32 = 5;
 
 /// Delay before the first attempt to resume. It doubles for each further one.
-const FIRST_WAIT: Duration = Duration::from_millis(100);
+const INITIAL_RESUME_DELAY: Duration = Duration::from_millis(100);
 
 /// Tolerance for connections that time out slightly before the deadline.
-const TIMER_ERROR: Duration = Duration::from_millis(5);
+const TIMER_TOLERANCE: Duration = Duration::from_millis(5);
 
 /// Limits of one download.
 pub(super) struct DownloadLimits {
@@ -65,7 +65,7 @@ pub(super) fn run(
         if resumes == MAX_RESUMES {
             return Err(AcquireError::BrokenOff { received: received.size, resumes, reason });
         }
-        limits.wait(FIRST_WAIT * 2_u32.pow(resumes))?;
+        limits.wait(INITIAL_RESUME_DELAY * 2_u32.pow(resumes))?;
         resumes += 1;
     }
 }
@@ -77,10 +77,10 @@ fn attempt(
     received: &mut PartialDownload<'_>,
     is_retry: bool,
 ) -> Result<(), DownloadFailure> {
-    let rest = received.rest();
+    let rest = received.remaining_range();
     let response = source.send(rest.as_ref(), limits.deadline).map_err(|error| {
-        if limits.is_over() {
-            DownloadFailure::Final(limits.timed_out())
+        if limits.is_past_deadline() {
+            DownloadFailure::Final(limits.timeout_error())
         } else if rest.is_some() && matches!(error, AcquireError::Status { status: 206 | 416 }) {
             // The server cannot send the rest. Start from the beginning.
             received.validator = None;
@@ -106,13 +106,15 @@ fn copy(
     progress: &dyn DownloadProgress,
     received: &mut PartialDownload<'_>,
 ) -> Result<(), DownloadFailure> {
-    let mut buffer = vec![0; CHUNK];
+    let mut buffer = vec![0; READ_BUFFER_BYTES];
     loop {
         let count = match body.read(&mut buffer) {
             Ok(0) => break,
             Ok(count) => count,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(_) if limits.is_over() => return Err(DownloadFailure::Final(limits.timed_out())),
+            Err(_) if limits.is_past_deadline() => {
+                return Err(DownloadFailure::Final(limits.timeout_error()));
+            }
             Err(error) => return Err(DownloadFailure::Broken(error.to_string())),
         };
         if received.size + count as u64 > limits.max_size {
@@ -120,8 +122,8 @@ fn copy(
         }
         received.add(&buffer[..count]).map_err(store_failed)?;
         progress.received(received.size);
-        if limits.is_over() {
-            return Err(DownloadFailure::Final(limits.timed_out()));
+        if limits.is_past_deadline() {
+            return Err(DownloadFailure::Final(limits.timeout_error()));
         }
     }
     match received.total {
@@ -138,14 +140,14 @@ fn store_failed(source: io::Error) -> DownloadFailure {
 
 impl PartialDownload<'_> {
     /// Returns the missing range. `None` to request the whole body.
-    fn rest(&self) -> Option<RemainingRange> {
+    fn remaining_range(&self) -> Option<RemainingRange> {
         let validator = self.validator.clone().filter(|_| self.size > 0)?;
-        Some(RemainingRange { from: self.size, validator })
+        Some(RemainingRange { offset: self.size, validator })
     }
 
     /// Starts the next part. Discards the content unless the response continues it.
     fn begin(&mut self, response: &HttpResponse) -> io::Result<()> {
-        if response.from == 0 {
+        if response.offset == 0 {
             self.file.set_len(0)?;
             self.file.seek(SeekFrom::Start(0))?;
             self.hasher = Sha256::new();
@@ -171,17 +173,17 @@ impl PartialDownload<'_> {
 
 impl DownloadLimits {
     /// Returns true if the deadline has passed, or is closer than the timer tolerance.
-    fn is_over(&self) -> bool {
-        Instant::now() + TIMER_ERROR >= self.deadline
+    fn is_past_deadline(&self) -> bool {
+        Instant::now() + TIMER_TOLERANCE >= self.deadline
     }
 
-    fn timed_out(&self) -> AcquireError {
+    fn timeout_error(&self) -> AcquireError {
         AcquireError::TimedOut { limit: self.timeout }
     }
 
     fn wait(&self, time: Duration) -> Result<(), AcquireError> {
         let left = self.deadline.saturating_duration_since(Instant::now());
         std::thread::sleep(time.min(left));
-        if self.is_over() { Err(self.timed_out()) } else { Ok(()) }
+        if self.is_past_deadline() { Err(self.timeout_error()) } else { Ok(()) }
     }
 }

@@ -48,7 +48,7 @@ impl Fetcher {
     }
 
     /// Parses the address and checks that it is allowed.
-    pub(super) fn permitted(&self, text: &str) -> Result<Address, AcquireError> {
+    pub(super) fn parse_allowed_address(&self, text: &str) -> Result<Address, AcquireError> {
         let address =
             Address::parse(text).map_err(|reason| AcquireError::NotAnAddress { reason })?;
         if self.settings.addresses.iter().any(|prefix| prefix.covers(&address)) {
@@ -64,7 +64,7 @@ impl Fetcher {
         checksum: AssetDigest,
     ) -> Result<AcquiredSource, AcquireError> {
         // Check this before the cache. Otherwise the result would depend on earlier runs.
-        let address = self.permitted(text)?;
+        let address = self.parse_allowed_address(text)?;
         let session = self.session()?;
         let size = match session.cache.size(checksum, self.settings.max_size)? {
             Some(size) => size,
@@ -77,8 +77,8 @@ impl Fetcher {
     }
 
     /// Downloads an address whose checksum is not known, and returns that.
-    pub(super) fn fetch_unknown(&self, text: &str) -> Result<AssetDigest, AcquireError> {
-        let address = self.permitted(text)?;
+    pub(super) fn fetch_without_checksum(&self, text: &str) -> Result<AssetDigest, AcquireError> {
+        let address = self.parse_allowed_address(text)?;
         self.download(&*self.session()?, &address, None).map(|(checksum, _)| checksum)
     }
 
@@ -93,10 +93,12 @@ impl Fetcher {
             timeout: self.settings.timeout,
             deadline: Instant::now() + self.settings.timeout,
         };
-        let mut part = session.cache.part().map_err(|source| AcquireError::Store { source })?;
+        let mut part =
+            session.cache.create_partial_file().map_err(|source| AcquireError::Store { source })?;
         let allowed =
             |next: &Address| self.settings.addresses.iter().any(|prefix| prefix.covers(next));
-        let source = client::DownloadSource { client: &session.client, address, allowed: &allowed };
+        let source =
+            client::DownloadSource { client: &session.client, address, allows_redirect: &allowed };
         let downloaded =
             download::run(&source, &limits, self.progress.as_ref(), part.as_file_mut());
         self.progress.ended();

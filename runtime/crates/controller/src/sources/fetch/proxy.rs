@@ -22,14 +22,14 @@ impl std::fmt::Debug for ProxySettings {
 
 impl ProxySettings {
     /// Returns the proxy for an address. `None` for a direct connection.
-    pub(super) fn of(&self, address: &Address) -> Option<&str> {
+    pub(super) fn proxy_for(&self, address: &Address) -> Option<&str> {
         let proxy = self.https.as_deref().filter(|proxy| !proxy.is_empty())?;
-        (!self.is_excepted(address.host_name())).then_some(proxy)
+        (!self.matches_no_proxy(address.host_name())).then_some(proxy)
     }
 
     /// Returns true if `no_proxy` matches the host. As in other programs, a name also matches its
     /// subdomains, and a leading dot is ignored.
-    fn is_excepted(&self, host: &str) -> bool {
+    fn matches_no_proxy(&self, host: &str) -> bool {
         self.none.split(',').map(str::trim).filter(|name| !name.is_empty()).any(|name| {
             let name = name.trim_start_matches("*.").trim_start_matches('.').to_ascii_lowercase();
             let beneath = host.strip_suffix(name.as_str());
@@ -49,7 +49,7 @@ mod tests {
             none: none.into(),
         };
         let of = |none: &str, address: &str| {
-            settings(none).of(&Address::parse(address).unwrap()).is_some()
+            settings(none).proxy_for(&Address::parse(address).unwrap()).is_some()
         };
         assert!(of("", "https://example.org/"));
         assert!(!of("*", "https://example.org/"));
@@ -61,7 +61,7 @@ mod tests {
         assert!(!of("127.0.0.1", "https://127.0.0.1:8443/"));
         assert!(
             ProxySettings { https: Some(String::new()), none: String::new() }
-                .of(&Address::parse("https://a/").unwrap())
+                .proxy_for(&Address::parse("https://a/").unwrap())
                 .is_none()
         );
     }

@@ -9,7 +9,7 @@ use ureq::tls::{Certificate, PemItem, parse_pem};
 use super::AcquireError;
 
 /// Maximum size of a certificate file, in bytes.
-const MAX_FILE: u64 = 16 << 20;
+const MAX_CA_FILE_BYTES: u64 = 16 << 20;
 
 /// Returns all trusted root certificates.
 pub(super) fn roots(ca_file: Option<&Path>) -> Result<Vec<Certificate<'static>>, AcquireError> {
@@ -20,12 +20,12 @@ pub(super) fn roots(ca_file: Option<&Path>) -> Result<Vec<Certificate<'static>>,
     let mut roots: Vec<_> =
         system.certs.iter().map(|found| Certificate::from_der(found.as_ref()).to_owned()).collect();
     if let Some(path) = ca_file {
-        roots.extend(of_file(path)?);
+        roots.extend(certificates_in_file(path)?);
     }
     Ok(roots)
 }
 
-fn of_file(path: &Path) -> Result<Vec<Certificate<'static>>, AcquireError> {
+fn certificates_in_file(path: &Path) -> Result<Vec<Certificate<'static>>, AcquireError> {
     let failed = |reason: String| AcquireError::Certificates { path: path.to_owned(), reason };
     let text = read(path).map_err(|error| failed(error.kind().to_string()))?;
     let mut found = Vec::new();
@@ -46,8 +46,8 @@ fn of_file(path: &Path) -> Result<Vec<Certificate<'static>>, AcquireError> {
 #[expect(clippy::disallowed_methods, reason = "a file that the command line names")]
 fn read(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    std::fs::File::open(path)?.take(MAX_FILE + 1).read_to_end(&mut text)?;
-    if text.len() as u64 > MAX_FILE {
+    std::fs::File::open(path)?.take(MAX_CA_FILE_BYTES + 1).read_to_end(&mut text)?;
+    if text.len() as u64 > MAX_CA_FILE_BYTES {
         Err(std::io::ErrorKind::FileTooLarge.into())
     } else {
         Ok(text)

@@ -54,7 +54,7 @@ pub struct ProviderPreference {
     /// Provider that the manifest requires for the resource.
     pub forced: Option<ProviderName>,
     /// Provider that policy sets for the resource type.
-    pub used: Option<ProviderName>,
+    pub required_by_policy: Option<ProviderName>,
     /// Providers of the type that policy forbids.
     pub forbidden: BTreeSet<ProviderName>,
 }
@@ -134,7 +134,7 @@ pub fn select(
     node: &NodeIdentity,
     preference: &ProviderPreference,
 ) -> Result<ProviderName, ProviderSelectionError> {
-    let ProviderPreference { forced, used, forbidden } = preference;
+    let ProviderPreference { forced, required_by_policy, forbidden } = preference;
     if let Some(name) = forced {
         if forbidden.contains(name) {
             let message = format!(
@@ -142,21 +142,27 @@ pub fn select(
             );
             return Err(ProviderSelectionError::Forbidden(message));
         }
-        if let Some(used) = used.as_ref().filter(|used| *used != name) {
+        if let Some(used) = required_by_policy.as_ref().filter(|used| *used != name) {
             let message = format!(
                 "the manifest requires the provider `{name}`, but the policy of this node requires `{used}`"
             );
             return Err(ProviderSelectionError::Forbidden(message));
         }
     }
-    if let Some(name) = forced.as_ref().or(used.as_ref()) {
-        return named(type_name, candidates.get(name).copied(), name, node, forbidden);
+    if let Some(name) = forced.as_ref().or(required_by_policy.as_ref()) {
+        return check_named_provider(
+            type_name,
+            candidates.get(name).copied(),
+            name,
+            node,
+            forbidden,
+        );
     }
-    by_identity(type_name, candidates, node, forbidden)
+    select_by_identity(type_name, candidates, node, forbidden)
 }
 
 /// Checks a provider that the manifest or policy names.
-fn named(
+fn check_named_provider(
     type_name: &TypeName,
     candidate: Option<&ProviderDescription>,
     name: &ProviderName,
@@ -166,18 +172,20 @@ fn named(
     let Some(candidate) = candidate else {
         let message = format!(
             "no {} provider on this node: {name} is required, but unavailable",
-            title(type_name)
+            capitalized_type_name(type_name)
         );
         return Err(ProviderSelectionError::None(message));
     };
-    let unmet = unmet(candidate, node).map(ExclusionReason::Condition);
+    let unmet = unmet_condition(candidate, node).map(ExclusionReason::Condition);
     match unmet.or_else(|| forbidden.contains(name).then_some(ExclusionReason::Policy)) {
-        Some(why) => Err(excluded(type_name, &[ExcludedProvider { provider: name.clone(), why }])),
+        Some(why) => {
+            Err(all_excluded_error(type_name, &[ExcludedProvider { provider: name.clone(), why }]))
+        }
         None => Ok(name.clone()),
     }
 }
 
-fn by_identity(
+fn select_by_identity(
     type_name: &TypeName,
     candidates: &BTreeMap<ProviderName, &ProviderDescription>,
     node: &NodeIdentity,
@@ -193,10 +201,10 @@ fn by_identity(
             let Some(system) = candidate.systems.iter().find(|system| system.id == id) else {
                 continue;
             };
-            let excluded = unmet(candidate, node).map(ExclusionReason::Condition);
+            let excluded = unmet_condition(candidate, node).map(ExclusionReason::Condition);
             let excluded =
                 excluded.or_else(|| forbidden.contains(name).then_some(ExclusionReason::Policy));
-            match excluded.or_else(|| other_version(&system.versions, node)) {
+            match excluded.or_else(|| version_exclusion(&system.versions, node)) {
                 Some(why) => exclusions.push(ExcludedProvider { provider: name.clone(), why }),
                 None => found.push(name.clone()),
             }
@@ -208,7 +216,7 @@ fn by_identity(
         }
     }
     if !exclusions.is_empty() {
-        return Err(excluded(type_name, &exclusions));
+        return Err(all_excluded_error(type_name, &exclusions));
     }
     let like = if node.id_like.is_empty() {
         "ID_LIKE unset".to_owned()
@@ -217,36 +225,39 @@ fn by_identity(
     };
     Err(ProviderSelectionError::None(format!(
         "no {} provider supports ID={}, {like}",
-        title(type_name),
+        capitalized_type_name(type_name),
         node.id
     )))
 }
 
-fn unmet(candidate: &ProviderDescription, node: &NodeIdentity) -> Option<Condition> {
+fn unmet_condition(candidate: &ProviderDescription, node: &NodeIdentity) -> Option<Condition> {
     candidate.conditions.iter().find(|condition| !node.conditions.contains(condition)).cloned()
 }
 
 /// Returns an exclusion if the provider lists versions and the node has another one. A node
 /// without a version matches any list.
-fn other_version(supported: &[String], node: &NodeIdentity) -> Option<ExclusionReason> {
+fn version_exclusion(supported: &[String], node: &NodeIdentity) -> Option<ExclusionReason> {
     let found = node.version_id.as_ref().filter(|_| !supported.is_empty())?;
     (!supported.contains(found))
         .then(|| ExclusionReason::Version { found: found.clone(), supported: supported.to_vec() })
 }
 
-fn excluded(type_name: &TypeName, exclusions: &[ExcludedProvider]) -> ProviderSelectionError {
+fn all_excluded_error(
+    type_name: &TypeName,
+    exclusions: &[ExcludedProvider],
+) -> ProviderSelectionError {
     // Removes duplicates: a provider can support both `ID` and an entry of `ID_LIKE`.
     let reasons: BTreeSet<String> = exclusions.iter().map(ExcludedProvider::to_string).collect();
     let reasons: Vec<String> = reasons.into_iter().collect();
     ProviderSelectionError::None(format!(
         "no {} provider on this node: {}",
-        title(type_name),
+        capitalized_type_name(type_name),
         reasons.join("; ")
     ))
 }
 
 /// Capitalizes the name of a type for messages: `Package`.
-fn title(type_name: &TypeName) -> String {
+fn capitalized_type_name(type_name: &TypeName) -> String {
     let (first, rest) = type_name.as_str().split_at(1);
     format!("{}{rest}", first.to_ascii_uppercase())
 }

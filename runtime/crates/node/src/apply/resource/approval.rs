@@ -9,14 +9,14 @@ use runtime_model::key::Key;
 use runtime_model::saved_plan::Premises;
 
 use super::ResourceTurn;
-use crate::apply::approval::stamp;
+use crate::apply::approval::change_stamp;
 use crate::apply::verdict::FailureVerdict;
 
 impl ResourceTurn<'_> {
     /// Notes what the planned change depends on, if the plan is saved.
     pub(super) fn save_premises(&self) {
         let Some(saved) = &self.run.premises else { return };
-        let stamped = |path: &Key| (path.clone(), stamp(&self.run.node, path));
+        let stamped = |path: &Key| (path.clone(), change_stamp(&self.run.node, path));
         let premises = Premises {
             run: None,
             inputs: self
@@ -44,7 +44,8 @@ impl ResourceTurn<'_> {
             .filter(|_| !self.is_replacement && self.replaced.is_none())?;
         let mut masked_report = self.report.clone();
         masked_report.edit_texts(&mut |text| self.run.node.known_secrets().mask(text));
-        let reason = approval.forbids(self.resolved, &masked_report, self.found_id.as_deref())?;
+        let reason =
+            approval.refusal_reason(self.resolved, &masked_report, self.found_id.as_deref())?;
         Some(self.refusal(reason, "plan again, and apply the new plan"))
     }
 

@@ -47,9 +47,9 @@ impl ResourceTurn<'_> {
         self.note_missing_parts().await;
         self.note_earlier_group();
         // Read before the change, which can only handle the refreshes that are owed by then.
-        let owed = self.owed().await?;
+        let owed = self.owed_refreshes().await?;
         let operation = IntentOperation::Converge(journal_action(self.report.action));
-        let token = self.run.journal().intend(self.intention(operation)).await?;
+        let token = self.run.journal().intend(self.new_intent(operation)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         // The gate opens only once the intent is on disk, so that recovery finds an interrupted
         // change.
@@ -70,7 +70,7 @@ impl ResourceTurn<'_> {
             .is_some_and(|failure| failure.effect == EffectClass::BeforeChange);
         self.has_obstacle = changed_nothing && self.report.outcome == Outcome::Failed;
         let creates = matches!(self.report.action, Action::Create | Action::Replace);
-        if creates && self.has_rules() && self.report.failure.is_some() && !changed_nothing {
+        if creates && self.has_object_rules() && self.report.failure.is_some() && !changed_nothing {
             self.started = Instant::now();
             self.record_if_created(self.resolved.desired_with_provider.clone()).await?;
         }
@@ -84,7 +84,7 @@ impl ResourceTurn<'_> {
             return Ok(());
         }
         if handled {
-            self.note_handled(&owed);
+            self.note_refresh_handled(&owed);
             return Ok(());
         }
         reason.staging_name = None;
@@ -147,7 +147,7 @@ impl ResourceTurn<'_> {
                 self.failed_settlement()
             }
             ChangeResult::Denied(phase) => {
-                let activity = denials::of(attempt);
+                let activity = denials::attempt_activity(attempt);
                 self.fail(verdict::of_denial(self.module(), phase, &activity));
                 self.failed_settlement()
             }
@@ -177,7 +177,7 @@ impl ResourceTurn<'_> {
         Settlement { ending: failure.effect.into(), record: None, detail, closes: Vec::new() }
     }
 
-    pub(super) fn intention(&self, operation: IntentOperation) -> NewIntent {
+    pub(super) fn new_intent(&self, operation: IntentOperation) -> NewIntent {
         // A shared action changes no object of this resource, so it causes no refresh.
         let changes = !matches!(operation, IntentOperation::Perform(_));
         NewIntent {

@@ -9,7 +9,7 @@ use runtime_engine::{
     PriorState, canonical_json,
 };
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::description::{CONFIGURATION, Selectors};
+use runtime_model::description::{CONFIGURATION_BLOCK, Selectors};
 use runtime_model::report::{Action, ReportedPhase, RunMode};
 use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
@@ -17,7 +17,7 @@ use serde_json::Value as Json;
 use super::ResourceTurn;
 use crate::apply::verdict;
 use crate::apply::verdict::{AttemptActivity, FailureVerdict};
-use crate::resolve::is_of_configuration;
+use crate::resolve::is_configuration_slot;
 
 /// The object that a record describes, as it is now.
 pub(super) enum RecordedObject {
@@ -32,11 +32,11 @@ pub(super) enum RecordedObject {
 }
 
 /// Hint for an object that a run may not change, because none has created it.
-pub(super) const ADOPT: &str =
+pub(super) const ADOPT_HINT: &str =
     "delete or rename that object by hand, or let runs manage it with `meta { adopt = true }`";
 
 /// Reason for leaving an object alone that is not the recorded one.
-pub(super) fn other_object(selectors: &Selectors) -> String {
+pub(super) fn other_object_reason(selectors: &Selectors) -> String {
     let proof =
         selectors.stable_id.as_ref().map(|id| format!(": its `{id}` is not the recorded one"));
     format!("another object has the same name{}", proof.unwrap_or_default())
@@ -77,7 +77,7 @@ impl ResourceTurn<'_> {
                     &AttemptActivity::default(),
                 )
             })? {
-                Some(observed) if self.id_in(&observed) == self.recorded_id() => {
+                Some(observed) if self.stable_id_in(&observed) == self.recorded_id() => {
                     RecordedObject::Same(observed)
                 }
                 Some(_) => RecordedObject::Other,
@@ -98,7 +98,7 @@ impl ResourceTurn<'_> {
     pub(super) fn id_found_by(&self, result: &Result<CheckResult, AttemptError>) -> Option<String> {
         match result {
             Ok(CheckResult::InSync(reading)) => {
-                self.id_in(reading.outputs.as_ref()?).map(str::to_owned)
+                self.stable_id_in(reading.outputs.as_ref()?).map(str::to_owned)
             }
             Ok(CheckResult::NeedsApply(needed)) => needed.stable_id.clone(),
             _ => None,
@@ -107,7 +107,7 @@ impl ResourceTurn<'_> {
 
     /// Returns true if a check has found another object than the recorded one under its name. A
     /// type that looks objects up by their id shows that only in the check.
-    pub(super) fn finds_other(
+    pub(super) fn finds_other_object(
         &self,
         object: &RecordedObject,
         result: &Result<CheckResult, AttemptError>,
@@ -131,7 +131,8 @@ impl ResourceTurn<'_> {
     /// of a certificate's key, may change without another object.
     pub(super) fn has_recorded_name(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
-        let (recorded, desired) = (self.desired_of(recorded).json(), self.resolved.desired.json());
+        let (recorded, desired) =
+            (self.recorded_desired_state(recorded).json(), self.resolved.desired.json());
         let first = self
             .resolved
             .module()
@@ -143,22 +144,22 @@ impl ResourceTurn<'_> {
             || StateComparison(self.resolved.module()).has_same_name(&recorded, &desired)
     }
 
-    fn id_in<'o>(&self, outputs: &'o Json) -> Option<&'o str> {
+    fn stable_id_in<'o>(&self, outputs: &'o Json) -> Option<&'o str> {
         outputs[self.selectors().stable_id.as_ref()?].as_str()
     }
 
     pub(super) fn recorded_id(&self) -> Option<&str> {
-        self.id_in(self.recorded()?.outputs.as_ref()?)
+        self.stable_id_in(self.recorded()?.outputs.as_ref()?)
     }
 
-    pub(super) fn has_rules(&self) -> bool {
+    pub(super) fn has_object_rules(&self) -> bool {
         *self.selectors() != Selectors::default()
     }
 
     /// Records the object of a creation during which a run was killed.
     pub(super) async fn recover_record(&mut self) -> Result<(), JournalError> {
         let version = self.resolved.module().description().schema_version;
-        let is_open = self.has_rules()
+        let is_open = self.has_object_rules()
             && !self.is_replacement
             && !self.recorded().is_some_and(|recorded| recorded.converged);
         let intended = self
@@ -181,7 +182,7 @@ impl ResourceTurn<'_> {
             Some(InSyncReading { outputs, observed, .. })
                 if outputs
                     .as_ref()
-                    .and_then(|it| self.id_in(it))
+                    .and_then(|it| self.stable_id_in(it))
                     .is_none_or(|id| Some(id) != self.recorded_id()) =>
             {
                 record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
@@ -214,7 +215,7 @@ impl ResourceTurn<'_> {
                 .attempt()
                 .await
                 .ok()?;
-        let desired = self.with_current_credentials(self.desired_of(intended));
+        let desired = self.with_current_credentials(self.recorded_desired_state(intended));
         match attempt
             .check(
                 &desired,
@@ -231,26 +232,26 @@ impl ResourceTurn<'_> {
     /// credentials.
     pub(super) fn would_misdirect_credentials(&self) -> bool {
         let Some(recorded) =
-            self.recorded().filter(|_| self.resolved.secrets.iter().any(is_of_configuration))
+            self.recorded().filter(|_| self.resolved.secrets.iter().any(is_configuration_slot))
         else {
             return false;
         };
         let (last, desired, description) = (
-            self.desired_of(recorded).json(),
+            self.recorded_desired_state(recorded).json(),
             self.resolved.desired.json(),
             self.resolved.module().description(),
         );
         let mut locating = description
-            .attributes_of(Some(CONFIGURATION))
+            .attributes_of(Some(CONFIGURATION_BLOCK))
             .iter()
             .map(|it| &it.name)
-            .filter(|name| description.locates(name));
-        locating.any(|name| last[CONFIGURATION][name] != desired[CONFIGURATION][name])
+            .filter(|name| description.is_location_attribute(name));
+        locating.any(|name| last[CONFIGURATION_BLOCK][name] != desired[CONFIGURATION_BLOCK][name])
             && recorded.secrets != self.run.fingerprints.of(self.resolved)
     }
 
     pub(super) fn with_current_credentials(&self, recorded: CanonicalJson) -> CanonicalJson {
-        let current = &self.resolved.desired.json()[CONFIGURATION];
+        let current = &self.resolved.desired.json()[CONFIGURATION_BLOCK];
         canonical_json(&with_credentials(
             recorded.json(),
             current,
@@ -300,7 +301,7 @@ impl ResourceTurn<'_> {
         let recorded = self.recorded_id().filter(|_| self.own_record().is_some());
         let before =
             self.found_id.as_deref().or(recorded).filter(|_| self.report.action == Action::Update);
-        if before.is_none() || before == outputs.and_then(|outputs| self.id_in(outputs)) {
+        if before.is_none() || before == outputs.and_then(|outputs| self.stable_id_in(outputs)) {
             return Ok(());
         }
         let message = format!(
@@ -310,7 +311,7 @@ impl ResourceTurn<'_> {
         Err(GuestCallError {
             module: self.module().to_owned(),
             function: "work.apply",
-            fault: Fault::Answer { message },
+            fault: Fault::ContractViolation { message },
         })
     }
 

@@ -1,6 +1,6 @@
 //! Finds the changes of a plan that an undo could not take back.
 
-use host_access::{Domain, NAMES_UNDO};
+use host_access::{Domain, UNDO_COMMAND_CAPABILITY};
 use host_functions::undo::is_reversible;
 use runtime_engine::RequiredChanges;
 use runtime_model::report::Action;
@@ -9,7 +9,7 @@ use super::ResourceTurn;
 
 impl ResourceTurn<'_> {
     /// Returns the reason why an undo could not take the `needed` change back.
-    pub(super) fn irreversible(&self, needed: &RequiredChanges) -> Option<String> {
+    pub(super) fn irreversibility_reason(&self, needed: &RequiredChanges) -> Option<String> {
         let (semantics, is_builtin) =
             (self.resolved.semantics(), self.resolved.permissions().grant.builtin);
         let mut programs = semantics
@@ -18,7 +18,7 @@ impl ResourceTurn<'_> {
             .filter(|program| program.changes && !(is_builtin && is_reversible(&program.line)));
         if let Some(program) = programs
             .next()
-            .filter(|_| !semantics.capabilities.iter().any(|name| name == NAMES_UNDO))
+            .filter(|_| !semantics.capabilities.iter().any(|name| name == UNDO_COMMAND_CAPABILITY))
         {
             return Some(format!(
                 "nothing records what `{}` changes",

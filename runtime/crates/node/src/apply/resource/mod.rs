@@ -28,7 +28,7 @@ use runtime_engine::{
     Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading,
     LifecycleContext, RequiredChanges,
 };
-use runtime_model::catalog::{Claim, REST};
+use runtime_model::catalog::{Claim, REST_QUALIFIER};
 use runtime_model::health::{HealthReport, HealthStatus};
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode};
@@ -60,7 +60,7 @@ pub(super) async fn process(
     if turn.report.outcome == Outcome::WouldChange {
         turn.outputs = turn.lasting_outputs();
     }
-    turn.report.duration_us = microseconds(started);
+    turn.report.duration_us = elapsed_microseconds(started);
     Ok(TurnResult { report: turn.report, outputs: turn.outputs, has_obstacle: turn.has_obstacle })
 }
 
@@ -82,7 +82,7 @@ pub(super) async fn process_deferred(
         }
         Err(report) => TurnResult { report: *report, outputs: None, has_obstacle: false },
     };
-    ended.report.duration_us = microseconds(started);
+    ended.report.duration_us = elapsed_microseconds(started);
     Ok(ended)
 }
 
@@ -117,7 +117,7 @@ pub(super) struct TurnResult {
     pub(super) has_obstacle: bool,
 }
 
-fn microseconds(since: Instant) -> u64 {
+fn elapsed_microseconds(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
@@ -129,7 +129,7 @@ struct ResourceTurn<'a> {
     /// Start of the deadline.
     started: Instant,
     /// Time just before the last check, on the clock of `SharedActions`.
-    checked: u64,
+    last_check_tick: u64,
     requested_actions: Vec<String>,
     /// Control group for the programs of the resource.
     group: Option<ControlGroup>,
@@ -179,9 +179,9 @@ impl<'a> ResourceTurn<'a> {
             resolved,
             recorded: run.recorded.get(resolved.id()).map(Cow::Borrowed),
             started,
-            checked: 0,
+            last_check_tick: 0,
             requested_actions: Vec::new(),
-            group: group::of(resolved),
+            group: group::control_group_for(resolved),
             report: resolved.report(),
             outputs: None,
             has_obstacle: false,
@@ -221,7 +221,7 @@ impl<'a> ResourceTurn<'a> {
             return Ok(());
         }
         self.recover_record().await?;
-        if self.keeps_object().await {
+        if self.end_if_object_stays().await {
             return Ok(());
         }
         let departing_user = self.departing_user();
@@ -296,7 +296,7 @@ impl<'a> ResourceTurn<'a> {
     }
 
     async fn check(&mut self, attempt: &mut Attempt) -> Result<AfterCheck, JournalError> {
-        self.checked = self.run.shared_actions.now();
+        self.last_check_tick = self.run.shared_actions.now();
         let object = match self.recorded_object(attempt).await {
             Ok(object) => object,
             Err(verdict) => {
@@ -320,7 +320,7 @@ impl<'a> ResourceTurn<'a> {
         self.needs_trace = calls
             .is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms))
             && is_cheap;
-        if let Some(verdict) = denials::wrote_in_check(self.module(), attempt) {
+        if let Some(verdict) = denials::refuse_write_in_check(self.module(), attempt) {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);
         }
@@ -372,7 +372,7 @@ impl<'a> ResourceTurn<'a> {
         self.warn_of_foreign_object();
         self.warn_of_earlier_command();
         let refreshable = reading.refreshable;
-        self.keep_unchanged(reading)?;
+        self.record_unchanged(reading)?;
         self.refresh_in_sync(attempt, refreshable, reason).await
     }
 
@@ -382,7 +382,7 @@ impl<'a> ResourceTurn<'a> {
         needed: RequiredChanges,
         reason: LifecycleContext,
     ) -> Result<AfterCheck, JournalError> {
-        self.note_needed(&needed, attempt);
+        self.note_required_changes(&needed, attempt);
         if let Some(verdict) = self.approval_refusal() {
             self.fail(verdict);
             return Ok(AfterCheck::Finished);
@@ -401,7 +401,7 @@ impl<'a> ResourceTurn<'a> {
             (Some(action), mode) => self.prerequisite(attempt, action, mode, reason).await,
             (None, RunMode::Noop) => {
                 self.report.outcome = Outcome::WouldChange;
-                self.would_refresh(needed.handles_refresh);
+                self.report_planned_refresh(needed.handles_refresh);
                 Ok(AfterCheck::Finished)
             }
             (None, RunMode::Apply) => {
@@ -411,11 +411,11 @@ impl<'a> ResourceTurn<'a> {
         }
     }
 
-    fn note_needed(&mut self, needed: &RequiredChanges, attempt: &mut Attempt) {
+    fn note_required_changes(&mut self, needed: &RequiredChanges, attempt: &mut Attempt) {
         self.report.action = needed.action;
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
         self.report.irreversible =
-            self.irreversible(needed).filter(|_| self.run.mode == RunMode::Noop);
+            self.irreversibility_reason(needed).filter(|_| self.run.mode == RunMode::Noop);
         let with_diff = self.run.mode == RunMode::Noop || needed.action != Action::Create;
         self.report.changes = needed
             .changes
@@ -431,7 +431,7 @@ impl<'a> ResourceTurn<'a> {
         let is_selective = self
             .resolved
             .claims()
-            .any(|claim| claim.qualifier == REST || claim.is_on_part_of_file());
+            .any(|claim| claim.qualifier == REST_QUALIFIER || claim.is_on_part_of_file());
         if matches!(needed.action, Action::Delete | Action::Replace) && !is_selective {
             let paths = self
                 .resolved
@@ -459,7 +459,7 @@ impl<'a> ResourceTurn<'a> {
     ) -> Result<bool, JournalError> {
         let found = self.run.inspect_again(attempt, self.resolved, reason).await;
         self.started = attempt.started();
-        let activity = denials::of(attempt);
+        let activity = denials::attempt_activity(attempt);
         let to_verdict = |refusal: Refusal| {
             let hint = refusal.hint();
             verdict::refusal(self.module(), ReportedPhase::Inspect, refusal.reason, hint, &activity)
@@ -503,7 +503,7 @@ impl<'a> ResourceTurn<'a> {
     }
 
     fn fail_call(&mut self, phase: ReportedPhase, error: AttemptError, attempt: &mut Attempt) {
-        let activity = denials::of(attempt);
+        let activity = denials::attempt_activity(attempt);
         self.fail(verdict::of_error(self.module(), phase, error, &activity));
     }
 

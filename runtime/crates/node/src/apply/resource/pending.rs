@@ -28,7 +28,7 @@ pub(super) async fn compare_known_inputs(
     };
     let mut turn = ResourceTurn::new(run, &resolved, Instant::now());
     // A command must not get a value that nobody has declared, not even its guard.
-    let is_compared = resolved.resource().any_program("query").is_none()
+    let is_compared = resolved.resource().any_program_effect("query").is_none()
         && turn.compare_known_inputs().await.is_some();
     turn.save_premises();
     if is_compared {
@@ -71,10 +71,12 @@ impl ResourceTurn<'_> {
             )
             .await;
         match &result {
-            _ if denials::wrote_in_check(self.module(), &mut attempt).is_some() => return None,
+            _ if denials::refuse_write_in_check(self.module(), &mut attempt).is_some() => {
+                return None;
+            }
             Ok(CheckResult::InSync(_)) => {}
             Ok(CheckResult::NeedsApply(needed)) if needed.incomplete_preview.is_none() => {
-                self.note_needed(needed, &mut attempt)
+                self.note_required_changes(needed, &mut attempt)
             }
             _ => return None,
         }

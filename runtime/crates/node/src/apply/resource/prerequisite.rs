@@ -13,7 +13,7 @@ use crate::apply::gate::open_gate;
 use crate::apply::{denials, verdict};
 
 /// Maximum number of times that one resource can request the same action.
-const MAX_REQUESTS: usize = 3;
+const MAX_REQUESTS_PER_ACTION: usize = 3;
 
 impl ResourceTurn<'_> {
     pub(super) async fn prerequisite(
@@ -24,25 +24,25 @@ impl ResourceTurn<'_> {
         reason: LifecycleContext,
     ) -> Result<AfterCheck, JournalError> {
         if let Some(why) = self.request_denial(&action) {
-            self.fail(verdict::no_such_action(self.module(), &action, why));
+            self.fail(verdict::unpermitted_action(self.module(), &action, why));
             return Ok(AfterCheck::Finished);
         }
         self.report.prerequisites.push(action.clone());
         if mode == RunMode::Noop {
             self.report.outcome = Outcome::WouldChange;
-            self.would_refresh(false);
+            self.report_planned_refresh(false);
             return Ok(AfterCheck::Finished);
         }
         self.requested_actions.push(action.clone());
         let run = self.run;
-        let Some(mut permit) = run.shared_actions.take(&action, self.checked).await else {
+        let Some(mut permit) = run.shared_actions.take(&action, self.last_check_tick).await else {
             return Ok(AfterCheck::CheckAgain);
         };
         if !self.may_change(attempt, &reason).await? {
             return Ok(AfterCheck::Finished);
         }
         let token =
-            run.journal().intend(self.intention(IntentOperation::Perform(action.clone()))).await?;
+            run.journal().intend(self.new_intent(IntentOperation::Perform(action.clone()))).await?;
         permit.begin();
         open_gate(attempt.host(), &token);
         let performed = attempt.perform(&action, &self.resolved.desired, &reason).await;
@@ -58,7 +58,7 @@ impl ResourceTurn<'_> {
                 }
             }
             Ok(_) => {
-                let activity = denials::of(attempt);
+                let activity = denials::attempt_activity(attempt);
                 self.fail(verdict::of_denial(self.module(), ReportedPhase::Perform, &activity));
                 self.failed_settlement()
             }
@@ -83,6 +83,6 @@ impl ResourceTurn<'_> {
         // Repeats are allowed, because another resource may make the action necessary again. For
         // example, a new repository requires another update of the package index.
         let times = self.requested_actions.iter().filter(|requested| *requested == action).count();
-        (times >= MAX_REQUESTS).then_some("which has already run for this resource")
+        (times >= MAX_REQUESTS_PER_ACTION).then_some("which has already run for this resource")
     }
 }

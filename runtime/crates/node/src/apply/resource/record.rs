@@ -24,8 +24,9 @@ impl ResourceTurn<'_> {
             component: self.resolved.module().digest(),
             schema_version: self.resolved.module().description().schema_version,
             inputs: self.resolved.desired_with_provider.clone(),
-            outputs: outputs
-                .map(|outputs| without_sensitive(outputs, self.resolved.module().description())),
+            outputs: outputs.map(|outputs| {
+                without_sensitive_outputs(outputs, self.resolved.module().description())
+            }),
             observed,
             secrets: self.run.fingerprints.of(self.resolved),
             removal: self.removal(),
@@ -44,7 +45,7 @@ impl ResourceTurn<'_> {
             _ => match self.recorded() {
                 Some(recorded) => recorded.removal.is_created && self.names_object_of(recorded),
                 None => {
-                    !self.has_rules()
+                    !self.has_object_rules()
                         && self.run.interrupted_creations.contains_key(self.resolved.id())
                 }
             },
@@ -69,7 +70,7 @@ impl ResourceTurn<'_> {
             .recorded()
             .map(|recorded| recorded.removal.former_addresses.clone())
             .unwrap_or_default();
-        self.add_account(&mut removal);
+        self.complete_user_record(&mut removal);
         if self.resolved.removed() == Removed::Delete {
             removal.deletes = true;
             removal.requires =
@@ -82,7 +83,8 @@ impl ResourceTurn<'_> {
 
     /// Returns true if the resource still manages the object of `recorded`, and not its absence.
     pub(super) fn names_object_of(&self, recorded: &ResourceRecord) -> bool {
-        let (last, desired) = (self.desired_of(recorded).json(), self.resolved.desired.json());
+        let (last, desired) =
+            (self.recorded_desired_state(recorded).json(), self.resolved.desired.json());
         let is_same = || match self.is_command() {
             true => have_same_effect(&last, &desired),
             false => {
@@ -95,7 +97,7 @@ impl ResourceTurn<'_> {
 
     /// Returns true if the resource has no object but the effect of a command.
     pub(super) fn is_command(&self) -> bool {
-        self.resolved.resource().any_program("run").is_some()
+        self.resolved.resource().any_program_effect("run").is_some()
             && self.resolved.claims().next().is_none()
     }
 
@@ -104,7 +106,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Records a resource that needed no change, so that the next run can detect drift.
-    pub(super) fn keep_unchanged(&mut self, reading: InSyncReading) -> Result<(), JournalError> {
+    pub(super) fn record_unchanged(&mut self, reading: InSyncReading) -> Result<(), JournalError> {
         if self.run.mode == RunMode::Noop || self.resolved.is_removal() {
             return Ok(());
         }
@@ -124,7 +126,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns the recorded desired state without the part of the provider.
-    pub(super) fn desired_of(&self, recorded: &ResourceRecord) -> CanonicalJson {
+    pub(super) fn recorded_desired_state(&self, recorded: &ResourceRecord) -> CanonicalJson {
         if !self.resolved.module().description().has_providers {
             return recorded.inputs.clone();
         }
@@ -145,7 +147,7 @@ impl ResourceTurn<'_> {
 
     pub(super) fn prior_of(&self, recorded: &ResourceRecord) -> PriorState {
         PriorState {
-            inputs: self.desired_of(recorded),
+            inputs: self.recorded_desired_state(recorded),
             outputs: recorded.outputs.clone(),
             observed: recorded.observed.clone(),
         }
@@ -153,7 +155,7 @@ impl ResourceTurn<'_> {
 }
 
 /// Removes the sensitive outputs, which must not be recorded.
-fn without_sensitive(mut outputs: Json, description: &Description) -> Json {
+fn without_sensitive_outputs(mut outputs: Json, description: &Description) -> Json {
     if let Some(members) = outputs.as_object_mut() {
         members.retain(|name, _| !description.output(name).is_some_and(|output| output.sensitive));
     }

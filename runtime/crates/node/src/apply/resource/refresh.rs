@@ -34,7 +34,7 @@ enum RefreshResult {
         observed: Option<CanonicalJson>,
     },
     /// There was nothing to refresh.
-    Idle,
+    NothingToRefresh,
     /// The refresh ran, and the object is no longer in its desired state.
     NotAsDesired(Vec<GuestChange>),
     Denied(ReportedPhase),
@@ -43,8 +43,8 @@ enum RefreshResult {
 
 impl ResourceTurn<'_> {
     /// Returns the refreshes that the resource owes, oldest first.
-    pub(super) async fn owed(&self) -> Result<Vec<OpenObligation>, JournalError> {
-        if self.is_replacement || !self.run.subscriptions.may_owe(self.resolved.id()) {
+    pub(super) async fn owed_refreshes(&self) -> Result<Vec<OpenObligation>, JournalError> {
+        if self.is_replacement || !self.run.subscriptions.may_owe_refresh(self.resolved.id()) {
             return Ok(Vec::new());
         }
         self.run.journal().owed(&self.run.owner, self.resolved.id()).await
@@ -55,10 +55,10 @@ impl ResourceTurn<'_> {
         &mut self,
         attempt: &mut Attempt,
         refreshable: bool,
-        reason: LifecycleContext,
+        context: LifecycleContext,
     ) -> Result<(), JournalError> {
         if self.run.mode == RunMode::Noop {
-            let because_of = self.run.subscriptions.would_owe(self.resolved.id());
+            let because_of = self.run.subscriptions.planned_refresh_sources(self.resolved.id());
             if !because_of.is_empty() {
                 let ending =
                     if refreshable { RefreshEnding::Would } else { RefreshEnding::Suppressed };
@@ -68,10 +68,10 @@ impl ResourceTurn<'_> {
             }
             return Ok(());
         }
-        let owed = self.owed().await?;
+        let owed = self.owed_refreshes().await?;
         match (owed.is_empty(), self.resolved.accepts_refresh() && refreshable) {
             (true, _) => Ok(()),
-            (false, true) => self.refresh(attempt, owed, reason).await,
+            (false, true) => self.refresh(attempt, owed, context).await,
             (false, false) => self.close_without_refresh(&owed),
         }
     }
@@ -81,13 +81,13 @@ impl ResourceTurn<'_> {
         &mut self,
         attempt: &mut Attempt,
         owed: Vec<OpenObligation>,
-        reason: LifecycleContext,
+        context: LifecycleContext,
     ) -> Result<(), JournalError> {
-        match attempt.check(&self.resolved.desired, &reason).await {
+        match attempt.check(&self.resolved.desired, &context).await {
             Ok(CheckResult::InSync(reading))
                 if self.resolved.accepts_refresh() && reading.refreshable =>
             {
-                self.refresh(attempt, owed, reason).await
+                self.refresh(attempt, owed, context).await
             }
             Ok(CheckResult::InSync(_)) => self.close_without_refresh(&owed),
             // The change was just verified, so something else modified the object. The next run
@@ -117,18 +117,18 @@ impl ResourceTurn<'_> {
         &mut self,
         attempt: &mut Attempt,
         owed: Vec<OpenObligation>,
-        mut reason: LifecycleContext,
+        mut context: LifecycleContext,
     ) -> Result<(), JournalError> {
-        if !self.may_change(attempt, &reason).await? {
+        if !self.may_change(attempt, &context).await? {
             return Ok(());
         }
-        reason.reason = Some(OperationReason::Refresh);
-        reason.changed = owed.iter().map(|owed| owed.because_of.clone()).collect();
-        let token = self.run.journal().intend(self.intention(IntentOperation::Refresh)).await?;
-        reason.staging_name = Some(token.staging_name().to_string());
+        context.reason = Some(OperationReason::Refresh);
+        context.changed = owed.iter().map(|owed| owed.because_of.clone()).collect();
+        let token = self.run.journal().intend(self.new_intent(IntentOperation::Refresh)).await?;
+        context.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
         attempt.host().is_refreshing = true;
-        let result = self.refresh_and_check(attempt, &reason).await;
+        let result = self.refresh_and_check(attempt, &context).await;
         self.created_paths.extend(attempt.host().end_change());
         let closed = |closing| owed.iter().map(|owed| (owed.obligation, closing)).collect();
         let settlement = match result {
@@ -141,7 +141,7 @@ impl ResourceTurn<'_> {
                 let record = Some(self.record(self.outputs.clone(), observed));
                 Settlement { ending, record, detail: None, closes: closed(CloseReason::Refreshed) }
             }
-            RefreshResult::Idle => {
+            RefreshResult::NothingToRefresh => {
                 self.note_refresh(&owed, RefreshEnding::Suppressed);
                 Settlement {
                     ending: IntentOutcome::NotStarted,
@@ -151,11 +151,11 @@ impl ResourceTurn<'_> {
                 }
             }
             RefreshResult::NotAsDesired(changes) => {
-                self.fail(verdict::not_as_desired(self.module(), &changes));
+                self.fail(verdict::diverged_after_refresh(self.module(), &changes));
                 self.failed_settlement()
             }
             RefreshResult::Denied(phase) => {
-                let activity = denials::of(attempt);
+                let activity = denials::attempt_activity(attempt);
                 self.fail(verdict::of_denial(self.module(), phase, &activity));
                 self.failed_settlement()
             }
@@ -170,9 +170,9 @@ impl ResourceTurn<'_> {
     async fn refresh_and_check(
         &mut self,
         attempt: &mut Attempt,
-        reason: &LifecycleContext,
+        context: &LifecycleContext,
     ) -> RefreshResult {
-        let outcome = match attempt.refresh(&self.resolved.desired, reason).await {
+        let outcome = match attempt.refresh(&self.resolved.desired, context).await {
             Ok(outcome) => outcome,
             Err(error) => return RefreshResult::Failed(ReportedPhase::Refresh, error),
         };
@@ -180,10 +180,10 @@ impl ResourceTurn<'_> {
             return RefreshResult::Denied(ReportedPhase::Refresh);
         }
         if !outcome.executed && !attempt.host().may_have_changed() {
-            return RefreshResult::Idle;
+            return RefreshResult::NothingToRefresh;
         }
         let (unchanged, output) = (outcome.unchanged, outcome.output);
-        match attempt.check(&self.resolved.desired, reason).await {
+        match attempt.check(&self.resolved.desired, context).await {
             Ok(_) if attempt.host().denied_change().is_some() => {
                 RefreshResult::Denied(ReportedPhase::Verify)
             }
@@ -204,15 +204,15 @@ impl ResourceTurn<'_> {
     }
 
     /// In a dry run (noop), reports the refresh that would follow the change.
-    pub(super) fn would_refresh(&mut self, handled: bool) {
-        let because_of = self.run.subscriptions.would_owe(self.resolved.id());
+    pub(super) fn report_planned_refresh(&mut self, handled: bool) {
+        let because_of = self.run.subscriptions.planned_refresh_sources(self.resolved.id());
         if !because_of.is_empty() {
             let ending = if handled { RefreshEnding::Handled } else { RefreshEnding::Would };
             self.report.refresh = Some(Refresh { because_of, ending });
         }
     }
 
-    pub(super) fn note_handled(&mut self, owed: &[OpenObligation]) {
+    pub(super) fn note_refresh_handled(&mut self, owed: &[OpenObligation]) {
         self.note_refresh(owed, RefreshEnding::Handled);
     }
 
@@ -227,7 +227,7 @@ impl ResourceTurn<'_> {
         if self.report.refresh.is_some() || self.run.mode == RunMode::Noop {
             return Ok(());
         }
-        let owed = self.owed().await?;
+        let owed = self.owed_refreshes().await?;
         if !owed.is_empty() {
             self.note_refresh(&owed, RefreshEnding::Owed);
         }

@@ -8,7 +8,7 @@ use host_functions::accounts::User;
 use host_functions::retire::{Retirement, unit_at};
 use runtime_engine::{CheckResult, LifecycleContext};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST};
+use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};
 use runtime_model::conventions::refers_to;
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
@@ -16,11 +16,11 @@ use runtime_model::report::{Action, EffectClass, Outcome, ResourceReport, RunMod
 use runtime_state::journal::Removal;
 
 use super::ResourceTurn;
-use super::identity::other_object;
-use crate::resolve::is_of_configuration;
+use super::identity::other_object_reason;
+use crate::resolve::is_configuration_slot;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
-const SPOOLS: [&str; 4] =
+const USER_SPOOL_DIRECTORIES: [&str; 4] =
     ["/var/mail", "/var/spool/mail", "/var/spool/cron/crontabs", "/var/spool/cron"];
 
 impl ResourceTurn<'_> {
@@ -44,7 +44,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns the user that this turn deletes.
-    fn account(&self) -> Option<String> {
+    fn account_to_delete(&self) -> Option<String> {
         self.user_name().filter(|_| self.is_undeclared())
     }
 
@@ -55,7 +55,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Completes the record of a user. Its home is not among the paths that a deletion removes.
-    pub(super) fn add_account(&self, removal: &mut Removal) {
+    pub(super) fn complete_user_record(&self, removal: &mut Removal) {
         let Some(name) = self.user_name() else { return };
         let earlier = self
             .recorded()
@@ -75,7 +75,7 @@ impl ResourceTurn<'_> {
     }
 
     /// Ends the turn and returns true if the object stays.
-    pub(super) async fn keeps_object(&mut self) -> bool {
+    pub(super) async fn end_if_object_stays(&mut self) -> bool {
         if !self.is_undeclared() {
             return false;
         }
@@ -96,7 +96,7 @@ impl ResourceTurn<'_> {
             );
             return true;
         }
-        if let Some(other) = self.dependent() {
+        if let Some(other) = self.declared_dependent() {
             self.report_kept(&format!("`{other}` still names it"));
             return true;
         }
@@ -109,9 +109,9 @@ impl ResourceTurn<'_> {
     }
 
     /// Returns a declared resource that needs the object of this deletion.
-    fn dependent(&self) -> Option<ResourceId> {
+    fn declared_dependent(&self) -> Option<ResourceId> {
         let mut whole = self.resolved.claims().filter(|claim| {
-            claim.qualifier.is_empty() && !claim.gives_access() && self.exists(claim)
+            claim.qualifier.is_empty() && !claim.gives_access() && self.claimed_object_exists(claim)
         });
         whole.find_map(|claim| {
             let name = claim.key.to_string();
@@ -128,7 +128,7 @@ impl ResourceTurn<'_> {
         })
     }
 
-    fn exists(&self, claim: &Claim) -> bool {
+    fn claimed_object_exists(&self, claim: &Claim) -> bool {
         let (node, name) = (&self.run.node, claim.key.to_string());
         match claim.domain.as_str() {
             PATH => node.path_exists(&claim.key.0).unwrap_or(true),
@@ -162,14 +162,14 @@ impl ResourceTurn<'_> {
         };
         let is_passed = self.resolved.semantics().programs.iter().any(has_secret);
         self.resolved.secrets.iter().any(|slot| {
-            (is_passed || is_of_configuration(slot))
+            (is_passed || is_configuration_slot(slot))
                 && self.run.fingerprints.secrets.slot(slot).is_none()
         })
     }
 
     /// Reports an object that should have gone. An account is locked instead.
     fn report_kept(&mut self, why: &str) {
-        let lock = self.account().map(|name| match self.run.mode {
+        let lock = self.account_to_delete().map(|name| match self.run.mode {
             RunMode::Noop => "an apply locks the account, unless it is root or the login of that run".to_owned(),
             RunMode::Apply => match self.retirement().lock_account(&name) {
                 Ok(true) => "the account is locked".to_owned(),
@@ -195,8 +195,10 @@ impl ResourceTurn<'_> {
         let retirement = self.retirement();
         // A resource with other claims, such as a user, fills its directory itself or leaves it
         // alone.
-        let only_paths =
-            self.resolved.claims().all(|claim| claim.domain == PATH && claim.qualifier != REST);
+        let only_paths = self
+            .resolved
+            .claims()
+            .all(|claim| claim.domain == PATH && claim.qualifier != REST_QUALIFIER);
         let mut pending: Vec<Vec<u8>> = self
             .resolved
             .claims()
@@ -213,7 +215,11 @@ impl ResourceTurn<'_> {
                 let leaves = self.run.removed_paths.contains(&entry);
                 if !leaves
                     || (self.run.mode == RunMode::Apply
-                        && self.run.node.size_and_time(&entry).is_some_and(|(size, _)| size > 0))
+                        && self
+                            .run
+                            .node
+                            .file_size_and_mtime(&entry)
+                            .is_some_and(|(size, _)| size > 0))
                 {
                     return Some(entry);
                 }
@@ -235,9 +241,12 @@ impl ResourceTurn<'_> {
             .claims()
             .filter(|claim| claim.qualifier.is_empty())
             .map(|claim| &claim.key);
-        let paths: BTreeSet<&Key> = whole
-            .chain(created.filter(|_| self.resolved.claims().any(|claim| claim.qualifier == REST)))
-            .collect();
+        let paths: BTreeSet<&Key> =
+            whole
+                .chain(created.filter(|_| {
+                    self.resolved.claims().any(|claim| claim.qualifier == REST_QUALIFIER)
+                }))
+                .collect();
         let retirement = self.retirement();
         let units = paths.into_iter().flat_map(|path| retirement.units_of(&path.0));
         units.filter(|unit| !self.run.controlled_units.contains(unit)).collect()
@@ -282,9 +291,9 @@ impl ResourceTurn<'_> {
         true
     }
 
-    /// Returns the id and the home of the account that this turn deletes.
+    /// Returns the account that this turn deletes.
     pub(super) fn departing_user(&self) -> Option<User> {
-        self.run.node.user(&self.account()?).ok()?
+        self.run.node.user(&self.account_to_delete()?).ok()?
     }
 
     /// Completes a deletion, or reports that the object stays. `departing_user` is the account as
@@ -300,7 +309,7 @@ impl ResourceTurn<'_> {
         let mut retirement = self.retirement();
         match (self.report.outcome, departing_user) {
             (Outcome::Changed, Some(user)) => {
-                let name = self.account().unwrap_or_default();
+                let name = self.account_to_delete().unwrap_or_default();
                 let is_own_group = |claim: &Claim| {
                     claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes()
                 };
@@ -311,7 +320,7 @@ impl ResourceTurn<'_> {
                     .and_then(|recorded| recorded.removal.earlier_group)
                     .or(declared_group)
                 {
-                    let error = retirement.keep_group(&name, id).err();
+                    let error = retirement.recreate_group(&name, id).err();
                     self.report.log.extend(error.map(|error| {
                         format!("warning: the group {name} is gone with the user: {error}")
                     }));
@@ -326,7 +335,8 @@ impl ResourceTurn<'_> {
                         .log
                         .push(format!("warning: `{home}` passes to no other user; give it to the new one with `permissions`"));
                 }
-                let spooled = SPOOLS.map(|directory| format!("{directory}/{name}").into_bytes());
+                let spooled = USER_SPOOL_DIRECTORIES
+                    .map(|directory| format!("{directory}/{name}").into_bytes());
                 for path in self.run.removed_paths.iter().chain(&spooled).chain([&home.0]) {
                     let error = retirement.give_to_root(path, user.id).err();
                     self.report.log.extend(error.map(|error| {
@@ -370,13 +380,13 @@ impl ResourceTurn<'_> {
         // Sensitive values are not recorded, so an object with such values cannot be compared.
         // Credentials are not part of it.
         let has_only_credentials = !self.resolved.secrets.is_empty()
-            && self.resolved.secrets.iter().all(is_of_configuration);
+            && self.resolved.secrets.iter().all(is_configuration_slot);
         let is_comparable = recorded.secrets.is_none() || has_only_credentials;
         if !is_comparable && self.selectors().stable_id.is_none() {
             return None;
         }
         let last = if is_comparable {
-            self.with_current_credentials(self.desired_of(recorded))
+            self.with_current_credentials(self.recorded_desired_state(recorded))
         } else {
             self.resolved.desired.clone()
         };
@@ -385,9 +395,9 @@ impl ResourceTurn<'_> {
         let found = attempt
             .check(&last, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() })
             .await;
-        match (object.map(|object| self.finds_other(&object, &found)), found) {
+        match (object.map(|object| self.finds_other_object(&object, &found)), found) {
             (Err(verdict), _) => Some(verdict.failure.message),
-            (Ok(true), _) => Some(other_object(self.selectors())),
+            (Ok(true), _) => Some(other_object_reason(self.selectors())),
             (_, Err(_)) if recorded.secrets.is_some() => None,
             _ if !is_comparable => None,
             (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {

@@ -10,7 +10,7 @@ use runtime_model::description::ABSENT;
 use runtime_model::report::{Action, Change, EffectClass, Outcome, ReportedPhase, RunMode};
 use runtime_state::journal::JournalError;
 
-use super::identity::{ADOPT, RecordedObject, other_object};
+use super::identity::{ADOPT_HINT, RecordedObject, other_object_reason};
 use super::{AfterCheck, ResourceTurn};
 use crate::apply::verdict;
 use crate::apply::verdict::{AttemptActivity, FailureVerdict};
@@ -51,18 +51,22 @@ impl ResourceTurn<'_> {
                 if self.found_id.is_some() { self.has_recorded_id() } else { is_same_claim };
             let is_taken = action != Action::Create && !is_same_object && !adopts;
             return if is_taken {
-                Err(self.cannot_replace(&relocating, "another object is in the new place", ADOPT))
+                Err(self.replacement_refusal(
+                    &relocating,
+                    "another object is in the new place",
+                    ADOPT_HINT,
+                ))
             } else {
                 Ok(relocating)
             };
         }
-        let is_other = self.finds_other(&object, result)
+        let is_other = self.finds_other_object(&object, result)
             || (self.replaced.is_some() && needed.is_some() && action != Action::Create);
         if is_other
             && (self.run.approval.is_some() && needed.is_none()
                 || !adopts && (needed.is_some() || self.changes_replacing_input()?))
         {
-            return Err(self.refusal(other_object(self.selectors()), ADOPT));
+            return Err(self.refusal(other_object_reason(self.selectors()), ADOPT_HINT));
         }
         self.is_adopted = is_other;
         if let Some(needed) = needed.filter(|_| action == Action::Replace) {
@@ -84,7 +88,7 @@ impl ResourceTurn<'_> {
         let comparison = StateComparison(self.resolved.module());
         let mut changes = comparison
             .replacing(recorded.as_ref(), &self.resolved.desired.json(), found)
-            .map_err(|error| self.broken_rule(&error))?;
+            .map_err(|error| self.rule_failure(&error))?;
         if let (true, Some(recorded)) = (changes.is_empty(), &recorded) {
             // The rule accepts the change of the input, but somebody has changed the object too.
             let desired = self.resolved.desired.json();
@@ -93,11 +97,11 @@ impl ResourceTurn<'_> {
             };
             let mut impossible = comparison
                 .replacing(None, &desired, of_changed_input)
-                .map_err(|error| self.broken_rule(&error))?;
+                .map_err(|error| self.rule_failure(&error))?;
             impossible.retain(|change| !self.is_pending(change));
             if !impossible.is_empty() {
                 let hint = "declare the value that it has now, or delete it by hand";
-                return Err(self.cannot_replace(
+                return Err(self.replacement_refusal(
                     &impossible,
                     "only since somebody has changed it",
                     hint,
@@ -109,12 +113,12 @@ impl ResourceTurn<'_> {
         {
             let differences = comparison
                 .replacing(None, recorded, found)
-                .map_err(|error| self.broken_rule(&error))?;
+                .map_err(|error| self.rule_failure(&error))?;
             if !differences.is_empty() && !adopts {
-                return Err(self.cannot_replace(
+                return Err(self.replacement_refusal(
                     &changes,
                     &format!("its `{}` is not the recorded one", differences[0].attribute),
-                    ADOPT,
+                    ADOPT_HINT,
                 ));
             }
         }
@@ -124,7 +128,7 @@ impl ResourceTurn<'_> {
             changes.extend(
                 comparison
                     .drifted(&recorded, observed)
-                    .map_err(|error| self.broken_rule(&error))?,
+                    .map_err(|error| self.rule_failure(&error))?,
             );
         }
         changes.retain(|change| !self.is_pending(change));
@@ -145,7 +149,7 @@ impl ResourceTurn<'_> {
             |_| None,
         );
         Ok(changes
-            .map_err(|error| self.broken_rule(&error))?
+            .map_err(|error| self.rule_failure(&error))?
             .iter()
             .any(|change| !self.is_pending(change)))
     }
@@ -167,7 +171,7 @@ impl ResourceTurn<'_> {
         let Some(last) = last else { return Ok((Vec::new(), false)) };
         let mut changes = StateComparison(self.resolved.module())
             .relocating(&last, &self.resolved.desired.json())
-            .map_err(|error| self.broken_rule(&error))?;
+            .map_err(|error| self.rule_failure(&error))?;
         changes.retain(|change| !self.is_pending(change));
         let removal = self
             .recorded()
@@ -182,7 +186,7 @@ impl ResourceTurn<'_> {
             self.resolved
                 .declared_by_others()
                 .chain(&self.run.claims_of_others)
-                .any(|it| it.overlaps(claim) && !it.leaves_room(claim))
+                .any(|it| it.overlaps(claim) && !it.can_coexist_with(claim))
         };
         if left.iter().any(is_used) {
             self.report.log.push(
@@ -193,7 +197,7 @@ impl ResourceTurn<'_> {
         Ok((changes, left.is_empty()))
     }
 
-    fn broken_rule(&self, error: &DefinitionError) -> FailureVerdict {
+    fn rule_failure(&self, error: &DefinitionError) -> FailureVerdict {
         verdict::refusal(
             self.module(),
             ReportedPhase::Check,
@@ -215,14 +219,14 @@ impl ResourceTurn<'_> {
                 "its `meta` block has `replace = false`",
                 "take the change back, or remove `replace = false` for one run",
             ),
-            false if is_foreign => ("no run of this node created it", ADOPT),
+            false if is_foreign => ("no run of this node created it", ADOPT_HINT),
             false => return Ok(()),
         };
-        Err(self.refusal(must_be_replaced(attributes, why), hint))
+        Err(self.refusal(replacement_message(attributes, why), hint))
     }
 
-    fn cannot_replace(&self, changes: &[Change], why: &str, hint: &str) -> FailureVerdict {
-        self.refusal(must_be_replaced(changes.iter().map(|change| &change.attribute), why), hint)
+    fn replacement_refusal(&self, changes: &[Change], why: &str, hint: &str) -> FailureVerdict {
+        self.refusal(replacement_message(changes.iter().map(|change| &change.attribute), why), hint)
     }
 
     /// Reports a replacement because of `changes`, and returns the resource that deletes the old
@@ -241,7 +245,7 @@ impl ResourceTurn<'_> {
         )?;
         if self.is_relocation && self.would_misdirect_credentials() {
             let hint = "first declare it with `ensure = \"absent\"` on the old server, or keep it there with `runtime release`";
-            return Err(self.cannot_replace(
+            return Err(self.replacement_refusal(
                 &self.report.changes,
                 "the old server would get the credentials of the new one",
                 hint,
@@ -256,14 +260,14 @@ impl ResourceTurn<'_> {
         };
         let hint = "delete or rename the object by hand, and apply again";
         let removal =
-            removal.map_err(|why| self.cannot_replace(&self.report.changes, &why, hint))?;
+            removal.map_err(|why| self.replacement_refusal(&self.report.changes, &why, hint))?;
         if removal.claims().any(|claim| {
             self.run
                 .claims_of_others
                 .iter()
                 .any(|other| other.overlaps(claim) && other.covers(claim))
         }) {
-            return Err(self.cannot_replace(
+            return Err(self.replacement_refusal(
                 &self.report.changes,
                 "another manifest declares it too",
                 "`runtime why` names it",
@@ -297,7 +301,7 @@ impl ResourceTurn<'_> {
         };
         if self.run.mode == RunMode::Noop {
             self.report.outcome = Outcome::WouldChange;
-            self.would_refresh(false);
+            self.report_planned_refresh(false);
             return Ok(AfterCheck::Finished);
         }
         let mut deletion = ResourceTurn {
@@ -339,7 +343,7 @@ impl ResourceTurn<'_> {
     }
 }
 
-fn must_be_replaced<'a>(attributes: impl Iterator<Item = &'a String>, why: &str) -> String {
+fn replacement_message<'a>(attributes: impl Iterator<Item = &'a String>, why: &str) -> String {
     format!(
         "the object must be replaced because of `{}`, but {why}",
         attributes.map(String::as_str).collect::<Vec<_>>().join("`, `")

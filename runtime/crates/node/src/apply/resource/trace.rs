@@ -13,7 +13,7 @@ use runtime_state::journal::{JournalError, ResourceRecord};
 use super::ResourceTurn;
 use crate::apply::WalkState;
 use crate::resolve::ResolvedResource;
-use crate::traces::{CheckTrace, arguments};
+use crate::traces::{CheckTrace, arguments_digest};
 
 /// Returns the new trace if a check would find nothing to do: it has the same arguments as in an
 /// earlier run, and its host calls still give the same answers.
@@ -30,7 +30,7 @@ pub(in crate::apply) fn repeated_check(
     let trace = run
         .traces
         .of(resolved.id())
-        .filter(|trace| trace.arguments == arguments(recorded, remaining))?;
+        .filter(|trace| trace.arguments == arguments_digest(recorded, remaining))?;
     // The check itself costs little more than its programs, which must run under the lock for
     // commands.
     if trace.calls.runs_programs() {
@@ -68,15 +68,17 @@ impl ResourceTurn<'_> {
             return Ok(false);
         };
         let is_owed = match self.run.mode {
-            RunMode::Noop => !self.run.subscriptions.would_owe(self.resolved.id()).is_empty(),
-            RunMode::Apply => !self.owed().await?.is_empty(),
+            RunMode::Noop => {
+                !self.run.subscriptions.planned_refresh_sources(self.resolved.id()).is_empty()
+            }
+            RunMode::Apply => !self.owed_refreshes().await?.is_empty(),
         };
         if is_owed {
             return Ok(false);
         }
         (self.report.outcome, self.report.action) = (Outcome::Unchanged, Action::Unchanged);
         let observed = self.recorded().and_then(|recorded| recorded.observed.clone());
-        self.keep_unchanged(InSyncReading {
+        self.record_unchanged(InSyncReading {
             observed,
             outputs: None,
             refreshable: trace.refreshable,
@@ -106,7 +108,7 @@ impl ResourceTurn<'_> {
             && reading.observed == recorded.observed;
         if is_kept {
             let trace = CheckTrace {
-                arguments: arguments(recorded, remaining_ms),
+                arguments: arguments_digest(recorded, remaining_ms),
                 calls,
                 refreshable: reading.refreshable,
             };

@@ -15,11 +15,10 @@ use super::ResourceTurn;
 use crate::apply::verdict::FailureVerdict;
 use crate::apply::{preview, verdict};
 
-/// `PATH` of the validation program.
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const VALIDATOR_SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Maximum number of output lines in an error.
-const MAX_LINES: usize = 40;
+const MAX_QUOTED_OUTPUT_LINES: usize = 40;
 
 impl ResourceTurn<'_> {
     /// Runs the program on a private copy of the node that has all planned files.
@@ -29,15 +28,17 @@ impl ResourceTurn<'_> {
         validation: &ValidationCommand,
         planned: &[PlannedObject<FileContent>],
     ) -> Result<(), FailureVerdict> {
-        let (mut objects, unknown) = self.run.preview.others(self.resolved.id());
+        let (mut objects, unknown) = self.run.preview.objects_of_others(self.resolved.id());
         let host = attempt.host();
-        let own = preview::load(host, planned.to_vec(), &mut { preview::MAX_CONTENT });
+        let own = preview::load_contents(host, planned.to_vec(), &mut {
+            preview::MAX_TOTAL_CONTENT_BYTES
+        });
         let Some(own) = own else {
             return Err(self.validation_failure(
                 validation,
                 format!(
                     "cannot load the planned files (limit: {} MiB)",
-                    preview::MAX_CONTENT >> 20
+                    preview::MAX_TOTAL_CONTENT_BYTES >> 20
                 ),
                 None,
             ));
@@ -121,7 +122,8 @@ impl ResourceTurn<'_> {
 fn command(validation: &ValidationCommand) -> Result<Command, HostCallError> {
     let mut words = validation.command.iter().cloned();
     let program = NodePath::parse(words.next().unwrap_or_default().into_bytes())?;
-    let environment = vec![("PATH".to_owned(), CommandText::Plain(PATH.to_owned()))];
+    let environment =
+        vec![("PATH".to_owned(), CommandText::Plain(VALIDATOR_SEARCH_PATH.to_owned()))];
     Ok(Command { environment, ..Command::new(program, words.map(CommandText::Plain).collect()) })
 }
 
@@ -136,7 +138,7 @@ fn failure_message(result: &ValidatorResult) -> String {
         return format!("{ended}; its output is hidden because it may be sensitive");
     };
     let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
-    let last = &lines[lines.len().saturating_sub(MAX_LINES)..];
+    let last = &lines[lines.len().saturating_sub(MAX_QUOTED_OUTPUT_LINES)..];
     [&[ended.as_str()], last].concat().join("\n")
 }
 

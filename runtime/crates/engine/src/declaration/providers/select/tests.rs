@@ -45,7 +45,12 @@ fn node(text: &str) -> NodeIdentity {
     }
 }
 
-fn with(providers: &[&str], on: &str, preference: &ProviderPreference, type_name: &str) -> String {
+fn selection(
+    providers: &[&str],
+    on: &str,
+    preference: &ProviderPreference,
+    type_name: &str,
+) -> String {
     let providers: Vec<ProviderDescription> = providers.iter().map(|text| provider(text)).collect();
     match select(&type_name.parse().unwrap(), &candidates_of(&providers), &node(on), preference) {
         Ok(name) => name.to_string(),
@@ -58,11 +63,11 @@ const PACKAGE: [&str; 5] =
 const SERVICE: [&str; 2] = ["systemd: * if init:systemd", "openrc: * if init:openrc"];
 
 fn package(on: &str) -> String {
-    with(&PACKAGE, on, &ProviderPreference::default(), "package")
+    selection(&PACKAGE, on, &ProviderPreference::default(), "package")
 }
 
 fn service(on: &str) -> String {
-    with(&SERVICE, on, &ProviderPreference::default(), "service")
+    selection(&SERVICE, on, &ProviderPreference::default(), "service")
 }
 
 #[test]
@@ -92,7 +97,7 @@ fn unsupported_system_is_named() {
         "no Package provider supports ID=void, ID_LIKE=nothing known"
     );
     assert_eq!(
-        with(&[], "debian", &ProviderPreference::default(), "package"),
+        selection(&[], "debian", &ProviderPreference::default(), "package"),
         "no Package provider supports ID=debian, ID_LIKE unset"
     );
 }
@@ -102,7 +107,7 @@ fn unmet_condition_excludes_provider() {
     assert_eq!(service("debian@12 init systemd"), "systemd");
     assert_eq!(service("alpine@3.20 init openrc"), "openrc");
     assert_eq!(
-        with(&SERVICE[..1], "alpine", &ProviderPreference::default(), "service"),
+        selection(&SERVICE[..1], "alpine", &ProviderPreference::default(), "service"),
         "no Service provider on this node: systemd needs systemd as the init system"
     );
     assert_eq!(
@@ -112,9 +117,12 @@ fn unmet_condition_excludes_provider() {
     // An excluded provider leaves its level to others. An empty level leaves the choice to the
     // next.
     let two = ["a: debian if init:systemd", "b: debian"];
-    assert_eq!(with(&two, "debian", &ProviderPreference::default(), "service"), "b");
+    assert_eq!(selection(&two, "debian", &ProviderPreference::default(), "service"), "b");
     let next = ["a: ubuntu if init:systemd", "b: debian"];
-    assert_eq!(with(&next, "ubuntu like debian", &ProviderPreference::default(), "service"), "b");
+    assert_eq!(
+        selection(&next, "ubuntu like debian", &ProviderPreference::default(), "service"),
+        "b"
+    );
 }
 
 #[test]
@@ -122,25 +130,25 @@ fn two_providers_per_level_are_ambiguous() {
     let two = ["a: debian", "b: debian", "c: *"];
     let ambiguous = |level: &str| format!("several providers support {level}: `a` and `b`");
     assert_eq!(
-        with(&two, "debian", &ProviderPreference::default(), "package"),
+        selection(&two, "debian", &ProviderPreference::default(), "package"),
         ambiguous("ID=debian")
     );
     assert_eq!(
-        with(&two, "ubuntu like debian", &ProviderPreference::default(), "package"),
+        selection(&two, "ubuntu like debian", &ProviderPreference::default(), "package"),
         ambiguous("ID_LIKE=debian")
     );
     assert_eq!(
-        with(&two, "arch", &ProviderPreference::default(), "package"),
+        selection(&two, "arch", &ProviderPreference::default(), "package"),
         "c",
         "whoever names the system goes before one for any"
     );
     assert_eq!(
-        with(&["a: *", "b: *"], "arch", &ProviderPreference::default(), "package"),
+        selection(&["a: *", "b: *"], "arch", &ProviderPreference::default(), "package"),
         ambiguous("any system")
     );
     let at_two_levels = ["a: ubuntu", "b: debian"];
     assert_eq!(
-        with(&at_two_levels, "ubuntu like debian", &ProviderPreference::default(), "package"),
+        selection(&at_two_levels, "ubuntu like debian", &ProviderPreference::default(), "package"),
         "a"
     );
 }
@@ -148,12 +156,12 @@ fn two_providers_per_level_are_ambiguous() {
 #[test]
 fn versions_narrow_but_are_optional() {
     let narrow = ["old: debian@11|12", "new: debian@13"];
-    let on = |on: &str| with(&narrow, on, &ProviderPreference::default(), "package");
+    let on = |on: &str| selection(&narrow, on, &ProviderPreference::default(), "package");
     assert_eq!((on("debian@12"), on("debian@13")), ("old".into(), "new".into()));
     let expected = "no Package provider on this node: new supports VERSION_ID 13, not 99; old supports VERSION_ID 11, 12, not 99";
     assert_eq!(on("debian@99"), expected);
     assert_eq!(
-        with(&narrow[..1], "debian", &ProviderPreference::default(), "package"),
+        selection(&narrow[..1], "debian", &ProviderPreference::default(), "package"),
         "old",
         "a system without a version"
     );
@@ -161,8 +169,8 @@ fn versions_narrow_but_are_optional() {
 
 #[test]
 fn policy_forces_or_forbids_provider() {
-    let used = |name: &str| ProviderPreference {
-        used: Some(name.parse().unwrap()),
+    let required_by_policy = |name: &str| ProviderPreference {
+        required_by_policy: Some(name.parse().unwrap()),
         ..ProviderPreference::default()
     };
     let forbidden = |name: &str| ProviderPreference {
@@ -170,24 +178,27 @@ fn policy_forces_or_forbids_provider() {
         ..ProviderPreference::default()
     };
     assert_eq!(
-        with(&PACKAGE, "nixos", &used("apt"), "package"),
+        selection(&PACKAGE, "nixos", &required_by_policy("apt"), "package"),
         "apt",
         "identification is wrong there"
     );
-    assert_eq!(with(&["a: debian", "b: debian"], "debian", &used("b"), "package"), "b");
     assert_eq!(
-        with(&PACKAGE, "debian", &used("snap"), "package"),
+        selection(&["a: debian", "b: debian"], "debian", &required_by_policy("b"), "package"),
+        "b"
+    );
+    assert_eq!(
+        selection(&PACKAGE, "debian", &required_by_policy("snap"), "package"),
         "no Package provider on this node: snap is required, but unavailable"
     );
     assert_eq!(
-        with(&SERVICE, "debian", &used("systemd"), "service"),
+        selection(&SERVICE, "debian", &required_by_policy("systemd"), "service"),
         "no Service provider on this node: systemd needs systemd as the init system"
     );
     assert_eq!(
-        with(&PACKAGE, "debian", &forbidden("apt"), "package"),
+        selection(&PACKAGE, "debian", &forbidden("apt"), "package"),
         "no Package provider on this node: apt is forbidden by policy"
     );
-    assert_eq!(with(&["a: debian", "b: debian"], "debian", &forbidden("a"), "package"), "b");
+    assert_eq!(selection(&["a: debian", "b: debian"], "debian", &forbidden("a"), "package"), "b");
 }
 
 #[test]
@@ -196,20 +207,21 @@ fn manifest_forces_provider_within_policy() {
         forced: Some(name.parse().unwrap()),
         ..ProviderPreference::default()
     };
-    assert_eq!(with(&PACKAGE, "debian", &forced("dnf"), "package"), "dnf");
+    assert_eq!(selection(&PACKAGE, "debian", &forced("dnf"), "package"), "dnf");
     assert_eq!(
-        with(&SERVICE, "debian", &forced("systemd"), "service"),
+        selection(&SERVICE, "debian", &forced("systemd"), "service"),
         "no Service provider on this node: systemd needs systemd as the init system"
     );
     let preference =
         ProviderPreference { forbidden: BTreeSet::from(["dnf".parse().unwrap()]), ..forced("dnf") };
     assert_eq!(
-        with(&PACKAGE, "debian", &preference, "package"),
+        selection(&PACKAGE, "debian", &preference, "package"),
         "the manifest requires the provider `dnf`, which the policy of this node forbids"
     );
-    let preference = ProviderPreference { used: Some("apt".parse().unwrap()), ..forced("dnf") };
+    let preference =
+        ProviderPreference { required_by_policy: Some("apt".parse().unwrap()), ..forced("dnf") };
     assert_eq!(
-        with(&PACKAGE, "debian", &preference, "package"),
+        selection(&PACKAGE, "debian", &preference, "package"),
         "the manifest requires the provider `dnf`, but the policy of this node requires `apt`"
     );
 }
