@@ -410,3 +410,13 @@ fn shared_object_passes_on_only_with_its_id() {
     other("sed -i '5,$d' other.hcl");
     assert_eq!(site.list(), "one/a");
 }
+
+#[test]
+fn validator_of_foreign_module_finds_secret_files_empty() {
+    let site = VolumeFixture::new("");
+    site.node
+        .machine
+        .write("/usr/bin/peek", "#!/bin/sh\ntest -s /etc/passwd && ! grep -q root /etc/shadow\n");
+    site.node.machine.shell("chmod +x /usr/bin/peek; sed -i s/false/peek/ /etc/runtime/policy.hcl");
+    let _ = site.apply(r#"size = 5; validate = "/usr/bin/peek""#).success();
+}

@@ -1,6 +1,7 @@
 //! Validations: a program checks the planned state of the node before anything is written.
 
 use std::io::Read as _;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use host_access::{Access, AssetName, PermittedEffect, Sensitivity};
@@ -75,17 +76,39 @@ impl HostContext {
         (bytes.len() <= room).then(|| PlannedContent { bytes: Arc::new(bytes), is_secret })
     }
 
+    /// Empties the planned secrets of other resources, and returns the secret files to hide. A
+    /// module could learn their content from the exit code of its validator.
+    fn hide_foreign_secrets(&self, planned: &mut [PlannedObject]) -> Vec<PathBuf> {
+        let mut hidden = self.secret_files_not_granted();
+        for object in planned {
+            let key = object.path.as_os_str().as_encoded_bytes();
+            let PlannedKind::File(Some(content)) = &mut object.kind else { continue };
+            let is_own = |bytes: &[u8]| {
+                self.permissions().assets.keys().any(|asset| {
+                    matches!(asset, AssetName::Secret(slot) if self.assets().secret(slot).is_some_and(|own| **own == *bytes))
+                })
+            };
+            if content.is_secret && !is_own(&content.bytes) && !self.may_read_secret(key) {
+                *content = PlannedContent::default();
+            }
+            hidden.retain(|path| *path != object.path);
+        }
+        hidden
+    }
+
     /// Runs `command` on a private copy of the node where the `planned` objects already exist.
     /// Needs the rights of `processes.query`.
     pub fn validate(
         &mut self,
         command: &Command,
-        planned: Vec<PlannedObject>,
+        mut planned: Vec<PlannedObject>,
     ) -> Result<ValidatorResult, HostCallError> {
         command.check()?;
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, command)?;
+        let is_builtin = self.permissions().grant.builtin;
+        let hidden = if is_builtin { Vec::new() } else { self.hide_foreign_secrets(&mut planned) };
         let is_secret =
             |object: &&PlannedObject| object.content().is_some_and(|content| content.is_secret);
         let mut watched = self.node().secret_files().existing(self.node().root());
@@ -93,8 +116,20 @@ impl HostContext {
         let known_secret_files = self.known_secret_files();
         let report = self.query_program(
             command,
-            PrivateCopy { objects: planned, watched, known_secret_files, ..PrivateCopy::default() },
+            PrivateCopy {
+                objects: planned,
+                hidden,
+                watched,
+                known_secret_files,
+                ..PrivateCopy::default()
+            },
         )?;
+        if !is_builtin && report.opened_moved_secret == Some(true) {
+            return Err(HostCallError::UnsafePath(format!(
+                "`{}` opens a file with a secret that somebody has moved",
+                command.program
+            )));
+        }
         let output = Zeroizing::new([report.stdout.as_slice(), report.stderr.as_slice()].concat());
         let has_read_secret = report.touched_watched
             || report.opened_moved_secret.unwrap_or_else(|| self.has_movable_secret());

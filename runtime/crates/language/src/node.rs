@@ -396,9 +396,8 @@ mod tests {
             inner = json!(["for_list", "1:1+1", null, format!("x{depth}"), numbers, null, inner]);
         }
         inner[1] = json!("a.hcl:1:1+1");
-        assert!(
-            settle(inner).unwrap_err().to_string().contains("exceeds the limit of 20000000 steps")
-        );
+        let result = evaluate_on_node(&expression(inner), &FakeNode(Budget::new(500_000)));
+        assert!(result.unwrap_err().to_string().contains("exceeds the limit of 500000 steps"));
     }
 
     #[test]

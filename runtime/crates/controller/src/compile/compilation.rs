@@ -162,7 +162,15 @@ impl<'c> Compilation<'c> {
             RequestedContent::Parameter(path) => {
                 self.content(&self.path(path), request.checksum)?
             }
-            RequestedContent::Local(path) => self.local_origin(path, &span)?,
+            RequestedContent::Local(path) => {
+                // Otherwise a module could read any file beside the manifest.
+                let declared = self.attributes.read_path(&self.path(&request.attribute));
+                if !matches!(declared, Ok(Some(Json::String(declared))) if declared == *path) {
+                    let what = "requests a file that its declaration does not name";
+                    return Err(self.broken(what.to_owned()));
+                }
+                self.local_origin(path, &span)?
+            }
             RequestedContent::Url(address) => AssetOrigin::Url(address.clone()),
         };
         let pending = PendingAsset {
