@@ -383,7 +383,10 @@ impl ResourceTurn<'_> {
             && self.resolved.secrets.iter().all(is_configuration_slot);
         let is_comparable = recorded.secrets.is_none() || has_only_credentials;
         if !is_comparable && self.selectors().stable_id.is_none() {
-            return None;
+            // An undo brings back what a built-in type deletes, but no object on a server.
+            return (!self.resolved.module().is_builtin()).then(|| {
+                "it has a secret, so no run can tell if somebody has changed it; `ensure = \"absent\"` deletes it".to_owned()
+            });
         }
         let last = if is_comparable {
             self.with_current_credentials(self.recorded_desired_state(recorded))
