@@ -1,5 +1,5 @@
-//! What the facts of a host may select under `--on`. A script stands in for `ssh`: it reports the
-//! facts, and keeps the bundle. `services::hostile_hosts` has the real one.
+//! Limits on the values that the facts of a host select under `--on`. A script stands in for `ssh`:
+//! it reports the facts, and keeps the bundle. `services::hostile_hosts` has the real one.
 
 use testkit::TestNode;
 

@@ -1,5 +1,5 @@
-//! What leaves a manifest with `removed = "delete"` stops running and gives no access. Its data
-//! stays.
+//! A resource that leaves a manifest with `removed = "delete"` stops running and gives no access.
+//! Its data stays.
 
 use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 

@@ -28,19 +28,19 @@ fn in_memory() -> (TestAttempt, TestMount) {
 #[test]
 fn swapped_directory_never_leads_outside() {
     let (mut attempt, _mount) = in_memory();
-    attempt.write("/m/work/dir/inside", b"inside");
+    attempt.write("/m/home/dir/inside", b"inside");
     let outside = tempfile::tempdir().unwrap();
     std::fs::write(outside.path().join("inside"), b"outside").unwrap();
     attempt.write("/m/forbidden/inside", b"forbidden");
     // The link leads to a directory that the path does not name. It lies in a directory that the
     // swapping process could write to.
-    symlink("/m/forbidden", attempt.host("/m/work/swap")).unwrap();
-    std::fs::set_permissions(attempt.host("/m/work"), std::fs::Permissions::from_mode(0o777))
+    symlink("/m/forbidden", attempt.host("/m/home/swap")).unwrap();
+    std::fs::set_permissions(attempt.host("/m/home"), std::fs::Permissions::from_mode(0o777))
         .unwrap();
     let stop = Arc::new(AtomicBool::new(false));
     let swaps = Arc::new(AtomicU64::new(0));
     let swapper = {
-        let (dir, swap) = (attempt.host("/m/work/dir"), attempt.host("/m/work/swap"));
+        let (dir, swap) = (attempt.host("/m/home/dir"), attempt.host("/m/home/swap"));
         let (stop, swaps) = (stop.clone(), swaps.clone());
         std::thread::spawn(move || {
             while !stop.load(Ordering::Relaxed) {
@@ -52,7 +52,7 @@ fn swapped_directory_never_leads_outside() {
     let (mut done, mut errors) = (0, 0);
     let start = Instant::now();
     for round in (0..ROUNDS).take_while(|_| start.elapsed() < PATIENCE) {
-        match attempt.put("/m/work/dir/inside", format!("round {round}").as_bytes()) {
+        match attempt.put("/m/home/dir/inside", format!("round {round}").as_bytes()) {
             Ok(()) => done += 1,
             Err(
                 HostCallError::UnsafePath(_) | HostCallError::Changed(_) | HostCallError::Busy(_),
@@ -70,7 +70,7 @@ fn swapped_directory_never_leads_outside() {
         "the race did not happen: {done} done, {errors} refused, {swaps:?} swaps"
     );
     let real =
-        if attempt.host("/m/work/dir").is_symlink() { "/m/work/swap" } else { "/m/work/dir" };
+        if attempt.host("/m/home/dir").is_symlink() { "/m/home/swap" } else { "/m/home/dir" };
     assert_eq!(attempt.names(real), ["inside"], "nothing staged is left");
 }
 

@@ -73,7 +73,7 @@ pub fn add_roles(manifest: &mut Manifest, files: &dyn Files) {
 
 struct RoleLoader<'f> {
     files: &'f dyn Files,
-    /// What the top manifest can read about the hosts. A role must not decide which values are
+    /// Host data that the top manifest can read. A role must not decide which values are
     /// sensitive.
     hosts: &'f Map<String, Json>,
     bodies: BTreeMap<String, Arc<Manifest>>,
