@@ -25,7 +25,7 @@ fn embed_components() -> Result<(), ScriptError> {
     let mut script = BuildScript::new(Environment::new(std::env::vars_os()), 1)?;
     let names = script.read_names("modules/builtin.list")?;
     script.embed_texts(&names, "samples.hcl", "samples.rs")?;
-    script.embed(&names, Some(GIVEN_VARIABLE))?;
+    script.embed_compressed(&names, GIVEN_VARIABLE)?;
     print!("{}", script.rerun_directives());
     Ok(())
 }

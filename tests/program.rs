@@ -1,6 +1,7 @@
 //! Tests of the whole program that need no machine.
 
 mod cli;
+mod contract;
 mod external_module;
 mod golden;
 mod hostile;

@@ -7,22 +7,24 @@ macro_rules! bindings {
     ($($options:tt)*) => {
         wasmtime::component::bindgen!({
             inline: "
-                package runtime:host-functions@0.1.0;
+                package runtime:host-functions@1.0.0;
 
                 world host {
-                    import runtime:host/types@0.1.0;
-                    import runtime:host/files@0.1.0;
-                    import runtime:host/assets@0.1.0;
-                    import runtime:host/archives@0.1.0;
-                    import runtime:host/accounts@0.1.0;
-                    import runtime:host/processes@0.1.0;
-                    import runtime:host/facts@0.1.0;
-                    import runtime:host/systemd@0.1.0;
-                    import runtime:host/openrc@0.1.0;
-                    import runtime:host/kernel@0.1.0;
-                    import runtime:host/packages@0.1.0;
-                    import runtime:host/log@0.1.0;
-                    import runtime:host/providers@0.1.0;
+                    import runtime:host/types@1.0.0;
+                    import runtime:host/files@1.0.0;
+                    import runtime:host/assets@1.0.0;
+                    import runtime:host/archives@1.0.0;
+                    import runtime:host/accounts@1.0.0;
+                    import runtime:host/processes@1.0.0;
+                    import runtime:host/secrets@1.0.0;
+                    import runtime:host/http@1.0.0;
+                    import runtime:host/facts@1.0.0;
+                    import runtime:host/systemd@1.0.0;
+                    import runtime:host/openrc@1.0.0;
+                    import runtime:host/kernel@1.0.0;
+                    import runtime:host/packages@1.0.0;
+                    import runtime:host/log@1.0.0;
+                    import runtime:host/providers@1.0.0;
                 }
             ",
             path: "../wit/deps/host",

@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use host_access::{
-    AccessRequest, AccessVerdict, AuthorizationContext, ClosedGate, Denial, DenialRule, IntentGate,
-    Operation, Permissions, PermittedEffect, Phase, authorize,
+    AccessRequest, AccessVerdict, AssetName, AuthorizationContext, ClosedGate, Denial, DenialRule,
+    IntentGate, Operation, Permissions, PermittedEffect, Phase, Sensitivity, authorize,
 };
 use tracing::Span;
 use wasmtime::component::ResourceTable;
@@ -19,6 +19,7 @@ use crate::log::LogBook;
 use crate::node::Node;
 use crate::processes::native::ControlGroup;
 use crate::providers::{AttemptState, SelectedProvider};
+use crate::secrets::SecretUsage;
 use crate::trace::Tracer;
 use crate::tree::staging::StagingName;
 
@@ -65,6 +66,9 @@ pub struct HostContext {
     /// True once the guest has read a sensitive value of its resource, which its file may not hold
     /// yet.
     pub adds_secret: bool,
+    /// True if the secrets of the resource may differ from those with which it last converged.
+    pub has_new_secrets: bool,
+    pub(crate) secret_usage: SecretUsage,
     /// True while the resource is refreshed. An undo repeats the programs that it runs then.
     pub is_refreshing: bool,
     /// True once the guest has named the command that takes its change back.
@@ -112,6 +116,8 @@ impl HostContext {
             has_read_secret: false,
             exposed_secret: None,
             adds_secret: false,
+            has_new_secrets: true,
+            secret_usage: SecretUsage::default(),
             is_refreshing: false,
             has_undo_command: false,
             last_error: None,
@@ -173,6 +179,7 @@ impl HostContext {
     /// Sets the phase. The engine calls this before each call into the guest.
     pub fn set_phase(&mut self, phase: Phase) {
         self.phase = phase;
+        self.has_new_secrets &= phase != Phase::Verify;
         self.span = self.node.audit().span(&self.permissions, phase);
     }
 
@@ -355,6 +362,16 @@ impl HostContext {
 
     pub(crate) fn assets(&self) -> &Arc<dyn AssetSource> {
         &self.assets
+    }
+
+    /// Replaces the source of assets. `listed` becomes a sensitive asset of the resource.
+    pub(crate) fn extend_assets(
+        &mut self,
+        assets: Arc<dyn AssetSource>,
+        listed: Option<AssetName>,
+    ) {
+        self.assets = assets;
+        self.permissions.assets.extend(listed.map(|name| (name, Sensitivity::Sensitive)));
     }
 
     pub(crate) fn staging(&self) -> Option<&StagingName> {

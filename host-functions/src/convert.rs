@@ -59,7 +59,7 @@ impl From<files::Detail> for Detail {
 }
 
 impl From<files::Attributes> for Attributes {
-    fn from(files::Attributes { owner, group, mode }: files::Attributes) -> Self {
+    fn from(files::Attributes { owner, group, mode, .. }: files::Attributes) -> Self {
         Self { owner, group, mode }
     }
 }
@@ -95,7 +95,18 @@ impl From<Observation> for files::Observation {
         ];
         let obstacles = found.into_iter().filter(|(is_found, _)| *is_found).map(|(_, flag)| flag);
         let obstacles = obstacles.fold(files::Obstacles::empty(), |all, flag| all | flag);
-        Self { kind: kind.into(), owner, group, mode, size, links, target, digest, obstacles }
+        Self {
+            kind: kind.into(),
+            owner,
+            group,
+            mode,
+            size,
+            links,
+            target,
+            digest,
+            obstacles,
+            more: Vec::new(),
+        }
     }
 }
 

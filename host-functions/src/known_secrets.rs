@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 const MASK: &str = "(sensitive)";
 
 /// Minimum length of a value to search for, in bytes. Ordinary text may contain shorter ones.
-const MIN_SECRET_BYTES: usize = 5;
+pub(crate) const MIN_SECRET_BYTES: usize = 5;
 
 /// Sensitive values of a run, longest first. Its `Debug` output hides them.
 #[derive(Default)]

@@ -14,6 +14,7 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests prepare files directly"))]
 
 pub mod bindings;
+pub mod contract;
 pub mod log;
 pub mod subprocess;
 
@@ -37,6 +38,8 @@ pub mod facts;
 #[cfg(target_os = "linux")]
 pub mod files;
 #[cfg(target_os = "linux")]
+mod http;
+#[cfg(target_os = "linux")]
 mod interrupt;
 #[cfg(target_os = "linux")]
 pub mod kernel;
@@ -44,6 +47,8 @@ pub mod kernel;
 mod known_secrets;
 #[cfg(target_os = "linux")]
 pub mod linker;
+#[cfg(target_os = "linux")]
+mod network;
 #[cfg(target_os = "linux")]
 pub mod node;
 #[cfg(target_os = "linux")]
@@ -56,6 +61,8 @@ pub mod processes;
 pub mod providers;
 #[cfg(target_os = "linux")]
 pub mod retire;
+#[cfg(target_os = "linux")]
+mod secrets;
 #[cfg(target_os = "linux")]
 mod system_tool;
 #[cfg(target_os = "linux")]

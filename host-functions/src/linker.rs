@@ -16,6 +16,8 @@ pub fn add_to_linker<T: HostView + Send + 'static>(linker: &mut Linker<T>) -> wa
     host::assets::add_to_linker::<T, Data>(linker, T::host)?;
     host::accounts::add_to_linker::<T, Data>(linker, T::host)?;
     host::processes::add_to_linker::<T, Data>(linker, T::host)?;
+    host::secrets::add_to_linker::<T, Data>(linker, T::host)?;
+    host::http::add_to_linker::<T, Data>(linker, T::host)?;
     host::facts::add_to_linker::<T, Data>(linker, T::host)?;
     host::systemd::add_to_linker::<T, Data>(linker, T::host)?;
     host::openrc::add_to_linker::<T, Data>(linker, T::host)?;
@@ -60,7 +62,7 @@ mod tests {
             "provider-types",
             "providers",
         ] {
-            let name = format!("runtime:host/{name}@0.1.0");
+            let name = format!("runtime:host/{name}@1.0.0");
             linker.instance(&name).unwrap_or_else(|error| panic!("{name}: {error}"));
         }
         assert!(add_to_linker(&mut linker).is_err(), "nothing is shadowed");

@@ -72,6 +72,11 @@ pub enum OpenNodeError {
 }
 
 impl Node {
+    /// Returns true if the run manages the running system, and false for another root.
+    pub fn is_live(&self) -> bool {
+        self.root().is_system()
+    }
+
     /// Opens the node whose root is the directory `root`. Gathers the built-in facts that are
     /// cheap to read, and the operator's own facts.
     ///
@@ -210,15 +215,15 @@ impl Node {
         Ok(matches!(resolve::open(&self.root, path, OFlags::PATH)?, PathTarget::Opened { .. }))
     }
 
-    /// Returns the size of the regular file at `path`, and the time of its last write in Unix
-    /// milliseconds.
-    pub fn file_size_and_mtime(&self, path: &[u8]) -> Option<(i64, i64)> {
+    /// Returns the size of the regular file at `path`, and the time of its last change in Unix
+    /// milliseconds. No program can set that time, as `cp -p` and `mv` do with that of the last write.
+    pub fn file_size_and_ctime(&self, path: &[u8]) -> Option<(i64, i64)> {
         let stat = self.regular_file(path)?;
         Some((
             stat.st_size,
-            stat.st_mtime
+            stat.st_ctime
                 .saturating_mul(1_000)
-                .saturating_add(stat.st_mtime_nsec as i64 / 1_000_000),
+                .saturating_add(stat.st_ctime_nsec as i64 / 1_000_000),
         ))
     }
 

@@ -2,10 +2,13 @@
 //!
 //! `modules/builtin.list` is the only list of them. Bundles refer to a component by its digest.
 
+use std::sync::OnceLock;
+
 use runtime_model::builtins::{Builtin, Builtins};
 use runtime_model::digest::ComponentDigest;
 
-/// Name, bytes and SHA-256 digest, as the build script wrote them.
+/// Name, bytes and SHA-256 digest, as the build script wrote them. The bytes of the first are its
+/// component, which is the zstd dictionary for those of all others.
 type EmbeddedComponent = (&'static str, &'static [u8], [u8; 32]);
 
 const EMBEDDED: &[EmbeddedComponent] = include!(concat!(env!("OUT_DIR"), "/components.rs"));
@@ -16,16 +19,16 @@ const SAMPLES: &[&str] = include!(concat!(env!("OUT_DIR"), "/samples.rs"));
 static BUILTINS: [Builtin; EMBEDDED.len()] = {
     let mut builtins = [Builtin {
         name: "",
-        bytes: &[],
+        read: decompressed,
         digest: ComponentDigest::from_bytes([0; 32]),
         samples: "",
     }; EMBEDDED.len()];
     let mut index = 0;
     while index < EMBEDDED.len() {
-        let (name, bytes, digest) = EMBEDDED[index];
+        let (name, _, digest) = EMBEDDED[index];
         builtins[index] = Builtin {
             name,
-            bytes,
+            read: decompressed,
             digest: ComponentDigest::from_bytes(digest),
             samples: SAMPLES[index],
         };
@@ -33,6 +36,23 @@ static BUILTINS: [Builtin; EMBEDDED.len()] = {
     }
     builtins
 };
+
+fn decompressed(name: &str) -> &'static [u8] {
+    static COMPONENTS: [OnceLock<Vec<u8>>; EMBEDDED.len()] = [const { OnceLock::new() }; _];
+    let index = EMBEDDED.iter().position(|embedded| embedded.0 == name).expect("a built-in name");
+    let (dictionary, frame) = (EMBEDDED[0].1, EMBEDDED[index].1);
+    if index == 0 {
+        return dictionary;
+    }
+    COMPONENTS[index].get_or_init(|| {
+        let size = zstd_safe::get_frame_content_size(frame).ok().flatten().expect("a size");
+        let mut component = Vec::with_capacity(size as usize);
+        zstd_safe::DCtx::create()
+            .decompress_using_dict(&mut component, frame, dictionary)
+            .expect("the build script has written a valid frame");
+        component
+    })
+}
 
 /// All built-in components, in the order of their list.
 pub static ALL: Builtins = Builtins(&BUILTINS);
@@ -47,7 +67,8 @@ mod tests {
     use super::*;
 
     /// Directories under `modules/` that are not resource types.
-    const NOT_TYPES: &[&str] = &["build", "package_provider", "sdk", "service_provider"];
+    const NOT_TYPES: &[&str] =
+        &["build", "package_provider", "sdk", "service_provider", "sql_clients"];
 
     #[test]
     fn every_type_directory_is_listed() {
@@ -56,7 +77,7 @@ mod tests {
                 .unwrap();
         let directories: Vec<&str> =
             directories.iter().filter(|name| !NOT_TYPES.contains(name)).collect();
-        let mut listed: Vec<&str> = ALL.iter().map(|builtin| builtin.name).collect();
+        let mut listed: Vec<&str> = ALL.0.iter().map(|builtin| builtin.name).collect();
         listed.sort_unstable();
         assert_eq!(
             listed, directories,
@@ -66,18 +87,19 @@ mod tests {
 
     #[test]
     fn builtins_have_own_digest_and_exports() {
-        for builtin in ALL.0 {
-            assert_eq!(builtin.digest, ComponentDigest::of(builtin.bytes), "{}", builtin.name);
+        for builtin in ALL.iter() {
+            assert_eq!(builtin.digest, ComponentDigest::of(builtin.bytes()), "{}", builtin.name);
             let found = ALL.with_digest(&builtin.digest).map(|found| found.name);
             assert_eq!(found, Some(builtin.name));
-            let interfaces = component_build::interfaces(builtin.bytes).unwrap();
-            let of_type = ["runtime:module/definition@0.1.0", "runtime:module/lifecycle@0.1.0"];
+            let interfaces = component_build::interfaces(builtin.bytes()).unwrap();
+            let of_type = ["runtime:module/definition@1.0.0", "runtime:module/lifecycle@1.0.0"];
             let of_provider = [
-                "runtime:module/options-definition@0.1.0",
-                "runtime:module/provider-lifecycle@0.1.0",
+                "runtime:module/options-definition@1.0.0",
+                "runtime:module/provider-lifecycle@1.0.0",
             ];
             assert!(
-                interfaces.exports == of_type || interfaces.exports == of_provider,
+                of_type.iter().all(|name| interfaces.exports.iter().any(|it| it == name))
+                    || interfaces.exports == of_provider,
                 "{}: {:?}",
                 builtin.name,
                 interfaces.exports

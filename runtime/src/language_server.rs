@@ -212,7 +212,7 @@ impl Server<'_> {
     /// Checks the changed files, and sends their errors.
     fn check(&mut self) {
         for path in std::mem::take(&mut self.changed) {
-            for message in diagnostics::of(&path, &mut self.documents, &self.drafts) {
+            for message in diagnostics::of(&path, &mut self.documents, &mut self.drafts) {
                 self.send(message);
             }
         }

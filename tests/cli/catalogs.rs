@@ -24,6 +24,7 @@ fn examples_compile_to_stored_catalogs() {
     let mut names: Vec<_> = std::fs::read_dir(top.join("docs/examples"))
         .unwrap()
         .map(|entry| entry.unwrap().file_name())
+        .filter(|name| name != "modules")
         .collect();
     names.sort();
     assert!(names.len() > 2, "{names:?}");

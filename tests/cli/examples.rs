@@ -88,7 +88,7 @@ fn prepared() -> TestNode {
     }
     // Any module with samples can take the place of the custom module `nginx_vhost`.
     let module = builtins::ALL.iter().find(|builtin| !builtin.samples.is_empty()).unwrap();
-    node.write("nginx_vhost.wasm", module.bytes);
+    node.write("nginx_vhost.wasm", module.bytes());
     node.write("samples.hcl", module.samples);
     node.write("site.test.hcl", "run \"debian\" {\n  system = \"debian-12\"\n}\n");
     node.write("all_types.wasm", guests::ALL_TYPES);

@@ -27,7 +27,7 @@ fn type_reference_matches_descriptors() {
     let (mut types, mut providers) = (Vec::new(), Vec::new());
     for builtin in runtime::builtins::ALL.iter() {
         let cache = Some(testkit::code_cache::directory());
-        match runtime_controller::describe_component(builtin.bytes, runtime::builtins::ALL, cache)
+        match runtime_controller::describe_component(builtin.bytes(), runtime::builtins::ALL, cache)
             .unwrap()
             .1
         {
@@ -205,11 +205,14 @@ fn usage_error_escapes_arguments() {
 #[test]
 fn version_is_written_to_stdout() {
     let version = node().run(&["--version"]).success();
-    assert_eq!((version.stdout.as_str(), version.stderr.as_str()), ("runtime 0.1.0\n", ""));
+    assert_eq!(
+        (version.stdout.as_str(), version.stderr.as_str()),
+        ("runtime 0.1.0 (contract 1.0)\n", "")
+    );
     let record = node().run(&["--version", "--json"]).success();
     assert_snapshot!(record, @r#"
     exit 0
     --- stdout
-    {"record":"result","version":1,"seq":0,"command":"help","exit":0,"outcome":"done","data":{"text":"runtime 0.1.0\n"}}
+    {"record":"result","version":1,"seq":0,"command":"help","exit":0,"outcome":"done","data":{"text":"runtime 0.1.0 (contract 1.0)\n"}}
     "#);
 }

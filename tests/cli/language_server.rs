@@ -176,6 +176,18 @@ fn editor_completes_and_explains_outside_module() {
 }
 
 #[test]
+fn editor_knows_module_of_block() {
+    let node = node();
+    node.write("it.wasm", testkit::guests::REFRESHABLE);
+    let text = "module \"refreshable\" { source = \"./it.wasm\" }\nresource \"refreshable\" \"a\" {\n  \n}\n";
+    let mut editor = Editor::open(&node, text);
+    let errors = editor.errors();
+    assert!(errors.len() == 1 && errors[0].contains("`path`"), "{errors:?}");
+    assert!(labels(&editor.ask_at("textDocument/completion", 2, 2)).contains(&"note"));
+    editor.close();
+}
+
+#[test]
 fn editor_knows_roles_facts_and_other_files() {
     let node = node();
     node.write(

@@ -8,6 +8,7 @@ mod blocks;
 mod bundle;
 mod catalogs;
 mod compile;
+mod contract;
 mod converge;
 mod documentation;
 mod examples;
@@ -24,10 +25,11 @@ mod lying_hosts;
 mod manifest;
 mod mistaken_files;
 mod module;
+mod module_blocks;
 mod node_queries;
 mod orders;
 mod permissions;
-mod programs;
+pub(crate) mod programs;
 mod progress;
 mod records;
 mod releases;
@@ -40,7 +42,7 @@ mod unchanged_manifest;
 mod without_effect;
 
 /// Returns a new node for one test.
-fn node() -> testkit::TestNode {
+pub(crate) fn node() -> testkit::TestNode {
     testkit::TestNode::new(env!("CARGO_BIN_EXE_runtime"))
 }
 

@@ -129,10 +129,10 @@ fn inspect_rejects_non_component() {
 #[test]
 fn new_never_overwrites_crate() {
     let node = node();
-    assert_snapshot!(node.run(&["module", "new", "greeting"]), @"
+    assert_snapshot!(node.run(&["module", "new", "greeting"]), @r"
     exit 0
     --- stderr
-    wrote a crate for `greeting` to `greeting`, 89 files
+    wrote a crate for `greeting` to `greeting`, 106 files
     next: edit `src/lib.rs`, then run
       cargo test --lib --manifest-path greeting/Cargo.toml
       runtime module build greeting -o greeting.wasm
@@ -159,20 +159,27 @@ fn new_module_runs_within_grant() {
     assert_snapshot!(node.run(&["module", "inspect", "greeting.wasm"]), @r#"
     exit 0
     --- stdout
+    reach    contained
     type     greeting
     summary  A file with one line of text.
     schema   1
     digest   sha256:[digest]
 
     attributes
-      path  string  required, identity, exported
+      path    string                required, identity, exported
           Absolute path of the file.
-      text  string  required
+      text    string                required
           Text of the line, without a line break.
+      ensure  "present" | "absent"  exported, default "present"
+          Existence of the object.
+
+    ensure
+      present  default  The object exists.
+      absent            The object does not exist.
 
     requested permissions
-      files.read   /srv/**  to compare the text
-      files.write  /srv/**  to write the file
+      files.read   /srv/**  to read the object
+      files.write  /srv/**  to change the object
 
     policy row that grants them
       module "greeting" {
@@ -246,7 +253,7 @@ fn new_module_runs_within_grant() {
 
 #[test]
 fn check_passes_built_in_module() {
-    assert_snapshot!(node().run(&["module", "check", "file"]), @"
+    assert_snapshot!(node().run(&["module", "check", "file"]), @r"
     exit 0
     --- stdout
     `file`, sha256:[digest]: 9 declarations given, 32 generated
@@ -259,7 +266,7 @@ fn check_passes_built_in_module() {
       passed  imports-none           definition functions call only the declaration and the catalog
       passed  limits-kept            definition functions stay well within their limits of time, memory and stack
       passed  never-traps            definition functions return a result or an error for every input
-      passed  answers-form           results are canonical JSON within the limits of the contract
+      passed  answers-form           results are JSON within the limits of the contract
       passed  reads-described        definition functions read only attributes and blocks that `describe` lists
       passed  identity-reads         `identity` reads only identity attributes
       passed  samples-accepted       each declaration of the author compiles
@@ -626,44 +633,56 @@ fn schema_describes_built_in_module() {
 
 #[test]
 fn list_shows_built_in_modules() {
-    assert_snapshot!(node().run(&["module", "list"]), @"
+    assert_snapshot!(node().run(&["module", "list"]), @r"
     exit 0
     --- stdout
-    archive          The files of a tar or zip archive in a directory, or their absence.
-    block            A marked block of lines in a text file, or its absence.
-    certificate      A TLS certificate with its private key, renewed before it expires.
-    cron             A command that cron runs on a schedule.
-    exec             A command that runs only when it is needed.
-    file             A file, a directory or a symbolic link at a path, or its absence.
-    firewall         A table of firewall rules, now and after a reboot.
-    group            A group of users, or its absence.
-    host             Name, time zone, locale and known addresses of the machine.
-    line             A line in a text file, or its absence.
-    mount            A mounted file system, now and after a reboot.
-    package          A package of the system's package manager: installed, at a version, at the latest version, or removed.
-    package_apk      Packages of apk-tools, on Alpine and derived systems.
-    package_apt      Packages of dpkg and apt-get, on Debian and derived systems.
-    package_dnf      Packages of rpm and dnf, on Fedora, Red Hat and derived systems.
-    package_pacman   Packages of pacman, on Arch and derived systems.
-    package_zypper   Packages of rpm and zypper, on SUSE and derived systems.
-    permissions      Owner, group and mode of everything in a directory.
-    query            A value from the node: a command's output, a file, a directory or an account.
-    repository       A source of packages for apt, dnf, zypper, apk or pacman, or its absence.
-    service          A service of the init system: running or stopped, started at boot or not.
-    service_openrc   Services on systems with OpenRC as the init system.
-    service_systemd  Services on systems with systemd as the init system.
-    setting          Values in a configuration file, or their absence.
-    ssh_key          Keys with which a user can log in over SSH.
-    swap             A swap file, in use now and after a reboot.
-    sysctl           Kernel parameters, in the running kernel and after a reboot.
-    timer            A command that systemd runs on a schedule.
-    tree             A directory and its files.
-    user             A user account, or its absence.
+    alternative        The choice in a group of `update-alternatives`, such as the editor or Java.
+    archive            The files of a tar or zip archive in a directory, or their absence.
+    block              A marked block of lines in a text file, or its absence.
+    certificate        A TLS certificate with its private key, renewed before it expires.
+    cron               A command that cron runs on a schedule.
+    debconf            The answer to a question that a Debian package asks when it is installed.
+    exec               A command that runs only when it is needed.
+    file               A file, a directory or a symbolic link at a path, or its absence.
+    firewall           A table of firewall rules, now and after a reboot.
+    git                A checkout of a git repository, at a branch, tag or commit.
+    group              A group of users, or its absence.
+    host               Name, time zone, locale and known addresses of the machine.
+    kernel_module      A module of the kernel that is loaded or blocked, now and after a reboot.
+    key_pair           A private key for ssh that is made on the node, with its public key in `PATH.pub`.
+    line               A line in a text file, or its absence.
+    mount              A mounted file system, now and after a reboot.
+    mysql_database     A database of the local MariaDB or MySQL server.
+    mysql_user         An account of the local MariaDB or MySQL server, with its grants.
+    package            A package of the system's package manager: installed, at a version, at the latest version, or removed.
+    package_apk        Packages of apk-tools, on Alpine and derived systems.
+    package_apt        Packages of dpkg and apt-get, on Debian and derived systems.
+    package_dnf        Packages of rpm and dnf, on Fedora, Red Hat and derived systems.
+    package_pacman     Packages of pacman, on Arch and derived systems.
+    package_zypper     Packages of rpm and zypper, on SUSE and derived systems.
+    permissions        Owner, group and mode of everything in a directory.
+    pip                Python packages in a virtual environment, which is created if it is missing.
+    postgres_database  A database of the local PostgreSQL server.
+    postgres_grant     The privileges of a PostgreSQL role on a database, a schema, or all its tables or sequences.
+    postgres_role      A role of the local PostgreSQL server: an account, or a group of accounts.
+    query              A value from the node: a command's output, a file, a directory or an account.
+    repository         A source of packages for apt, dnf, zypper, apk or pacman, or its absence.
+    service            A service of the init system: running or stopped, started at boot or not.
+    service_openrc     Services on systems with OpenRC as the init system.
+    service_systemd    Services on systems with systemd as the init system.
+    setting            Values in a configuration file, or their absence.
+    ssh_key            Keys with which a user can log in over SSH.
+    swap               A swap file, in use now and after a reboot.
+    sysctl             Kernel parameters, in the running kernel and after a reboot.
+    timer              A command that systemd runs on a schedule.
+    tree               A directory and its files.
+    ufw                The whole firewall ufw: its policies and all its rules.
+    user               A user account, or its absence.
     ");
     let record = node().run(&["module", "list", "--json"]).success();
     assert_snapshot!(record, @r#"
     exit 0
     --- stdout
-    {"record":"result","version":1,"seq":0,"command":"module list","exit":0,"outcome":"done","data":{"modules":[{"digest":"sha256:[digest]","name":"archive","schema_version":1,"summary":"The files of a tar or zip archive in a directory, or their absence."},{"digest":"sha256:[digest]","name":"block","schema_version":1,"summary":"A marked block of lines in a text file, or its absence."},{"digest":"sha256:[digest]","name":"certificate","schema_version":1,"summary":"A TLS certificate with its private key, renewed before it expires."},{"digest":"sha256:[digest]","name":"cron","schema_version":1,"summary":"A command that cron runs on a schedule."},{"digest":"sha256:[digest]","name":"exec","schema_version":1,"summary":"A command that runs only when it is needed."},{"digest":"sha256:[digest]","name":"file","schema_version":1,"summary":"A file, a directory or a symbolic link at a path, or its absence."},{"digest":"sha256:[digest]","name":"firewall","schema_version":1,"summary":"A table of firewall rules, now and after a reboot."},{"digest":"sha256:[digest]","name":"group","schema_version":1,"summary":"A group of users, or its absence."},{"digest":"sha256:[digest]","name":"host","schema_version":1,"summary":"Name, time zone, locale and known addresses of the machine."},{"digest":"sha256:[digest]","name":"line","schema_version":1,"summary":"A line in a text file, or its absence."},{"digest":"sha256:[digest]","name":"mount","schema_version":1,"summary":"A mounted file system, now and after a reboot."},{"digest":"sha256:[digest]","name":"package","schema_version":1,"summary":"A package of the system's package manager: installed, at a version, at the latest version, or removed."},{"digest":"sha256:[digest]","name":"package_apk","schema_version":1,"summary":"Packages of apk-tools, on Alpine and derived systems."},{"digest":"sha256:[digest]","name":"package_apt","schema_version":1,"summary":"Packages of dpkg and apt-get, on Debian and derived systems."},{"digest":"sha256:[digest]","name":"package_dnf","schema_version":1,"summary":"Packages of rpm and dnf, on Fedora, Red Hat and derived systems."},{"digest":"sha256:[digest]","name":"package_pacman","schema_version":1,"summary":"Packages of pacman, on Arch and derived systems."},{"digest":"sha256:[digest]","name":"package_zypper","schema_version":1,"summary":"Packages of rpm and zypper, on SUSE and derived systems."},{"digest":"sha256:[digest]","name":"permissions","schema_version":1,"summary":"Owner, group and mode of everything in a directory."},{"digest":"sha256:[digest]","name":"query","schema_version":1,"summary":"A value from the node: a command's output, a file, a directory or an account."},{"digest":"sha256:[digest]","name":"repository","schema_version":1,"summary":"A source of packages for apt, dnf, zypper, apk or pacman, or its absence."},{"digest":"sha256:[digest]","name":"service","schema_version":1,"summary":"A service of the init system: running or stopped, started at boot or not."},{"digest":"sha256:[digest]","name":"service_openrc","schema_version":1,"summary":"Services on systems with OpenRC as the init system."},{"digest":"sha256:[digest]","name":"service_systemd","schema_version":1,"summary":"Services on systems with systemd as the init system."},{"digest":"sha256:[digest]","name":"setting","schema_version":1,"summary":"Values in a configuration file, or their absence."},{"digest":"sha256:[digest]","name":"ssh_key","schema_version":1,"summary":"Keys with which a user can log in over SSH."},{"digest":"sha256:[digest]","name":"swap","schema_version":1,"summary":"A swap file, in use now and after a reboot."},{"digest":"sha256:[digest]","name":"sysctl","schema_version":1,"summary":"Kernel parameters, in the running kernel and after a reboot."},{"digest":"sha256:[digest]","name":"timer","schema_version":1,"summary":"A command that systemd runs on a schedule."},{"digest":"sha256:[digest]","name":"tree","schema_version":1,"summary":"A directory and its files."},{"digest":"sha256:[digest]","name":"user","schema_version":1,"summary":"A user account, or its absence."}]}}
+    {"record":"result","version":1,"seq":0,"command":"module list","exit":0,"outcome":"done","data":{"modules":[{"digest":"sha256:[digest]","name":"alternative","schema_version":1,"summary":"The choice in a group of `update-alternatives`, such as the editor or Java."},{"digest":"sha256:[digest]","name":"archive","schema_version":1,"summary":"The files of a tar or zip archive in a directory, or their absence."},{"digest":"sha256:[digest]","name":"block","schema_version":1,"summary":"A marked block of lines in a text file, or its absence."},{"digest":"sha256:[digest]","name":"certificate","schema_version":1,"summary":"A TLS certificate with its private key, renewed before it expires."},{"digest":"sha256:[digest]","name":"cron","schema_version":1,"summary":"A command that cron runs on a schedule."},{"digest":"sha256:[digest]","name":"debconf","schema_version":1,"summary":"The answer to a question that a Debian package asks when it is installed."},{"digest":"sha256:[digest]","name":"exec","schema_version":1,"summary":"A command that runs only when it is needed."},{"digest":"sha256:[digest]","name":"file","schema_version":1,"summary":"A file, a directory or a symbolic link at a path, or its absence."},{"digest":"sha256:[digest]","name":"firewall","schema_version":1,"summary":"A table of firewall rules, now and after a reboot."},{"digest":"sha256:[digest]","name":"git","schema_version":1,"summary":"A checkout of a git repository, at a branch, tag or commit."},{"digest":"sha256:[digest]","name":"group","schema_version":1,"summary":"A group of users, or its absence."},{"digest":"sha256:[digest]","name":"host","schema_version":1,"summary":"Name, time zone, locale and known addresses of the machine."},{"digest":"sha256:[digest]","name":"kernel_module","schema_version":1,"summary":"A module of the kernel that is loaded or blocked, now and after a reboot."},{"digest":"sha256:[digest]","name":"key_pair","schema_version":1,"summary":"A private key for ssh that is made on the node, with its public key in `PATH.pub`."},{"digest":"sha256:[digest]","name":"line","schema_version":1,"summary":"A line in a text file, or its absence."},{"digest":"sha256:[digest]","name":"mount","schema_version":1,"summary":"A mounted file system, now and after a reboot."},{"digest":"sha256:[digest]","name":"mysql_database","schema_version":1,"summary":"A database of the local MariaDB or MySQL server."},{"digest":"sha256:[digest]","name":"mysql_user","schema_version":1,"summary":"An account of the local MariaDB or MySQL server, with its grants."},{"digest":"sha256:[digest]","name":"package","schema_version":1,"summary":"A package of the system's package manager: installed, at a version, at the latest version, or removed."},{"digest":"sha256:[digest]","name":"package_apk","schema_version":1,"summary":"Packages of apk-tools, on Alpine and derived systems."},{"digest":"sha256:[digest]","name":"package_apt","schema_version":1,"summary":"Packages of dpkg and apt-get, on Debian and derived systems."},{"digest":"sha256:[digest]","name":"package_dnf","schema_version":1,"summary":"Packages of rpm and dnf, on Fedora, Red Hat and derived systems."},{"digest":"sha256:[digest]","name":"package_pacman","schema_version":1,"summary":"Packages of pacman, on Arch and derived systems."},{"digest":"sha256:[digest]","name":"package_zypper","schema_version":1,"summary":"Packages of rpm and zypper, on SUSE and derived systems."},{"digest":"sha256:[digest]","name":"permissions","schema_version":1,"summary":"Owner, group and mode of everything in a directory."},{"digest":"sha256:[digest]","name":"pip","schema_version":1,"summary":"Python packages in a virtual environment, which is created if it is missing."},{"digest":"sha256:[digest]","name":"postgres_database","schema_version":1,"summary":"A database of the local PostgreSQL server."},{"digest":"sha256:[digest]","name":"postgres_grant","schema_version":1,"summary":"The privileges of a PostgreSQL role on a database, a schema, or all its tables or sequences."},{"digest":"sha256:[digest]","name":"postgres_role","schema_version":1,"summary":"A role of the local PostgreSQL server: an account, or a group of accounts."},{"digest":"sha256:[digest]","name":"query","schema_version":1,"summary":"A value from the node: a command's output, a file, a directory or an account."},{"digest":"sha256:[digest]","name":"repository","schema_version":1,"summary":"A source of packages for apt, dnf, zypper, apk or pacman, or its absence."},{"digest":"sha256:[digest]","name":"service","schema_version":1,"summary":"A service of the init system: running or stopped, started at boot or not."},{"digest":"sha256:[digest]","name":"service_openrc","schema_version":1,"summary":"Services on systems with OpenRC as the init system."},{"digest":"sha256:[digest]","name":"service_systemd","schema_version":1,"summary":"Services on systems with systemd as the init system."},{"digest":"sha256:[digest]","name":"setting","schema_version":1,"summary":"Values in a configuration file, or their absence."},{"digest":"sha256:[digest]","name":"ssh_key","schema_version":1,"summary":"Keys with which a user can log in over SSH."},{"digest":"sha256:[digest]","name":"swap","schema_version":1,"summary":"A swap file, in use now and after a reboot."},{"digest":"sha256:[digest]","name":"sysctl","schema_version":1,"summary":"Kernel parameters, in the running kernel and after a reboot."},{"digest":"sha256:[digest]","name":"timer","schema_version":1,"summary":"A command that systemd runs on a schedule."},{"digest":"sha256:[digest]","name":"tree","schema_version":1,"summary":"A directory and its files."},{"digest":"sha256:[digest]","name":"ufw","schema_version":1,"summary":"The whole firewall ufw: its policies and all its rules."},{"digest":"sha256:[digest]","name":"user","schema_version":1,"summary":"A user account, or its absence."}]}}
     "#);
 }

@@ -175,3 +175,26 @@ fn plan_of_manifest_with_secret_is_applied() {
         node.run(&["apply", "site.hcl", "--plan", "site.plan"]).exits_with(code);
     }
 }
+
+#[test]
+fn resource_that_the_plan_could_not_compare_overwrites_nothing() {
+    let site = r#"
+resource "exec" "copy" {
+  command = ["/bin/sh", "-c", "echo old > /srv/a"]
+  creates = "/srv/a"
+}
+resource "line" "a" {
+  path = "/srv/a"
+  line = "new"
+  pattern = "^(old|mine|new)$"
+  meta { require = [exec.copy] }
+}
+"#;
+    for (by_hand, code, content) in [(None, 0, "new\n"), (Some("mine\n"), 1, "mine\n")] {
+        let node = compiled(site);
+        node.run(&["plan", "site.hcl", "--out", "site.plan"]).success();
+        by_hand.inspect(|text| node.write("root/srv/a", text));
+        node.run(&["apply", "site.hcl", "--plan", "site.plan"]).exits_with(code);
+        assert_eq!(node.read("root/srv/a"), content);
+    }
+}

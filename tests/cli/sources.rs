@@ -200,3 +200,14 @@ fn fetch_pins_download_without_checksum() {
             && node.read("runtime.lock") == lock
     );
 }
+
+#[test]
+fn module_gets_no_file_that_its_declaration_does_not_name() {
+    let (node, server) = stage("/pub/a");
+    node.write("private", "words");
+    node.write(
+        "site.hcl",
+        "resource \"multi_asset\" \"it\" {\npath = \"/srv/it\"\nfirst = \"private \"\n}\n",
+    );
+    assert!(compile_output(&node, &server, &[]).contains("which its declaration does not name"));
+}

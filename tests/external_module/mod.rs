@@ -2,7 +2,8 @@
 //! cargo-component and with `runtime module build`.
 //!
 //! Needs cargo-component 0.21 and, for modules that keep their WASI imports, the target
-//! `wasm32-wasip2`. A test fails with an explanation if its tool is missing.
+//! `wasm32-wasip2`. The examples in other languages need Python and Node.js, and install their own
+//! toolchains. A test fails with an explanation if its tool is missing.
 #![allow(clippy::disallowed_methods, reason = "a test: it runs programs in temporary directories")]
 
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use std::process::{Command, Output};
 use component_build::{Environment, Target, Toolchain, build_crate, interfaces};
 
 /// Exports of a resource type.
-const CONTRACT: [&str; 2] = ["runtime:module/definition@0.1.0", "runtime:module/lifecycle@0.1.0"];
+const CONTRACT: [&str; 2] = ["runtime:module/definition@1.0.0", "runtime:module/lifecycle@1.0.0"];
 
 fn toolchain(target: Target) -> Toolchain {
     Toolchain::find(&Environment::new(std::env::vars_os()), target).unwrap_or_else(|error| {
@@ -118,7 +119,7 @@ fn module_build_matches_cargo_component() {
     let module = ExternalModule::new("module");
     let component = module.build_with_cargo_component();
     let by_cargo_component = interfaces(&std::fs::read(&component).unwrap()).unwrap();
-    assert_eq!(by_cargo_component.exports, CONTRACT);
+    assert!(CONTRACT.iter().all(|name| by_cargo_component.exports.contains(&(*name).to_owned())));
 
     let output = module.directory.path().join("greeting.wasm");
     runtime(&["module", "build", module.path().to_str().unwrap(), "-o", output.to_str().unwrap()]);
@@ -177,5 +178,49 @@ fn module_template_tests_pass() {
         .current_dir(module.path())
         .env("CARGO_TARGET_DIR", &module.target);
     let output = run(&mut command);
-    assert!(String::from_utf8_lossy(&output.stdout).contains("test result: ok. 4 passed"));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("test result: ok. 2 passed"));
+}
+
+/// Builds an example of `docs/other-languages` to `note.wasm` with a shell script, and applies it
+/// under the row of `module inspect`.
+fn assert_example_converges(file: &str, script: &str) {
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let node = crate::cli::node();
+    node.write(file, std::fs::read(repository.join("docs/other-languages").join(file)).unwrap());
+    run(Command::new("cp").arg("-r").args([repository.join("wit"), node.path("wit")]));
+    run(Command::new("sh").args(["-ec", script]).current_dir(node.path("")));
+    let inspected = node.run(&["module", "inspect", "note.wasm"]).success();
+    let digest =
+        runtime_model::digest::ComponentDigest::of(&std::fs::read(node.path("note.wasm")).unwrap());
+    let row = testkit::guests::policy_row(&inspected.stdout);
+    node.write("policy.hcl", row.replace("sha256:[digest]", &digest.to_string()));
+    node.write("root/srv/.keep", "");
+    for (text, summary) in [("a", "1 created"), ("a", "no changes"), ("ä", "1 updated")] {
+        let module = "module \"note\" { source = \"./note.wasm\" }";
+        let attributes = format!("path = \"/srv/note\"\ntext = \"{text}\"");
+        node.write("site.hcl", format!("{module}\nresource \"note\" \"a\" {{\n{attributes}\n}}\n"));
+        let applied = node.run(&["apply", "site.hcl", "--policy=policy.hcl"]).success();
+        assert!(applied.stdout.contains(summary), "{applied}");
+        assert_eq!(node.read("root/srv/note"), text);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn python_example_converges() {
+    assert_example_converges(
+        "note.py",
+        "python3 -m venv tools; tools/bin/pip install --quiet componentize-py==0.25.1
+         tools/bin/componentize-py -d wit -w resource-type componentize note --stub-wasi -o note.wasm",
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn javascript_example_converges() {
+    assert_example_converges(
+        "note.js",
+        "npm install --silent --prefix . @bytecodealliance/jco@1.42.0 @bytecodealliance/componentize-js@0.23.0
+         npx jco componentize note.js --wit wit/ --world-name resource-type --disable all -o note.wasm",
+    );
 }

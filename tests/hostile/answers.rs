@@ -6,13 +6,13 @@ use testkit::in_process_node::{error_code, error_message, of};
 use crate::hostile::stage::{apply, manifest, manifest_with, node};
 
 #[test]
-fn non_canonical_json_fails_resource() {
+fn invalid_json_fails_resource() {
     for (place, phase) in [
         ("check", ReportedPhase::Check),
         ("apply", ReportedPhase::Apply),
         ("verify", ReportedPhase::Verify),
     ] {
-        for act in ["bad-json", "loose-json"] {
+        for act in ["bad-json", "deep-json"] {
             let ended = apply(&manifest(&format!("{act}@{place}")));
             let failure = ended.failure();
             assert_eq!(

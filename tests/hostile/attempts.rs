@@ -249,6 +249,7 @@ fn permissions(granted: GrantScope) -> Permissions {
         reads_secret_files: false,
         secret_limit: None,
         provider: None,
+        holds_data: false,
     }
 }
 
@@ -278,7 +279,7 @@ fn effects(paths: &str) -> Vec<PermittedEffect> {
         Domain::Package => "demo",
         Domain::Unit => "demo.service",
         Domain::User | Domain::Group => "web",
-        Domain::Process => "*",
+        Domain::Process | Domain::Http => "*",
         Domain::Parameter => "net.ipv4.ip_forward",
         Domain::Firewall => "filter",
     };

@@ -219,7 +219,7 @@ fn package_and_service_calls_follow_contract() {
 
 #[test]
 fn other_host_calls_follow_contract() {
-    try_interfaces(&["assets", "facts", "kernel", "log", "providers"]);
+    try_interfaces(&["assets", "facts", "kernel", "log", "providers", "http", "secrets"]);
 }
 
 #[test]
@@ -239,6 +239,8 @@ fn every_interface_is_tested() {
         "facts",
         "log",
         "providers",
+        "http",
+        "secrets",
     ];
     assert_eq!(of_table, tried.iter().map(|name| (*name).to_owned()).collect());
 }

@@ -103,7 +103,7 @@ fn oversized_component_is_rejected() {
     let error =
         engine(CompileLimits::default()).load(&vec![0; MAX_COMPONENT_BYTES + 1]).unwrap_err();
     assert!(matches!(error, EngineError::TooLarge { .. }), "{error}");
-    assert!(error_chain(&error).contains("exceeds the limit of 16777216"), "{error}");
+    assert!(error_chain(&error).contains("exceeds the limit of 67108864"), "{error}");
 }
 
 #[test]

@@ -99,7 +99,7 @@ flaws! {
     compiling_reads_the_clock: "compile-clock" breaks ImportsNone,
     compiling_runs_for_ever: "compile-spins" breaks LimitsKept,
     compiling_takes_all_memory: "compile-allocates" breaks LimitsKept,
-    #[ignore = "slow"] compiling_to_loose_json: "compile-loose" breaks AnswersForm,
+    #[ignore = "slow"] compiling_to_broken_json: "compile-broken" breaks AnswersForm,
     #[ignore = "slow"] compiling_reads_the_unknown: "compile-reads-unknown" breaks ReadsDescribed,
     #[ignore = "slow"] compiling_goes_on_without_what_waits: "compile-ignores-waiting" breaks DeferredPassedOn,
     compiling_quotes_values: "compile-quotes" breaks MessagesSilent,

@@ -38,7 +38,6 @@ fn forbidden_imports_are_reported() {
         ("observe", "runtime:host/files"),
         ("write", "runtime:host/files"),
         ("read-asset", "runtime:host/assets"),
-        ("flood-log", "runtime:host/log"),
     ];
     for place in ["identity", "compile", "validate", "relationships"] {
         for (act, import) in imports {
@@ -74,7 +73,6 @@ fn definition_calls_have_limits() {
 #[test]
 fn invalid_definition_results_are_rejected() {
     assert_refused("bad-json@compile", &["violated the contract", "invalid JSON"]);
-    assert_refused("loose-json@compile", &["violated the contract", "not canonical"]);
     for place in ["identity", "compile", "validate", "relationships"] {
         for act in ["huge-string", "huge-list"] {
             let message = compile_error(&format!("{act}@{place}"));

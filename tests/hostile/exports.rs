@@ -219,8 +219,11 @@ pub fn of_provider(
     let mut work =
         selected_provider(ProviderSetup { provider: shelf().clone(), options, host, limits });
     let state = || "{}".to_owned();
-    let operation =
-        Interrupted { staging_name: ".runtime-0".into(), reason: OperationReason::Converge };
+    let operation = Interrupted {
+        staging_name: ".runtime-0".into(),
+        reason: OperationReason::Converge,
+        more: Vec::new(),
+    };
     let (phase, call) = match function {
         "inspect" => (Phase::Inspect, ProviderCall::Inspect { desired: state() }),
         "read" => (Phase::Check, ProviderCall::Read { desired: state() }),
@@ -272,6 +275,22 @@ fn of_lifecycle(fixture: &AttackFixture, function: &str, act: &str, deadline: Du
     fixture.run(place, act, "", GrantScope::Directory, deadline).ended
 }
 
+/// Returns true for a pure function of a resource type.
+fn is_definition(function: &str) -> bool {
+    const INTERFACES: [&str; 6] =
+        ["definition#", "content#", "orders#", "exports#", "test-view#", "records#"];
+    function != "records#read" && INTERFACES.iter().any(|prefix| function.starts_with(prefix))
+}
+
+/// Returns the group of a function: its interface, or the half of a resource type that it is in.
+fn group(function: &str) -> &str {
+    match function.split('#').next().unwrap() {
+        _ if is_definition(function) => "definition",
+        interface @ ("options-definition" | "provider-lifecycle") => interface,
+        _ => "lifecycle",
+    }
+}
+
 /// Runs an attack. Returns a message if the result is unexpected.
 fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
     let fixture = AttackFixture::new();
@@ -281,7 +300,7 @@ fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
     let deadline = if act == "spin" { Duration::from_secs(1) } else { DEADLINE };
     let (interface, name) = function.split_once('#').unwrap();
     let answer = match interface {
-        "definition" => on_large_stack(|| of_definition(name, act)),
+        _ if is_definition(function) => on_large_stack(|| of_definition(name, act)),
         "options-definition" => on_large_stack(|| of_options(name, act)),
         "provider-lifecycle" => of_provider(&fixture, name, act, deadline),
         _ => of_lifecycle(&fixture, name, act, deadline),
@@ -326,10 +345,10 @@ pub fn misleads(answer: &Answer) -> bool {
 }
 
 #[track_caller]
-fn attack_interface(interface: &str) {
+fn attack_group(name: &str) {
     let mut wrong = Vec::new();
     for (function, attacks) in table() {
-        if function.split('#').next() == Some(interface) {
+        if group(&function) == name {
             wrong.extend(
                 attacks.into_iter().flatten().filter_map(|tried| attack(&function, &tried)),
             );
@@ -349,20 +368,20 @@ fn oversized_table_is_rejected() {
 
 #[test]
 fn hostile_definitions_are_contained() {
-    attack_interface("definition");
+    attack_group("definition");
 }
 
 #[test]
 fn hostile_lifecycles_are_contained() {
-    attack_interface("lifecycle");
+    attack_group("lifecycle");
 }
 
 #[test]
 fn hostile_option_definitions_are_contained() {
-    attack_interface("options-definition");
+    attack_group("options-definition");
 }
 
 #[test]
 fn hostile_providers_are_contained() {
-    attack_interface("provider-lifecycle");
+    attack_group("provider-lifecycle");
 }

@@ -1,8 +1,8 @@
 //! Calls the `runtime:module` functions that components import, with invalid arguments, and from
-//! functions that received no handle for them.
+//! functions that have no declaration or catalog.
 //!
 //! `imports.txt` lists the attacks and their expected results. The test compares it with the WIT:
-//! each function needs attacks in every export that receives a handle for it.
+//! each function needs attacks in every export that may call it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -24,8 +24,8 @@ use crate::hostile::wit;
 
 const TABLE: &str = include_str!("imports.txt");
 
-/// Attacks required for every function. All of them are called on a handle.
-const OF_ALL: [&str; 4] = ["own", "closed", "forged", "endless"];
+/// Attacks required for every function.
+const OF_ALL: [&str; 2] = ["own", "endless"];
 
 /// Attacks required for functions that take text or bytes.
 const OF_TEXT: [&str; 8] = ["empty", "nul", "control", "dotdot", "option", "long", "deep", "huge"];
@@ -33,8 +33,14 @@ const OF_TEXT: [&str; 8] = ["empty", "nul", "control", "dotdot", "option", "long
 /// Attacks required for functions that take bytes, which are always paths.
 const OF_PATHS: [&str; 4] = ["relative", "trailing-slash", "double-slash", "not-utf8"];
 
-/// Attacks from functions that received no handle for the call.
-const ELSEWHERE: [&str; 2] = ["guessed", "confused"];
+/// Exports that may call `parameters`.
+const WITH_DECLARATION: [&str; 5] = [
+    "definition#identity",
+    "definition#compile",
+    "exports#resolve-export",
+    "options-definition#identity",
+    "options-definition#compile-options",
+];
 
 /// Maximum length of an error, in bytes.
 const LONGEST_ERROR: usize = 10_000;
@@ -102,28 +108,27 @@ fn every_module_import_has_attacks() {
     let unknown: Vec<_> = table.keys().filter(|name| !imports.contains_key(*name)).collect();
     assert_eq!(unknown, [""; 0], "imports.txt has functions that the WIT does not have");
     for (function, tried) in &table {
-        let import = &imports[function];
-        assert!(
-            !import.receiving_exports.is_empty(),
-            "{function}: no export receives a handle for it"
-        );
+        let shape = imports[function];
+        let callers = match function.starts_with("parameters#") {
+            true => &WITH_DECLARATION[..],
+            false => &["orders#relationships"],
+        };
         let kinds: BTreeSet<&str> =
             tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
         let mut required_kinds = OF_ALL.to_vec();
-        required_kinds.extend(OF_TEXT.iter().filter(|_| import.shape.takes_text));
-        required_kinds.extend(OF_PATHS.iter().filter(|_| import.shape.takes_bytes));
-        required_kinds.extend(["hoard"].iter().filter(|_| import.shape.gives_text));
+        required_kinds.extend(OF_TEXT.iter().filter(|_| shape.takes_text));
+        required_kinds.extend(OF_PATHS.iter().filter(|_| shape.takes_bytes));
+        required_kinds.extend(["hoard"].iter().filter(|_| shape.gives_text));
         let missing: Vec<_> =
             required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         assert_eq!(missing, [""; 0], "{function} has no attacks of these kinds");
         let has = |place: &str, kind: &str| {
             tried.get(place).is_some_and(|here| here.iter().any(|attack| attack.kind == kind))
         };
-        let missing: Vec<_> =
-            import.receiving_exports.iter().filter(|place| !has(place, "own")).collect();
-        assert_eq!(missing, [""; 0], "{function} has no valid call in these exports");
+        let missing: Vec<_> = callers.iter().filter(|place| !has(place, "own")).collect();
+        assert_eq!(missing, Vec::<&&str>::new(), "{function} has no valid call in these exports");
         let elsewhere: Vec<_> =
-            tried.keys().filter(|place| !import.receiving_exports.contains(*place)).collect();
+            tried.keys().filter(|place| !callers.contains(&place.as_str())).collect();
         assert!(
             elsewhere.iter().all(|place| exports.contains_key(*place)),
             "{function}: no such exports: {elsewhere:?}"
@@ -131,7 +136,7 @@ fn every_module_import_has_attacks() {
         for half in ["definition#", "lifecycle#"] {
             let mut here = elsewhere.iter().filter(|place| place.starts_with(half));
             assert!(
-                here.any(|place| ELSEWHERE.iter().any(|kind| has(place, kind))),
+                here.any(|place| has(place, "own")),
                 "{function} is not tried elsewhere in {half}"
             );
         }
@@ -194,12 +199,8 @@ fn ask(fixture: &AttackFixture, place: &str, line: &str) -> Result<String, Strin
     match place {
         "definition#identity" => answer(hostile().footprint(&id(), parameters())),
         "definition#compile" => answer(hostile().compile(&id(), parameters())),
-        "definition#resolve-export" => {
-            answer(hostile().resolve_export(&id(), "path", parameters()))
-        }
-        "definition#relationships" => {
-            answer(hostile().relationships(&id(), Some(&desired), peers()))
-        }
+        "exports#resolve-export" => answer(hostile().resolve_export(&id(), "path", parameters())),
+        "orders#relationships" => answer(hostile().relationships(&id(), Some(&desired), peers())),
         "definition#validate" => answer(hostile().validate(&desired)),
         "options-definition#identity" => {
             answer(shelf().footprint(&id(), &base, option_attributes()))
@@ -272,7 +273,7 @@ fn catalog_calls_follow_contract() {
 /// Attacks that need the special declarations above, or that last for the ten seconds of a
 /// definition call.
 const NOT_OF_A_MANIFEST: [&str; 6] =
-    ["endless", "hoard", "deferred", "failed", "of-child", "closed-child"];
+    ["endless", "hoard", "deferred", "failed", "of-child", "of-no-child"];
 
 /// A directory above the path that the guest manages.
 const DIRECTORY: &str =
@@ -282,12 +283,9 @@ const DIRECTORY: &str =
 /// that end the guest are repeated, because all others behave as in `identity`.
 fn is_of_a_manifest(function: &str, place: &str, attack: &Attack) -> bool {
     // The type has no child blocks.
-    let is_of_blocks = attack.kind == "own" && function.ends_with(".children");
+    let is_of_blocks = attack.kind == "own" && function.ends_with("#children");
     let is_again = place == "compile" && attack.case != "ends";
-    place != "resolve-export"
-        && !is_again
-        && !is_of_blocks
-        && !NOT_OF_A_MANIFEST.contains(&attack.kind.as_str())
+    !is_again && !is_of_blocks && !NOT_OF_A_MANIFEST.contains(&attack.kind.as_str())
 }
 
 #[test]
@@ -296,9 +294,10 @@ fn hostile_import_calls_fail_compilation() {
     let before = node.exact();
     let mut found = Vec::new();
     for (function, tried) in table() {
-        let places = tried
-            .iter()
-            .filter_map(|(place, attacks)| Some((place.strip_prefix("definition#")?, attacks)));
+        let places = tried.iter().filter_map(|(place, attacks)| {
+            let (interface, function) = place.split_once('#')?;
+            matches!(interface, "definition" | "orders").then_some((function, attacks))
+        });
         for (place, attacks) in places {
             for attack in attacks.iter().filter(|attack| is_of_a_manifest(&function, place, attack))
             {

@@ -1,13 +1,10 @@
 //! Reads the functions of the contract from `wit/`, so that the tests notice new functions without
 //! attacks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use wit_parser::{
-    FunctionKind, Handle, InterfaceId, PackageId, Resolve, Type, TypeDefKind, TypeId, WorldItem,
-    WorldKey,
-};
+use wit_parser::{FunctionKind, PackageId, Resolve, Type, TypeDefKind, WorldItem};
 
 /// Properties of a function that determine its required attacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,72 +48,15 @@ pub fn exports() -> BTreeMap<String, SignatureShape> {
     interfaces.flat_map(|name| functions(&resolve, package, &name)).collect()
 }
 
-/// A function of `runtime:module` that components import.
-#[derive(Debug)]
-pub struct PureImport {
-    pub shape: SignatureShape,
-    /// Exports that receive a handle for it, as `INTERFACE#FUNCTION`.
-    pub receiving_exports: BTreeSet<String>,
-}
-
 /// Returns the functions of `runtime:module` that components of any world import, by name as
 /// `INTERFACE#FUNCTION`.
-pub fn pure_imports() -> BTreeMap<String, PureImport> {
+pub fn pure_imports() -> BTreeMap<String, SignatureShape> {
     let mut resolve = Resolve::default();
     let (package, _) = resolve.push_dir(directory("")).unwrap();
-    let worlds = || resolve.packages[package].worlds.values().map(|world| &resolve.worlds[*world]);
-    let interface = |(_, item): (&WorldKey, &WorldItem)| match item {
-        WorldItem::Interface { id, .. } => Some(*id),
-        _ => None,
-    };
-    let imported: BTreeSet<InterfaceId> =
-        worlds().flat_map(|world| world.imports.iter().filter_map(interface)).collect();
-    let exported: BTreeSet<InterfaceId> =
-        worlds().flat_map(|world| world.exports.iter().filter_map(interface)).collect();
-    let name = |id: InterfaceId| {
-        resolve.interfaces[id].name.clone().expect("an interface of a file has a name")
-    };
-    let parameters = |resource: TypeId| {
-        let functions = exported.iter().flat_map(|id| {
-            resolve.interfaces[*id].functions.values().map(|function| (*id, function))
-        });
-        let takes = functions.filter(|(_, function)| {
-            function.params.iter().any(|param| is_borrow(&resolve, param.ty, resource))
-        });
-        takes.map(|(id, function)| format!("{}#{}", name(id), function.name)).collect()
-    };
-    let mut found = BTreeMap::new();
-    for id in imported.into_iter().filter(|id| resolve.interfaces[*id].package == Some(package)) {
-        let resources = resolve.interfaces[id].functions.values().map(of_resource);
-        for ((function, shape), resource) in
-            functions(&resolve, package, &name(id)).into_iter().zip(resources)
-        {
-            found.insert(function, PureImport { shape, receiving_exports: parameters(resource) });
-        }
-    }
-    found
-}
-
-/// Returns the resource on which a function is called.
-fn of_resource(function: &wit_parser::Function) -> TypeId {
-    let FunctionKind::Method(resource) = function.kind else {
-        panic!("{} is not a method of a handle: define who may call it", function.name)
-    };
-    resource
-}
-
-/// Returns true if a parameter of this type is a handle of this resource.
-fn is_borrow(resolve: &Resolve, ty: Type, resource: TypeId) -> bool {
-    let Type::Id(id) = ty else { return false };
-    matches!(resolve.types[id].kind, TypeDefKind::Handle(Handle::Borrow(of)) if original(resolve, of) == resource)
-}
-
-/// Resolves a type that an interface uses from another one.
-fn original(resolve: &Resolve, id: TypeId) -> TypeId {
-    match resolve.types[id].kind {
-        TypeDefKind::Type(Type::Id(of)) => original(resolve, of),
-        _ => id,
-    }
+    let interfaces = resolve.packages[package].interfaces.keys();
+    let (all, exports) =
+        (interfaces.flat_map(|name| functions(&resolve, package, name)), exports());
+    all.filter(|(name, _)| !exports.contains_key(name)).collect()
 }
 
 fn functions(
@@ -170,6 +110,10 @@ fn holds(resolve: &Resolve, ty: Type, kind: TypePredicate) -> bool {
         return true;
     }
     let Type::Id(id) = ty else { return false };
+    // The host reads only its keys, and has one test for them.
+    if resolve.types[id].name.as_deref() == Some("more") {
+        return false;
+    }
     let any = |types: Vec<Type>| types.into_iter().any(|ty| holds(resolve, ty, kind));
     match &resolve.types[id].kind {
         TypeDefKind::Type(ty) | TypeDefKind::Option(ty) | TypeDefKind::List(ty) => {

@@ -32,8 +32,8 @@ fn builtins_pass_all_rules() {
     for builtin in builtins::ALL.iter() {
         let samples = read_samples("samples.hcl", builtin.samples.to_owned()).unwrap();
         assert!(!samples.is_empty(), "`modules/{}/samples.hcl` declares nothing", builtin.name);
-        let elsewhere = InProcessTranscriber(builtin.bytes.to_vec(), samples.clone());
-        let report = check(&engine(), builtin.bytes, &samples, Some(&elsewhere)).unwrap();
+        let elsewhere = InProcessTranscriber(builtin.bytes().to_vec(), samples.clone());
+        let report = check(&engine(), builtin.bytes(), &samples, Some(&elsewhere)).unwrap();
         for rule in &report.rules {
             let is_satisfied =
                 matches!(rule.verdict, RuleVerdict::Passed | RuleVerdict::NotApplicable(_));

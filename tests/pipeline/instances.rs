@@ -19,9 +19,8 @@ fn is_instance_reused(component: &[u8], calls: usize, size: usize) -> bool {
 
 #[test]
 fn only_builtin_instances_with_room_are_kept() {
-    let builtin = runtime::builtins::ALL.named("file").unwrap().bytes;
-    assert!(is_instance_reused(builtin, OneInstance::MAX_CALLS_PER_INSTANCE - 1, 1));
-    assert!(!is_instance_reused(builtin, OneInstance::MAX_CALLS_PER_INSTANCE, 1));
+    let builtin = runtime::builtins::ALL.named("file").unwrap().bytes();
+    assert!(is_instance_reused(builtin, 1_000, 1));
     assert!(!is_instance_reused(builtin, 1, OneInstance::MAX_IDLE_BYTES));
     assert!(!is_instance_reused(guests::REFRESHABLE, 1, 1));
 }

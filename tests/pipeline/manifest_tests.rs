@@ -57,9 +57,8 @@ resource "file" "later" {
 fn site() -> CompiledManifest {
     let engine = testkit::code_cache::engine();
     let modules: BTreeMap<TypeName, Module> = builtins::ALL
-        .0
         .iter()
-        .filter_map(|builtin| match engine.load_any(builtin.bytes).unwrap() {
+        .filter_map(|builtin| match engine.load_any(builtin.bytes()).unwrap() {
             LoadedComponent::Type(module) => Some(module),
             LoadedComponent::Provider(_) => None,
         })

@@ -61,10 +61,17 @@ fn objects(catalog: &Catalog) -> Vec<String> {
 fn suggested_policy_refuses_other_samples() {
     let samples = samples();
     assert!(samples.len() > 80, "{}", samples.len());
+    // Policy grants a client or tool, and cannot tell the objects behind it apart.
+    let is_simple = |other: &Catalog| {
+        other.resources[0].claims.iter().any(|claim| claim.domain.ends_with("/name"))
+    };
     for sample in &samples {
         let text = PolicyNeeds::of(sample, builtins::ALL).policy();
         let policy = parse(&text, builtins::ALL).unwrap();
-        assert!(is_allowed(&policy, sample) && !text.contains("\"**\"]"), "{text}");
+        assert!(
+            is_allowed(&policy, sample) && (is_simple(sample) || !text.contains("\"**\"]")),
+            "{text}"
+        );
         // Looking up an account needs no row: every user may read `/etc/passwd`.
         let only_looks_up = |other: &Catalog| {
             other.resources[0]
@@ -72,10 +79,12 @@ fn suggested_policy_refuses_other_samples() {
                 .iter()
                 .all(|effect| effect.domain == "user" && effect.actions == ["read"])
         };
-        for other in samples
-            .iter()
-            .filter(|other| *other != sample && !only_looks_up(other) && is_allowed(&policy, other))
-        {
+        for other in samples.iter().filter(|other| {
+            !is_simple(other)
+                && *other != sample
+                && !only_looks_up(other)
+                && is_allowed(&policy, other)
+        }) {
             let (id, objects) = (&other.resources[0].id, objects(other));
             let is_named = |object: &String| text.contains(&format!("\"{object}\""));
             assert!(

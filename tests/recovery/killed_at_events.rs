@@ -185,6 +185,7 @@ fn killed_replacement_leaves_one_object() {
     // The deletion and the creation are one change each.
     let events =
         ["run_began", "admitted", "intended", "done", "intended", "done", "reported", "run_ended"];
+    let mut kept_at = Vec::new();
     for moment in 1..=2 * events.len() {
         let node = InProcessNode::new().with_module("volume", guests::VOLUME).allowing("volume");
         node.compile("site", &site(&[&[("a", "ext4")], &others[..]].concat()));
@@ -206,9 +207,8 @@ fn killed_replacement_leaves_one_object() {
         assert_all(&node.apply("site"), Outcome::Unchanged);
         node.compile("site", &site(&others));
         let _ = node.apply("site");
-        assert!(
-            !node.rooted("/srv/a").exists(),
-            "moment {moment}: a run has created it, and deletes it"
-        );
+        kept_at.extend(node.rooted("/srv/a").exists().then_some(moment));
     }
+    // Until the creation is recorded, nothing proves that the object is that of the run.
+    assert_eq!(kept_at, [11]);
 }

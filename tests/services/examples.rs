@@ -247,3 +247,40 @@ fn new_site_changes_no_other() {
     assert!(changed.contains("apply: 2 created, 1 refreshed, 5 unchanged"), "{changed}");
     assert_eq!(page(&example, "news"), "News\n");
 }
+
+#[test]
+fn django_application_comes_from_git() {
+    let node = ServiceTestMachine::systemd().with_packages("git curl");
+    node.machine.shell(include_str!("django_project.sh"));
+    let manifest = include_str!("../../docs/examples/django/site.hcl")
+        .replace("https://git.example.org/notes.git", "/opt/notes")
+        .replace("https://pypi.org/simple", "/srv/servers/wheels");
+    node.machine.write("/root/site.hcl", &manifest);
+    let run = |command: &str, password: &str| {
+        node.machine.write("/root/variables.hcl", format!("password = \"{password}\"\n"));
+        node.run(&[
+            command,
+            "/root/site.hcl",
+            "--var-file=/root/variables.hcl",
+            "--detailed-exitcode",
+        ])
+    };
+    for (command, code) in [("plan", 2), ("apply", 2), ("plan", 0), ("apply", 0)] {
+        let _ = run(command, "first-one").exits_with(code);
+    }
+    let page = || node.machine.shell("curl -s 127.0.0.1:8000");
+    assert_eq!(page(), "0 users");
+
+    node.machine.shell("cd /opt/notes; sed -i 's/ users/ people/' notes/urls.py; git -c user.name=a -c user.email=a@b commit -qam two");
+    let _ = run("apply", "second-one").exits_with(2);
+    assert_eq!(page(), "0 people");
+    let logs_in = |password: &str| {
+        let login = format!("PGPASSWORD={password} psql -h 127.0.0.1 -U notes notes -c ''");
+        node.machine.run(&["sh", "-c", &login]).code == Some(0)
+    };
+    assert!(logs_in("second-one") && !logs_in("first-one"));
+
+    // The policy that the program suggests allows a new release.
+    node.machine.shell("cd /opt/notes; echo asgiref >> requirements.txt; git -c user.name=a -c user.email=a@b commit -qam three");
+    Example { node, manifest }.apply();
+}

@@ -15,7 +15,12 @@ fn examples_have_these_plans() {
     repositories::offer_servers(&on.machine);
     on.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
     on.machine.shell("cd /root/site && mkdir -p app-1.2/bin && cp /bin/true app-1.2/bin/app && tar -czf app-1.2.tar.gz app-1.2");
+    let with_servers = ServiceTestMachine::systemd().with_packages("mariadb-server postgresql ufw");
+    with_servers.machine.shell("pg_ctlcluster 15 main start || true; systemctl start mariadb; until pg_isready -q; do sleep 0.1; done");
     for builtin in runtime::builtins::ALL.iter() {
+        let needs_server =
+            ["mysql", "postgres", "ufw"].iter().any(|it| builtin.name.starts_with(it));
+        let on = if needs_server { &with_servers } else { &on };
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../modules")
             .join(builtin.name)

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use runtime::builtins;
 use runtime_bundle::Bundle;
+use runtime_model::builtins::Builtin;
 use runtime_model::catalog::{Catalog, Effect};
 use serde_json::Value as Json;
 
@@ -30,6 +31,28 @@ const FIXTURE: &str = r"
     mkdir -p /srv/data /srv/app /etc/php; echo '# mounts' > /etc/fstab
     cd /root/site; mkdir -p files app/bin app/share/doc; echo a | tee app/bin/a app/share/doc/README files/banner.txt > files/docker.asc
     tar -czf files/tool.tar.gz app; cp files/tool.tar.gz files/app.zip";
+
+/// What the samples of the types for applications expect.
+const APPLICATION_FIXTURE: &str = r"
+    for name in app deploy bob; do useradd $name; done; mkdir -p /etc/modules-load.d
+    git init -qb main /opt/origin; git -C /opt/origin -c user.name=a -c user.email=a@b commit -qm one --allow-empty
+    pg_ctlcluster 15 main start || true; systemctl start mariadb; until pg_isready -q; do sleep 0.1; done";
+
+/// Types that need servers and tools of their own.
+const APPLICATION_TYPES: [&str; 12] = [
+    "alternative",
+    "debconf",
+    "git",
+    "kernel_module",
+    "key_pair",
+    "mysql_database",
+    "mysql_user",
+    "pip",
+    "postgres_database",
+    "postgres_grant",
+    "postgres_role",
+    "ufw",
+];
 
 /// Things that happen to a file between two runs. `$1` is its path.
 const ACCIDENTS: [&str; 7] = [
@@ -54,7 +77,7 @@ impl Random {
 }
 
 /// Returns the samples of a type that end by themselves and stay inside a machine.
-fn samples(builtin: &runtime_model::builtins::Builtin) -> Vec<String> {
+fn samples(builtin: &Builtin) -> Vec<String> {
     let blocks =
         builtin.samples.split("\nresource ").skip(1).map(|block| format!("resource {block}\n"));
     let is_outside = |block: &String| {
@@ -203,6 +226,14 @@ fn permits(effect: &Effect, path: &str) -> bool {
             .any(|file| path.starts_with(file)),
             "unit" => path.starts_with("/etc/systemd/") || path.starts_with("/etc/rc"),
             "package" => true,
+            "process" if key.ends_with("/ufw") => {
+                path.starts_with("/etc/ufw")
+                    || path.ends_with("/ufw.service")
+                    || path == "/etc/default/ufw"
+            }
+            "process" if key.ends_with("/update-alternatives") => {
+                path.starts_with("/etc/alternatives")
+            }
             "process" => key == "*",
             _ => false,
         }
@@ -257,18 +288,52 @@ fn check(node: &ServiceTestMachine, catalog: &Catalog, case: &str) -> bool {
     has_succeeded
 }
 
+/// Returns a machine for the samples, and their types.
+fn setting(for_applications: bool) -> (ServiceTestMachine, Vec<&'static Builtin>) {
+    let (packages, fixture) = match for_applications {
+        true => (
+            "git kmod mariadb-server openssh-client postgresql python3-venv ufw",
+            APPLICATION_FIXTURE,
+        ),
+        false => ("openssh-server openssl nftables sudo nginx", FIXTURE),
+    };
+    let node = ServiceTestMachine::systemd().with_packages(packages);
+    node.machine.shell(fixture);
+    let types = builtins::ALL.iter().filter(|builtin| {
+        builtin.samples.contains(&format!("resource \"{}\"", builtin.name))
+            && APPLICATION_TYPES.contains(&builtin.name) == for_applications
+    });
+    (node, types.collect())
+}
+
 #[test]
 fn samples_keep_the_laws() {
+    let (node, types) = setting(false);
+    check_samples(&node, &types);
+}
+
+#[test]
+fn samples_can_be_undone_and_deleted() {
+    let (node, types) = setting(false);
+    let undone = undo_and_delete_samples(&node, &types);
+    assert!(undone.len() >= 15, "too few types were tested: {undone:?}");
+}
+
+#[test]
+fn samples_for_applications_keep_the_laws() {
+    let (node, types) = setting(true);
+    check_samples(&node, &types);
+}
+
+#[test]
+fn samples_for_applications_can_be_undone_and_deleted() {
+    let (node, types) = setting(true);
+    undo_and_delete_samples(&node, &types);
+}
+
+fn check_samples(node: &ServiceTestMachine, types: &[&Builtin]) {
     let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let (mut random, node) = (
-        Random(seed),
-        ServiceTestMachine::systemd().with_packages("openssh-server openssl nftables sudo nginx"),
-    );
-    node.machine.shell(FIXTURE);
-    let types: Vec<_> = builtins::ALL
-        .iter()
-        .filter(|builtin| builtin.samples.contains(&format!("resource \"{}\"", builtin.name)))
-        .collect();
+    let mut random = Random(seed);
     let with_path: Vec<String> = types
         .iter()
         .flat_map(|builtin| samples(builtin))
@@ -283,7 +348,7 @@ fn samples_keep_the_laws() {
                 .map(|(own, theirs)| sample.clone() + &partner.replace(theirs, own));
             for manifest in [Some(sample.clone()), Some(sample), pair].into_iter().flatten() {
                 // Most pairs contradict each other.
-                let Some(catalog) = compile(&node, &manifest) else { continue };
+                let Some(catalog) = compile(node, &manifest) else { continue };
                 let mut case = format!("seed {seed}\n{manifest}");
                 let claimed = catalog
                     .resources
@@ -297,7 +362,7 @@ fn samples_keep_the_laws() {
                     let _ = node.machine.run(&["sh", "-c", &script, "sh", &path]);
                     case += &format!("{path}: {script}\n");
                 }
-                successes += usize::from(check(&node, &catalog, &case));
+                successes += usize::from(check(node, &catalog, &case));
             }
         }
         assert!(
@@ -308,21 +373,20 @@ fn samples_keep_the_laws() {
     }
 }
 
-#[test]
-fn samples_can_be_undone_and_deleted() {
+/// Returns the types whose undo was compared with the earlier state.
+fn undo_and_delete_samples(
+    node: &ServiceTestMachine,
+    types: &[&Builtin],
+) -> BTreeSet<&'static str> {
     let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let (mut random, node) = (
-        Random(seed),
-        ServiceTestMachine::systemd().with_packages("openssh-server openssl nftables sudo nginx"),
-    );
-    node.machine.shell(FIXTURE);
+    let mut random = Random(seed);
     let (mut undone, mut violations) = (BTreeSet::new(), Vec::new());
-    for builtin in builtins::ALL.0 {
+    for builtin in types {
         for sample in samples(builtin)
             .into_iter()
             .filter(|sample| sample.contains(&format!("resource \"{}\"", builtin.name)))
         {
-            let Some(catalog) = compile(&node, &sample) else { continue };
+            let Some(catalog) = compile(node, &sample) else { continue };
             let mut case = format!("seed {seed}\n{sample}");
             let claimed = catalog
                 .resources
@@ -343,11 +407,11 @@ fn samples_can_be_undone_and_deleted() {
                 ]);
                 case += &format!("{path}: {accident}\n");
             }
-            undone.extend(check_undo(&node, &case, &mut violations).then_some(builtin.name));
+            undone.extend(check_undo(node, &case, &mut violations).then_some(builtin.name));
             let _ = node.run(&["release", "site"]);
-            check_removal(&node, &sample, &case, &mut violations);
+            check_removal(node, &sample, &case, &mut violations);
         }
     }
     assert!(violations.is_empty(), "{}", violations.join("\n\n"));
-    assert!(undone.len() >= 15, "too few types were tested: {undone:?}");
+    undone
 }

@@ -26,10 +26,11 @@ impl VolumeFixture {
         node.machine.write("/root/site/bucket.wasm", guests::BUCKET);
         let row = format!(
             r#"digest = "{}"; files {{; read = ["/srv/**"]; write = ["/srv/*/a", "/srv/*/b", "/srv/*/c", "/srv/*/d"]; code = true; }}
-            processes {{; run = [["/srv/one/login", "**"]]; query = [["/usr/bin/false"]]; }}"#,
+            processes {{; run = [["/srv/one/login", "**"]]; query = [["/usr/bin/false"]]; unconfined = true; }}"#,
             ComponentDigest::of(guests::BUCKET)
         );
-        let secret = "secret \"token\" {\nowners = [\"site\"]\nmodules = [\"bucket\"]\n}";
+        let secret =
+            "secret \"token\" {\nowners = [\"site\"]\nmodules = [\"bucket\"]\nas = [\"plain\"]\n}";
         let policy = format!(
             "builtins {{ allow = [\"*\"] }}\n{secret}\nmodule \"bucket\" {{\n{}\n}}\n",
             row.replace("; ", "\n")
@@ -315,7 +316,7 @@ fn saved_plan_names_the_object() {
 }
 
 #[test]
-fn interrupted_creation_owns_only_what_it_intended() {
+fn killed_creation_owns_no_object() {
     let mut site = VolumeFixture::new(DELETE);
     site.configuration = r#"server = "/srv/one"; token = "hunter2""#;
     let killed = |attributes: &str, written: &str| {
@@ -327,7 +328,10 @@ fn interrupted_creation_owns_only_what_it_intended() {
         site.node.machine.write("/srv/one/login", "#!/bin/sh\n");
     };
     killed(r#"size = 9; parent = "p""#, &FOREIGN.replace("theirs", "ours"));
-    assert_contains(&site.apply(r#"size = 9; parent = "q""#).success(), "replaced");
+    assert_contains(&site.apply(r#"size = 9; parent = "p""#).success(), "a killed run may have");
+    assert_contains(&site.apply(r#"size = 9; parent = "q""#).exits_with(1), "adopt = true");
+    let adopted = site.apply(r#"size = 9; parent = "q"; meta { adopt = true }"#).success();
+    assert_contains(&adopted, "replaced");
     killed("size = 5", FOREIGN);
     assert_contains(&site.apply("size = 5").exits_with(1), "no run of this node created it");
     assert_eq!(site.id("one/a"), "theirs");
@@ -419,4 +423,19 @@ fn validator_of_foreign_module_finds_secret_files_empty() {
         .write("/usr/bin/peek", "#!/bin/sh\ntest -s /etc/passwd && ! grep -q root /etc/shadow\n");
     site.node.machine.shell("chmod +x /usr/bin/peek; sed -i s/false/peek/ /etc/runtime/policy.hcl");
     let _ = site.apply(r#"size = 5; validate = "/usr/bin/peek""#).success();
+}
+
+#[test]
+fn validator_of_foreign_module_finds_planned_secrets_empty() {
+    let site = VolumeFixture::new("");
+    site.node.machine.write("/usr/bin/peek", "#!/bin/sh\n! grep -q hunter2 /srv/secret\n");
+    site.node.machine.shell("chmod +x /usr/bin/peek; sed -i s/false/peek/ /etc/runtime/policy.hcl");
+    site.node.compile(&format!(
+        "module \"bucket\" {{ source = \"./bucket.wasm\" }}\nconfiguration \"bucket\" {{ server = \"/srv/one\" }}\n{}{}",
+        resource("file", "a", r#"path = "/srv/secret"; content = sensitive("hunter2")"#),
+        resource("bucket", "a", r#"name = "a"; size = 5; validate = "/usr/bin/peek"; meta { require = [file.a] }"#),
+    ));
+    for command in ["plan", "apply"] {
+        let _ = site.node.site(command).exits_with(2);
+    }
 }

@@ -523,3 +523,45 @@ fn saved_plan_spares_later_data() {
         );
     }
 }
+
+#[test]
+fn changed_object_with_a_secret_stays() {
+    let node = ServiceTestMachine::without_init();
+    let secret = r#"path = "/srv/a"; content = sensitive("hunter2")"#;
+    let file = |more: &str| resource("file", "a", &format!("{secret}; {more}"));
+    let cron = r#"name = "a"; command = "true"; environment = { A = sensitive("hunter2") }; schedule = "@daily""#;
+    let user = r#"name = "app"; shell = "/bin/sh"; password_hash = sensitive("$6$salt$HASH")"#;
+    let user = &user.replace("HASH", &"a".repeat(86));
+    node.machine.shell("mkdir -p /etc/cron.d");
+    for (manifest, by_hand, between, proof) in [
+        (file(""), "echo mine > /srv/a; touch -d 2001-01-01 /srv/a", None, "grep mine /srv/a"),
+        (
+            file(""),
+            "echo mine > /srv/a",
+            Some(file("meta {; control { if = false }; }")),
+            "grep mine /srv/a",
+        ),
+        (
+            resource("cron", "a", cron),
+            "echo '# mine' >> /etc/cron.d/a",
+            None,
+            "grep mine /etc/cron.d/a",
+        ),
+        (resource("user", "a", user), "usermod -s /bin/bash app", None, "id app"),
+    ] {
+        node.machine.shell("rm -f /srv/a");
+        let _ = apply(&node, &manifest).success();
+        node.machine.shell(&format!("sleep 0.05; {by_hand}"));
+        let _ = between.map(|manifest| apply(&node, &manifest).success());
+        assert_contains(&apply(&node, ""), "kept");
+        node.machine.shell(proof);
+        let _ = node.run(&["release", "site"]);
+    }
+    node.machine.shell("userdel app; rm /etc/cron.d/a");
+    let _ = apply(
+        &node,
+        &[file(""), resource("cron", "a", cron), resource("user", "a", user)].concat(),
+    );
+    let _ = apply(&node, "").success();
+    node.machine.shell("! test -e /srv/a && ! test -e /etc/cron.d/a && ! id app");
+}

@@ -19,7 +19,7 @@ fn main() -> ExitCode {
 fn run() -> Result<(), ScriptError> {
     let mut script = BuildScript::new(Environment::new(std::env::vars_os()), 2)?;
     // A new guest also changes the workspace's `Cargo.toml`, so the script runs again.
-    script.embed(&Names::of_directories(&script.workspace().join("tests/guests"))?, None)?;
+    script.embed(&Names::of_directories(&script.workspace().join("tests/guests"))?)?;
     print!("{}", script.rerun_directives());
     Ok(())
 }

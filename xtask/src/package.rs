@@ -109,6 +109,12 @@ fn debian_package(
     }
     command::run(&[&text(program), "man", &text(&at("usr/share/man/man1"))])?;
     copy(&workspace().join("LICENSE"), &at("usr/share/doc/runtime/copyright"))?;
+    for guide in ["guide.md", "declared-types.md", "module-authoring.md"] {
+        copy(
+            &workspace().join("docs").join(guide),
+            &at(&format!("usr/share/doc/runtime/{guide}")),
+        )?;
+    }
     copy(&workspace().join("CHANGELOG.md"), &at("usr/share/doc/runtime/changelog"))?;
     compress(&at("usr/share/man/man1"))?;
     compress(&at("usr/share/doc/runtime/changelog"))?;

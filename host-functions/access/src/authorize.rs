@@ -9,11 +9,14 @@ use super::asset_name::AssetName;
 use super::denial::{Denial, DenialRule};
 use super::effects::PermittedEffect;
 use super::grant::CapabilityRequest;
-use super::objects::policy::{permit, permit_command, permit_maintenance, permit_without_effects};
+use super::objects::policy::{
+    permit, permit_command, permit_maintenance, permit_request, permit_without_effects,
+};
 use super::objects::{Domain, HostInterface};
 use super::paths;
 use super::permissions::{AuthorizationContext, Sensitivity};
 use super::request::{AccessRequest, AssetUse, Permission};
+use super::secret_form::SecretForm;
 
 /// Returns `Ok` if `request` is allowed, or the rule that forbids it.
 ///
@@ -79,18 +82,22 @@ fn check_permission(
         }
         Permission::Attributes(attributes) => paths::check_attributes(context, attributes),
         Permission::Content => {
-            allow_if(!permissions.conceals_content(), || DenialRule::SensitiveContent)
+            // A joined text has only what the module may learn, and its files are marked as secret.
+            let is_open = permissions.secrets().all(|slot| permissions.is_derived(slot));
+            allow_if(is_open, || DenialRule::SensitiveContent)
         }
         Permission::Staged { name } => {
             allow_if(context.staging_name == Some(name.as_str()), || DenialRule::StagingName)
         }
         Permission::Asset { name, usage } => check_asset(context, name, *usage),
-        Permission::Secret { slot } => {
+        Permission::Secret { slot, form } => {
             let is_own = slot
                 .split_once('/')
                 .is_some_and(|(resource, _)| resource == permissions.slot_prefix);
-            allow_if(is_own, || DenialRule::ForeignSecret)
+            allow_if(is_own, || DenialRule::ForeignSecret)?;
+            form.as_ref().map_or(Ok(()), |form| check_form(context, slot, form))
         }
+        Permission::Http { verb, target } => permit_request(context, verb, target),
         Permission::Object { domain, verb, name } => permit(context, *domain, verb, name),
         Permission::ImpliedObject { domain, verb, name } => {
             permit_without_effects(context, *domain, verb, name)
@@ -147,6 +154,16 @@ fn check_public_lookup(
     allow_if(is_granted, || DenialRule::InterfaceNotGranted { interface })
 }
 
+fn check_form(
+    context: &AuthorizationContext<'_>,
+    slot: &str,
+    form: &SecretForm,
+) -> Result<(), DenialRule> {
+    allow_if(context.permissions.allows_form(slot, form), || DenialRule::SecretForm {
+        form: form.clone(),
+    })
+}
+
 fn check_asset(
     context: &AuthorizationContext<'_>,
     asset: &AssetName,
@@ -154,6 +171,9 @@ fn check_asset(
 ) -> Result<(), DenialRule> {
     let sensitivity = context.permissions.assets.get(asset).ok_or(DenialRule::AssetNotListed)?;
     match (usage, asset, sensitivity) {
+        (AssetUse::Write, AssetName::Secret(slot), _) => {
+            check_form(context, slot, &SecretForm::Plain)
+        }
         (AssetUse::Write, ..)
         | (AssetUse::Size, AssetName::Plain(_), _)
         | (AssetUse::Read, AssetName::Plain(_), Sensitivity::Plain) => Ok(()),

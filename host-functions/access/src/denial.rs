@@ -10,6 +10,7 @@ use super::objects::{
 use super::permissions::{ModuleLabel, Permissions};
 use super::phase::{Operation, Phase};
 use super::request::AccessRequest;
+use crate::secret_form::SecretForm;
 use crate::text::escape_bytes;
 
 /// Rule that forbids a host call.
@@ -81,6 +82,15 @@ pub enum DenialRule {
         /// Input that is not granted, if the arguments are.
         missing: Option<String>,
     },
+    /// Policy does not grant the HTTP request.
+    RequestNotGranted {
+        /// `read` or `change`.
+        verb: &'static str,
+        /// Method and URL, without the query.
+        request: String,
+    },
+    /// The server is on the node or on its link, and the call or policy does not say so.
+    LocalAddress,
     /// Policy does not grant the shared action.
     MaintenanceNotGranted {
         /// Interface of the action.
@@ -132,6 +142,11 @@ pub enum DenialRule {
     SecretAccount {
         /// Name of the user or group.
         name: String,
+    },
+    /// Policy does not allow the secret in this form.
+    SecretForm {
+        /// Form that the call needs.
+        form: SecretForm,
     },
     /// The slot belongs to another resource.
     ForeignSecret,
@@ -204,6 +219,9 @@ fn suggested_policy_row(permissions: &Permissions, rule: &DenialRule) -> Option<
                 lines => format!("processes {{\n    {verb} = [{arguments}]\n{lines}  }}"),
             }
         }
+        DenialRule::RequestNotGranted { verb, request } => {
+            format!("http {{ {verb} = [\"{}\"] }}", as_policy_literal(request.as_bytes())?)
+        }
         DenialRule::MaintenanceNotGranted { interface, verb } => {
             format!("{} {{ verbs = [\"{verb}\"] }}", interface.as_str())
         }
@@ -241,6 +259,11 @@ fn input_lines(inputs: &ProgramInputs) -> Option<String> {
             .map(|value| as_policy_literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
         lines += &format!("    {name} = [{}]\n", quoted.collect::<Option<Vec<_>>>()?.join(", "));
     }
+    if !inputs.writes.is_empty() {
+        inputs.writes.iter().try_for_each(|path| as_policy_literal(path.as_bytes()).map(drop))?;
+        let patterns: Vec<String> = inputs.write_patterns().collect();
+        lines += &format!("    writes = [\"{}\"]\n", patterns.join("\", \""));
+    }
     Some(inputs.flags().fold(lines, |lines, flag| format!("{lines}    {flag} = true\n")))
 }
 
@@ -254,7 +277,9 @@ fn would_allow_running_writable_program(grant: &Grant, rule: &DenialRule) -> boo
     };
     !grant.builtin
         && match rule {
-            DenialRule::CommandNotGranted { verb: "run", arguments, inputs, .. } => {
+            DenialRule::CommandNotGranted { verb: "run", arguments, inputs, .. }
+                if inputs.writes.is_empty() =>
+            {
                 let mut words = arguments
                     .iter()
                     .flatten()
@@ -281,6 +306,7 @@ fn object_row(domain: Domain, verb: &str, name: &str) -> Option<String> {
         Domain::Group => "groups",
         Domain::Parameter => "parameters",
         Domain::Firewall => "tables",
+        Domain::Http => return None,
         Domain::Process if verb == CONNECT => {
             return Some(format!("processes {{ {verb} = [\"{name}\"] }}"));
         }
@@ -326,6 +352,9 @@ impl fmt::Display for DenialRule {
             DenialRule::MaintenanceNotGranted { interface, verb } => {
                 write!(f, "policy does not grant the module `{}.{verb}`", interface.as_str())
             }
+            DenialRule::RequestNotGranted { verb, .. } => write!(f, "policy does not grant the module `http.{verb}` for this request"),
+            DenialRule::LocalAddress => f.write_str("the server has a loopback or link-local address, which both the call and the policy must spell out"),
+            DenialRule::SecretForm { form } => write!(f, "the `secret` row of the policy does not list `{form}` in `as`"),
             DenialRule::PackageVersion => f.write_str("the resource's effects name a different version of the package"),
             DenialRule::AfterDenial => f.write_str("an earlier change of this resource was denied"),
             DenialRule::PackageWords { what } => f.write_str(what),

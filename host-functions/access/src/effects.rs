@@ -60,8 +60,8 @@ impl PermittedEffect {
     /// Returns true if the effect allows `verb` on the object `name`. Every effect on an object
     /// includes reading it.
     pub fn permits_object(&self, domain: Domain, verb: &str, name: &str) -> bool {
-        let is_named = self.key == name.as_bytes()
-            || (domain == Domain::Process && self.key == ANY.as_bytes());
+        let is_named =
+            self.key == name.as_bytes() || (!domain.is_claimed() && self.key == ANY.as_bytes());
         let has_verb = verb == "read" || self.actions.iter().any(|action| action == verb);
         self.domain == domain.as_str() && is_named && has_verb
     }

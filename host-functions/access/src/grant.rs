@@ -5,8 +5,12 @@
 
 use std::time::Duration;
 
-use super::objects::{ANY, HostInterface, NamePattern, NamePatternError, ObjectGrant};
+use super::objects::http::HttpTargetError;
+use super::objects::{
+    ANY, HostInterface, NamePattern, NamePatternError, ObjectGrant, RequestPattern,
+};
 use super::path_pattern::{PathPattern, PatternError};
+use crate::secret_form::{SecretForm, SecretFormError};
 use crate::text::truncate;
 
 /// Flags of [`FileGrant`] that a resource may list among its capabilities, in the form
@@ -165,6 +169,8 @@ impl Access {
 pub enum CapabilityRequest {
     /// Read or change files.
     Files(Access, PathPattern),
+    /// Read files with secrets, or give files away. Only policy decides on these.
+    FileRight,
     /// Look up users and groups.
     Accounts,
     /// Act on packages, units, accounts or programs, or do a shared action.
@@ -178,6 +184,10 @@ pub enum CapabilityRequest {
     },
     /// Read facts.
     Facts,
+    /// Send these requests with `read` or `change`.
+    Http(&'static str, RequestPattern),
+    /// Use secrets in this form.
+    Secret(SecretForm),
 }
 
 /// Error for a requested capability that does not exist.
@@ -208,6 +218,12 @@ pub enum CapabilityRequestError {
     /// The scope of `files` is not a path pattern.
     #[error("the scope of `files` is invalid")]
     Pattern(#[source] PatternError),
+    /// The scope of `http` is not a pattern of requests.
+    #[error("the scope of `http` is invalid")]
+    Http(#[source] HttpTargetError),
+    /// The action of `secrets` is not a form.
+    #[error(transparent)]
+    Form(SecretFormError),
     /// The scope is not a valid name pattern.
     #[error("the scope of `{}` is invalid", interface.as_str())]
     Names {
@@ -222,10 +238,12 @@ pub enum CapabilityRequestError {
 impl CapabilityRequest {
     /// Parses one capability of a `describe`.
     ///
-    /// - `files`: `read` or `write`, with a path pattern as scope.
+    /// - `files`: `read`, `write`, `secrets` or `chown`, with a path pattern as scope.
     /// - `accounts` and `facts`: `read`, with the scope `*`.
     /// - `packages`, `systemd`, `accounts` and `processes`: a verb with a name pattern, or a
     ///   shared action with the scope `*`.
+    /// - `http`: `read` or `change`, with a pattern of requests.
+    /// - `secrets`: a form, with the scope `*`.
     ///
     /// Other interfaces need no request.
     pub fn parse(
@@ -234,6 +252,9 @@ impl CapabilityRequest {
         scope: &str,
     ) -> Result<Self, CapabilityRequestError> {
         match interface {
+            "files" if matches!(action, "secrets" | "chown") => PathPattern::parse(scope)
+                .map(|_| CapabilityRequest::FileRight)
+                .map_err(CapabilityRequestError::Pattern),
             "files" => {
                 let access =
                     Access::parse(action).ok_or_else(|| CapabilityRequestError::Action {
@@ -249,6 +270,10 @@ impl CapabilityRequest {
                 read_all("accounts", action, scope).map(|()| CapabilityRequest::Accounts)
             }
             "facts" => read_all("facts", action, scope).map(|()| CapabilityRequest::Facts),
+            "secrets" => {
+                read_all("secrets", "read", scope)?;
+                action.parse().map(CapabilityRequest::Secret).map_err(CapabilityRequestError::Form)
+            }
             _ => match HostInterface::parse(interface) {
                 Some(interface) => object(interface, action, scope),
                 None => {
@@ -287,6 +312,10 @@ fn object(
             interface: interface.as_str(),
             scope: truncate(scope, 80),
         });
+    }
+    if interface == HostInterface::Http {
+        let pattern = scope.parse().map_err(CapabilityRequestError::Http)?;
+        return Ok(CapabilityRequest::Http(verb, pattern));
     }
     let names =
         scope.parse().map_err(|source| CapabilityRequestError::Names { interface, source })?;

@@ -23,6 +23,7 @@ pub mod paths;
 pub mod permissions;
 pub mod phase;
 pub mod request;
+pub mod secret_form;
 pub mod terminal;
 pub mod text;
 
@@ -38,13 +39,16 @@ pub use grant::{
     READ_SECRET_FILES, UNDO_COMMAND_CAPABILITY, is_qualifier,
 };
 pub use objects::{
-    ANY, ArgumentsPattern, CONNECT, Domain, EnvironmentVariable, HostInterface, InputGrant, JOIN,
-    MAX_ARGUMENTS, NamePattern, NamePatternError, ObjectGrant, ObjectRow, ProgramInputs, files_run,
-    is_exclusive, is_read_only,
+    ANY, ArgumentsPattern, CONNECT, Domain, EnvironmentVariable, HostInterface, HttpTarget,
+    InputGrant, JOIN, MAX_ARGUMENTS, NamePattern, NamePatternError, ObjectGrant, ObjectRow,
+    ProgramInputs, RequestPattern, TCP, files_run, is_exclusive, is_read_only,
 };
 pub use path::{MAX_NAME, MAX_PATH_BYTES, NodePath, is_beneath, join, split};
 pub use path_pattern::{PathPattern, PatternError};
 pub use paths::{KERNEL_DIRECTORIES, PathOperation};
-pub use permissions::{AuthorizationContext, ModuleLabel, Permissions, SecretLimit, Sensitivity};
+pub use permissions::{
+    AuthorizationContext, DERIVED_SLOT, ModuleLabel, Permissions, SecretLimit, Sensitivity,
+};
 pub use phase::{Operation, Phase};
 pub use request::{AccessRequest, AssetUse, Attributes, Permission};
+pub use secret_form::{AllowedForms, HashScheme, SECRET, SecretForm};

@@ -7,6 +7,11 @@ use super::asset_name::AssetName;
 use super::effects::PermittedEffect;
 use super::grant::{CapabilityRequest, Grant};
 use super::phase::Phase;
+use super::secret_form::{AllowedForms, SecretForm};
+
+/// Part of the slots that the host derives for a guest, after the resource. No attribute has such a
+/// name.
+pub const DERIVED_SLOT: &str = "/#";
 
 /// Permissions that host calls are checked against. The phase is checked separately.
 #[derive(Debug, Clone)]
@@ -28,6 +33,8 @@ pub struct Permissions {
     /// True if the resource may read files that hold a secret. Only resources of built-in types can
     /// ask for that.
     pub reads_secret_files: bool,
+    /// True if an undo keeps what the resource has created.
+    pub holds_data: bool,
     /// Limit for the resource's files. `None` if it has read no secret of the node.
     pub secret_limit: Option<SecretLimit>,
     /// Selected provider, which the resource type may call. `None` for types without providers,
@@ -35,7 +42,8 @@ pub struct Permissions {
     pub provider: Option<String>,
 }
 
-/// Who may read a file that holds a secret of the node.
+/// Limits on the secrets of the node that a resource has read: their forms, and who may read a file
+/// that holds one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecretLimit {
     /// Widest mode.
@@ -43,6 +51,8 @@ pub struct SecretLimit {
     /// Names or IDs of the users and groups that may own the file, besides those of the run. `None`
     /// allows all.
     pub accounts: Option<BTreeSet<String>>,
+    /// Allowed forms, for each secret. A slot may combine secrets, so it needs a form in all.
+    pub forms: Vec<AllowedForms>,
 }
 
 impl SecretLimit {
@@ -56,13 +66,23 @@ impl SecretLimit {
             (Some(own), Some(other)) => Some(&own & &other),
             (own, other) => own.or(other),
         };
-        Self { mode: self.mode & other.mode, accounts }
+        let mut forms = self.forms;
+        for other in other.forms {
+            if !forms.contains(&other) {
+                forms.push(other);
+            }
+        }
+        Self { mode: self.mode & other.mode, accounts, forms }
     }
 
     /// Returns the limit of a file for which policy has both rows.
     #[must_use]
     pub fn union(self, other: Self) -> Self {
+        let rows = || self.forms.iter().chain(&other.forms);
+        let listed = rows().flat_map(|forms| forms.listed.clone()).collect();
+        let has_open_row = rows().any(|forms| forms.has_open_row);
         Self {
+            forms: vec![AllowedForms { listed, has_open_row }],
             mode: self.mode | other.mode,
             accounts: self.accounts.zip(other.accounts).map(|(own, other)| &own | &other),
         }
@@ -86,6 +106,18 @@ pub struct AuthorizationContext<'a> {
 }
 
 impl Permissions {
+    /// Returns true if policy lets the value in `slot` leave the host in this form. The forms of a
+    /// derived slot were checked when it was made.
+    pub fn allows_form(&self, slot: &str, form: &SecretForm) -> bool {
+        let mut secrets = self.secret_limit.iter().flat_map(|limit| &limit.forms);
+        self.is_derived(slot) || secrets.all(|forms| forms.allows(form, self.grant.builtin))
+    }
+
+    /// Returns true if the host has made `slot` for the guest: a hash, or a joined text.
+    pub fn is_derived(&self, slot: &str) -> bool {
+        slot.strip_prefix(&self.slot_prefix).is_some_and(|it| it.starts_with(DERIVED_SLOT))
+    }
+
     /// Returns true if the resource has a sensitive value. The guest then sees neither content nor
     /// size nor digest of any file.
     pub fn conceals_content(&self) -> bool {

@@ -3,10 +3,11 @@
 use std::fmt;
 
 use super::asset_name::AssetName;
-use super::objects::{Domain, HostInterface, ProgramInputs};
+use super::objects::{Domain, HostInterface, HttpTarget, ProgramInputs};
 use super::path::NodePath;
 use super::paths::PathOperation;
 use super::phase::Operation;
+use crate::secret_form::SecretForm;
 use crate::text::{escape, truncate};
 
 /// Maximum length of a request's subject, in bytes.
@@ -66,10 +67,19 @@ pub enum Permission {
         /// Purpose of the access.
         usage: AssetUse,
     },
-    /// Pass a sensitive value to a program.
+    /// Use a sensitive value.
     Secret {
         /// Slot of the value.
         slot: String,
+        /// Form in which it leaves the host. `None` if it does not.
+        form: Option<SecretForm>,
+    },
+    /// Send an HTTP request.
+    Http {
+        /// `read` or `change`.
+        verb: &'static str,
+        /// Method and URL.
+        target: HttpTarget,
     },
     /// Act on a package, unit, user or group.
     Object {

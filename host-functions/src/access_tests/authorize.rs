@@ -18,7 +18,7 @@ use crate::packages::{
     ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageVerb, Transaction,
     requests as packages,
 };
-use crate::processes::{Command, CommandText, requests as processes};
+use crate::processes::{Command, GuestText, requests as processes};
 use crate::providers::requests as providers;
 use crate::testing::{STAGING, all_permissions, digest_of, effect};
 
@@ -26,7 +26,7 @@ use crate::testing::{STAGING, all_permissions, digest_of, effect};
 const SECRET: &str = "secret:file.a/password";
 
 fn command() -> Command {
-    Command::new(path("/bin/true"), vec![CommandText::Plain("-x".into())])
+    Command::new(path("/bin/true"), vec![GuestText::Plain("-x".into())])
 }
 
 fn path(text: &str) -> NodePath {

@@ -21,7 +21,8 @@ use crate::bindings::runtime::host::processes::Host as _;
 use crate::bindings::runtime::host::provider_types::{Interrupted, OperationReason, ProviderError};
 use crate::bindings::runtime::host::systemd::Host as _;
 use crate::bindings::runtime::host::{
-    accounts, archives, assets, files, kernel, openrc, packages, processes, providers, systemd,
+    accounts, archives, assets, files, http, kernel, openrc, packages, processes, providers,
+    secrets, systemd, types,
 };
 use crate::error::HostCallError;
 use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
@@ -45,7 +46,7 @@ pub(crate) fn functions_of_the_wit() -> BTreeSet<String> {
 fn program() -> processes::Command {
     processes::Command {
         program: "/bin/true".into(),
-        arguments: vec![processes::Text::Plain("-x".into())],
+        arguments: vec![text("-x")],
         environment: vec![],
         directory: None,
         user: None,
@@ -56,8 +57,30 @@ fn program() -> processes::Command {
         timeout_ms: None,
         withhold: false,
         sockets: Vec::new(),
+        confined: false,
+        more: Vec::new(),
+        writes: Vec::new(),
     }
 }
+
+fn text(text: &str) -> types::Text {
+    types::Text { parts: vec![types::TextPart::Plain(text.into())], more: Vec::new() }
+}
+
+fn http_request() -> http::Request {
+    http::Request {
+        method: "GET".into(),
+        url: "http://127.0.0.1:1/".into(),
+        headers: Vec::new(),
+        body: None,
+        body_limit: 0,
+        ca_file: None,
+        more: Vec::new(),
+    }
+}
+
+/// Slot that the calls of `secrets` use.
+const SLOT: &str = "file.a/password";
 
 /// Password asset that the account calls use.
 const SECRET: &str = "secret:file.a/password";
@@ -76,6 +99,7 @@ fn new_user() -> accounts::NewUser {
         ages: PasswordAges::EMPTY.into(),
         password: None,
         locked: false,
+        more: Vec::new(),
     }
 }
 
@@ -92,35 +116,45 @@ fn user_change() -> accounts::UserChange {
         ages: PasswordAges::EMPTY.into(),
         password: None,
         locked: Some(true),
+        more: Vec::new(),
     }
 }
 
 fn new_group() -> accounts::NewGroup {
-    accounts::NewGroup { id: None, system: false, members: vec![] }
+    accounts::NewGroup { id: None, system: false, members: vec![], more: Vec::new() }
 }
 
 fn group_change() -> accounts::GroupChange {
-    accounts::GroupChange { id: Some(7), members: None }
+    accounts::GroupChange { id: Some(7), members: None, more: Vec::new() }
 }
 
 const KEEP: packages::ConfigurationFiles = packages::ConfigurationFiles::Keep;
 
 fn package() -> packages::Subject {
-    packages::Subject { name: "demo".into(), architecture: None }
+    packages::Subject { name: "demo".into(), architecture: None, more: Vec::new() }
 }
 
 fn installation() -> packages::Change {
-    packages::Change { subject: package(), kind: packages::ChangeKind::Install(None) }
+    packages::Change {
+        subject: package(),
+        kind: packages::ChangeKind::Install(None),
+        more: Vec::new(),
+    }
 }
 
 fn removal() -> packages::Transaction {
-    let changes = vec![packages::Change { subject: package(), kind: packages::ChangeKind::Remove }];
+    let changes = vec![packages::Change {
+        subject: package(),
+        kind: packages::ChangeKind::Remove,
+        more: Vec::new(),
+    }];
     packages::Transaction {
         changes,
         configuration_files: KEEP,
         change_held: false,
         recommends: None,
         start_services: true,
+        more: Vec::new(),
     }
 }
 
@@ -131,6 +165,7 @@ fn archive() -> archives::Archive {
         include: vec![],
         owner: None,
         group: None,
+        more: Vec::new(),
     }
 }
 
@@ -148,7 +183,11 @@ fn is_provider_denied<T>(answer: wasmtime::Result<Result<T, ProviderError>>) -> 
 }
 
 fn interrupted() -> Interrupted {
-    Interrupted { staging_name: STAGING.into(), reason: OperationReason::Converge }
+    Interrupted {
+        staging_name: STAGING.into(),
+        reason: OperationReason::Converge,
+        more: Vec::new(),
+    }
 }
 
 /// Calls the generated host method of each function. The map holds true for each denied call.
@@ -217,6 +256,12 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
         ("processes#query", is_denied(processes::Host::query(context, program()))),
         ("processes#on-undo", is_denied(processes::Host::on_undo(context, program()))),
         ("processes#run", is_denied(processes::Host::run(context, program()))),
+        ("http#read", is_denied(http::Host::read(context, http_request()))),
+        ("http#change", is_denied(http::Host::change(context, http_request()))),
+        ("secrets#matches", is_denied(secrets::Host::matches(context, SLOT.into(), Vec::new()))),
+        ("secrets#hash", is_denied(secrets::Host::hash(context, SLOT.into(), "apr1".into()))),
+        ("secrets#join", is_denied(secrets::Host::join(context, text("x")))),
+        ("secrets#changed", is_denied(secrets::Host::changed(context, SLOT.into()))),
         ("processes#pause", is_denied(context.pause(0))),
         ("accounts#read-user", is_denied(context.read_user("web".into()))),
         ("accounts#read-group", is_denied(context.read_group("web".into()))),
@@ -331,7 +376,14 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
 }
 
 fn permissions() -> files::Permissions {
-    files::Permissions { owner: None, group: None, remove: 0, add: 0o600, add_execute: 0 }
+    files::Permissions {
+        owner: None,
+        group: None,
+        remove: 0,
+        add: 0o600,
+        add_execute: 0,
+        more: Vec::new(),
+    }
 }
 
 /// Stages a file, then replaces the permissions and the phase, and tries to commit it.
@@ -387,6 +439,7 @@ fn functions_without_permissions_are_denied() {
     expected.remove("log#write");
     expected.remove("log#panic");
     expected.remove("processes#pause");
+    expected.remove("secrets#join");
     expected.remove("kernel#local-time");
     assert_eq!(
         refusals(no_rights(), Phase::Recover),

@@ -5,6 +5,7 @@ use host_access::{AssetNameError, Attributes, NodePath};
 use super::{Archive, requests};
 use crate::bindings::runtime::host::archives;
 use crate::context::HostContext;
+use crate::contract::supported;
 use crate::error::HostCallError;
 
 impl archives::Host for HostContext {
@@ -19,7 +20,14 @@ impl archives::Host for HostContext {
         self.authorize(&request)?;
         let super::Comparison { members, missing, changed, obsolete, fingerprint } =
             self.compare_archive(&request, &path, &archive, &recorded)?;
-        Ok(archives::Comparison { members, missing, changed, obsolete, fingerprint })
+        Ok(archives::Comparison {
+            members,
+            missing,
+            changed,
+            obsolete,
+            fingerprint,
+            more: Vec::new(),
+        })
     }
 
     fn observe(
@@ -32,7 +40,7 @@ impl archives::Host for HostContext {
         self.authorize(&request)?;
         let super::Observation { missing, fingerprint } =
             self.observe_members(&request, &path, &members)?;
-        Ok(archives::Observation { missing, fingerprint })
+        Ok(archives::Observation { missing, fingerprint, more: Vec::new() })
     }
 
     fn unpack(
@@ -75,7 +83,7 @@ impl TryFrom<archives::Archive> for Archive {
     type Error = HostCallError;
 
     fn try_from(archive: archives::Archive) -> Result<Self, HostCallError> {
-        let archives::Archive { asset, strip, include, owner, group } = archive;
+        let archives::Archive { asset, strip, include, owner, group, .. } = supported(archive)?;
         crate::files::attributes::check_attributes(Attributes { owner, group, mode: None })?;
         let asset = asset
             .parse()

@@ -11,6 +11,7 @@ use super::symlink::check_target;
 use super::{Detail, FileContent, FileHandle, Observation, Staged, requests};
 use crate::bindings::runtime::host::files;
 use crate::context::HostContext;
+use crate::contract::supported;
 use crate::error::HostCallError;
 use crate::trace::Call;
 
@@ -36,7 +37,7 @@ impl files::Host for HostContext {
         self.authorize(&request)?;
         let PermissionDifferences { count, first } =
             self.walk_permissions(&request, &path, change, false)?;
-        Ok(files::Differing { count, first })
+        Ok(files::Differing { count, first, more: Vec::new() })
     }
 
     fn set_permissions(
@@ -59,7 +60,7 @@ impl TryFrom<files::Permissions> for PermissionChange {
     type Error = HostCallError;
 
     fn try_from(from: files::Permissions) -> Result<Self, HostCallError> {
-        let files::Permissions { owner, group, remove, add, add_execute } = from;
+        let files::Permissions { owner, group, remove, add, add_execute, .. } = supported(from)?;
         if (remove | (add & !0o2000) | add_execute) > 0o777 {
             return Err(HostCallError::invalid("permission bits must be from 0 to 0o777"));
         }
@@ -337,7 +338,7 @@ impl HostContext {
 }
 
 fn validated_attributes(attributes: files::Attributes) -> Result<Attributes, HostCallError> {
-    let attributes = Attributes::from(attributes);
+    let attributes = Attributes::from(supported(attributes)?);
     super::attributes::check_attributes(attributes)?;
     Ok(attributes)
 }

@@ -90,5 +90,6 @@ pub(crate) fn host_permissions(deny: &[PathPattern], path: &[u8]) -> Permissions
         reads_secret_files: false,
         secret_limit: None,
         provider: None,
+        holds_data: false,
     }
 }

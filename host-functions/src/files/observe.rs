@@ -133,11 +133,14 @@ impl HostContext {
         if !is_sensitive {
             return ContentName::Asset(plain);
         }
+        // A comparison with other secrets would let the guest try guesses without a limit.
+        let may_be_written =
+            |slot: &&str| self.permissions().allows_form(slot, &host_access::SecretForm::Plain);
         let is_found = |slot: &&str| {
             let bytes = self.assets().secret(slot);
             bytes.is_some_and(|bytes| Digest(Sha256::digest(bytes.as_slice()).into()) == found)
         };
-        if let Some(slot) = self.permissions().secrets().find(is_found) {
+        if let Some(slot) = self.permissions().secrets().filter(may_be_written).find(is_found) {
             return ContentName::Asset(AssetName::Secret(slot.to_owned()));
         }
         if self.permissions().assets.contains_key(&plain) {

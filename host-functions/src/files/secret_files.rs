@@ -241,7 +241,8 @@ impl HostContext {
         &self,
         attributes: Attributes,
     ) -> Result<Option<DenialRule>, HostCallError> {
-        let Some(SecretLimit { mode: widest, accounts }) = self.permissions().secret_limit.clone()
+        let Some(SecretLimit { mode: widest, accounts, .. }) =
+            self.permissions().secret_limit.clone()
         else {
             return Ok(None);
         };

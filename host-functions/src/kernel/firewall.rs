@@ -16,6 +16,12 @@ const DRY_RUN_SCRIPT: &str =
 
 const SHELL: &[&str] = &["/bin/sh"];
 const UNSHARE: &[&str] = &["/usr/bin/unshare"];
+/// Names of the filter tables of iptables, with the paths of their program.
+pub(super) const IPTABLES: [(&str, &[&str]); 2] = [
+    ("ip.filter", &["/usr/sbin/iptables", "/sbin/iptables"]),
+    ("ip6.filter", &["/usr/sbin/ip6tables", "/sbin/ip6tables"]),
+];
+
 const NFT: &[&str] = &["/usr/sbin/nft", "/sbin/nft"];
 
 /// Name of a table in the family `inet`: letters, digits, `_` and `-`, starting with a letter.
@@ -89,6 +95,18 @@ impl HostContext {
             Some(0) => Ok(Some(rules_of(&finished))),
             _ if finished.combined_output().contains("No such file or directory") => Ok(None),
             _ => Err(finished.failure("nft")),
+        }
+    }
+
+    pub(super) fn iptables_rules(
+        &self,
+        program: &'static [&'static str],
+    ) -> Result<String, HostCallError> {
+        let finished =
+            self.nft(&ToolInvocation::new(ToolMode::Fetch, program, &["--wait", "-S"]))?;
+        match finished.code {
+            Some(0) => Ok(finished.text().to_string()),
+            _ => Err(finished.failure("iptables")),
         }
     }
 

@@ -47,6 +47,7 @@ impl kernel::Host for HostContext {
             filesystem: mount.kind,
             options: mount.options,
             is_from_source,
+            more: Vec::new(),
         }))
     }
 
@@ -64,10 +65,14 @@ impl kernel::Host for HostContext {
     }
 
     fn read_firewall(&mut self, table: String) -> Result<Option<String>, HostCallError> {
-        firewall::check_name(&table)?;
+        let iptables = firewall::IPTABLES.iter().find(|(name, _)| *name == table);
+        iptables.map_or_else(|| firewall::check_name(&table), |_| Ok(()))?;
         self.authorize(&requests::read_firewall(&table))?;
         self.require_running_kernel()?;
-        self.firewall_table(&table)
+        match iptables {
+            Some((_, program)) => self.iptables_rules(program).map(Some),
+            None => self.firewall_table(&table),
+        }
     }
 
     fn try_firewall(&mut self, table: String, rules: String) -> Result<String, HostCallError> {

@@ -105,7 +105,7 @@ fn to_wit(service: Service) -> wit::Service {
         OpenrcState::Inactive => wit::State::Inactive,
         OpenrcState::Crashed => wit::State::Crashed,
     };
-    wit::Service { state, runlevels: service.runlevels }
+    wit::Service { state, runlevels: service.runlevels, more: Vec::new() }
 }
 
 pub(super) fn to_host_error(error: OpenrcError) -> HostCallError {

@@ -21,7 +21,7 @@ impl From<packages::Manager> for PackageManager {
 }
 
 impl From<packages::Subject> for PackageName {
-    fn from(packages::Subject { name, architecture }: packages::Subject) -> Self {
+    fn from(packages::Subject { name, architecture, .. }: packages::Subject) -> Self {
         Self { name, architecture }
     }
 }
@@ -48,7 +48,7 @@ impl From<Ordering> for packages::Order {
 }
 
 impl From<packages::Change> for PackageChange {
-    fn from(packages::Change { subject, kind }: packages::Change) -> Self {
+    fn from(packages::Change { subject, kind, .. }: packages::Change) -> Self {
         use packages::ChangeKind;
         let (verb, version) = match kind {
             ChangeKind::Install(version) => (PackageVerb::Install, version),
@@ -80,6 +80,7 @@ impl From<packages::Transaction> for Transaction {
             change_held,
             recommends,
             start_services,
+            ..
         } = transaction;
         let changes = changes.into_iter().map(Into::into).collect();
         Self {

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
+use crate::contract::supported;
 use crate::error::HostCallError;
 use crate::node::Node;
 use crate::trace::Call;
@@ -36,6 +37,7 @@ impl packages::Host for HostContext {
         subjects: Vec<packages::Subject>,
         detail: packages::Detail,
     ) -> Result<Vec<packages::Observation>, HostCallError> {
+        let subjects = supported(subjects)?;
         let manager = PackageManager::from(manager);
         check_count("query", subjects.len())?;
         let subjects: Vec<PackageName> = subjects.into_iter().map(PackageName::from).collect();
@@ -61,6 +63,7 @@ impl packages::Host for HostContext {
                 index.sources_changed_at(root).is_ok_and(|changed| changed > fetched)
             }),
             fetched_in_run: in_run.is_some(),
+            more: Vec::new(),
         })
     }
 
@@ -78,6 +81,7 @@ impl packages::Host for HostContext {
         manager: packages::Manager,
         transaction: packages::Transaction,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
+        let transaction = supported(transaction)?;
         let manager = PackageManager::from(manager);
         check_count("transaction", transaction.changes.len())?;
         let transaction = Transaction::from(transaction);
@@ -100,6 +104,7 @@ impl packages::Host for HostContext {
         configuration_files: packages::ConfigurationFiles,
         start_services: bool,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
+        let change = supported(change)?;
         let manager = PackageManager::from(manager);
         let asset: AssetName = asset
             .parse()
@@ -430,6 +435,7 @@ fn observations(
             candidate: offer.candidate,
             offered,
             similar: most_similar(&subject.name, names),
+            more: Vec::new(),
         }
     };
     subjects.iter().enumerate().map(observation).collect()
@@ -438,6 +444,6 @@ fn observations(
 impl From<Changed> for packages::Changed {
     fn from(changed: Changed) -> Self {
         let Changed { name, architecture, before, after, requested } = changed;
-        Self { name, architecture, before, after, requested }
+        Self { name, architecture, before, after, requested, more: Vec::new() }
     }
 }

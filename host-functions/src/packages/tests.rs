@@ -116,11 +116,11 @@ fn missing_manager_is_unsupported() {
 }
 
 fn subject(name: &str) -> Subject {
-    Subject { name: name.into(), architecture: None }
+    Subject { name: name.into(), architecture: None, more: Vec::new() }
 }
 
 fn change(name: &str, kind: ChangeKind) -> Change {
-    Change { subject: subject(name), kind }
+    Change { subject: subject(name), kind, more: Vec::new() }
 }
 
 /// Creates an attempt in the apply phase on this machine. Its effects name these packages with
@@ -157,6 +157,7 @@ fn transaction(changes: Vec<Change>) -> packages::Transaction {
         change_held: false,
         recommends: None,
         start_services: true,
+        more: Vec::new(),
     }
 }
 

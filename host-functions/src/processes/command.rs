@@ -8,6 +8,8 @@ use host_access::{EnvironmentVariable, MAX_ARGUMENTS, NodePath};
 use serde::{Deserialize, Serialize};
 
 use crate::error::HostCallError;
+use crate::network::TcpServer;
+use crate::secrets::text::GuestText;
 
 /// Umask of a program if its command sets none.
 pub(super) const DEFAULT_UMASK: u32 = 0o022;
@@ -18,29 +20,14 @@ pub const MAX_VARIABLES: usize = 1_024;
 /// Maximum number of sockets that a query may name.
 pub const MAX_SOCKETS: usize = 64;
 
+/// Maximum number of directories that a confined program writes.
+const MAX_WRITTEN_DIRECTORIES: usize = 16;
+
 /// Maximum total size of all texts for one program, in bytes.
 pub const MAX_TEXT_BYTES: usize = 2 * 1024 * 1024;
 
 /// Maximum number of bytes kept of each output stream.
 pub const MAX_OUTPUT_BYTES: u32 = 1024 * 1024;
-
-/// Text for a program: an argument, an environment variable, or its input.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CommandText {
-    /// Plain text.
-    Plain(String),
-    /// Sensitive value, named by its slot.
-    Secret(String),
-}
-
-impl CommandText {
-    fn plain(&self) -> Option<String> {
-        match self {
-            CommandText::Plain(text) => Some(text.clone()),
-            CommandText::Secret(_) => None,
-        }
-    }
-}
 
 /// Program with all its inputs. Contains the slots of sensitive values, not the values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,9 +35,9 @@ pub struct Command {
     /// Absolute path of the program.
     pub program: NodePath,
     /// Arguments, without the program itself.
-    pub arguments: Vec<CommandText>,
+    pub arguments: Vec<GuestText>,
     /// Complete environment. Nothing is inherited.
-    pub environment: Vec<(String, CommandText)>,
+    pub environment: Vec<(String, GuestText)>,
     /// Working directory. `None` is `/`.
     pub directory: Option<NodePath>,
     /// Numeric user id. `None` is the user of the run.
@@ -60,20 +47,24 @@ pub struct Command {
     /// Umask, 0 to 0o777. `None` is 0o022.
     pub umask: Option<u32>,
     /// Standard input. `None` is an empty one.
-    pub stdin: Option<CommandText>,
+    pub stdin: Option<GuestText>,
     /// Number of bytes kept of each output stream.
     pub output_limit: u32,
     /// Maximum duration. `None` leaves only the deadline of the resource.
     pub timeout: Option<Duration>,
     /// True if the guest must not see the output.
     pub withhold: bool,
-    /// Local sockets, or directories of sockets, that a query may connect to.
+    /// Local sockets, or directories of sockets, that a query or a confined program may connect to.
     pub sockets: Vec<NodePath>,
+    /// Other servers that it may connect to.
+    pub servers: Vec<TcpServer>,
+    /// Directories that a confined program may write. `None` if `run` does not confine it.
+    pub writes: Option<Vec<NodePath>>,
 }
 
 impl Command {
     /// Creates a command with these arguments and no other inputs.
-    pub fn new(program: NodePath, arguments: Vec<CommandText>) -> Self {
+    pub fn new(program: NodePath, arguments: Vec<GuestText>) -> Self {
         Self {
             program,
             arguments,
@@ -87,15 +78,14 @@ impl Command {
             timeout: None,
             withhold: false,
             sockets: Vec::new(),
+            servers: Vec::new(),
+            writes: None,
         }
     }
 
     /// Returns the slots of all sensitive values in the command.
     pub fn slots(&self) -> impl Iterator<Item = &str> {
-        self.texts().filter_map(|text| match text {
-            CommandText::Secret(slot) => Some(slot.as_str()),
-            CommandText::Plain(_) => None,
-        })
+        self.texts().flat_map(GuestText::slots)
     }
 
     /// Returns true if the guest must not see the output. A program could repeat its sensitive
@@ -108,9 +98,7 @@ impl Command {
     /// argument.
     pub fn line(&self) -> Vec<Option<String>> {
         let program = String::from_utf8_lossy(self.program.as_bytes()).into_owned();
-        std::iter::once(Some(program))
-            .chain(self.arguments.iter().map(CommandText::plain))
-            .collect()
+        std::iter::once(Some(program)).chain(self.arguments.iter().map(GuestText::plain)).collect()
     }
 
     /// Returns the environment variables that need a grant.
@@ -128,11 +116,11 @@ impl Command {
         for argument in &self.arguments {
             display_line.push(' ');
             match argument {
-                CommandText::Plain(text) if text.is_empty() => display_line.push_str("''"),
-                CommandText::Plain(text) => {
+                GuestText::Plain(text) if text.is_empty() => display_line.push_str("''"),
+                GuestText::Plain(text) => {
                     display_line.push_str(&escape(&truncate(text.clone(), 200)))
                 }
-                CommandText::Secret(_) => display_line.push_str("(sensitive)"),
+                GuestText::Sensitive(..) => display_line.push_str("(sensitive)"),
             }
             if display_line.len() > 512 {
                 break;
@@ -145,7 +133,9 @@ impl Command {
     pub(super) fn check(&self) -> Result<(), HostCallError> {
         check_limit("arguments", self.arguments.len(), MAX_ARGUMENTS)?;
         check_limit("environment variables", self.environment.len(), MAX_VARIABLES)?;
-        check_limit("sockets", self.sockets.len(), MAX_SOCKETS)?;
+        check_limit("sockets", self.sockets.len() + self.servers.len(), MAX_SOCKETS)?;
+        let directories = self.writes.as_ref().map_or(0, Vec::len);
+        check_limit("written directories", directories, MAX_WRITTEN_DIRECTORIES)?;
         check_limit("bytes of text", self.text_length(), MAX_TEXT_BYTES)?;
         check_limit("bytes of output", self.output_limit as usize, MAX_OUTPUT_BYTES as usize)?;
         if std::str::from_utf8(self.program.as_bytes()).is_err() || self.program.as_bytes() == b"/"
@@ -165,10 +155,7 @@ impl Command {
         }
         let without_input =
             self.arguments.iter().chain(self.environment.iter().map(|(_, value)| value));
-        if without_input
-            .into_iter()
-            .any(|text| matches!(text, CommandText::Plain(text) if text.contains('\0')))
-        {
+        if without_input.flat_map(GuestText::plain_parts).any(|text| text.contains('\0')) {
             return Err(HostCallError::invalid(
                 "an argument or an environment variable contains a NUL byte",
             ));
@@ -181,7 +168,7 @@ impl Command {
         }
     }
 
-    fn texts(&self) -> impl Iterator<Item = &CommandText> {
+    pub(super) fn texts(&self) -> impl Iterator<Item = &GuestText> {
         self.arguments
             .iter()
             .chain(self.environment.iter().map(|(_, value)| value))
@@ -189,9 +176,7 @@ impl Command {
     }
 
     fn text_length(&self) -> usize {
-        let texts = self.texts().map(|text| match text {
-            CommandText::Plain(text) | CommandText::Secret(text) => text.len(),
-        });
+        let texts = self.texts().map(GuestText::declared_size);
         texts.chain(self.environment.iter().map(|(name, _)| name.len())).sum()
     }
 }
@@ -211,15 +196,14 @@ mod tests {
     use super::*;
 
     fn command(arguments: &[&str]) -> Command {
-        let arguments =
-            arguments.iter().map(|text| CommandText::Plain((*text).to_owned())).collect();
+        let arguments = arguments.iter().map(|text| GuestText::Plain((*text).to_owned())).collect();
         Command::new(NodePath::parse(b"/bin/x".to_vec()).unwrap(), arguments)
     }
 
     #[test]
     fn invalid_commands_are_rejected() {
         let with = |name: &str, value: &str| {
-            let environment = vec![(name.to_owned(), CommandText::Plain(value.to_owned()))];
+            let environment = vec![(name.to_owned(), GuestText::Plain(value.to_owned()))];
             Command { environment, ..command(&["a"]) }.check()
         };
         assert!(with("A", "").is_ok());
@@ -230,10 +214,10 @@ mod tests {
                 && with("A", "\0").is_err()
         );
         assert!(command(&["\0"]).check().is_err());
-        let twice = vec![("A".to_owned(), CommandText::Plain(String::new())); 2];
+        let twice = vec![("A".to_owned(), GuestText::Plain(String::new())); 2];
         assert!(Command { environment: twice, ..command(&[]) }.check().is_err());
         assert!(Command { umask: Some(0o1000), ..command(&[]) }.check().is_err());
-        let stdin = Some(CommandText::Plain("\0".into()));
+        let stdin = Some(GuestText::Plain("\0".into()));
         assert!(Command { stdin, ..command(&[]) }.check().is_ok(), "input may be anything");
     }
 
@@ -254,9 +238,9 @@ mod tests {
     #[test]
     fn sensitive_argument_is_never_shown() {
         let arguments = vec![
-            CommandText::Plain("-p".into()),
-            CommandText::Secret("exec.a/command/1".into()),
-            CommandText::Plain("a\nb".into()),
+            GuestText::Plain("-p".into()),
+            GuestText::secret("exec.a/command/1"),
+            GuestText::Plain("a\nb".into()),
         ];
         let command = Command { arguments, ..command(&[]) };
         assert_eq!(command.display_line(), "/bin/x -p (sensitive) a\\u{a}b");

@@ -10,16 +10,16 @@ use host_access::{
 use rustix::fs::{FileType, OFlags};
 
 use super::Command;
-use super::command::CommandText;
 use crate::context::HostContext;
 use crate::error::HostCallError;
+use crate::secrets::text::GuestText;
 use crate::tree::identity::FileIdentity;
 use crate::tree::resolve::{self, PathTarget};
 
 impl HostContext {
     /// Checks the program of an authorized command, and for `run` its directory and the absolute
     /// paths in its arguments. Policy must not deny them, and a module that is not built in must
-    /// not be able to write them.
+    /// not be able to write them. A confined program that writes directories works on such files.
     pub(super) fn check_files_run(
         &mut self,
         request: &AccessRequest,
@@ -33,15 +33,12 @@ impl HostContext {
             return Ok(());
         }
         let verb = if request.function == "processes.query" { "query" } else { "run" };
-        let arguments = command.arguments.iter().filter_map(|argument| match argument {
-            CommandText::Plain(text) => Some(text.as_str()),
-            CommandText::Secret(_) => None,
-        });
+        let arguments = command.arguments.iter().flat_map(GuestText::plain_parts);
         let paths =
             arguments.flat_map(words).filter(|word| word.starts_with('/')).map(str::as_bytes);
         let paths = paths
             .chain(command.directory.as_ref().map(NodePath::as_bytes))
-            .filter(|_| verb == "run");
+            .filter(|_| verb == "run" && command.writes.as_ref().is_none_or(Vec::is_empty));
         for path in std::iter::once(command.program.as_bytes()).chain(paths) {
             let Some(found) = self.find(path)? else { continue };
             if let Some(pattern) = self.find_deny_pattern(&denied, path, &found) {

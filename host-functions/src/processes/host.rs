@@ -2,36 +2,57 @@
 
 use std::time::{Duration, Instant};
 
-use host_access::NodePath;
+use host_access::text::{escape, truncate};
+use host_access::{NodePath, ProgramInputs, TCP};
 
-use super::command::{Command, CommandText};
+use super::command::Command;
 use super::native::{PrivateCopy, ProcessReport, ProcessStatus};
 use super::requests;
+use crate::accounts::AccountKind;
 use crate::bindings::runtime::host::processes as wit;
 use crate::context::HostContext;
+use crate::contract::supported;
 use crate::error::HostCallError;
+use crate::log::Level;
+use crate::network::TcpServer;
+use crate::secrets::text::GuestText;
 use crate::trace::Call;
 use crate::undo::UndoAction;
 
+/// Number of bytes of a withheld error output that the operator sees.
+const SHOWN_ERROR_BYTES: usize = 1_000;
+
 impl wit::Host for HostContext {
     fn query(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
-        self.query_traced_program(&Command::try_from(command)?)
+        let mut command = self.command(command)?;
+        let directories = command.writes.take().unwrap_or_default();
+        for directory in &directories {
+            self.authorize(&requests::query(&command, self.inputs(&command)?))?;
+            self.require_control(&command, directory)?;
+            self.spoil_trace();
+        }
+        self.query_traced_program(&command)
     }
 
     fn run(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
-        let command = Command::try_from(command)?;
-        let request = requests::run(&command, self.inputs(&command)?);
+        let command = self.command(command)?;
+        let request = requests::run(&command, self.inputs_of_run(&command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, &command)?;
         let report = self.run_program(&command);
         // The program may have changed any package.
         self.node().packages().invalidate();
-        Ok(self.to_guest_result(report?, &command))
+        let report = report?;
+        self.refuse_moved_secret(&report, &command)?;
+        self.guest_result(report, &command)
     }
 
     fn on_undo(&mut self, command: wit::Command) -> Result<(), HostCallError> {
-        let command = Command::try_from(command)?;
-        let request = requests::on_undo(&command, self.inputs(&command)?);
+        let command = self.command(command)?;
+        if command.writes.is_some() {
+            return Err(HostCallError::invalid("an undo cannot confine its program"));
+        }
+        let request = requests::on_undo(&command, self.inputs_of_run(&command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, &command)?;
         self.has_undo_command = true;
@@ -47,47 +68,88 @@ impl wit::Host for HostContext {
     }
 }
 
-impl TryFrom<wit::Command> for Command {
-    type Error = HostCallError;
-
-    fn try_from(from: wit::Command) -> Result<Self, HostCallError> {
-        let command = Self {
-            program: NodePath::parse(from.program.into_bytes())?,
-            arguments: from.arguments.into_iter().map(Into::into).collect(),
+impl HostContext {
+    /// Converts and checks a guest's command.
+    fn command(&self, from: wit::Command) -> Result<Command, HostCallError> {
+        let from = supported(from)?;
+        if !from.confined && !from.writes.is_empty() {
+            return Err(HostCallError::invalid("`writes` needs a confined program"));
+        }
+        let path = |path: String| NodePath::parse(path.into_bytes());
+        let paths = |paths: Vec<String>| paths.into_iter().map(path).collect::<Result<Vec<_>, _>>();
+        let (servers, sockets): (Vec<_>, _) =
+            from.sockets.into_iter().partition(|socket| socket.starts_with(TCP));
+        let variable = |(name, value)| Ok((name, GuestText::try_from(value)?));
+        let command = Command {
+            program: path(from.program)?,
+            arguments: from
+                .arguments
+                .into_iter()
+                .map(TryInto::try_into)
+                .collect::<Result<_, _>>()?,
             environment: from
                 .environment
                 .into_iter()
-                .map(|(name, value)| (name, value.into()))
-                .collect(),
-            directory: from.directory.map(|path| NodePath::parse(path.into_bytes())).transpose()?,
-            user: from.user,
-            group: from.group,
+                .map(variable)
+                .collect::<Result<_, HostCallError>>()?,
+            directory: from.directory.map(path).transpose()?,
+            user: from.user.map(|user| self.account_id(AccountKind::User, &user)).transpose()?,
+            group: from
+                .group
+                .map(|group| self.account_id(AccountKind::Group, &group))
+                .transpose()?,
             umask: from.umask,
-            stdin: from.stdin.map(Into::into),
+            stdin: from.stdin.map(TryInto::try_into).transpose()?,
             output_limit: from.output_limit,
             timeout: from.timeout_ms.map(Duration::from_millis),
             withhold: from.withhold,
-            sockets: from
-                .sockets
-                .into_iter()
-                .map(|path| NodePath::parse(path.into_bytes()))
+            sockets: paths(sockets)?,
+            servers: servers
+                .iter()
+                .map(|it| TcpServer::parse(&it[TCP.len()..]))
                 .collect::<Result<_, _>>()?,
+            writes: from.confined.then(|| paths(from.writes)).transpose()?,
         };
         command.check()?;
         Ok(command)
     }
-}
 
-impl From<wit::Text> for CommandText {
-    fn from(text: wit::Text) -> Self {
-        match text {
-            wit::Text::Plain(text) => CommandText::Plain(text),
-            wit::Text::Secret(slot) => CommandText::Secret(slot),
+    /// Returns the id of a user or group that is given by name or by id.
+    fn account_id(&self, kind: AccountKind, account: &str) -> Result<u32, HostCallError> {
+        if let Ok(id) = account.parse() {
+            return Ok(id);
+        }
+        self.node().accounts().find(self.node().root(), kind, account)?.ok_or_else(|| {
+            let kind = if kind == AccountKind::User { "user" } else { "group" };
+            let account = escape(&truncate(account, 80));
+            HostCallError::WrongKind(format!("the {kind} `{account}` does not exist"))
+        })
+    }
+
+    fn inputs_of_run(&self, command: &Command) -> Result<ProgramInputs, HostCallError> {
+        let unconfined = command.writes.is_none() && !self.permissions().grant.builtin;
+        Ok(ProgramInputs { unconfined, ..self.inputs(command)? })
+    }
+
+    /// Returns a private copy of the node in which a program cannot pass a secret file to the guest.
+    pub(super) fn view_without_secrets(&self) -> PrivateCopy {
+        let secret_files = self.secret_files_not_granted();
+        let known_secret_files =
+            self.known_secret_files().filter(|_| !self.permissions().reads_secret_files);
+        // A module that is not built in could learn the content from exit codes.
+        match self.permissions().grant.builtin {
+            true => {
+                PrivateCopy { watched: secret_files, known_secret_files, ..PrivateCopy::default() }
+            }
+            false => PrivateCopy {
+                hidden: secret_files,
+                known_secret_files,
+                denies_moved_secrets: true,
+                ..PrivateCopy::default()
+            },
         }
     }
-}
 
-impl HostContext {
     /// Implements `query`. A [trace](crate::trace) can repeat this call.
     pub(crate) fn query_traced_program(
         &mut self,
@@ -96,30 +158,14 @@ impl HostContext {
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, command)?;
-        let secret_files = self.secret_files_not_granted();
-        let known_secret_files =
-            self.known_secret_files().filter(|_| !self.permissions().reads_secret_files);
-        // A module that is not built in could learn the content from exit codes.
         let is_builtin = self.permissions().grant.builtin;
-        let view = match is_builtin {
-            true => {
-                PrivateCopy { watched: secret_files, known_secret_files, ..PrivateCopy::default() }
-            }
-            false => {
-                PrivateCopy { hidden: secret_files, known_secret_files, ..PrivateCopy::default() }
-            }
-        };
-        let report = self.query_program(command, view)?;
-        if !is_builtin && report.opened_moved_secret == Some(true) {
-            return Err(HostCallError::UnsafePath(format!(
-                "`{}` opens a file with a secret that somebody has moved",
-                command.program
-            )));
-        }
-        let finished = self.to_guest_result(report, command);
+        let report = self.query_program(command, self.view_without_secrets())?;
+        self.refuse_moved_secret(&report, command)?;
+        let finished = self.guest_result(report, command)?;
         // A guest that has read a secret may have put it into the command. An unconfined program
-        // may change the node.
+        // may change the node. Each plan says that another module reaches a server.
         if self.has_read_secret
+            || (!is_builtin && command.sockets.len() + command.servers.len() > 0)
             || command.withholds_output()
             || command.stdin.is_some()
             || self.permissions().grant.objects.unconfined_queries
@@ -130,17 +176,39 @@ impl HostContext {
         Ok(finished)
     }
 
+    /// Fails if the program of a module that is not built in has opened a moved secret. Its exit
+    /// code could tell the content.
+    pub(super) fn refuse_moved_secret(
+        &self,
+        report: &ProcessReport,
+        command: &Command,
+    ) -> Result<(), HostCallError> {
+        if self.permissions().grant.builtin || report.opened_moved_secret != Some(true) {
+            return Ok(());
+        }
+        Err(HostCallError::UnsafePath(format!(
+            "`{}` opens a file with a secret that somebody has moved",
+            command.program
+        )))
+    }
+
     /// Converts a report for the guest. Withholds the output if the program may have read a secret.
-    fn to_guest_result(&self, mut report: ProcessReport, command: &Command) -> wit::Finished {
-        let known = self.node().known_secrets();
+    fn guest_result(
+        &mut self,
+        mut report: ProcessReport,
+        command: &Command,
+    ) -> Result<wit::Finished, HostCallError> {
         let has_read_secret = report.touched_watched || report.opened_moved_secret == Some(true);
+        if report.ended != ProcessStatus::Exited(0) && !has_read_secret {
+            self.log_withheld_error(&report.stderr, command);
+        }
         let withheld = command.withholds_output()
             || has_read_secret
-            || known.occur_in(&report.stdout)
-            || known.occur_in(&report.stderr);
+            || self.has_known_secret(&report.stdout)?
+            || self.has_known_secret(&report.stderr)?;
         let take_output =
             |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
-        wit::Finished {
+        Ok(wit::Finished {
             status: match report.ended {
                 ProcessStatus::Exited(code) => wit::Status::Exited(code),
                 ProcessStatus::Killed(signal) => wit::Status::Killed(signal),
@@ -152,6 +220,26 @@ impl HostContext {
             withheld,
             left_processes: report.left_processes,
             blocked: std::mem::take(&mut report.blocked),
+            more: Vec::new(),
+        })
+    }
+
+    /// Shows the operator why a program has failed whose only sensitive inputs are hashes. With
+    /// other secrets the output stays withheld: no mask finds a part of one, or another notation.
+    fn log_withheld_error(&mut self, stderr: &[u8], command: &Command) {
+        let has_only_hashes = command.slots().all(|slot| self.secret_usage.is_hash(slot));
+        if command.withhold || command.slots().next().is_none() || !has_only_hashes {
+            return;
+        }
+        let mut text = String::from_utf8_lossy(stderr).into_owned();
+        for hash in command.slots().filter_map(|slot| self.assets().secret(slot)) {
+            text = text.replace(&*String::from_utf8_lossy(&hash), "(hash)");
+        }
+        self.node().known_secrets().mask(&mut text);
+        for line in
+            text[text.ceil_char_boundary(text.len().saturating_sub(SHOWN_ERROR_BYTES))..].lines()
+        {
+            self.log.add(Level::Warning, line);
         }
     }
 }

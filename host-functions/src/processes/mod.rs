@@ -14,9 +14,11 @@ pub(crate) mod own;
 pub(crate) mod requests;
 mod start;
 mod validate;
+mod writable_tree;
 
-pub use command::{
-    Command, CommandText, MAX_OUTPUT_BYTES, MAX_SOCKETS, MAX_TEXT_BYTES, MAX_VARIABLES,
-};
+pub use command::{Command, MAX_OUTPUT_BYTES, MAX_SOCKETS, MAX_TEXT_BYTES, MAX_VARIABLES};
 pub use start::check_health;
 pub use validate::ValidatorResult;
+
+pub use crate::network::TcpServer;
+pub use crate::secrets::text::{GuestText, SecretPart};

@@ -1,6 +1,8 @@
 //! Permissions that the functions of `processes` need.
 
-use host_access::{AccessRequest, CONNECT, Operation, Permission, ProgramInputs};
+use host_access::{
+    AccessRequest, CONNECT, Operation, PathOperation, Permission, ProgramInputs, SecretForm,
+};
 
 use super::Command;
 
@@ -16,6 +18,12 @@ pub(crate) fn on_undo(command: &Command, inputs: ProgramInputs) -> AccessRequest
     command_request("processes.on-undo", Operation::Change, "run", command, inputs)
 }
 
+/// A confined program can do anything to the files in a directory that it writes.
+pub(crate) fn write_directory(path: &host_access::NodePath) -> AccessRequest {
+    AccessRequest::new("processes.run", Operation::Change, path)
+        .needs(Permission::Path { path: path.clone(), operation: PathOperation::RemoveTree })
+}
+
 /// Waiting touches nothing, so it needs no permission.
 pub(crate) fn pause(milliseconds: u64) -> AccessRequest {
     AccessRequest::new("processes.pause", Operation::Message, format_args!("{milliseconds} ms"))
@@ -28,13 +36,16 @@ fn command_request(
     command: &Command,
     inputs: ProgramInputs,
 ) -> AccessRequest {
-    let sockets = command.sockets.iter().map(|socket| Permission::Command {
+    let sockets = command.sockets.iter().map(|socket| str::from_utf8(socket.as_bytes()).ok());
+    let servers = command.servers.iter().map(|server| Some(server.to_string()));
+    let sockets = sockets.map(|socket| socket.map(str::to_owned)).chain(servers);
+    let sockets = sockets.map(|socket| Permission::Command {
         verb: CONNECT,
-        arguments: vec![std::str::from_utf8(socket.as_bytes()).ok().map(str::to_owned)],
+        arguments: vec![socket],
         inputs: ProgramInputs::default(),
     });
     AccessRequest::new(function, operation, command.display_line())
         .needs(Permission::Command { verb, arguments: command.line(), inputs })
         .needs_all(sockets)
-        .needs_all(command.slots().map(|slot| Permission::Secret { slot: slot.to_owned() }))
+        .needs_all(command.texts().flat_map(|text| text.permissions(&SecretForm::Plain)))
 }

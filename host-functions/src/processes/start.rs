@@ -1,6 +1,8 @@
 //! Converts an authorized command to a spec for the helper: resolves sensitive values, ids and
 //! the time limit.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,12 +10,11 @@ use host_access::text::{error_chain, escape, truncate};
 use host_access::{CONNECT, DenialRule, ProgramInputs};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
-use zeroize::Zeroizing;
 
-use super::command::{Command, CommandText, DEFAULT_UMASK};
+use super::command::{Command, DEFAULT_UMASK};
 use super::native::{
     Leftovers, Network, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport,
-    ProcessSpec, RunError, starting,
+    ProcessSpec, RelayedServer, RunError, starting,
 };
 use super::own::run_tool;
 use super::requests;
@@ -21,6 +22,7 @@ use crate::accounts::AccountKind;
 use crate::context::HostContext;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::node::Node;
+use crate::secrets::text::GuestText;
 use crate::tree::resolve;
 use crate::tree::resolve::PathTarget;
 use crate::tree::secret_files::is_password_file;
@@ -35,13 +37,17 @@ impl HostContext {
         mut view: PrivateCopy,
     ) -> Result<ProcessReport, HostCallError> {
         view.sockets = self.resolved_sockets(command)?;
+        view.servers = self.resolved_servers(command)?;
         // Every node has password files. A policy that allows unconfined queries accepts that they
         // can be read.
         let has_secrets =
             view.hidden.iter().chain(&view.watched).any(|path| !is_password_file(path));
         let has_planned = !view.objects.is_empty();
-        view.network =
-            if view.sockets.is_empty() && !has_planned { Network::Node } else { Network::Own };
+        view.network = if view.sockets.is_empty() && view.servers.is_empty() && !has_planned {
+            Network::Node
+        } else {
+            Network::Own
+        };
         view.hidden.extend(self.hidden_from_queries()?);
         let confined = self.spec(command, ProcessIsolation::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
@@ -87,6 +93,9 @@ impl HostContext {
             };
             let path = String::from_utf8(path)
                 .map_err(|_| HostCallError::invalid("the path of a socket is not UTF-8"))?;
+            if std::path::Path::new(&path).starts_with("/proc") {
+                return Err(HostCallError::invalid("`/proc` has no sockets"));
+            }
             if !self.permissions().grant.objects.grants_command(CONNECT, &[Some(&path)]) {
                 let (arguments, inputs) = (vec![Some(path)], ProgramInputs::default());
                 let rule = DenialRule::CommandNotGranted {
@@ -103,6 +112,52 @@ impl HostContext {
         Ok(sockets)
     }
 
+    /// Finds the addresses of the TCP servers that `command` names.
+    fn resolved_servers(&mut self, command: &Command) -> Result<Vec<RelayedServer>, HostCallError> {
+        let mut servers = Vec::new();
+        for server in &command.servers {
+            let request = requests::query(command, self.inputs(command)?);
+            let may_be_local =
+                self.permissions().grant.objects.grants_local_server(&server.to_string());
+            let addresses = self.resolve_server(&request, server, may_be_local)?;
+            servers.push(RelayedServer { server: server.clone(), addresses });
+        }
+        Ok(servers)
+    }
+
+    /// Returns the confinement of a program that may write these directories.
+    fn writable_view(
+        &mut self,
+        command: &Command,
+        writes: &[host_access::NodePath],
+    ) -> Result<PrivateCopy, HostCallError> {
+        let mut writable = Vec::new();
+        for directory in writes {
+            let request = requests::write_directory(directory);
+            self.authorize(&request)?;
+            let is_directory = self.open_archive_directory(&request, directory)?.1.is_some();
+            let found = resolve::open_directory(self.node().root(), directory.as_bytes())?;
+            let (true, PathTarget::Opened { path, fd }) = (is_directory, found) else {
+                return Err(HostCallError::WrongKind(format!("`{directory}` is not a directory")));
+            };
+            self.authorize_resolved(&request, &path)?;
+            self.require_control(command, directory)?;
+            if !self.permissions().grant.builtin {
+                self.check_writable_tree(&request, command, fd, &path)?;
+            }
+            writable.push(PathBuf::from(OsString::from_vec(path)));
+        }
+        let mut view = self.view_without_secrets();
+        view.hidden.extend(self.hidden_from_queries()?);
+        Ok(PrivateCopy {
+            network: Network::Own,
+            sockets: self.resolved_sockets(command)?,
+            servers: self.resolved_servers(command)?,
+            writable: Some(writable),
+            ..view
+        })
+    }
+
     /// Returns the inputs of a command that need a grant.
     pub(super) fn inputs(&self, command: &Command) -> Result<ProgramInputs, HostCallError> {
         let (own_user, own_group) = self.node().run_as();
@@ -116,6 +171,7 @@ impl HostContext {
             .directory
             .as_ref()
             .map(|path| String::from_utf8_lossy(path.as_bytes()).into_owned());
+        let writes = command.writes.iter().flatten();
         Ok(ProgramInputs {
             environment: command.variables_to_grant(),
             directory: directory.filter(|path| path != "/"),
@@ -124,6 +180,10 @@ impl HostContext {
             ids: [user, group],
             stdin: command.stdin.is_some(),
             open_umask: command.umask.is_some_and(|umask| umask & 0o002 == 0),
+            writes: writes
+                .map(|path| String::from_utf8_lossy(path.as_bytes()).into_owned())
+                .collect(),
+            unconfined: false,
         })
     }
 
@@ -132,8 +192,13 @@ impl HostContext {
         &mut self,
         command: &Command,
     ) -> Result<ProcessReport, HostCallError> {
-        let mut spec = self.spec(command, ProcessIsolation::Free)?;
-        let group = self.control_group().cloned();
+        let isolation = match &command.writes {
+            Some(writes) => ProcessIsolation::Confined(self.writable_view(command, writes)?),
+            None => ProcessIsolation::Free,
+        };
+        let mut spec = self.spec(command, isolation)?;
+        // The processes of a confined program end with their namespace.
+        let group = self.control_group().filter(|_| command.writes.is_none()).cloned();
         if let Some(group) = &group {
             group.make().map_err(|error| HostCallError::Other(escaped_error_text(&error)))?;
             spec.control_group = Some(group.directory());
@@ -142,7 +207,7 @@ impl HostContext {
         let before = self.may_have_changed();
         self.mark_change();
         let result = self.node().runner().run(&spec);
-        if let Err(RunError::Start { .. }) = &result {
+        if let Err(RunError::Start { .. } | RunError::Confine { .. }) = &result {
             self.clear_change_mark(before);
         }
         let ended = group.map_or(Ok(()), |group| group.end());
@@ -175,7 +240,9 @@ impl HostContext {
                 self.record_object(ObjectName::Mount(path), Extent::Whole).map(drop)
             });
         }
-        match (self.has_undo_command, self.is_refreshing && !command.withholds_output()) {
+        // An undo would repeat a confined program without its confinement.
+        let can_repeat = !command.withholds_output() && command.writes.is_none();
+        match (self.has_undo_command, self.is_refreshing && can_repeat) {
             (true, _) => Ok(()),
             (false, true) => {
                 self.record_action(UndoAction::Repeat(self.recorded_command(command)?))
@@ -208,9 +275,9 @@ impl HostContext {
                 .map_err(|_| HostCallError::invalid("a path is not UTF-8"))
         };
         let root = self.node().root();
-        let resolved = |text: &CommandText| self.resolve_text(text);
+        let resolved = |text: &GuestText| self.resolve_text(text);
         // The host has checked plain texts already.
-        let without_nul = |text: &CommandText| match resolved(text)? {
+        let without_nul = |text: &GuestText| match resolved(text)? {
             bytes if bytes.contains(&0) => {
                 Err(HostCallError::invalid("a sensitive argument or variable contains a NUL byte"))
             }
@@ -242,22 +309,11 @@ impl HostContext {
         })
     }
 
-    /// Returns the bytes of a text for a program. Only the spec contains the bytes of a sensitive
-    /// value.
-    fn resolve_text(&self, text: &CommandText) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
-        match text {
-            CommandText::Plain(text) => Ok(Zeroizing::new(text.clone().into_bytes())),
-            CommandText::Secret(slot) => self.assets().secret(slot).ok_or_else(|| {
-                HostCallError::Other(format!(
-                    "the sensitive slot `{}` has no value",
-                    escape(&truncate(slot.clone(), 200))
-                ))
-            }),
-        }
-    }
-
     /// Returns the user and groups of the program. `None` keeps those of the run.
-    fn identity(&self, command: &Command) -> Result<Option<ProcessCredentials>, HostCallError> {
+    pub(super) fn identity(
+        &self,
+        command: &Command,
+    ) -> Result<Option<ProcessCredentials>, HostCallError> {
         let (Command { user: Some(_), .. } | Command { group: Some(_), .. }) = command else {
             return Ok(None);
         };
@@ -311,6 +367,7 @@ fn call_error(error: RunError, command: &Command) -> HostCallError {
                 None => HostCallError::Other(escaped_error_text(&source)),
             }
         }
+        error @ RunError::Confine { .. } => HostCallError::Unsupported(escaped_error_text(&error)),
         error => HostCallError::Other(escaped_error_text(&error)),
     }
 }

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use host_access::{Access, AssetName, PermittedEffect, Sensitivity};
+use host_access::{Access, AssetName, PermittedEffect, SecretForm, Sensitivity};
 use zeroize::Zeroizing;
 
 use super::native::{PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessStatus};
@@ -63,7 +63,7 @@ impl HostContext {
         };
         let is_secret = *self.permissions().assets.get(asset)? == Sensitivity::Sensitive;
         let bytes = match asset {
-            AssetName::Secret(slot) => self.assets().secret(slot)?,
+            AssetName::Secret(slot) => self.plain_secret(slot)?,
             AssetName::Plain(digest) => {
                 let size = usize::try_from(self.assets().size(digest)?)
                     .ok()
@@ -76,6 +76,13 @@ impl HostContext {
         (bytes.len() <= room).then(|| PlannedContent { bytes: Arc::new(bytes), is_secret })
     }
 
+    /// Returns the value in `slot`, if policy lets the module pass it on as it is.
+    fn plain_secret(&self, slot: &str) -> Option<Zeroizing<Vec<u8>>> {
+        self.assets()
+            .secret(slot)
+            .filter(|_| self.permissions().allows_form(slot, &SecretForm::Plain))
+    }
+
     /// Empties the planned secrets of other resources, and returns the secret files to hide. A
     /// module could learn their content from the exit code of its validator.
     fn hide_foreign_secrets(&self, planned: &mut [PlannedObject]) -> Vec<PathBuf> {
@@ -85,7 +92,7 @@ impl HostContext {
             let PlannedKind::File(Some(content)) = &mut object.kind else { continue };
             let is_own = |bytes: &[u8]| {
                 self.permissions().assets.keys().any(|asset| {
-                    matches!(asset, AssetName::Secret(slot) if self.assets().secret(slot).is_some_and(|own| **own == *bytes))
+                    matches!(asset, AssetName::Secret(slot) if self.plain_secret(slot).is_some_and(|own| **own == *bytes))
                 })
             };
             if content.is_secret && !is_own(&content.bytes) && !self.may_read_secret(key) {
@@ -121,15 +128,11 @@ impl HostContext {
                 hidden,
                 watched,
                 known_secret_files,
+                denies_moved_secrets: !is_builtin,
                 ..PrivateCopy::default()
             },
         )?;
-        if !is_builtin && report.opened_moved_secret == Some(true) {
-            return Err(HostCallError::UnsafePath(format!(
-                "`{}` opens a file with a secret that somebody has moved",
-                command.program
-            )));
-        }
+        self.refuse_moved_secret(&report, command)?;
         let output = Zeroizing::new([report.stdout.as_slice(), report.stderr.as_slice()].concat());
         let has_read_secret = report.touched_watched
             || report.opened_moved_secret.unwrap_or_else(|| self.has_movable_secret());

@@ -9,6 +9,7 @@ use crate::bindings::runtime::host::provider_types::{
 };
 use crate::bindings::runtime::host::providers;
 use crate::context::HostContext;
+use crate::contract::supported;
 use crate::error::{HostCallError, MAX_ERROR_TEXT_BYTES};
 use crate::trace::{Call, Trace};
 
@@ -19,7 +20,7 @@ impl provider_types::Host for HostContext {}
 impl providers::Host for HostContext {
     async fn selected(&mut self) -> Result<providers::Provider, HostCallError> {
         let super::ProviderSelection { name, schema_version } = self.selected_traced()?;
-        Ok(providers::Provider { name, schema_version })
+        Ok(providers::Provider { name, schema_version, more: Vec::new() })
     }
 
     async fn inspect(&mut self, desired: String) -> Answer<String> {
@@ -43,6 +44,10 @@ impl providers::Host for HostContext {
     }
 
     async fn recover(&mut self, desired: String, operation: Interrupted) -> Answer<()> {
+        let operation = match supported(operation) {
+            Ok(operation) => operation,
+            Err(error) => return to_provider_error(error).map(Err),
+        };
         let answer = self
             .call_provider(&requests::recover(), ProviderCall::Recover { desired, operation })
             .await?;
@@ -181,8 +186,9 @@ fn to_provider_error(error: HostCallError) -> wasmtime::Result<ProviderError> {
         attribute: None,
         message: truncate(error.to_string(), MAX_ERROR_TEXT_BYTES),
         hint: None,
+        more: Vec::new(),
     };
-    let failure = Failure { effect_class: EffectClass::BeforeChange, complaint };
+    let failure = Failure { effect_class: EffectClass::BeforeChange, complaint, more: Vec::new() };
     Ok(if denied { ProviderError::Denied(failure) } else { ProviderError::Failed(failure) })
 }
 
@@ -228,6 +234,7 @@ mod tests {
                         executed: false,
                         handled_refresh: false,
                         output,
+                        more: Vec::new(),
                     })
                 }
             };
@@ -318,6 +325,7 @@ mod tests {
         let operation = Interrupted {
             staging_name: STAGING.into(),
             reason: provider_types::OperationReason::Converge,
+            more: Vec::new(),
         };
         assert!(matches!(
             now(attempt.context.recover("{}".into(), operation)).unwrap(),

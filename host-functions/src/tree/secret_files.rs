@@ -22,8 +22,15 @@ use super::staging::STAGING_PREFIX;
 use crate::files::labels::Label;
 use crate::files::resolved_path::ResolvedPath;
 
-/// Files in `/etc` that hold the hashes of passwords.
-const PASSWORD_FILES: [&[u8]; 4] = [b"shadow", b"shadow-", b"gshadow", b"gshadow-"];
+/// Files in which programs of the system keep passwords or their hashes, by directory and name.
+const PASSWORD_FILES: [(&[u8], &[u8]); 6] = [
+    (b"/etc/", b"shadow"),
+    (b"/etc/", b"shadow-"),
+    (b"/etc/", b"gshadow"),
+    (b"/etc/", b"gshadow-"),
+    (b"/var/cache/debconf/", b"passwords.dat"),
+    (b"/var/cache/debconf/", b"passwords.dat-old"),
+];
 
 /// Mark of a file that holds a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -262,7 +269,7 @@ fn marks_to_save(marks: &BTreeMap<Vec<u8>, Vec<Mark>>) -> Vec<SecretFile> {
 }
 
 fn password_paths() -> impl Iterator<Item = Vec<u8>> {
-    PASSWORD_FILES.into_iter().map(|name| [b"/etc/", name].concat())
+    PASSWORD_FILES.into_iter().map(|(directory, name)| [directory, name].concat())
 }
 
 pub(crate) fn is_password_file(path: &Path) -> bool {
@@ -272,7 +279,7 @@ pub(crate) fn is_password_file(path: &Path) -> bool {
 fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
     let has_other_names =
         || stat.st_nlink > 1 || (stat.st_mode & 0o004 == 0 && resolved.is_mount_point());
-    if !PASSWORD_FILES.contains(&resolved.name.as_slice()) && !has_other_names() {
+    if PASSWORD_FILES.iter().all(|(_, name)| *name != resolved.name) && !has_other_names() {
         return None;
     }
     let is_same = |path: &Vec<u8>| {

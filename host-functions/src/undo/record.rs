@@ -103,7 +103,12 @@ impl HostContext {
             }
         }
         let extent = state.extent();
-        recorder.append(&UndoEntry::Before { resource, object: object.clone(), state })?;
+        if self.permissions().holds_data && state == ObjectState::Absent {
+            let reason = "it holds data; only `ensure = \"absent\"` deletes it";
+            self.record_action(UndoAction::Irreversible(reason.to_owned()))?;
+        } else {
+            recorder.append(&UndoEntry::Before { resource, object: object.clone(), state })?;
+        }
         recorder
             .lock()
             .recorded

@@ -15,6 +15,7 @@ use host_functions::assets::AssetSource;
 use host_functions::bindings::runtime::host::processes::{
     Command, Finished, Host as _, Status, Text,
 };
+use host_functions::bindings::runtime::host::types::{SecretPart, TextPart};
 use host_functions::error::HostCallError;
 use host_functions::processes::native::ControlGroup;
 use host_functions::{HostContext, Node};
@@ -75,6 +76,7 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
         assets: [].into(),
         reads_secret_files: false,
         secret_limit: None,
+        holds_data: false,
     };
     let node = Node::open_with(Path::new("/"), &[], runner()).unwrap();
     node.audit().keep_records_in_memory();
@@ -89,11 +91,20 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
     context
 }
 
+fn plain(text: &str) -> Text {
+    Text { parts: vec![TextPart::Plain(text.into())], more: Vec::new() }
+}
+
+fn sensitive(slot: &str) -> Text {
+    let part = SecretPart { slot: slot.into(), encoding: "raw".into(), more: Vec::new() };
+    Text { parts: vec![TextPart::Secret(part)], more: Vec::new() }
+}
+
 fn command(program: &str, arguments: &[&str]) -> Command {
     Command {
         program: program.into(),
-        arguments: arguments.iter().map(|argument| Text::Plain((*argument).into())).collect(),
-        environment: vec![("PATH".into(), Text::Plain("/usr/bin:/bin".into()))],
+        arguments: arguments.iter().map(|argument| plain(argument)).collect(),
+        environment: vec![("PATH".into(), plain("/usr/bin:/bin"))],
         directory: None,
         user: None,
         group: None,
@@ -103,6 +114,9 @@ fn command(program: &str, arguments: &[&str]) -> Command {
         timeout_ms: None,
         withhold: false,
         sockets: Vec::new(),
+        confined: false,
+        more: Vec::new(),
+        writes: Vec::new(),
     }
 }
 
@@ -137,7 +151,7 @@ fn phase_decides_which_programs_run() {
 fn sensitive_value_reaches_only_the_program() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("received");
-    let secret = |place: &str| Text::Secret(format!("exec.a/{place}"));
+    let secret = |place: &str| sensitive(&format!("exec.a/{place}"));
     let mut invocation = command(
         "/bin/sh",
         &[
@@ -168,7 +182,7 @@ fn sensitive_value_reaches_only_the_program() {
 #[test]
 fn slot_of_other_resource_is_denied() {
     let mut invocation = shell("cat");
-    invocation.stdin = Some(Text::Secret("exec.b/stdin".into()));
+    invocation.stdin = Some(sensitive("exec.b/stdin"));
     let denied = attempt(Phase::Apply, |_| ()).run(invocation).unwrap_err();
     assert!(
         denied.to_string().ends_with("is denied: the sensitive value belongs to another resource"),
@@ -211,7 +225,11 @@ fn denial_suggests_no_unsafe_row() {
 #[test]
 fn program_gets_groups_of_user() {
     let mut context = attempt(Phase::Apply, |_| ());
-    let as_user = |user, group| Command { user, group, ..shell("id -u; id -g; id -G") };
+    let as_user = |user: Option<u32>, group: Option<u32>| Command {
+        user: user.map(|id| id.to_string()),
+        group: group.map(|id| id.to_string()),
+        ..shell("id -u; id -g; id -G")
+    };
     assert_eq!(text(&context.run(as_user(Some(65_534), None)).unwrap()), "65534\n65534\n65534\n");
     assert_eq!(text(&context.run(as_user(Some(3_999_999), Some(7))).unwrap()), "3999999\n7\n7\n");
     assert!(text(&context.run(as_user(None, Some(7))).unwrap()).starts_with("0\n7\n7 "));
@@ -304,7 +322,8 @@ fn program_needs_execute_permission() {
     let program = directory.path().join("private");
     std::fs::copy("/bin/true", &program).unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700)).unwrap();
-    let invocation = Command { user: Some(65_534), ..command(program.to_str().unwrap(), &[]) };
+    let invocation =
+        Command { user: Some("65534".into()), ..command(program.to_str().unwrap(), &[]) };
     assert!(matches!(
         attempt(Phase::Apply, |_| ()).run(invocation),
         Err(HostCallError::PermissionDenied(_))
@@ -323,7 +342,9 @@ fn module_cannot_run_writable_link() {
         let mut context = attempt(Phase::Apply, |grant| {
             *grant = Grant::none();
             grant.files.write = vec![writes.parse().unwrap()];
-            grant.objects.commands.insert("run", vec![ArgumentsPattern::parse(["**"]).unwrap()]);
+            let inputs = host_access::InputGrant { unconfined: true, ..Default::default() };
+            let any = ArgumentsPattern::parse(["**"]).unwrap().with_inputs(inputs.into());
+            grant.objects.commands.insert("run", vec![any]);
         });
         context.run(command(program, arguments))
     };

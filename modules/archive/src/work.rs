@@ -173,6 +173,7 @@ fn archive(source: &Source, (owner, group): Applied) -> archives::Archive {
         include: include.clone().unwrap_or_default(),
         owner,
         group,
+        more: Vec::new(),
     }
 }
 

@@ -8,52 +8,13 @@ use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
     Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
     Edge, FileText, Footprint, Mode, Ownership, Parameters, Presence, Principal, ResourceId,
-    Semantics, TestedState, TextFile, TextFileType, Type, ValidationProgram, Value,
+    Semantics, TextFile, TextFileType, Type, ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
 
 pub struct Block;
 
 runtime_sdk::export_resource_type!(Block);
-
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
-    /// Absolute path of the file.
-    #[attribute(identity, exported)]
-    pub path: AbsolutePath,
-    /// Name in the two lines that mark the block: `# BEGIN NAME` and `# END NAME`. Each block of a
-    /// file has another name.
-    #[attribute(identity)]
-    pub name: MarkerText,
-    /// Lines of the block. A new block is added at the end of the file, or before the first `Match`
-    /// of sshd. May be sensitive.
-    pub content: Option<FileText>,
-    /// Line before which a new block is inserted. If the file does not have it, the block is added
-    /// at the end.
-    pub before: Option<String>,
-    /// `absent` removes the block and its markers.
-    #[attribute(ensure, identity, exported)]
-    pub ensure: Presence,
-    /// Text that starts a comment in this file. With another one, it is another block.
-    #[attribute(identity, default = "#")]
-    pub comment: MarkerText,
-    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
-    /// others, which may create it, and then fails.
-    #[attribute(default = false)]
-    pub create: bool,
-    /// Owner of the file: a user name or a numeric id. If omitted, it stays.
-    pub owner: Option<Principal>,
-    /// Group of the file: a name or a numeric id. If omitted, it stays.
-    pub group: Option<Principal>,
-    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
-    /// value gets 0600.
-    pub mode: Option<Mode>,
-    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
-    /// the path of the file. Files of sshd, sudo and apt have a default.
-    #[attribute(identity)]
-    pub validate: Option<ValidationProgram>,
-}
 
 /// Part of a marker: 1 to 200 printable characters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,27 +49,49 @@ impl AttributeType for MarkerText {
 }
 
 /// Desired state of a block.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
 #[serde(deny_unknown_fields)]
 pub struct Desired {
-    pub path: String,
-    pub create: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub owner: Option<Principal>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub group: Option<Principal>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mode: Option<Mode>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub validate: Option<ValidationProgram>,
+    /// Absolute path of the file.
+    #[attribute(identity, exported)]
+    pub path: AbsolutePath,
+    /// Name in the two lines that mark the block: `# BEGIN NAME` and `# END NAME`. Each block of a
+    /// file has another name.
+    #[attribute(identity)]
     pub name: MarkerText,
-    pub comment: MarkerText,
-    pub ensure: Presence,
-    /// Lines of the block. Required if it must be present.
+    /// Lines of the block. A new block is added at the end of the file, or before the first `Match`
+    /// of sshd. May be sensitive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<FileText>,
+    /// Line before which a new block is inserted. If the file does not have it, the block is added
+    /// at the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
+    /// `absent` removes the block and its markers.
+    #[attribute(ensure, identity, exported)]
+    pub ensure: Presence,
+    /// Text that starts a comment in this file. With another one, it is another block.
+    #[attribute(identity, default = "#")]
+    pub comment: MarkerText,
+    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
+    /// others, which may create it, and then fails.
+    #[attribute(default = false)]
+    pub create: bool,
+    /// Owner of the file: a user name or a numeric id. If omitted, it stays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Principal>,
+    /// Group of the file: a name or a numeric id. If omitted, it stays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<Principal>,
+    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
+    /// value gets 0600.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
+    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
+    /// the path of the file. Files of sshd, sudo and apt have a default.
+    #[attribute(identity)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validate: Option<ValidationProgram>,
 }
 
 fn claimed_part(MarkerText(name): &MarkerText, MarkerText(comment): &MarkerText) -> [String; 1] {
@@ -120,7 +103,7 @@ impl Definition for Block {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A marked block of lines in a text file, or its absence.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -128,30 +111,16 @@ impl Definition for Block {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let (path, validate) = (Attributes::path(parameters)?, Attributes::validate(parameters)?);
+        let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
         Ok(TextFile::footprint(
             &path.0,
             validate.as_ref(),
-            claimed_part(&Attributes::name(parameters)?, &Attributes::comment(parameters)?),
+            claimed_part(&Desired::name(parameters)?, &Desired::comment(parameters)?),
         ))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let desired = Desired {
-            path: Attributes::path(parameters)?.0,
-            create: Attributes::create(parameters)?,
-            owner: Attributes::owner(parameters)?,
-            group: Attributes::group(parameters)?,
-            mode: Attributes::mode(parameters)?,
-            validate: Attributes::validate(parameters)?,
-            name: Attributes::name(parameters)?,
-            comment: Attributes::comment(parameters)?,
-            ensure: Attributes::ensure(parameters)?,
-            content: Attributes::content(parameters)?,
-            before: Attributes::before(parameters)?,
-        };
-        Self::validate(&desired)?;
-        Ok(Compiled::new(desired))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -178,27 +147,6 @@ impl Definition for Block {
         Self::ownership(desired).semantics(
             Self::file(desired).semantics(claimed_part(&desired.name, &desired.comment))?,
         )
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired {
-            owner,
-            group,
-            mode,
-            path,
-            create,
-            validate,
-            name,
-            comment,
-            ensure,
-            content,
-            before,
-        } = desired;
-        TestedState::new(&serde_json::json!({
-            "owner": owner, "group": group, "mode": mode,
-            "path": path, "name": name, "content": content, "ensure": ensure, "comment": comment, "create": create,
-            "validate": validate, "before": before,
-        }))
     }
 
     fn relationships(

@@ -13,6 +13,9 @@ use crate::names::Names;
 /// Name of the generated file that lists the embedded components.
 const GENERATED_FILE_NAME: &str = "components.rs";
 
+/// Level of zstd. Higher ones slow down each build and gain little.
+const COMPRESSION_LEVEL: i32 = 9;
+
 /// Error of reading prebuilt components or embedding components.
 #[derive(Debug, thiserror::Error)]
 pub enum EmbedError {
@@ -63,13 +66,29 @@ pub fn read_prebuilt(directory: &Path, names: &Names) -> Result<Vec<Component>, 
     names.iter().map(take).collect()
 }
 
+/// Replaces the bytes of all components but the first with a zstd frame. Most of each is the same
+/// SDK, so the first is their dictionary.
+pub(crate) fn compress(components: &mut [Component]) {
+    let Some((first, others)) = components.split_first_mut() else { return };
+    let dictionary = zstd_safe::CDict::create(&first.bytes, COMPRESSION_LEVEL);
+    let mut context = zstd_safe::CCtx::create();
+    for component in others {
+        let mut frame = Vec::with_capacity(zstd_safe::compress_bound(component.bytes.len()));
+        context
+            .compress_using_cdict(&mut frame, &component.bytes, &dictionary)
+            .expect("the frame has room for any input");
+        component.bytes = frame;
+    }
+}
+
 /// Writes the components and `components.rs` into a build script's output directory.
 /// `components.rs` contains an expression for `include!`. Its type is
 /// `&[(&str, &[u8], [u8; 32])]`: name, bytes and SHA-256 digest of each component.
 pub fn embed(out_directory: &Path, components: &[Component]) -> Result<(), EmbedError> {
     let mut code = String::from("&[\n");
     for component in components {
-        let path = out_directory.join(format!("{}.wasm", component.name));
+        let extension = if component.bytes.starts_with(b"\0asm") { "wasm" } else { "wasm.zst" };
+        let path = out_directory.join(format!("{}.{extension}", component.name));
         write_if_changed(&path, &component.bytes)?;
         let Component { name, digest, .. } = component;
         // Writing to a string cannot fail.
@@ -117,7 +136,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let component = Component {
             name: "file".to_owned(),
-            bytes: vec![1, 2],
+            bytes: b"\0asm".to_vec(),
             digest: [7; 32],
             compiled: true,
             sources: Vec::new(),
@@ -129,6 +148,6 @@ mod tests {
             code,
             format!("&[\n    (\"file\", include_bytes!({path:?}), {:?}),\n]\n", [7; 32])
         );
-        assert_eq!(std::fs::read(path).unwrap(), [1, 2]);
+        assert_eq!(std::fs::read(path).unwrap(), b"\0asm");
     }
 }

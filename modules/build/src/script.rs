@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::Environment;
-use crate::embed::{EmbedError, embed, read_prebuilt};
+use crate::embed::{EmbedError, compress, embed, read_prebuilt};
 use crate::guests::{BuildError, Guests, build};
 use crate::names::{Names, NamesError};
 use crate::toolchain::{FORCE_VARIABLE, Target, Toolchain, ToolchainError};
@@ -114,21 +114,33 @@ impl BuildScript {
             .collect()
     }
 
-    /// Builds the components and embeds them (see [`embed`]). If the variable `prebuilt_variable`
-    /// names a directory, uses the prebuilt `DIRECTORY/NAME.wasm` instead.
-    pub fn embed(
+    /// Builds the components and embeds them (see [`embed`]).
+    pub fn embed(&mut self, names: &Names) -> Result<(), ScriptError> {
+        let components = self.build(names)?;
+        self.watch_and_embed(&components)
+    }
+
+    /// Like [`embed`](Self::embed), but each component after the first is a zstd frame with the
+    /// first as its dictionary. If the variable `prebuilt_variable` names a directory, uses the
+    /// prebuilt `DIRECTORY/NAME.wasm` instead.
+    pub fn embed_compressed(
         &mut self,
         names: &Names,
-        prebuilt_variable: Option<&'static str>,
+        prebuilt_variable: &'static str,
     ) -> Result<(), ScriptError> {
-        self.watched_variables.extend(prebuilt_variable);
-        let components = match prebuilt_variable.and_then(|name| self.environment.path(name)) {
+        self.watched_variables.extend([prebuilt_variable]);
+        let mut components = match self.environment.path(prebuilt_variable) {
             Some(directory) => read_prebuilt(&directory, names)?,
             None => self.build(names)?,
         };
+        compress(&mut components);
+        self.watch_and_embed(&components)
+    }
+
+    fn watch_and_embed(&mut self, components: &[crate::Component]) -> Result<(), ScriptError> {
         self.watched_paths
             .extend(components.iter().flat_map(|component| component.sources.iter().cloned()));
-        Ok(embed(&self.out_directory, &components)?)
+        Ok(embed(&self.out_directory, components)?)
     }
 
     /// Writes generated code to the file `generated` in the output directory: a list with the text

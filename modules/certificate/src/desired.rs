@@ -251,7 +251,7 @@ mod tests {
         for (declaration, attribute) in invalid {
             match testing::compile::<Certificate>(&declaration, testing::any_digest) {
                 Err(DefinitionError::Invalid(diagnostic)) => {
-                    assert_eq!(diagnostic.attribute.as_deref(), Some(attribute))
+                    assert_eq!(diagnostic[0].attribute.as_deref(), Some(attribute))
                 }
                 other => panic!("{attribute}: {other:?}"),
             }

@@ -98,7 +98,7 @@ pub fn issue(desired: &Desired) -> Command {
             .argument("-CAkey")
             .argument(&*issuer.key),
     };
-    Command { stdin: Some(Text::Plain(configuration(desired))), ..command }
+    Command { stdin: Some(Text::from(configuration(desired))), ..command }
 }
 
 /// Returns the configuration with subject and extensions. The node's own one is not used.

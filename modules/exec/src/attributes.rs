@@ -42,10 +42,10 @@ pub struct Attributes {
     pub ensure: Presence,
     /// Absolute paths of local sockets, or of directories with sockets, that `only_if` and `unless`
     /// may connect to: `["/run/postgresql"]` for `psql`, `["/run/dbus/system_bus_socket"]` for
-    /// `systemctl`. Guards also run in a plan, so list a socket only for guards that read and
+    /// `systemctl`. A TCP server is written `"tcp:HOST:PORT"`. Guards also run in a plan, so list a socket only for guards that read and
     /// change nothing.
     #[attribute(identity)]
-    pub sockets: Option<Vec<AbsolutePath>>,
+    pub sockets: Option<Vec<runtime_sdk::processes::Server>>,
     /// If true, the command runs only when a resource that this one subscribes to has changed.
     #[attribute(default = false)]
     pub refresh_only: bool,

@@ -118,7 +118,7 @@ mod tests {
 
     fn refusal(declaration: &Declaration) -> Diagnostic {
         match Exec::compile(&declaration.parameters()).expect_err("the declaration is refused") {
-            DefinitionError::Invalid(diagnostic) => diagnostic,
+            DefinitionError::Invalid(mut all) => all.remove(0),
             other => panic!("{other:?}"),
         }
     }

@@ -174,7 +174,7 @@ fn describe_blocked_sockets(attribute: &str, blocked: &[String]) -> String {
         blocked.iter().partition(|socket| socket.starts_with('/'));
     match local.as_slice() {
         [] => format!(
-            "the guard `{attribute}` cannot connect to {}, because guards have no network access: use a local socket",
+            "the guard `{attribute}` cannot connect to {}, because `sockets` does not list it: add `tcp:HOST:PORT` there",
             list(&remote).replace("\"the network\"", "the network")
         ),
         local => {

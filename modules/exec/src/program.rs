@@ -130,8 +130,8 @@ fn with_shared_settings(command: Command, desired: &Desired, ids: Ids) -> Comman
         .fold(command, |command, (name, value)| command.variable(name, value.text()));
     Command {
         directory: desired.directory.clone(),
-        user: ids.user,
-        group: ids.group,
+        user: ids.user.map(|id| id.to_string()),
+        group: ids.group.map(|id| id.to_string()),
         umask: desired.umask.map(|umask| umask.0),
         output_limit: OUTPUT_LIMIT,
         ..command
@@ -161,11 +161,11 @@ mod tests {
         );
         assert_eq!(
             (direct.program.as_str(), direct.arguments),
-            ("/bin/echo", vec![Text::Plain("$HOME *".into())])
+            ("/bin/echo", vec![Text::from("$HOME *")])
         );
         let shell = command(&desired(Declaration::new().set("shell", "echo $HOME")), NOBODY);
         assert_eq!(shell.program, "/bin/sh");
-        assert_eq!(shell.arguments, [Text::Plain("-c".into()), Text::Plain("echo $HOME".into())]);
+        assert_eq!(shell.arguments, [Text::from("-c"), Text::from("echo $HOME")]);
     }
 
     #[test]
@@ -173,18 +173,15 @@ mod tests {
         let variables = |declaration: Declaration| {
             command(&desired(declaration.set("shell", "x")), NOBODY).environment
         };
-        assert_eq!(
-            variables(Declaration::new()),
-            [("PATH".to_owned(), Text::Plain(DEFAULT_PATH.into()))]
-        );
+        assert_eq!(variables(Declaration::new()), [("PATH".to_owned(), Text::from(DEFAULT_PATH))]);
         let own = variables(
             Declaration::new().set("environment", json!({"A": {"$secret": "s"}, "PATH": "/x"})),
         );
         assert_eq!(
             own,
             [
-                ("A".to_owned(), Text::Secret("s".into())),
-                ("PATH".to_owned(), Text::Plain("/x".into()))
+                ("A".to_owned(), Text::empty().secret("s", runtime_sdk::Encoding::Raw)),
+                ("PATH".to_owned(), Text::from("/x"))
             ]
         );
     }

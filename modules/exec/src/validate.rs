@@ -127,7 +127,7 @@ fn check_program(attribute: &str, words: &[Word]) -> DefinitionResult<()> {
 
 fn check_sockets(desired: &Desired) -> DefinitionResult<()> {
     for socket in &desired.sockets {
-        path::check(socket).map_err(|error| error.at("sockets"))?;
+        runtime_sdk::processes::Server::check("sockets", socket)?;
     }
     if !desired.sockets.is_empty() && desired.only_if.is_none() && desired.unless.is_none() {
         return Err(Diagnostic::at(

@@ -161,6 +161,7 @@ pub fn recover(desired: &Desired) -> NodeResult<()> {
         return Err(LifecycleError::Failed(Failure {
             effect_class: EffectClass::PartialChange,
             diagnostic,
+            more: Vec::new(),
         }));
     }
     log::info("the interrupted command was killed; it runs again if it is still needed");
@@ -232,7 +233,7 @@ fn start_error(program: &str, error: &HostError, tries: u32) -> LifecycleError {
         "cannot run the command: {}",
         program::describe_start_failure(program, error)
     ));
-    let failure = Failure { effect_class, diagnostic };
+    let failure = Failure { effect_class, diagnostic, more: Vec::new() };
     match error {
         HostError::Denied(_) => LifecycleError::Denied(failure),
         _ => LifecycleError::Failed(failure),
@@ -249,6 +250,7 @@ fn command_error(desired: &Desired, finished: &Finished, tries: u32) -> Lifecycl
         return LifecycleError::Failed(Failure {
             effect_class: EffectClass::UnknownOutcome,
             diagnostic,
+            more: Vec::new(),
         });
     }
     let codes = desired.success_codes().iter().map(u8::to_string).collect::<Vec<_>>().join(" or ");
@@ -265,7 +267,11 @@ fn command_error(desired: &Desired, finished: &Finished, tries: u32) -> Lifecycl
         Some(words) => diagnostic.hint(words),
         None => diagnostic,
     };
-    LifecycleError::Failed(Failure { effect_class: EffectClass::UnknownOutcome, diagnostic })
+    LifecycleError::Failed(Failure {
+        effect_class: EffectClass::UnknownOutcome,
+        diagnostic,
+        more: Vec::new(),
+    })
 }
 
 /// Returns the path in `creates` if it exists. After a failure it proves nothing, but the next run
@@ -336,6 +342,7 @@ mod tests {
             withheld: false,
             left_processes: false,
             blocked: Vec::new(),
+            more: Vec::new(),
         }
     }
 

@@ -154,7 +154,7 @@ mod tests {
 
     fn refusal(declaration: &Declaration) -> Diagnostic {
         match File::compile(&declaration.parameters()).expect_err("the declaration is refused") {
-            DefinitionError::Invalid(diagnostic) => diagnostic,
+            DefinitionError::Invalid(mut all) => all.remove(0),
             other => panic!("{other:?}"),
         }
     }

@@ -212,8 +212,8 @@ mod tests {
         let Err(DefinitionError::Invalid(refusal)) = peers.relationships::<File>("page") else {
             panic!("it is taken")
         };
-        assert_eq!(refusal.attribute.as_deref(), Some("parents"));
-        assert_eq!(refusal.message, "`file.srv` removes a directory that this resource creates");
+        assert_eq!(refusal[0].attribute.as_deref(), Some("parents"));
+        assert_eq!(refusal[0].message, "`file.srv` removes a directory that this resource creates");
     }
 
     #[test]

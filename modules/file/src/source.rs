@@ -71,7 +71,8 @@ mod tests {
 
     fn refusal(declaration: &Declaration) -> (String, String, String) {
         match origin(&declaration.parameters()).expect_err("it is refused") {
-            DefinitionError::Invalid(Diagnostic { attribute, message, hint }) => {
+            DefinitionError::Invalid(mut all) => {
+                let Diagnostic { attribute, message, hint, .. } = all.remove(0);
                 (attribute.unwrap(), message, hint.unwrap_or_default())
             }
             other => panic!("{other:?}"),

@@ -225,6 +225,7 @@ mod tests {
             target: None,
             digest: None,
             obstacles: Obstacles::empty(),
+            more: Vec::new(),
         }
     }
 

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use runtime_sdk::{
-    AccountId, AccountName, Claim, Compiled, DefinitionResult, Diagnostic, Effect, Ensure as _,
-    Footprint, Parameters, Presence, Semantics, TestedState,
+    AccountId, AccountName, Claim, Compiled, DefinitionResult, Diagnostic, Effect, Footprint,
+    Parameters, Presence, Semantics,
 };
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::attributes::Attributes;
 
@@ -51,6 +50,7 @@ impl Identity {
                 domain: "group".into(),
                 key: self.name.0.clone().into(),
                 qualifier: "*".into(),
+                more: Vec::new(),
             });
             // Read access makes the users visible to `order`, which derives the order from these
             // effects.
@@ -139,18 +139,11 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     })
 }
 
-/// Returns the desired state as manifest tests see it.
-pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-    let Desired { name, ensure, gid, system, members } = desired;
-    TestedState::new(
-        &json!({ "name": name, "ensure": ensure.as_str(), "gid": gid, "system": system, "members": members }),
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use runtime_sdk::testing::{self, Declaration};
     use runtime_sdk::{Definition as _, DefinitionError, json as canonical};
+    use serde_json::json;
 
     use super::*;
     use crate::Group;
@@ -168,7 +161,7 @@ mod tests {
         match testing::compile::<Group>(declaration, testing::any_digest)
             .expect_err("the declaration is refused")
         {
-            DefinitionError::Invalid(diagnostic) => diagnostic,
+            DefinitionError::Invalid(mut all) => all.remove(0),
             other => panic!("{other:?}"),
         }
     }

@@ -19,7 +19,7 @@ pub use desired::Desired;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Conflict, Context, Definition, DefinitionResult,
     Edge, Footprint, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, ResourceId,
-    Semantics, StateType, TestedState,
+    Semantics, StateType,
 };
 pub use state::State;
 
@@ -49,10 +49,6 @@ impl Definition for Group {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired::validate(desired)
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        desired::test_view(desired)
     }
 
     fn relationships(

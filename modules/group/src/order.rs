@@ -84,7 +84,9 @@ pub fn conflicts(group: &[(ResourceId, Desired)]) -> Vec<Conflict> {
     }
     let message = |gid: AccountId| format!("more than one group has the id {}", gid.0);
     let shared = by_id.into_iter().filter(|(_, resources)| resources.len() > 1);
-    shared.map(|(gid, resources)| Conflict { resources, message: message(gid) }).collect()
+    shared
+        .map(|(gid, resources)| Conflict { resources, message: message(gid), more: Vec::new() })
+        .collect()
 }
 
 #[cfg(test)]
@@ -111,7 +113,7 @@ mod tests {
 
     fn refusal(peers: &Peers) -> String {
         match peers.relationships::<Group>("web").expect_err("it is refused") {
-            DefinitionError::Invalid(diagnostic) => diagnostic.message,
+            DefinitionError::Invalid(mut all) => all.remove(0).message,
             other => panic!("{other:?}"),
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use runtime_sdk::processes::Command;
 use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
-    DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Program, Semantics, TestedState,
+    DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Program, Semantics,
 };
 use serde::{Deserialize, Serialize};
 
@@ -299,13 +299,6 @@ impl Desired {
             return Ok(semantics);
         }
         Ok(semantics.capability("kernel.read").capability("kernel.write"))
-    }
-
-    pub fn test_view(&self) -> DefinitionResult<TestedState> {
-        let Self { hostname, timezone, locale, entries, section } = self;
-        TestedState::new(
-            &serde_json::json!({ "hostname": hostname, "timezone": timezone, "locale": locale, "entries": entries, "section": section }),
-        )
     }
 }
 

@@ -11,7 +11,7 @@ use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic,
     Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters,
-    Progress, Semantics, StateType, TestedState, TextFile, kernel, owned_files, processes,
+    Progress, Semantics, StateType, TextFile, kernel, owned_files, processes,
 };
 use serde::Serialize;
 
@@ -92,10 +92,6 @@ impl Definition for Host {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.semantics()
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        desired.test_view()
     }
 }
 
@@ -278,8 +274,8 @@ impl StateType for Host {
             let object =
                 progress.harmless("open the time zone", Object::open(LOCALTIME.as_bytes()))?;
             progress.harmless("read the time zone", object.observe(Detail::empty()))?;
-            let linked =
-                object.make_symlink(format!("..{ZONEINFO_DIRECTORY}/{zone}").as_bytes(), UNCHANGED);
+            let linked = object
+                .make_symlink(format!("..{ZONEINFO_DIRECTORY}/{zone}").as_bytes(), &UNCHANGED);
             progress.stepwise("change the time zone", linked)?;
         }
         if let Some(name) = desired.hostname.as_ref().filter(|_| !state.hostname) {

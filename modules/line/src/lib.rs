@@ -8,52 +8,13 @@ use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
     Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
     Edge, FileText, Footprint, Mode, Ownership, Parameters, Presence, Principal, ResourceId,
-    Semantics, TestedState, TextFile, TextFileType, Type, ValidationProgram, Value,
+    Semantics, TextFile, TextFileType, Type, ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
 
 pub struct Line;
 
 runtime_sdk::export_resource_type!(Line);
-
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
-    /// Absolute path of the file.
-    #[attribute(identity, exported)]
-    pub path: AbsolutePath,
-    /// Text of the line, without a line break. May be sensitive, if `pattern` finds the line.
-    #[attribute(identity)]
-    pub line: FileText,
-    /// `present` adds the line if the file does not have it. `absent` removes it everywhere.
-    #[attribute(ensure, identity, exported)]
-    pub ensure: Presence,
-    /// Regular expression for the old forms of the line. The first line that matches is replaced,
-    /// and the others are removed.
-    #[attribute(identity, alias = "match")]
-    pub pattern: Option<String>,
-    /// Line after which a new line is inserted. If omitted, it is added at the end. If this is the
-    /// header of a section, such as `[mysqld]`, only the lines of that section count.
-    #[attribute(identity)]
-    pub after: Option<LineText>,
-    /// Line before which a new line is inserted.
-    pub before: Option<LineText>,
-    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
-    /// others, which may create it, and then fails.
-    #[attribute(default = false)]
-    pub create: bool,
-    /// Owner of the file: a user name or a numeric id. If omitted, it stays.
-    pub owner: Option<Principal>,
-    /// Group of the file: a name or a numeric id. If omitted, it stays.
-    pub group: Option<Principal>,
-    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
-    /// value gets 0600.
-    pub mode: Option<Mode>,
-    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
-    /// the path of the file. Files of sshd, sudo and apt have a default.
-    #[attribute(identity)]
-    pub validate: Option<ValidationProgram>,
-}
 
 /// Text without a line break.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,31 +51,54 @@ impl AttributeType for LineText {
 }
 
 /// Desired state of a line.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
 #[serde(deny_unknown_fields)]
 pub struct Desired {
-    pub path: String,
-    pub create: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub owner: Option<Principal>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub group: Option<Principal>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mode: Option<Mode>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub validate: Option<ValidationProgram>,
+    /// Absolute path of the file.
+    #[attribute(identity, exported)]
+    pub path: AbsolutePath,
+    /// Text of the line, without a line break. May be sensitive, if `pattern` finds the line.
+    #[attribute(identity)]
     pub line: FileText,
+    /// `present` adds the line if the file does not have it. `absent` removes it everywhere.
+    #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub after: Option<LineText>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub before: Option<LineText>,
+    /// Regular expression for the old forms of the line. The first line that matches is replaced,
+    /// and the others are removed.
+    #[attribute(identity, alias = "match")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pattern: Option<String>,
+    /// Line after which a new line is inserted. If omitted, it is added at the end. If this is the
+    /// header of a section, such as `[mysqld]`, only the lines of that section count.
+    #[attribute(identity)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<LineText>,
+    /// Line before which a new line is inserted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before: Option<LineText>,
+    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
+    /// others, which may create it, and then fails.
+    #[attribute(default = false)]
+    pub create: bool,
+    /// Owner of the file: a user name or a numeric id. If omitted, it stays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Principal>,
+    /// Group of the file: a name or a numeric id. If omitted, it stays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<Principal>,
+    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
+    /// value gets 0600.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
+    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
+    /// the path of the file. Files of sshd, sudo and apt have a default.
+    #[attribute(identity)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validate: Option<ValidationProgram>,
 }
 
 impl Desired {
-    fn pattern(&self) -> Result<Option<Regex>, Diagnostic> {
+    fn parsed_pattern(&self) -> Result<Option<Regex>, Diagnostic> {
         let invalid = |error| {
             Diagnostic::at("pattern", format!("`pattern` is no regular expression: {error}"))
         };
@@ -166,7 +150,7 @@ impl Definition for Line {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A line in a text file, or its absence.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -174,31 +158,17 @@ impl Definition for Line {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let (path, validate) = (Attributes::path(parameters)?, Attributes::validate(parameters)?);
+        let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
         let part = part_name(
-            &Attributes::line(parameters)?,
-            Attributes::pattern(parameters)?.as_deref(),
-            Attributes::after(parameters)?.as_ref(),
+            &Desired::line(parameters)?,
+            Desired::pattern(parameters)?.as_deref(),
+            Desired::after(parameters)?.as_ref(),
         );
         Ok(TextFile::footprint(&path.0, validate.as_ref(), part))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let desired = Desired {
-            path: Attributes::path(parameters)?.0,
-            create: Attributes::create(parameters)?,
-            owner: Attributes::owner(parameters)?,
-            group: Attributes::group(parameters)?,
-            mode: Attributes::mode(parameters)?,
-            validate: Attributes::validate(parameters)?,
-            line: Attributes::line(parameters)?,
-            ensure: Attributes::ensure(parameters)?,
-            after: Attributes::after(parameters)?,
-            before: Attributes::before(parameters)?,
-            pattern: Attributes::pattern(parameters)?,
-        };
-        Self::validate(&desired)?;
-        Ok(Compiled::new(desired))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -213,7 +183,7 @@ impl Definition for Line {
         if desired.after.is_some() && desired.before.is_some() {
             return Err(Diagnostic::at("before", "`before` cannot be combined with `after`").into());
         }
-        if desired.pattern()?.is_some_and(|pattern| pattern.is_match("")) {
+        if desired.parsed_pattern()?.is_some_and(|pattern| pattern.is_match("")) {
             return Err(Diagnostic::at(
                 "pattern",
                 "`pattern` matches an empty line, so it may match every line",
@@ -225,27 +195,6 @@ impl Definition for Line {
             desired.pattern.as_deref(),
             desired.after.as_ref(),
         ))?)
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired {
-            owner,
-            group,
-            mode,
-            path,
-            create,
-            validate,
-            line,
-            ensure,
-            after,
-            before,
-            pattern,
-        } = desired;
-        TestedState::new(&serde_json::json!({
-            "owner": owner, "group": group, "mode": mode,
-            "path": path, "line": line, "ensure": ensure, "after": after, "create": create, "validate": validate,
-            "before": before, "pattern": pattern,
-        }))
     }
 
     fn relationships(
@@ -278,7 +227,7 @@ impl TextFileType for Line {
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         let (mut lines, line, pattern) =
-            (Lines::of(text), desired.line.as_str(), desired.pattern()?);
+            (Lines::of(text), desired.line.as_str(), desired.parsed_pattern()?);
         let section = desired.section_range(&lines.list);
         // sshd, sudo and apt read any white space alike.
         let ignores_spaces =
@@ -329,7 +278,7 @@ impl TextFileType for Line {
     /// A line that has replaced another one must not be deleted later.
     fn action(desired: &Desired, text: &str) -> Action {
         let replaces = desired
-            .pattern()
+            .parsed_pattern()
             .ok()
             .flatten()
             .is_some_and(|pattern| text.lines().any(|line| pattern.is_match(line)));

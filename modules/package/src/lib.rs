@@ -17,7 +17,7 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::{
     Action, Capability, CheckResult, Compiled, Context, Definition, DefinitionResult, Diagnostic,
     Footprint, InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading,
-    ResourceType, Semantics, TestedState, Value, Verification, json, selected_provider,
+    ResourceType, Semantics, Value, Verification, json, selected_provider,
 };
 
 /// Time limit, long enough for a large download.
@@ -52,23 +52,6 @@ impl Definition for Package {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
         Ok(Semantics::new(desired.footprint(), TIMEOUT).prerequisite(REFRESH_INDEX))
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired {
-            name,
-            ensure,
-            version,
-            architecture,
-            hold,
-            when_held,
-            allow_downgrade,
-            configuration_files,
-        } = desired;
-        TestedState::new(&serde_json::json!({
-            "name": name, "ensure": ensure, "version": version, "architecture": architecture, "hold": hold, "when_held": when_held,
-            "allow_downgrade": allow_downgrade, "configuration_files": configuration_files,
-        }))
     }
 }
 

@@ -114,6 +114,7 @@ impl Desired {
             key: self.name.clone().into(),
             actions,
             qualifier: self.version.clone(),
+            more: Vec::new(),
         };
         Footprint::empty().effect(effect)
     }

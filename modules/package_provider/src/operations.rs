@@ -136,7 +136,11 @@ impl PackageOperations<'_> {
         let steps = steps(desired, current);
         let changes: Vec<Change> = steps
             .iter()
-            .map(|step| Change { subject: subject(desired), kind: change_kind(step) })
+            .map(|step| Change {
+                subject: subject(desired),
+                kind: change_kind(step),
+                more: Vec::new(),
+            })
             .collect();
         if changes.is_empty() {
             return Ok(Vec::new());
@@ -180,6 +184,7 @@ impl PackageOperations<'_> {
             change_held,
             recommends: self.recommends,
             start_services,
+            more: Vec::new(),
         }
     }
 
@@ -265,7 +270,11 @@ fn format_versions(versions: &[String]) -> String {
 }
 
 fn subject(desired: &Desired) -> Subject {
-    Subject { name: desired.name.clone(), architecture: desired.architecture.clone() }
+    Subject {
+        name: desired.name.clone(),
+        architecture: desired.architecture.clone(),
+        more: Vec::new(),
+    }
 }
 
 fn state(state: packages::State) -> State {
@@ -339,6 +348,7 @@ mod tests {
             before: before.map(str::to_owned),
             after: after.map(str::to_owned),
             requested,
+            more: Vec::new(),
         };
         let text = dependencies(&[
             changed("demo", Some("1.0"), Some("2.0"), true),

@@ -10,8 +10,7 @@ use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, InterruptedOperation,
-    NodeResult, Outcome, Parameters, Principal, Progress, ResourceId, Semantics, StateType,
-    TestedState, path,
+    NodeResult, Outcome, Parameters, Principal, Progress, ResourceId, Semantics, StateType, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -25,30 +24,21 @@ pub struct Permissions;
 
 runtime_sdk::export_resource_type!(Permissions);
 
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
+/// Desired permissions.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
+#[serde(deny_unknown_fields)]
+pub struct Desired {
     /// Absolute path of the directory.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
     /// Owner of the directory and everything in it: a user name or a numeric id.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Principal>,
     /// Group of the directory and everything in it: a name or a numeric id.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<Principal>,
     /// Change of the permissions, as for `chmod`: `u+rwX,go-w`. With `X`, only directories and
     /// programs become executable. `g+s` changes only directories.
-    pub mode: Option<ModeChange>,
-}
-
-/// Desired permissions.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Desired {
-    pub path: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub owner: Option<Principal>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub group: Option<Principal>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ModeChange>,
 }
@@ -63,7 +53,7 @@ fn footprint(path: &str) -> Footprint {
 impl Desired {
     fn check(&self) -> DefinitionResult<()> {
         path::check(&self.path).map_err(|error| error.at("path"))?;
-        if self.path == "/" {
+        if *self.path == "/" {
             return Err(Diagnostic::at("path", "`path` cannot be `/`").into());
         }
         if let Some(mode) = &self.mode {
@@ -83,7 +73,7 @@ impl Desired {
     fn to_host_permissions(&self, owner: Option<u32>, group: Option<u32>) -> HostPermissions {
         let change::BitChanges { remove, add, add_execute } =
             self.mode.as_ref().and_then(|mode| mode.bits().ok()).unwrap_or_default();
-        HostPermissions { owner, group, remove, add, add_execute }
+        HostPermissions { owner, group, remove, add, add_execute, more: Vec::new() }
     }
 }
 
@@ -92,7 +82,7 @@ impl Definition for Permissions {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "Owner, group and mode of everything in a directory.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -109,18 +99,11 @@ impl Definition for Permissions {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(footprint(&Attributes::path(parameters)?.0))
+        Ok(footprint(&Desired::path(parameters)?.0))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let desired = Desired {
-            path: Attributes::path(parameters)?.0,
-            owner: Attributes::owner(parameters)?,
-            group: Attributes::group(parameters)?,
-            mode: Attributes::mode(parameters)?,
-        };
-        desired.check()?;
-        Ok(Compiled::new(desired))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -136,13 +119,6 @@ impl Definition for Permissions {
             semantics
         };
         Ok(semantics.capability("files.read").capability("files.write").capability("accounts.read"))
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { path, owner, group, mode } = desired;
-        TestedState::new(
-            &serde_json::json!({ "path": path, "owner": owner, "group": group, "mode": mode }),
-        )
     }
 
     /// Comes after everything that changes files in the directory, and after the directory itself.
@@ -192,7 +168,7 @@ impl StateType for Permissions {
         }
         match files::compare_permissions(
             path.as_bytes(),
-            desired.to_host_permissions(ids.0.flatten(), ids.1.flatten()),
+            &desired.to_host_permissions(ids.0.flatten(), ids.1.flatten()),
         ) {
             Err(HostError::NotFound) => Ok(missing("the directory", path)),
             found => {
@@ -237,7 +213,7 @@ impl StateType for Permissions {
         let group = desired.group.as_ref().map(|group| group.find_group("group")).transpose()?;
         let changed = files::set_permissions(
             desired.path.as_bytes(),
-            desired.to_host_permissions(owner, group),
+            &desired.to_host_permissions(owner, group),
         );
         Progress::new().stepwise("change the permissions", changed)?;
         Ok(Outcome::changed())

@@ -11,8 +11,8 @@ use runtime_sdk::text_file::observe;
 use runtime_sdk::{
     AccountName, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Edge, Effect, Footprint, HostCall as _, HostError, NodeResult, Outcome, Output,
-    Parameters, Peer, Program, Reading, ResourceId, ResourceType, Semantics, TestedState,
-    Verification, accounts, json, path,
+    Parameters, Peer, Program, Reading, ResourceId, ResourceType, Semantics, Verification,
+    accounts, json, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -46,10 +46,10 @@ pub struct Attributes {
     /// User that runs `command`.
     #[attribute(identity)]
     pub user: Option<AccountName>,
-    /// Absolute paths of local sockets, or of directories with sockets, that `command` may connect
+    /// Absolute paths of local sockets, or of directories with sockets, or `tcp:HOST:PORT`, that `command` may connect
     /// to.
     #[attribute(identity)]
-    pub sockets: Option<Vec<AbsolutePath>>,
+    pub sockets: Option<Vec<processes::Server>>,
     /// If true, the text is in the output `secret` instead of `text` and `lines`. Required for a
     /// file that not everybody can read.
     #[attribute(identity, default = false)]
@@ -123,14 +123,15 @@ impl Desired {
             .into());
         }
         let program = self.command.as_ref().map(|words| words.first().map_or("", String::as_str));
-        let sockets =
-            self.sockets.iter().flatten().map(|socket| ("sockets", Some(socket.as_str())));
+        for server in self.sockets.iter().flatten() {
+            processes::Server::check("sockets", server)?;
+        }
         let paths = [
             ("command", program),
             ("file", self.file.as_deref()),
             ("directory", self.directory.as_deref()),
         ];
-        for (attribute, value) in paths.into_iter().chain(sockets) {
+        for (attribute, value) in paths {
             value.map_or(Ok(()), path::check).map_err(|error| error.at(attribute))?;
         }
         for (attribute, name) in [("account", &self.account), ("user", &self.user)] {
@@ -204,7 +205,7 @@ impl Desired {
             let Some(user) = accounts::read_user(name).before_change("look up the user")? else {
                 return Ok(Err(missing_user_message(name)));
             };
-            command.user = Some(user.id);
+            command.user = Some(user.id.to_string());
         }
         let finished = match processes::query(&command) {
             Err(HostError::NotFound) => {
@@ -369,10 +370,6 @@ impl Definition for Query {
         let program =
             desired.command().map(|command| Program { user, ..Program::new(false, &command) });
         Ok(program.into_iter().fold(semantics, Semantics::program))
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        TestedState::new(desired)
     }
 
     /// Comes after the resources that manage what it reads.

@@ -7,14 +7,14 @@ use std::marker::PhantomData;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::bindings::exports::runtime::module::{definition as pure, lifecycle};
-use crate::bindings::runtime::module::parameters as wit;
+use crate::bindings::exports::runtime::module::{self, definition as pure, lifecycle};
+use crate::catalog::HostCatalog;
 use crate::node::{NodeResult, unchanged};
 use crate::resource_type::{CheckResult, Needed, Reading, Verification};
 use crate::{
-    AssetRef, Catalog, CatalogView, Change, Context, Definition, DefinitionResult, Diagnostic,
-    Edge, Footprint, InterruptedOperation, Outcome, Parameters, Prior, RecordedState, ResourceId,
-    ResourceType, Safety, Semantics, TestedState, json,
+    AssetRef, Catalog, Change, Context, Definition, DefinitionResult, Diagnostic, Edge, Footprint,
+    InterruptedOperation, Outcome, Parameters, Prior, RecordedState, ResourceId, ResourceType,
+    Safety, Semantics, TestedState, json,
 };
 
 /// The component of a [`ResourceType`]. See
@@ -29,7 +29,7 @@ pub(crate) fn describe<T: Definition>() -> pure::Description {
     if let Some(field) = T::rules().missing_field::<T::Desired>() {
         panic!("a rule selects `{field}`, but the desired state has no field with this name");
     }
-    pure::Description {
+    let mut description = pure::Description {
         type_name: T::TYPE.into(),
         schema_version: T::SCHEMA_VERSION,
         summary: T::SUMMARY.into(),
@@ -40,7 +40,11 @@ pub(crate) fn describe<T: Definition>() -> pure::Description {
         capabilities: T::capabilities(),
         selectors: T::rules().selectors(),
         has_providers: T::HAS_PROVIDERS,
-    }
+        holds_data: T::HOLDS_DATA,
+        more: Vec::new(),
+    };
+    T::amend(&mut description);
+    description
 }
 
 fn parse_json(text: &str) -> DefinitionResult<Value> {
@@ -52,71 +56,36 @@ impl<T: Definition> pure::Guest for Adapter<T> {
         describe::<T>()
     }
 
-    fn identity(id: ResourceId, parameters: &wit::Parameters) -> DefinitionResult<Footprint> {
-        T::footprint(&Parameters::new(&id, parameters))
+    fn identity(id: ResourceId) -> DefinitionResult<Footprint> {
+        T::footprint(&Parameters::from_host(&id))
     }
 
-    fn compile(id: ResourceId, parameters: &wit::Parameters) -> DefinitionResult<pure::Compiled> {
-        let compiled = T::compile(&Parameters::new(&id, parameters))?;
-        Ok(pure::Compiled { desired: json::canonical(&compiled.desired)?, assets: compiled.assets })
-    }
-
-    fn assign_asset(desired: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
-        let mut desired: T::Desired = json::parse_canonical(&desired)?;
-        T::assign_asset(&mut desired, &slot, asset)?;
-        Ok(json::canonical(&desired)?)
+    fn compile(id: ResourceId) -> DefinitionResult<pure::Compiled> {
+        let compiled = T::compile(&Parameters::from_host(&id))?;
+        Ok(pure::Compiled {
+            desired: json::canonical(&compiled.desired)?,
+            assets: compiled.assets,
+            warnings: compiled.warnings,
+            more: Vec::new(),
+        })
     }
 
     fn validate(desired: String) -> DefinitionResult<Semantics> {
         T::validate(&json::parse_canonical(&desired)?)
-    }
-
-    fn relationships(
-        id: ResourceId,
-        desired: Option<String>,
-        catalog: &CatalogView,
-    ) -> DefinitionResult<Vec<Edge>> {
-        let desired: Option<T::Desired> =
-            desired.as_deref().map(json::parse_canonical).transpose()?;
-        T::relationships(&id, desired.as_ref(), &Catalog::new(catalog))
-    }
-
-    fn resolve_export(
-        id: ResourceId,
-        attribute: String,
-        parameters: &wit::Parameters,
-    ) -> DefinitionResult<String> {
-        Ok(json::canonical(&T::resolve_export(&attribute, &Parameters::new(&id, parameters))?)?)
-    }
-
-    fn test_view(desired: String) -> DefinitionResult<TestedState> {
-        T::test_view(&json::parse_canonical(&desired)?)
-    }
-
-    fn migrate(from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
-        T::migrate(from_version, recorded)
-    }
-
-    fn equal(attribute: String, left: String, right: String) -> DefinitionResult<bool> {
-        T::rules().is_equal(&attribute, &parse_json(&left)?, &parse_json(&right)?)
-    }
-
-    fn must_replace(attribute: String, prior: String, desired: String) -> DefinitionResult<bool> {
-        T::rules().must_replace(&attribute, &parse_json(&prior)?, &parse_json(&desired)?)
-    }
-
-    fn must_replace_on_drift(
-        output: String,
-        recorded: String,
-        observed: String,
-    ) -> DefinitionResult<bool> {
-        T::rules().must_replace_on_drift(&output, &parse_json(&recorded)?, &parse_json(&observed)?)
     }
 }
 
 /// Decodes a desired state. Rejects everything except the canonical form, as `validate` does.
 pub(crate) fn decode_desired<D: serde::Serialize + DeserializeOwned>(text: &str) -> NodeResult<D> {
     Ok(json::parse_canonical(text)?)
+}
+
+/// Fails if a context has a field of a later contract that the module must understand.
+pub(crate) fn check_keys(more: &[(String, String)]) -> NodeResult<()> {
+    more.iter().find(|(key, _)| key.starts_with('!')).map_or(Ok(()), |(key, _)| {
+        let message = format!("the module does not know the field `{key}` of a later contract");
+        Err(unchanged(Diagnostic::new(message).hint("build it again with the SDK of this program")))
+    })
 }
 
 fn encode_optional(value: Option<&Value>) -> NodeResult<Option<String>> {
@@ -132,24 +101,8 @@ fn sort_by_attribute(mut changes: Vec<Change>) -> Vec<Change> {
 impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
     type Work = HeldWork<T>;
 
-    fn capabilities() -> Vec<String> {
-        T::available()
-    }
-
-    fn inspect_safety(state: String, context: Context) -> NodeResult<Safety> {
-        T::inspect(&decode_desired(&state)?, &context)
-    }
-
-    fn composition_conflicts(
-        group: Vec<lifecycle::Declared>,
-        context: Context,
-    ) -> NodeResult<Vec<lifecycle::Conflict>> {
-        let decoded =
-            group.into_iter().map(|declared| Ok((declared.id, decode_desired(&declared.desired)?)));
-        T::conflicts(&decoded.collect::<NodeResult<Vec<_>>>()?, &context)
-    }
-
     fn check(state: String, context: Context) -> NodeResult<lifecycle::CheckResult> {
+        check_keys(&context.more)?;
         let desired: T::Desired = decode_desired(&state)?;
         Ok(match T::check(&desired, &context)? {
             CheckResult::InSync(Reading { observed, outputs, refreshable, validation }) => {
@@ -160,6 +113,7 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     outputs,
                     refreshable,
                     validation,
+                    more: Vec::new(),
                 })
             }
             CheckResult::Skipped(reason) => lifecycle::CheckResult::Skipped(reason),
@@ -192,29 +146,111 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     planned,
                     validation,
                     stable_id,
+                    more: Vec::new(),
                 })
             }
         })
     }
+}
 
+impl<T: Definition> module::content::Guest for Adapter<T> {
+    fn assign_asset(desired: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
+        let mut desired: T::Desired = json::parse_canonical(&desired)?;
+        T::assign_asset(&mut desired, &slot, asset)?;
+        Ok(json::canonical(&desired)?)
+    }
+}
+
+impl<T: Definition> module::orders::Guest for Adapter<T> {
+    fn relationships(id: ResourceId, desired: Option<String>) -> DefinitionResult<Vec<Edge>> {
+        let desired: Option<T::Desired> =
+            desired.as_deref().map(json::parse_canonical).transpose()?;
+        T::relationships(&id, desired.as_ref(), &Catalog::new(&HostCatalog))
+    }
+}
+
+impl<T: Definition> module::exports::Guest for Adapter<T> {
+    fn resolve_export(id: ResourceId, attribute: String) -> DefinitionResult<String> {
+        Ok(json::canonical(&T::resolve_export(&attribute, &Parameters::from_host(&id))?)?)
+    }
+}
+
+impl<T: Definition> module::test_view::Guest for Adapter<T> {
+    fn test_view(desired: String) -> DefinitionResult<TestedState> {
+        T::test_view(&json::parse_canonical(&desired)?)
+    }
+}
+
+impl<T: ResourceType> module::records::Guest for Adapter<T> {
+    fn migrate(from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
+        T::migrate(from_version, recorded)
+    }
+
+    fn equal(attribute: String, left: String, right: String) -> DefinitionResult<bool> {
+        T::rules().is_equal(&attribute, &parse_json(&left)?, &parse_json(&right)?)
+    }
+
+    fn must_replace(attribute: String, prior: String, desired: String) -> DefinitionResult<bool> {
+        T::rules().must_replace(&attribute, &parse_json(&prior)?, &parse_json(&desired)?)
+    }
+
+    fn must_replace_on_drift(
+        output: String,
+        recorded: String,
+        observed: String,
+    ) -> DefinitionResult<bool> {
+        T::rules().must_replace_on_drift(&output, &parse_json(&recorded)?, &parse_json(&observed)?)
+    }
+
+    fn read(prior: Prior, context: Context) -> NodeResult<Option<String>> {
+        check_keys(&context.more)?;
+        encode_optional(T::read(&prior, &context)?.as_ref())
+    }
+}
+
+impl<T: ResourceType> module::safety::Guest for Adapter<T> {
+    fn capabilities() -> Vec<String> {
+        T::available()
+    }
+
+    fn inspect_safety(state: String, context: Context) -> NodeResult<Safety> {
+        check_keys(&context.more)?;
+        T::inspect(&decode_desired(&state)?, &context)
+    }
+
+    fn composition_conflicts(
+        group: Vec<module::safety::Declared>,
+        context: Context,
+    ) -> NodeResult<Vec<module::safety::Conflict>> {
+        check_keys(&context.more)?;
+        let decoded =
+            group.into_iter().map(|declared| Ok((declared.id, decode_desired(&declared.desired)?)));
+        T::conflicts(&decoded.collect::<NodeResult<Vec<_>>>()?, &context)
+    }
+}
+
+impl<T: ResourceType> module::actions::Guest for Adapter<T> {
     fn perform(action: String, state: String, context: Context) -> NodeResult<Outcome> {
+        check_keys(&context.more)?;
         T::perform(&action, &decode_desired(&state)?, &context)
     }
+}
 
+impl<T: ResourceType> module::refresh::Guest for Adapter<T> {
     fn refresh(state: String, context: Context) -> NodeResult<Outcome> {
+        check_keys(&context.more)?;
         T::refresh(&decode_desired(&state)?, &context)
     }
+}
 
+impl<T: ResourceType> module::recovery::Guest for Adapter<T> {
     fn recover_interrupted(
         state: String,
         operation: InterruptedOperation,
         context: Context,
     ) -> NodeResult<()> {
+        check_keys(&context.more)?;
         T::recover(&decode_desired(&state)?, &operation, &context)
-    }
-
-    fn read(prior: Prior, context: Context) -> NodeResult<Option<String>> {
-        encode_optional(T::read(&prior, &context)?.as_ref())
     }
 }
 
@@ -228,6 +264,7 @@ pub struct HeldWork<T: ResourceType> {
 
 impl<T: ResourceType> lifecycle::GuestWork for HeldWork<T> {
     fn apply(&self, context: Context) -> NodeResult<Outcome> {
+        check_keys(&context.more)?;
         if self.is_applied.replace(true) {
             return Err(unchanged(Diagnostic::new(
                 "the host called `apply` twice for the same work",
@@ -240,6 +277,7 @@ impl<T: ResourceType> lifecycle::GuestWork for HeldWork<T> {
     }
 
     fn verify(&self, context: Context) -> NodeResult<lifecycle::Verification> {
+        check_keys(&context.more)?;
         let Some(applied) = self.applied.get() else {
             return Err(unchanged(Diagnostic::new(
                 "the host called `verify` for work that was not applied",

@@ -107,6 +107,7 @@ pub struct Attribute {
     flags: wit::AttributeFlags,
     default: Option<Value>,
     checksum_of: Option<String>,
+    deprecated: Option<String>,
     doc: String,
 }
 
@@ -120,6 +121,7 @@ impl Attribute {
             flags: wit::AttributeFlags::empty(),
             default: None,
             checksum_of: None,
+            deprecated: None,
             doc: String::new(),
         }
     }
@@ -207,6 +209,12 @@ impl Attribute {
     /// [`source`](Self::source). Both values must be known on the controller.
     pub fn checksum_of(mut self, source: &str) -> Self {
         self.checksum_of = Some(source.into());
+        self
+    }
+
+    /// Makes the host warn a manifest that sets the attribute. `advice` says what to write instead.
+    pub fn deprecated(mut self, advice: &str) -> Self {
+        self.deprecated = Some(advice.into());
         self
     }
 
@@ -298,7 +306,9 @@ impl From<Attribute> for wit::Attribute {
             aliases: attribute.aliases,
             attribute_flags: attribute.flags,
             checksum_of: attribute.checksum_of,
+            deprecated: attribute.deprecated,
             doc: attribute.doc,
+            more: Vec::new(),
         }
     }
 }

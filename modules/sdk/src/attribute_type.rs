@@ -169,6 +169,17 @@ impl<T: AttributeType> AttributeType for Vec<T> {
     }
 }
 
+/// A list whose order and repetitions mean nothing.
+impl<T: AttributeType + Ord> AttributeType for std::collections::BTreeSet<T> {
+    fn attribute_type() -> Type {
+        Vec::<T>::attribute_type()
+    }
+
+    fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
+        Vec::from_value(attribute, value).map(Self::from_iter)
+    }
+}
+
 impl<T: AttributeType> AttributeType for BTreeMap<String, T> {
     fn attribute_type() -> Type {
         Type::Map(Box::new(T::attribute_type()))

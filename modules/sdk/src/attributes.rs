@@ -63,7 +63,8 @@ use crate::{
 ///   times, without or with labels. `required` demands at least one.
 ///
 /// Other options are `name = "type"` (for a name that Rust does not allow), `alias = "old"`,
-/// `identity`, `exported`, `source`, `checksum_of = "source"`, `destructive` and `sensitive`.
+/// `identity`, `exported`, `source`, `checksum_of = "source"`, `destructive`, `sensitive` and
+/// `deprecated = "advice"`.
 /// [`Attribute`] describes them. A field of type [`Sensitive`](crate::Sensitive) is flagged as
 /// sensitive by default. With `sensitive = false` it accepts sensitive values, but does not treat
 /// other values as sensitive.

@@ -102,6 +102,7 @@ impl From<Block> for wit::Block {
             required,
             attributes: attributes.into_iter().map(Into::into).collect(),
             doc,
+            more: Vec::new(),
         }
     }
 }

@@ -2,9 +2,10 @@
 //!
 //! A [`CatalogSource`] provides the resources: the host in a component, a list in tests.
 
+use crate::bindings::runtime::module::catalog_view;
 use crate::{
-    CatalogView, Claim, Definition, DefinitionResult, Diagnostic, Edge, EdgeReason, Effect, Peer,
-    ResourceId, TextFile, json,
+    Claim, Definition, DefinitionResult, Diagnostic, Edge, EdgeReason, Effect, Peer, ResourceId,
+    TextFile, json,
 };
 
 /// Source of the other resources.
@@ -25,25 +26,28 @@ pub trait CatalogSource {
     fn within(&self, path: &[u8]) -> Vec<Peer>;
 }
 
-impl CatalogSource for CatalogView {
+/// The catalog that the host shows to the current call.
+pub(crate) struct HostCatalog;
+
+impl CatalogSource for HostCatalog {
     fn of_type(&self, type_name: &str) -> Vec<Peer> {
-        Self::of_type(self, type_name)
+        catalog_view::of_type(type_name)
     }
 
     fn all(&self) -> Vec<Peer> {
-        Self::all(self)
+        catalog_view::all()
     }
 
     fn find(&self, id: &ResourceId) -> Option<Peer> {
-        Self::find(self, id)
+        catalog_view::find(id)
     }
 
     fn above(&self, path: &[u8]) -> Vec<Peer> {
-        Self::above(self, path)
+        catalog_view::above(path)
     }
 
     fn within(&self, path: &[u8]) -> Vec<Peer> {
-        Self::within(self, path)
+        catalog_view::within(path)
     }
 }
 
@@ -138,7 +142,7 @@ impl<D: Definition> TypedPeer<D> {
     /// If the resource has another type, or its desired state does not have the format of `D`. The
     /// error names the resource.
     pub fn decode(peer: Peer) -> DefinitionResult<Self> {
-        let Peer { id, desired, claims, effects, affected_paths } = peer;
+        let Peer { id, desired, claims, effects, affected_paths, .. } = peer;
         if id.type_name != D::TYPE {
             return Err(Diagnostic::new(format!("`{id}` is not of the type `{}`", D::TYPE)).into());
         }
@@ -164,6 +168,7 @@ impl Edge {
             dependent: dependent.clone(),
             reason,
             way_out: None,
+            more: Vec::new(),
         }
     }
 
@@ -180,6 +185,7 @@ impl Edge {
             dependent: dependent.clone(),
             reason,
             way_out: None,
+            more: Vec::new(),
         }
     }
 
@@ -191,6 +197,7 @@ impl Edge {
             dependent: dependent.clone(),
             reason: EdgeReason::Refresh,
             way_out: None,
+            more: Vec::new(),
         }
     }
 

@@ -4,20 +4,22 @@
 //! attributes to a desired state and returns the properties of that state. The same attributes
 //! must produce the same state on any machine.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::bindings::exports::runtime::module::definition::Description;
 use crate::{
     AssetRef, AssetRequest, AssetSource, Attribute, Attributes, Block, Capability, Catalog,
-    DefinitionError, Digest, Edge, Effect, EnsureVocabulary, Footprint, Mode, Output, Parameters,
-    Principal, Program, RecordedState, ResourceId, Rules, Semantics, TestedState, json,
+    DefinitionError, Diagnostic, Digest, Edge, Effect, EnsureVocabulary, Footprint, Mode, Output,
+    Parameters, Principal, Program, RecordedState, ResourceId, Rules, Semantics, TestedState, json,
 };
 
 /// Result of a definition function. Use `?` or `.into()` to convert a
-/// [`Diagnostic`](crate::Diagnostic) to its error.
+/// [`Diagnostic`] to its error.
 pub type DefinitionResult<T> = Result<T, DefinitionError>;
 
 /// A compiled declaration.
@@ -28,12 +30,32 @@ pub struct Compiled<D> {
     pub desired: D,
     /// The bytes that the resource needs on the node.
     pub assets: Vec<AssetRequest>,
+    /// Warnings for the author of the manifest.
+    pub warnings: Vec<Diagnostic>,
 }
 
 impl<D> Compiled<D> {
     /// Creates a result without assets.
     pub fn new(desired: D) -> Self {
-        Self { desired, assets: Vec::new() }
+        Self { desired, assets: Vec::new(), warnings: Vec::new() }
+    }
+
+    /// Reads and validates a desired state that is the struct of attributes itself.
+    pub fn from_attributes<T: Definition<Desired = D>>(
+        parameters: &Parameters,
+    ) -> DefinitionResult<Self>
+    where
+        D: Attributes,
+    {
+        let desired = D::read(parameters)?;
+        T::validate(&desired).map(|_| Self::new(desired))
+    }
+
+    /// Adds a warning for the author of the manifest.
+    #[must_use]
+    pub fn warning(mut self, warning: Diagnostic) -> Self {
+        self.warnings.push(warning);
+        self
     }
 
     /// Requests bytes from `source`. The host passes their name to [`Definition::assign_asset`]
@@ -46,6 +68,7 @@ impl<D> Compiled<D> {
             checksum: None,
             checksum_error: None,
             attribute: attribute.into(),
+            more: Vec::new(),
         });
         self
     }
@@ -88,6 +111,10 @@ pub trait Definition: 'static {
     /// block for each provider. Only the provider reads that block.
     const HAS_PROVIDERS: bool = false;
 
+    /// True if objects hold data that no manifest can bring back, as databases do. Only
+    /// `ensure = "absent"` then deletes one: neither a removal, nor a replacement, nor an undo.
+    const HOLDS_DATA: bool = false;
+
     /// The attributes of a declaration: a struct that derives [`Attributes`](trait@Attributes), or
     /// `()` for a type that describes its attributes by hand.
     type Attributes: Attributes;
@@ -120,6 +147,10 @@ pub trait Definition: 'static {
         Self::Attributes::ensure_vocabulary()
     }
 
+    /// Changes the result of `describe`, for a type that learns its name when it is loaded.
+    #[doc(hidden)]
+    fn amend(_description: &mut Description) {}
+
     /// Returns the permissions that the module requests.
     fn capabilities() -> Vec<Capability>;
 
@@ -131,7 +162,8 @@ pub trait Definition: 'static {
     /// Returns the claims and effects of a declaration. May read only identity attributes.
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint>;
 
-    /// Returns the desired state of a declaration.
+    /// Returns the desired state of a declaration. If one struct is both the attributes and the
+    /// state, this is [`Compiled::from_attributes`].
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Self::Desired>>;
 
     /// Inserts the name of one asset that `compile` requested into the desired state.
@@ -156,8 +188,13 @@ pub trait Definition: 'static {
         Self::Attributes::export(attribute, parameters)
     }
 
-    /// Returns the desired state as tests of manifests see it.
-    fn test_view(desired: &Self::Desired) -> DefinitionResult<TestedState>;
+    /// Returns the desired state as tests of manifests see it. By default, each attribute has the
+    /// value of the field with its name, or null.
+    fn test_view(desired: &Self::Desired) -> DefinitionResult<TestedState> {
+        let (fields, attributes) = (json::value(desired)?, Self::attributes());
+        let view = attributes.iter().map(|it| (it.name(), &fields[it.name()]));
+        TestedState::new(&view.collect::<BTreeMap<_, _>>())
+    }
 
     /// Returns the orders that follow from this resource and its peers. `desired` is `None` while
     /// the state waits for the node. Empty by default.
@@ -189,7 +226,12 @@ const MAX_PART_NAME_BYTES: usize = 256;
 impl Footprint {
     /// Creates a footprint without claims, effects and affected paths.
     pub fn empty() -> Self {
-        Self { claims: Vec::new(), effects: Vec::new(), affected_paths: Vec::new() }
+        Self {
+            claims: Vec::new(),
+            effects: Vec::new(),
+            affected_paths: Vec::new(),
+            more: Vec::new(),
+        }
     }
 
     /// Adds an object that the resource may access.
@@ -299,13 +341,25 @@ impl Effect {
         Self::on("firewall", table, &["read", "write"])
     }
 
+    /// Allows requests to the HTTP server with this origin, such as `http://127.0.0.1:3000`, or to
+    /// any if it is `*`. The actions are `read` and `change`.
+    pub fn http(origin: &str, actions: &[&str]) -> Self {
+        Self::on("http", origin, actions)
+    }
+
+    /// Says that the resource uses its secrets in this form, such as `scram-sha-256`. The `secret`
+    /// row of the policy must list it in `as`.
+    pub fn secret(form: &str) -> Self {
+        Self::on("secret", form, &["read"])
+    }
+
     fn path(path: impl Into<Vec<u8>>, actions: &[&str]) -> Self {
         Self::on("path", path, actions)
     }
 
     fn on(domain: &str, key: impl Into<Vec<u8>>, actions: &[&str]) -> Self {
         let actions = actions.iter().map(|action| (*action).to_owned()).collect();
-        Self { domain: domain.into(), key: key.into(), actions, qualifier: None }
+        Self { domain: domain.into(), key: key.into(), actions, qualifier: None, more: Vec::new() }
     }
 }
 
@@ -314,7 +368,7 @@ impl Semantics {
     /// `timeout` (1 ms to 24 hours). It has no assets and no capabilities, is not sensitive and
     /// does not accept refreshes.
     pub fn new(footprint: Footprint, timeout: Duration) -> Self {
-        let Footprint { claims, effects, affected_paths } = footprint;
+        let Footprint { claims, effects, affected_paths, .. } = footprint;
         Self {
             capabilities: Vec::new(),
             assets: Vec::new(),
@@ -327,6 +381,7 @@ impl Semantics {
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             prerequisites: Vec::new(),
             programs: Vec::new(),
+            more: Vec::new(),
         }
     }
 
@@ -381,6 +436,7 @@ impl Semantics {
             claims: self.claims.clone(),
             effects: self.effects.clone(),
             affected_paths: self.affected_paths.clone(),
+            more: Vec::new(),
         }
     }
 }
@@ -389,7 +445,7 @@ impl TestedState {
     /// Creates the view for tests. `attributes` is a struct or map with each declared attribute by
     /// canonical name, and null for unmanaged ones.
     pub fn new<T: Serialize + ?Sized>(attributes: &T) -> DefinitionResult<Self> {
-        Ok(Self { attributes: json::canonical(attributes)?, content: None })
+        Ok(Self { attributes: json::canonical(attributes)?, content: None, more: Vec::new() })
     }
 
     /// Sets the asset with the managed content, if there is one.
@@ -414,6 +470,8 @@ impl Capability {
             action: action.into(),
             scope: scope.into(),
             reason: reason.into(),
+            more: Vec::new(),
+            program: None,
         }
     }
 }

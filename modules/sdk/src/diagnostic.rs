@@ -9,12 +9,17 @@ use crate::{DefinitionError, Diagnostic};
 impl Diagnostic {
     /// Creates a message about the whole resource: one sentence without a full stop.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { attribute: None, message: message.into(), hint: None }
+        Self { attribute: None, message: message.into(), hint: None, more: Vec::new() }
     }
 
     /// Creates a message about the attribute with this canonical name.
     pub fn at(attribute: &str, message: impl Into<String>) -> Self {
-        Self { attribute: Some(attribute.into()), message: message.into(), hint: None }
+        Self {
+            attribute: Some(attribute.into()),
+            message: message.into(),
+            hint: None,
+            more: Vec::new(),
+        }
     }
 
     /// Adds a suggestion for fixing the error.
@@ -25,15 +30,22 @@ impl Diagnostic {
     }
 }
 
+impl DefinitionError {
+    /// Returns the first reason why a declaration is invalid. `None` for other errors.
+    pub fn diagnostic(&self) -> Option<&Diagnostic> {
+        if let Self::Invalid(diagnostics) = self { diagnostics.first() } else { None }
+    }
+}
+
 impl From<Diagnostic> for DefinitionError {
     fn from(diagnostic: Diagnostic) -> Self {
-        Self::Invalid(diagnostic)
+        Self::Invalid(vec![diagnostic])
     }
 }
 
 impl From<JsonError> for DefinitionError {
     /// Converts the error for a desired or recorded state that does not have the module's format.
     fn from(error: JsonError) -> Self {
-        Self::Invalid(Diagnostic::new(error.to_string()))
+        Diagnostic::new(error.to_string()).into()
     }
 }

@@ -128,6 +128,7 @@ pub trait Ensure: Copy + PartialEq + 'static {
                 .map(|(word, value)| (word.to_owned(), value.normalize().as_str().to_owned()))
                 .collect(),
             default_value: default.map(|value| value.normalize().as_str().to_owned()),
+            more: Vec::new(),
         }
     }
 }

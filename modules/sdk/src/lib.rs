@@ -3,6 +3,8 @@
 //! A resource type is one WebAssembly component that exports the world `resource-type` of `wit/`.
 //! This crate generates the bindings of that world and offers simpler Rust traits on top of them:
 //!
+//! - [`simple::Simple`]: one struct and three functions. Start here. The others are for types that
+//!   need assets, orders, blocks or rules for replacement.
 //! - [`Definition`]: the pure half. It runs on the controller, and again on the node to check the
 //!   bundle.
 //! - [`StateType`]: the half that runs on the node, for types that read a state, compare it and
@@ -75,11 +77,15 @@ pub mod catalog;
 
 pub mod node;
 
+pub mod simple;
+
 pub mod state_type;
 
 pub mod resource_type;
 
 pub mod processes;
+
+mod text;
 
 pub mod provider;
 
@@ -121,19 +127,24 @@ pub use attribute::{Attribute, Type};
 pub use attribute_type::AttributeType;
 pub use attributes::Attributes;
 pub use bindings::exports::runtime::module::definition::{
-    AssetRequest, AssetSource, Capability, DefinitionError, Edge, EdgeReason, EnsureVocabulary,
-    Program, RecordSelectors, RecordedState, Semantics, TestedState,
+    AssetRequest, AssetSource, Capability, DefinitionError, EnsureVocabulary, Program,
+    RecordSelectors, Semantics,
 };
 pub use bindings::exports::runtime::module::lifecycle::{
-    Action, Change, Conflict, ContentChange, Context, EffectClass, Failure, InterruptedOperation,
-    LifecycleError, OperationReason, Outcome, PlannedKind, PlannedObject, Prior, Safety,
-    Validation,
+    Action, Change, ContentChange, Context, EffectClass, Failure, LifecycleError, OperationReason,
+    Outcome, PlannedKind, PlannedObject, Prior, Validation,
 };
-pub use bindings::runtime::host::types::HostError;
+pub use bindings::exports::runtime::module::orders::{Edge, EdgeReason};
+pub use bindings::exports::runtime::module::records::RecordedState;
+pub use bindings::exports::runtime::module::recovery::InterruptedOperation;
+pub use bindings::exports::runtime::module::safety::{Conflict, Safety};
+pub use bindings::exports::runtime::module::test_view::TestedState;
+pub use bindings::runtime::host::types::{HostError, Text};
 pub use bindings::runtime::host::{
-    accounts, archives, assets, facts, files, kernel, openrc, packages, systemd,
+    accounts, archives, assets, facts, files, http, kernel, openrc, packages, secrets, systemd,
 };
-pub use bindings::runtime::module::catalog_view::{CatalogView, Peer};
+pub use bindings::runtime::module::catalog_view::Peer;
+pub use bindings::runtime::module::descriptors::ProgramRequest;
 pub use bindings::runtime::module::types::{
     AssetRef, Claim, Diagnostic, Digest, Effect, Footprint, ResourceId,
 };
@@ -157,6 +168,7 @@ pub use serde as __serde;
 pub use serde_json::Value;
 pub use source_file::source_file;
 pub use state_type::StateType;
+pub use text::Encoding;
 pub use text_file::{TextFile, TextFileType};
 pub use validation_program::ValidationProgram;
 pub use values::{Asset, Bytes, FileText, Sensitive};
@@ -175,8 +187,8 @@ macro_rules! export_resource_type {
     };
 }
 
-/// Exports a component that implements the generated traits `definition::Guest` and
-/// `lifecycle::Guest` of [`bindings`] directly. The argument is the identifier of its type. Call
+/// Exports a component that implements the generated `Guest` traits of [`bindings`]
+/// directly. The argument is the identifier of its type. Call
 /// it once per crate.
 #[macro_export]
 macro_rules! export_component {

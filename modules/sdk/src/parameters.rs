@@ -34,23 +34,32 @@ pub struct SourceChild<'a> {
     pub parameters: Box<dyn Source + 'a>,
 }
 
-impl Source for wit::Parameters {
+/// The declaration that the host shows to the current call, or one child block of it.
+struct HostSource {
+    /// Start of the paths of its attributes, such as `retry[0].`.
+    prefix: String,
+}
+
+static DECLARATION: HostSource = HostSource { prefix: String::new() };
+
+impl Source for HostSource {
     fn has(&self, name: &str) -> Result<bool, ParameterError> {
-        Self::has(self, name)
+        wit::has(&[&self.prefix, name].concat())
     }
 
     fn read(&self, name: &str) -> Result<Option<String>, ParameterError> {
-        Self::read(self, name)
+        wit::read(&[&self.prefix, name].concat())
     }
 
     fn children<'a>(&'a self, block: &str) -> Result<Vec<SourceChild<'a>>, ParameterError> {
-        let children = Self::children(self, block)?;
-        Ok(children
+        let child = |(index, label)| {
+            let parameters = Box::new(Self { prefix: format!("{block}[{index}].") });
+            SourceChild { label, parameters }
+        };
+        Ok(wit::children(&[&self.prefix, block].concat())?
             .into_iter()
-            .map(|wit::Child { label, parameters }| SourceChild {
-                label,
-                parameters: Box::new(parameters),
-            })
+            .enumerate()
+            .map(child)
             .collect())
     }
 }
@@ -75,6 +84,11 @@ impl<'a> Parameters<'a> {
     /// Creates a reader for the attributes of the resource `id`.
     pub fn new(id: &'a ResourceId, source: &'a dyn Source) -> Self {
         Self { id, source, position: None }
+    }
+
+    /// Creates a reader for the declaration that the host shows to the current call.
+    pub fn from_host(id: &'a ResourceId) -> Self {
+        Self::new(id, &DECLARATION)
     }
 
     /// Returns the address of the resource.

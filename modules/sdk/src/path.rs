@@ -48,9 +48,23 @@ impl PathError {
 }
 
 /// An absolute path in normal form.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[serde(transparent)]
 pub struct AbsolutePath(pub String);
+
+impl std::ops::Deref for AbsolutePath {
+    type Target = String;
+
+    fn deref(&self) -> &String {
+        &self.0
+    }
+}
+
+impl std::fmt::Display for AbsolutePath {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
+}
 
 impl AttributeType for AbsolutePath {
     fn attribute_type() -> Type {

@@ -4,7 +4,8 @@ use crate::bindings::exports::runtime::module::definition::Program;
 pub use crate::bindings::runtime::host::processes::{
     Command, Finished, Status, Text, on_undo, pause, query, run,
 };
-use crate::{Diagnostic, NodeResult, Progress, Sensitive};
+use crate::path::AbsolutePath;
+use crate::{AttributeType, Diagnostic, NodeResult, Progress, Type, Value};
 
 /// Default limit for the output that the host keeps, in bytes per stream.
 pub const OUTPUT_LIMIT: u32 = 64 * 1024;
@@ -33,6 +34,9 @@ impl Command {
             timeout_ms: None,
             withhold: false,
             sockets: Vec::new(),
+            confined: false,
+            more: Vec::new(),
+            writes: Vec::new(),
         }
     }
 
@@ -53,27 +57,26 @@ impl Command {
 
 impl Program {
     /// Describes `command` for policy. `changes` is true if it runs with [`run`], and false for
-    /// [`query`]. A definition does not know numeric ids, so `user` and `group` are set separately.
+    /// [`query`].
     pub fn new(changes: bool, command: &Command) -> Self {
-        let known = |text: &Text| match text {
-            Text::Plain(text) => Some(text.clone()),
-            Text::Secret(_) => None,
-        };
         Self {
             changes,
             line: std::iter::once(Some(command.program.clone()))
-                .chain(command.arguments.iter().map(known))
+                .chain(command.arguments.iter().map(Text::to_plain))
                 .collect(),
             environment: command
                 .environment
                 .iter()
-                .map(|(name, value)| (name.clone(), known(value)))
+                .map(|(name, value)| (name.clone(), value.to_plain()))
                 .collect(),
             directory: command.directory.clone(),
-            user: None,
-            group: None,
+            user: command.user.clone(),
+            group: command.group.clone(),
+            confined: command.confined,
+            writes: command.writes.clone(),
             stdin: command.stdin.is_some(),
             open_umask: command.umask.is_some_and(|umask| umask & 0o002 == 0),
+            more: Vec::new(),
         }
     }
 }
@@ -93,18 +96,64 @@ impl Progress {
     }
 }
 
-impl From<&str> for Text {
-    fn from(text: &str) -> Self {
-        Self::Plain(text.to_owned())
+/// Server that a query may connect to: the absolute path of a local socket or of a directory of
+/// sockets, or `tcp:HOST:PORT`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Server(pub String);
+
+impl Server {
+    /// Checks that a value of `attribute` is `tcp:HOST:PORT`.
+    pub fn check_tcp(attribute: &str, server: &str) -> Result<(), Diagnostic> {
+        Self::check(attribute, if server.starts_with("tcp:") { server } else { "tcp:" })
+    }
+
+    /// Checks the value of `attribute`.
+    pub fn check(attribute: &str, server: &str) -> Result<(), Diagnostic> {
+        let Some(address) = server.strip_prefix("tcp:") else {
+            return crate::path::check(server).map_err(|error| error.at(attribute));
+        };
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte);
+        let is_address = address.rsplit_once(':').is_some_and(|(host, port)| {
+            (1..=253).contains(&host.len())
+                && host.bytes().all(is_allowed)
+                && port.parse::<u16>().is_ok()
+        });
+        let message = format!("a TCP server in `{attribute}` must have the form `tcp:HOST:PORT`");
+        is_address.then_some(()).ok_or_else(|| Diagnostic::at(attribute, message))
     }
 }
 
-impl From<&Sensitive<String>> for Text {
-    fn from(text: &Sensitive<String>) -> Self {
-        match text {
-            Sensitive::Plain(text) => Self::Plain(text.clone()),
-            Sensitive::Slot(slot) => Self::Secret(slot.clone()),
+/// Returns the server of a URL as `tcp:HOST:PORT`. Knows `http`, `https`, `git`, `ssh`, and
+/// `USER@HOST:PATH`. `None` for others, and for one with a password or a token.
+pub fn server_of_url(url: &str) -> Option<String> {
+    let (authority, port) = match url.split_once("://") {
+        Some((scheme, rest)) => {
+            let ports = [("http", 80), ("https", 443), ("git", 9418), ("ssh", 22)];
+            (rest.split('/').next()?, ports.into_iter().find(|(name, _)| *name == scheme)?.1)
         }
+        None => (url.split_once(':').filter(|(host, _)| !host.contains('/'))?.0, 22),
+    };
+    let host = match authority.rsplit_once('@') {
+        Some((user, _)) if port != 22 || user.contains(':') => return None,
+        Some((_, host)) => host,
+        None => authority,
+    };
+    let has_port = host.contains(':') && !host.ends_with(']');
+    let server = if has_port { format!("tcp:{host}") } else { format!("tcp:{host}:{port}") };
+    Server::check("url", &server).is_ok().then_some(server)
+}
+
+impl AttributeType for Server {
+    fn attribute_type() -> Type {
+        Type::String
+    }
+
+    fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
+        if !value.as_str().is_some_and(|text| text.starts_with("tcp:")) {
+            return AbsolutePath::from_value(attribute, value).map(|path| Self(path.0));
+        }
+        let server = String::from_value(attribute, value)?;
+        Self::check(attribute, &server).map(|()| Self(server))
     }
 }
 
@@ -133,13 +182,14 @@ impl Finished {
         let text = String::from_utf8_lossy(bytes);
         let text = text.trim();
         let start = text.ceil_char_boundary(text.len().saturating_sub(limit));
-        (!text.is_empty()).then(|| text[start..].to_owned())
+        (!text.is_empty()).then(|| text[start..].replace('\t', " "))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Sensitive;
 
     #[test]
     fn command_passes_secrets_as_slots() {
@@ -147,9 +197,9 @@ mod tests {
         let command = Command::new("/bin/x").argument("-p").argument(&slot).variable("A", "b");
         assert_eq!(
             command.arguments,
-            [Text::Plain("-p".into()), Text::Secret("exec.a/command/1".into())]
+            [Text::from("-p"), Text::empty().secret("exec.a/command/1", crate::Encoding::Raw)]
         );
-        assert_eq!(command.environment, [("A".to_owned(), Text::Plain("b".into()))]);
+        assert_eq!(command.environment, [("A".to_owned(), Text::from("b"))]);
     }
 
     #[test]
@@ -162,6 +212,7 @@ mod tests {
             withheld: false,
             left_processes: false,
             blocked: Vec::new(),
+            more: Vec::new(),
         };
         assert_eq!(finished("out\n", "no\n").last_words(10).as_deref(), Some("no"));
         assert_eq!(finished("out\n", "").last_words(2).as_deref(), Some("ut"));

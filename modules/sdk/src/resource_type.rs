@@ -2,11 +2,10 @@
 
 use serde_json::Value;
 
-use crate::bindings::exports::runtime::module::lifecycle::Conflict;
 use crate::node::{NodeResult, not_supported};
 use crate::{
-    Action, Change, Context, Definition, InterruptedOperation, Outcome, PlannedObject, Prior,
-    ResourceId, Safety, Validation,
+    Action, Change, Conflict, Context, Definition, InterruptedOperation, Outcome, PlannedObject,
+    Prior, ResourceId, Safety, Validation,
 };
 
 /// A resource type that plans its own work, applies it and verifies the result.

@@ -108,6 +108,7 @@ impl Rules {
             configuration: self.configuration,
             drift: names(self.drift),
             stable_id: self.stable_id,
+            more: Vec::new(),
         }
     }
 

@@ -63,7 +63,8 @@ pub fn recover(
         OperationReason::Converge => WitOperationReason::Converge,
         OperationReason::Refresh => WitOperationReason::Refresh,
     };
-    let operation = Interrupted { staging_name: operation.staging_name.clone(), reason };
+    let operation =
+        Interrupted { staging_name: operation.staging_name.clone(), reason, more: Vec::new() };
     providers::recover(&json::canonical(desired)?, &operation).map_err(to_lifecycle_error)
 }
 
@@ -75,22 +76,27 @@ fn observation<O: DeserializeOwned>(answer: Result<String, ProviderError>) -> No
 }
 
 fn outcome(answer: Result<WitOutcome, ProviderError>) -> NodeResult<Outcome> {
-    let WitOutcome { executed, handled_refresh, output } = answer.map_err(to_lifecycle_error)?;
+    let WitOutcome { executed, handled_refresh, output, .. } =
+        answer.map_err(to_lifecycle_error)?;
     Ok(Outcome { executed, handled_refresh, output, ..Outcome::changed() })
 }
 
 /// Converts the provider's error to one of the type.
 fn to_lifecycle_error(error: ProviderError) -> LifecycleError {
-    let diagnostic =
-        |Complaint { attribute, message, hint }: Complaint| Diagnostic { attribute, message, hint };
-    let failure = |WitFailure { effect_class, complaint }: WitFailure| {
+    let diagnostic = |Complaint { attribute, message, hint, .. }: Complaint| Diagnostic {
+        attribute,
+        message,
+        hint,
+        more: Vec::new(),
+    };
+    let failure = |WitFailure { effect_class, complaint, .. }: WitFailure| {
         let effect_class = match effect_class {
             WitEffectClass::BeforeChange => EffectClass::BeforeChange,
             WitEffectClass::PartialChange => EffectClass::PartialChange,
             WitEffectClass::UnknownOutcome => EffectClass::UnknownOutcome,
             WitEffectClass::PartialChangeUnknown => EffectClass::PartialChangeUnknown,
         };
-        Failure { effect_class, diagnostic: diagnostic(complaint) }
+        Failure { effect_class, diagnostic: diagnostic(complaint), more: Vec::new() }
     };
     match error {
         ProviderError::Denied(denied) => LifecycleError::Denied(failure(denied)),
@@ -102,19 +108,20 @@ fn to_lifecycle_error(error: ProviderError) -> LifecycleError {
 
 /// Converts an error of a provider's function to one that its type can receive.
 pub(crate) fn to_provider_error(error: LifecycleError) -> ProviderError {
-    let complaint = |Diagnostic { attribute, message, hint }: Diagnostic| Complaint {
+    let complaint = |Diagnostic { attribute, message, hint, .. }: Diagnostic| Complaint {
         attribute,
         message,
         hint,
+        more: Vec::new(),
     };
-    let failure = |Failure { effect_class, diagnostic }: Failure| {
+    let failure = |Failure { effect_class, diagnostic, .. }: Failure| {
         let effect_class = match effect_class {
             EffectClass::BeforeChange => WitEffectClass::BeforeChange,
             EffectClass::PartialChange => WitEffectClass::PartialChange,
             EffectClass::UnknownOutcome => WitEffectClass::UnknownOutcome,
             EffectClass::PartialChangeUnknown => WitEffectClass::PartialChangeUnknown,
         };
-        WitFailure { effect_class, complaint: complaint(diagnostic) }
+        WitFailure { effect_class, complaint: complaint(diagnostic), more: Vec::new() }
     };
     match error {
         LifecycleError::Denied(denied) => ProviderError::Denied(failure(denied)),
@@ -136,8 +143,10 @@ mod tests {
             attribute: Some("version".into()),
             message: "no".into(),
             hint: Some("do".into()),
+            more: Vec::new(),
         };
-        let failure = |effect_class| Failure { effect_class, diagnostic: diagnostic() };
+        let failure =
+            |effect_class| Failure { effect_class, diagnostic: diagnostic(), more: Vec::new() };
         for error in [
             LifecycleError::Denied(failure(EffectClass::BeforeChange)),
             LifecycleError::Failed(failure(EffectClass::PartialChange)),

@@ -13,10 +13,10 @@ use crate::node::unchanged;
 use crate::readers::{self, Reader};
 use crate::values::{secret_slot, secrets_in};
 use crate::{
-    Action, Capability, Catalog, Change, Context, Definition, DefinitionError, DefinitionResult,
-    Diagnostic, Edge, Effect, Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult,
-    Outcome, Ownership, Peer, PlannedKind, PlannedObject, Progress, ResourceId, Semantics,
-    StateType, Validation, ValidationProgram, Value, json, path,
+    Action, Capability, Catalog, Change, Context, Definition, DefinitionResult, Diagnostic, Edge,
+    Effect, Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Ownership,
+    Peer, PlannedKind, PlannedObject, Progress, ResourceId, Semantics, StateType, Validation,
+    ValidationProgram, Value, json, path,
 };
 
 /// Maximum size of the file, in bytes.
@@ -70,7 +70,8 @@ pub trait TextFileType: Definition {
 }
 
 /// Keeps the attributes of an existing file. A new one has mode 0644.
-pub const UNCHANGED: Attributes = Attributes { owner: None, group: None, mode: None };
+pub const UNCHANGED: Attributes =
+    Attributes { owner: None, group: None, mode: None, more: Vec::new() };
 
 /// The file of a [`TextFileType`]: the attributes that all these types have.
 #[derive(Debug, Clone, Copy)]
@@ -222,7 +223,7 @@ impl TextFile<'_> {
             return Err(progress
                 .failed(error.hint("replace it with a copy, or the others with symbolic links")));
         }
-        let staged = object.stage(&content(&text), attributes);
+        let staged = object.stage(&content(&text), &attributes);
         let staged = progress.harmless(&format!("write `{path}`"), staged)?;
         if self.read()?.unwrap_or_default() != before {
             return Err(progress.failed(
@@ -344,8 +345,11 @@ impl<T: TextFileType> StateType for T {
     fn read(desired: &T::Desired, _context: &Context) -> NodeResult<TextState> {
         let revealed = reveal(desired)?;
         let (desired, has_secret) = (revealed.as_ref().unwrap_or(desired), revealed.is_some());
-        if has_secret && let Err(DefinitionError::Invalid(error)) = T::validate(desired) {
-            return Err(unchanged(error));
+        if has_secret
+            && let Err(error) = T::validate(desired)
+            && let Some(diagnostic) = error.diagnostic()
+        {
+            return Err(unchanged(diagnostic.clone()));
         }
         let (file, ownership) = (T::file(desired), T::ownership(desired));
         let (text, path) = (file.read()?, file.path);
@@ -430,6 +434,7 @@ impl<T: TextFileType> StateType for T {
             owner: None,
             group: None,
             mode,
+            more: Vec::new(),
         };
         state.edited.iter().map(object).collect()
     }
@@ -449,7 +454,7 @@ impl<T: TextFileType> StateType for T {
                     progress.harmless("open the file", Object::open(file.path.as_bytes()))?;
                 progress.harmless("look at the file", object.observe(Detail::empty()))?;
                 progress
-                    .stepwise("set owner, group and mode", object.set_attributes(attributes))?;
+                    .stepwise("set owner, group and mode", object.set_attributes(&attributes))?;
             }
         }
         Ok(Outcome::changed())

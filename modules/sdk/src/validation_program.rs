@@ -33,7 +33,7 @@ impl ValidationProgram {
 
     /// Returns the program as the host runs it for a change of the file at `path`.
     pub fn validation(&self, path: &str) -> Validation {
-        Validation { attribute: "validate".into(), command: self.command(path) }
+        Validation { attribute: "validate".into(), command: self.command(path), more: Vec::new() }
     }
 
     /// Returns the program for the semantics of a desired state.

@@ -16,8 +16,8 @@ use attributes::Attributes;
 use runtime_sdk::{
     Action, Capability, Catalog, CheckResult, Claim, Compiled, Context, Definition,
     DefinitionResult, Edge, EffectClass, Footprint, InterruptedOperation, Needed, NodeResult,
-    Outcome, Parameters, Reading, ResourceId, ResourceType, Safety, Semantics, TestedState, Value,
-    Verification, selected_provider,
+    Outcome, Parameters, Reading, ResourceId, ResourceType, Safety, Semantics, Value, Verification,
+    selected_provider,
 };
 use service_provider::{
     DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, ServiceStep, steps,
@@ -61,15 +61,6 @@ impl Definition for Service {
         Ok(semantics)
     }
 
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { name, ensure, enabled, masked, on_refresh, reload_on, daemon_reload } =
-            desired;
-        TestedState::new(&serde_json::json!({
-            "name": name, "ensure": ensure, "enabled": enabled, "masked": masked, "on_refresh": on_refresh,
-            "reload_on": reload_on, "daemon_reload": daemon_reload,
-        }))
-    }
-
     fn relationships(
         id: &ResourceId,
         desired: Option<&Desired>,
@@ -91,7 +82,11 @@ impl ResourceType for Service {
     /// one of them.
     fn inspect(desired: &Desired, _context: &Context) -> NodeResult<Safety> {
         let identity: Identity = selected_provider::inspect(desired)?;
-        Ok(Safety { claims: claims(desired, identity), affected_paths: Vec::new() })
+        Ok(Safety {
+            claims: claims(desired, identity),
+            affected_paths: Vec::new(),
+            more: Vec::new(),
+        })
     }
 
     fn check(desired: &Desired, _context: &Context) -> NodeResult<CheckResult<Observation>> {
@@ -160,6 +155,7 @@ fn claims(desired: &Desired, identity: Identity) -> Vec<Claim> {
             domain: "unit".into(),
             key: name.into_bytes(),
             qualifier: String::new(),
+            more: Vec::new(),
         })
         .collect()
 }

@@ -61,7 +61,7 @@ fn omitted_attributes_are_ignored() {
 #[test]
 fn on_refresh_requires_running_service() {
     let refusal = |declaration: Declaration| match compile::<Service>(&declaration, any_digest) {
-        Err(DefinitionError::Invalid(diagnostic)) => diagnostic.attribute,
+        Err(DefinitionError::Invalid(mut all)) => all.remove(0).attribute,
         other => panic!("{other:?}"),
     };
     for declaration in

@@ -305,6 +305,7 @@ mod tests {
         openrc::Service {
             state,
             runlevels: runlevels.iter().map(|name| (*name).to_owned()).collect(),
+            more: Vec::new(),
         }
     }
 

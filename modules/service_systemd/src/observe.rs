@@ -133,6 +133,7 @@ mod tests {
             active_ms: None,
             signals_readiness: true,
             restarts: 0,
+            more: Vec::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Desired state of the values.
 
 use runtime_sdk::assignments::Dialect;
+use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::Reader;
 use runtime_sdk::values::{masked, secret_slot};
 use runtime_sdk::{
@@ -14,29 +15,49 @@ use crate::Format;
 /// Maximum depth of nested values.
 const MAX_DEPTH: usize = 16;
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
 #[serde(deny_unknown_fields)]
 pub struct Desired {
-    pub path: String,
-    pub create: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub owner: Option<Principal>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub group: Option<Principal>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub mode: Option<Mode>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub validate: Option<ValidationProgram>,
-    /// Declared format. `None` if it follows from the path.
+    /// Absolute path of the file.
+    #[attribute(identity, exported)]
+    pub path: AbsolutePath,
+    /// Values by name. An object is a section, or contains nested values. A list sets a name
+    /// several times in files with lines, and the declared values replace all that the name has.
+    /// `null` removes a value from this file. One that you drop from `values` stays in the file,
+    /// unless a run has added it and `removed` is `"delete"`. Each text may be sensitive.
+    #[attribute(identity)]
+    pub values: Settings,
+    /// `absent` removes all values that `values` names.
+    #[attribute(ensure, identity, exported)]
+    pub ensure: Presence,
+    /// Format of the file. If omitted, it follows from the name of the file.
+    #[attribute(identity)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
-    pub values: Settings,
-    pub ensure: Presence,
+    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
+    /// others, which may create it, and then fails.
+    #[attribute(default = false)]
+    pub create: bool,
+    /// Owner of the file: a user name or a numeric id. If omitted, it stays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Principal>,
+    /// Group of the file: a name or a numeric id. If omitted, it stays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<Principal>,
+    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
+    /// value gets 0600.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
+    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
+    /// the path of the file. Files of sshd, sudo and apt have a default.
+    #[attribute(identity)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validate: Option<ValidationProgram>,
 }
 
 impl Desired {
     /// Returns the format of the file.
-    pub fn format(&self) -> Result<Format, Diagnostic> {
+    pub fn file_format(&self) -> Result<Format, Diagnostic> {
         let unknown = || {
             Diagnostic::at("format", "the format does not follow from the name of the file")
                 .hint("set `format` to `ini`, `env`, `space`, `json`, `toml` or `yaml`")
@@ -60,7 +81,7 @@ impl Desired {
                     "only one of its lines would count; join the values in one text"
                 }
                 Value::String(text)
-                    if self.path == "/etc/environment"
+                    if *self.path == "/etc/environment"
                         && text.contains(['#', '"', '$', '`', '\\']) =>
                 {
                     "a login reads no `#` and no escapes in this file"
@@ -79,7 +100,7 @@ impl Desired {
 
     /// Returns the dialect of a file with one value a line.
     pub fn dialect(&self) -> Option<Dialect> {
-        match self.format().ok()? {
+        match self.file_format().ok()? {
             Format::Ini => Some(Dialect::of_ini(&self.path)),
             Format::Env => Some(Dialect::Shell),
             // For other programs, `host` is an ordinary name.

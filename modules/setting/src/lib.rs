@@ -13,51 +13,15 @@ mod script;
 
 pub use desired::{Desired, Settings};
 use runtime_sdk::assignments::Assignment;
-use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
     Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic,
-    Edge, Footprint, Mode, Ownership, Parameters, Presence, Principal, ResourceId, Semantics,
-    TestedState, TextFile, TextFileType, ValidationProgram, Value,
+    Edge, Footprint, Ownership, Parameters, Presence, ResourceId, Semantics, TextFile,
+    TextFileType, Value,
 };
 
 pub struct Setting;
 
 runtime_sdk::export_resource_type!(Setting);
-
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
-    /// Absolute path of the file.
-    #[attribute(identity, exported)]
-    pub path: AbsolutePath,
-    /// Values by name. An object is a section, or contains nested values. A list sets a name
-    /// several times in files with lines, and the declared values replace all that the name has.
-    /// `null` removes a value from this file. One that you drop from `values` stays in the file,
-    /// unless a run has added it and `removed` is `"delete"`. Each text may be sensitive.
-    #[attribute(identity)]
-    pub values: Settings,
-    /// `absent` removes all values that `values` names.
-    #[attribute(ensure, identity, exported)]
-    pub ensure: Presence,
-    /// Format of the file. If omitted, it follows from the name of the file.
-    #[attribute(identity)]
-    pub format: Option<Format>,
-    /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the
-    /// others, which may create it, and then fails.
-    #[attribute(default = false)]
-    pub create: bool,
-    /// Owner of the file: a user name or a numeric id. If omitted, it stays.
-    pub owner: Option<Principal>,
-    /// Group of the file: a name or a numeric id. If omitted, it stays.
-    pub group: Option<Principal>,
-    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive
-    /// value gets 0600.
-    pub mode: Option<Mode>,
-    /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for
-    /// the path of the file. Files of sshd, sudo and apt have a default.
-    #[attribute(identity)]
-    pub validate: Option<ValidationProgram>,
-}
 
 /// Format of a configuration file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, AttributeType)]
@@ -105,7 +69,7 @@ impl Definition for Setting {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "Values in a configuration file, or their absence.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -113,43 +77,22 @@ impl Definition for Setting {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let (path, validate) = (Attributes::path(parameters)?, Attributes::validate(parameters)?);
-        Ok(TextFile::footprint(&path.0, validate.as_ref(), Attributes::values(parameters)?.names()))
+        let (path, validate) = (Desired::path(parameters)?, Desired::validate(parameters)?);
+        Ok(TextFile::footprint(&path.0, validate.as_ref(), Desired::values(parameters)?.names()))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let desired = Desired {
-            format: Attributes::format(parameters)?,
-            values: Attributes::values(parameters)?,
-            ensure: Attributes::ensure(parameters)?,
-            path: Attributes::path(parameters)?.0,
-            create: Attributes::create(parameters)?,
-            owner: Attributes::owner(parameters)?,
-            group: Attributes::group(parameters)?,
-            mode: Attributes::mode(parameters)?,
-            validate: Attributes::validate(parameters)?,
-        };
-        Self::validate(&desired)?;
-        Ok(Compiled::new(desired))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.values.check("values")?;
-        desired.format()?;
+        desired.file_format()?;
         desired.check_reader()?;
         desired
             .dialect()
             .map_or(Ok(()), |dialect| lines::check(dialect, &desired.values.masked()))?;
         Self::ownership(desired).semantics(Self::file(desired).semantics(desired.values.names())?)
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { owner, group, mode, path, create, validate, format, values, ensure } =
-            desired;
-        TestedState::new(&serde_json::json!({
-            "owner": owner, "group": group, "mode": mode,
-            "path": path, "values": values, "ensure": ensure, "format": format, "create": create, "validate": validate,
-        }))
     }
 
     fn relationships(
@@ -186,14 +129,14 @@ impl TextFileType for Setting {
         let values = removed.as_ref().unwrap_or(&desired.values);
         match desired.dialect() {
             Some(dialect) => lines::edit(dialect, values, text),
-            None => nested::edit(desired.format()?, values, text),
+            None => nested::edit(desired.file_format()?, values, text),
         }
     }
 
     fn found(desired: &Desired, text: &str) -> Option<Value> {
         let found = match desired.dialect() {
             Some(dialect) => lines::differing_values(dialect, &desired.values, text),
-            None => nested::differing_values(desired.format().ok()?, &desired.values, text),
+            None => nested::differing_values(desired.file_format().ok()?, &desired.values, text),
         };
         found
             .filter(|_| desired.ensure == Presence::Present)
@@ -233,7 +176,7 @@ mod tests {
 
     fn error(declaration: &Declaration) -> String {
         match testing::compile::<Setting>(declaration, testing::any_digest) {
-            Err(runtime_sdk::DefinitionError::Invalid(refusal)) => refusal.message,
+            Err(runtime_sdk::DefinitionError::Invalid(mut all)) => all.remove(0).message,
             other => panic!("{:?}", other.map(|_| ())),
         }
     }

@@ -215,7 +215,7 @@ impl Definition for SshKey {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
         let semantics = key_file(&desired.path).semantics(desired.parts())?;
-        let Footprint { claims, effects, affected_paths } = desired.footprint();
+        let Footprint { claims, effects, affected_paths, .. } = desired.footprint();
         let semantics = if desired.directory().is_some() && desired.user.0 != "root" {
             semantics.capability("files.chown")
         } else {
@@ -280,8 +280,13 @@ impl StateType for SshKey {
             domain,
             key,
             qualifier: Option::unwrap_or_default(qualifier),
+            more: Vec::new(),
         };
-        Ok(Safety { claims: effects.map(claim).collect(), affected_paths: Vec::new() })
+        Ok(Safety {
+            claims: effects.map(claim).collect(),
+            affected_paths: Vec::new(),
+            more: Vec::new(),
+        })
     }
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<Vec<KeyFile>> {
@@ -463,17 +468,26 @@ fn prepare_new_file(desired: &Desired, progress: &mut Progress) -> NodeResult<Fi
     };
     let user = user.ok_or_else(|| unchanged(missing()))?;
     let Some(directory) = desired.directory() else {
-        return Ok(FileAttributes { owner: None, group: None, mode: Some(0o644) });
+        return Ok(FileAttributes {
+            owner: None,
+            group: None,
+            mode: Some(0o644),
+            more: Vec::new(),
+        });
     };
-    let attributes =
-        |mode| FileAttributes { owner: Some(user.id), group: Some(user.group), mode: Some(mode) };
+    let attributes = |mode| FileAttributes {
+        owner: Some(user.id),
+        group: Some(user.group),
+        mode: Some(mode),
+        more: Vec::new(),
+    };
     let object =
         progress.harmless(&format!("open `{directory}`"), Object::open(directory.as_bytes()))?;
     if progress
         .harmless(&format!("look at `{directory}`"), object.observe(Detail::empty()))?
         .is_none()
     {
-        let result = object.make_directory(attributes(0o700));
+        let result = object.make_directory(&attributes(0o700));
         if result == Err(HostError::NotFound) {
             let error = Diagnostic::at("user", "the user has no home directory");
             return Err(unchanged(

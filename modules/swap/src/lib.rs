@@ -368,20 +368,27 @@ impl StateType for Swap {
         let object = progress.harmless("open the file", Object::open(desired.path.as_bytes()))?;
         let exists =
             progress.harmless("look at the file", object.observe(Detail::empty()))?.is_some();
-        let private = FileAttributes { owner: Some(0), group: Some(0), mode: Some(SWAP_FILE_MODE) };
+        let private = FileAttributes {
+            owner: Some(0),
+            group: Some(0),
+            mode: Some(SWAP_FILE_MODE),
+            more: Vec::new(),
+        };
         if bytes.is_none() {
             write_table(&mut progress)?;
             exists.then(|| progress.whole("remove the file", object.remove(false))).transpose()?;
             return Ok(Outcome::changed());
         }
         if !is_right {
-            let staged = progress
-                .harmless("create the file", object.stage(&Content::Inline(Vec::new()), private))?;
+            let staged = progress.harmless(
+                "create the file",
+                object.stage(&Content::Inline(Vec::new()), &private),
+            )?;
             progress.whole("create the file", staged.commit())?;
             progress.run("allocate the file", &commands.allocate)?;
             progress.run("format the file", &commands.format)?;
         } else if !state.is_private {
-            progress.stepwise("close the file to others", object.set_attributes(private))?;
+            progress.stepwise("close the file to others", object.set_attributes(&private))?;
         }
         if state.is_live && !(state.is_on && is_right) {
             progress.run("turn the swap file on", &commands.on)?;

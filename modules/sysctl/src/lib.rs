@@ -9,7 +9,7 @@ use runtime_sdk::{
     Action, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionResult,
     Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _, HostError,
     InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
-    Semantics, StateType, TestedState, Type, Value, kernel, owned_files,
+    Semantics, StateType, Type, Value, kernel, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -19,24 +19,6 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Sysctl;
 
 runtime_sdk::export_resource_type!(Sysctl);
-
-/// Attributes of a declaration. Each is read only on demand.
-#[derive(runtime_sdk::Attributes)]
-pub struct Attributes {
-    /// Name of the file in `/etc/sysctl.d`, without `.conf`. The system reads the files in the
-    /// order of their names.
-    #[attribute(identity, exported)]
-    pub name: FileName,
-    /// Values by name, such as `{ "net.ipv4.ip_forward" = 1 }`.
-    #[attribute(identity)]
-    pub values: Values,
-    /// `absent` removes the file. The running kernel keeps its values.
-    #[attribute(ensure, identity, exported)]
-    pub ensure: Presence,
-    /// If false, only the file is written, for the next boot.
-    #[attribute(default = true)]
-    pub live: bool,
-}
 
 /// Values by parameter. Spaces between the numbers of a value are single.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,12 +92,21 @@ fn single_spaced(text: &str) -> String {
 }
 
 /// Desired state of the parameters.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, runtime_sdk::Attributes)]
 #[serde(deny_unknown_fields)]
 pub struct Desired {
+    /// Name of the file in `/etc/sysctl.d`, without `.conf`. The system reads the files in the
+    /// order of their names.
+    #[attribute(identity, exported)]
     pub name: FileName,
+    /// Values by name, such as `{ "net.ipv4.ip_forward" = 1 }`.
+    #[attribute(identity)]
     pub values: Values,
+    /// `absent` removes the file. The running kernel keeps its values.
+    #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
+    /// If false, only the file is written, for the next boot.
+    #[attribute(default = true)]
     pub live: bool,
 }
 
@@ -212,7 +203,7 @@ impl Definition for Sysctl {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "Kernel parameters, in the running kernel and after a reboot.";
 
-    type Attributes = Attributes;
+    type Attributes = Desired;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -231,19 +222,14 @@ impl Definition for Sysctl {
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
         Ok(footprint(
-            &Attributes::name(parameters)?,
-            &Attributes::values(parameters)?,
-            Attributes::ensure(parameters)?,
+            &Desired::name(parameters)?,
+            &Desired::values(parameters)?,
+            Desired::ensure(parameters)?,
         ))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        Ok(Compiled::new(Desired {
-            name: Attributes::name(parameters)?,
-            values: Attributes::values(parameters)?,
-            ensure: Attributes::ensure(parameters)?,
-            live: Attributes::live(parameters)?,
-        }))
+        Compiled::from_attributes::<Self>(parameters)
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -253,13 +239,6 @@ impl Definition for Sysctl {
             Semantics::new(footprint(&desired.name, &desired.values, desired.ensure), TIMEOUT);
         let capabilities = ["files.read", "files.write", "kernel.read", "kernel.write"];
         Ok(capabilities.into_iter().fold(semantics, Semantics::capability))
-    }
-
-    fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { name, values, ensure, live } = desired;
-        TestedState::new(
-            &serde_json::json!({ "name": name, "values": values, "ensure": ensure, "live": live }),
-        )
     }
 }
 

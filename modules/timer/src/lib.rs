@@ -357,6 +357,7 @@ impl StateType for Timer {
             owner: None,
             group: None,
             mode: Some(0o644),
+            more: Vec::new(),
         };
         desired.job.iter().map(object).collect()
     }
@@ -369,7 +370,11 @@ impl StateType for Timer {
             .map(str::to_owned)
             .chain([path])
             .collect();
-        state.verifies.then(|| Validation { attribute: "service_options".into(), command })
+        state.verifies.then(|| Validation {
+            attribute: "service_options".into(),
+            command,
+            more: Vec::new(),
+        })
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {

@@ -188,6 +188,7 @@ impl Desired {
             include: Vec::new(),
             owner,
             group,
+            more: Vec::new(),
         })
     }
 

@@ -241,6 +241,7 @@ impl StateType for Tree {
             owner: state.owner,
             group: state.group,
             mode,
+            more: Vec::new(),
         };
         let top =
             (!state.exists).then(|| object(desired.path.clone(), PlannedKind::Directory, None));
@@ -276,7 +277,7 @@ impl StateType for Tree {
             for path in [desired.path.clone()].into_iter().chain(inner) {
                 owned_files::make_directory(
                     &path,
-                    FileAttributes { owner, group, mode: None },
+                    FileAttributes { owner, group, mode: None, more: Vec::new() },
                     &mut progress,
                 )?;
             }
@@ -299,11 +300,11 @@ impl StateType for Tree {
             } else {
                 0o644
             }));
-            let attributes = FileAttributes { owner, group, mode };
+            let attributes = FileAttributes { owner, group, mode, more: Vec::new() };
             let path = desired.absolute_path(name);
             let object = open(&path, &mut progress)?;
             let staged = progress
-                .harmless(&format!("write `{path}`"), object.stage(&content(text), attributes))?;
+                .harmless(&format!("write `{path}`"), object.stage(&content(text), &attributes))?;
             progress.whole(&format!("replace `{path}`"), staged.commit())?;
         }
         for name in &state.obsolete {

@@ -58,7 +58,7 @@ impl Ages {
 
 impl From<PasswordAges> for Ages {
     fn from(ages: PasswordAges) -> Self {
-        let PasswordAges { minimum, maximum, warning, inactive } = ages;
+        let PasswordAges { minimum, maximum, warning, inactive, .. } = ages;
         Self { minimum, maximum, warning, inactive }
     }
 }
@@ -66,6 +66,6 @@ impl From<PasswordAges> for Ages {
 impl From<Ages> for PasswordAges {
     fn from(ages: Ages) -> Self {
         let Ages { minimum, maximum, warning, inactive } = ages;
-        Self { minimum, maximum, warning, inactive }
+        Self { minimum, maximum, warning, inactive, more: Vec::new() }
     }
 }

@@ -162,7 +162,7 @@ mod tests {
         match testing::compile::<User>(declaration, testing::any_digest)
             .expect_err("the declaration is refused")
         {
-            DefinitionError::Invalid(diagnostic) => diagnostic,
+            DefinitionError::Invalid(mut all) => all.remove(0),
             other => panic!("{other:?}"),
         }
     }

@@ -45,6 +45,7 @@ impl Identity<'_> {
             domain: "group".into(),
             key: group.0.clone().into(),
             qualifier: format!("member:{}", self.name.0),
+            more: Vec::new(),
         };
         footprint.claims.extend(self.groups.iter().map(membership));
         let Some(Home(home)) = self.home.filter(|_| self.manage_home) else { return footprint };

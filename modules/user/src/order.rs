@@ -141,7 +141,7 @@ mod tests {
                 .iter()
                 .map(|edge| format!("{} < {}", edge.prerequisite, edge.dependent))
                 .collect()),
-            Err(DefinitionError::Invalid(diagnostic)) => Err(diagnostic.message),
+            Err(DefinitionError::Invalid(mut all)) => Err(all.remove(0).message),
             Err(other) => panic!("{other:?}"),
         }
     }

@@ -88,6 +88,7 @@ impl From<accounts::User> for ObservedUser {
             home,
             shell,
             local,
+            ..
         } = user;
         Self {
             uid: id,
@@ -199,7 +200,7 @@ fn login_state(login: accounts::Login) -> LoginState {
 /// Returns the home directory if the user's id or primary group is about to change: the account
 /// tool then changes the owner of the files in it.
 pub fn safety(desired: &Desired) -> NodeResult<Safety> {
-    let mut safety = Safety { claims: Vec::new(), affected_paths: Vec::new() };
+    let mut safety = Safety { claims: Vec::new(), affected_paths: Vec::new(), more: Vec::new() };
     if desired.ensure == Presence::Absent || desired.uid.is_none() && desired.group.is_none() {
         return Ok(safety);
     }
@@ -233,6 +234,7 @@ pub fn conflicts(group: &[(ResourceId, Desired)]) -> NodeResult<Vec<Conflict>> {
     let conflict = |(uid, resources)| Conflict {
         resources,
         message: format!("more than one user has the id {uid}"),
+        more: Vec::new(),
     };
     Ok(shared.map(conflict).collect())
 }

@@ -13,7 +13,7 @@ use super::exit::Exit;
 use super::scaffold::ScaffoldError;
 
 /// Maximum size of a component file, in bytes. Bundles have the same limit.
-pub(super) const MAX_COMPONENT_BYTES: u64 = 16 << 20;
+pub(super) const MAX_COMPONENT_BYTES: u64 = 64 << 20;
 
 /// Reason why a command returned no result.
 #[derive(Debug, thiserror::Error)]

@@ -32,8 +32,9 @@ pub(super) fn start(options: OutputOptions, environment: &Environment) -> Result
         (None, 1) => LevelFilter::INFO,
         (None, _) => LevelFilter::DEBUG,
     };
-    // The report already has the messages of modules.
-    let targets = LOG_TARGETS.into_iter().filter(|target| *target != "guest" || format.is_some());
+    // The report has the messages of modules, except those for debugging.
+    let has_guests = format.is_some() || level == LevelFilter::DEBUG;
+    let targets = LOG_TARGETS.into_iter().filter(|target| *target != "guest" || has_guests);
     let log = tracing_subscriber::registry()
         .with(Targets::new().with_targets(targets.map(|target| (target, level))));
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);

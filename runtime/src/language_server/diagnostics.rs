@@ -23,7 +23,7 @@ use super::documents::{Documents, manifest_of, uri_of};
 pub(super) fn of(
     path: &Path,
     documents: &mut Documents,
-    drafts: &DraftChecker,
+    drafts: &mut DraftChecker,
 ) -> Vec<Notification> {
     let manifest = manifest_of(path);
     let directory =
@@ -54,14 +54,14 @@ pub(super) fn of(
 }
 
 /// Blocks that only a policy has.
-const POLICY_BLOCKS: [&str; 6] = ["module", "secret", "provider", "health", "builtins", "deny"];
+const POLICY_BLOCKS: [&str; 5] = ["secret", "provider", "health", "builtins", "deny"];
 
 /// Returns the errors in a file. The kind of the file follows from its name and content.
 fn check(
     path: &Path,
     manifest: &Path,
     documents: &Documents,
-    drafts: &DraftChecker,
+    drafts: &mut DraftChecker,
 ) -> Diagnostics {
     let (name, text) = (
         path.file_name().unwrap_or_default().to_string_lossy(),
@@ -77,12 +77,15 @@ fn check(
         Ok((body, _)) => body,
         Err(errors) => return errors,
     };
-    let is_of_policy = body.blocks().any(|block| POLICY_BLOCKS.contains(&block.ident.as_str()));
+    let is_of_policy = body.blocks().any(|block| {
+        POLICY_BLOCKS.contains(&block.ident.as_str())
+            || (block.has_ident("module") && !block.body.has_attribute(manifest::SOURCE_ATTRIBUTE))
+    });
     let has_variables = body.blocks().next().is_none();
     if !name.ends_with(".hcl") || is_of_policy || has_variables {
         return Diagnostics::default();
     }
-    let check = |manifest: &Path| {
+    let mut check = |manifest: &Path| {
         let checked = drafts.check(manifest, documents.open());
         checked.unwrap_or_else(|error| Diagnostics {
             list: vec![Diagnostic::general(error.to_string())],

@@ -33,7 +33,7 @@ static ENGINE: LazyLock<Engine> = LazyLock::new(testkit::code_cache::engine);
 const JUNK: &[u8] = b"\0asm\x0d\0\x01\0junk";
 
 fn file_component() -> &'static [u8] {
-    builtins::ALL.iter().find(|builtin| builtin.name == "file").unwrap().bytes
+    builtins::ALL.iter().find(|builtin| builtin.name == "file").unwrap().bytes()
 }
 
 struct FakeAttributes(BTreeMap<&'static str, Json>);
@@ -353,7 +353,7 @@ fn admit_rejects_renamed_component() {
 }
 
 #[test]
-fn admit_rejects_reserved_name() {
+fn admit_rejects_other_module_with_builtin_name() {
     let error = admit_with(&renamed("file", JUNK), JUNK, &Policy::without_file(builtins::ALL))
         .err()
         .unwrap();
@@ -410,9 +410,12 @@ fn builtin_modules_respect_policy() {
         builtins.modules.len() + builtins.providers.values().map(BTreeMap::len).sum::<usize>()
     };
     let modules = builtin_modules(&Policy::without_file(builtins::ALL), &ENGINE).unwrap();
-    assert_eq!(count(&modules), builtins::ALL.0.len());
+    assert_eq!(count(&modules), builtins::ALL.iter().count());
     let denied = runtime_policy::parse("deny { modules = [\"file\"] }", builtins::ALL).unwrap();
-    assert_eq!(count(&builtin_modules(&denied, &ENGINE).unwrap()), builtins::ALL.0.len() - 1);
+    assert_eq!(
+        count(&builtin_modules(&denied, &ENGINE).unwrap()),
+        builtins::ALL.iter().count() - 1
+    );
 }
 
 /// Selects a built-in provider for each real distribution, from the facts of its os-release file.

@@ -78,7 +78,9 @@ fn ensure_builtins_layer() -> PathBuf {
             Engine::new(EngineOptions { cache: Some(directory()), ..EngineOptions::default() })
                 .expect("it starts");
         for builtin in builtins::ALL.0 {
-            engine.load_any(builtin.bytes).expect("a built-in component compiles");
+            // The interpreter of declared types is compiled, but does not load without a text.
+            let loaded = engine.load_any(builtin.bytes());
+            assert!(loaded.is_ok() || Some(builtin) == builtins::ALL.interpreter(), "{loaded:?}");
             link_into(&node_cache, &files_of(builtin));
         }
         fs::rename(partial.path().join("root"), &layer).expect("a directory can be renamed");

@@ -138,6 +138,35 @@ pub const BUCKET: &[u8] = named("bucket");
 /// A provider for `package` that attempts more than its permissions allow.
 pub const PACKAGE_ROGUE: &[u8] = named("package_rogue");
 
+/// The example of the trait `Simple`.
+pub const EXAMPLE_ROLE: &[u8] = named("example_role");
+
+/// A guest that calls servers and programs as its declaration says.
+pub const ERRAND: &[u8] = named("errand");
+
+/// A simple type whose resources share a file.
+pub const LISTED_NAME: &[u8] = named("listed_name");
+
+/// Returns a component in which a text of the same length replaces each `old`.
+pub fn renamed(component: &[u8], old: &str, new: &str) -> Vec<u8> {
+    let mut bytes = component.to_vec();
+    for (at, text) in component.windows(old.len()).enumerate() {
+        if text == old.as_bytes() {
+            bytes[at..at + old.len()].copy_from_slice(new.as_bytes());
+        }
+    }
+    bytes
+}
+
+/// Returns the `module` row in the output of `module inspect`.
+///
+/// # Panics
+/// If it has none.
+pub fn policy_row(inspected: &str) -> String {
+    let (_, rest) = inspected.split_once("policy row that grants them\n").expect("a row");
+    rest.split_inclusive('\n').take_while(|line| line.starts_with(' ')).collect()
+}
+
 /// Returns the name and the component of every guest.
 pub fn all() -> impl Iterator<Item = (&'static str, &'static [u8])> {
     EMBEDDED.iter().map(|(name, component, _)| (*name, *component))

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ArgumentsPattern, Domain, HostInterface, NamePattern, ProgramInputs};
+use super::{
+    ArgumentsPattern, Domain, HostInterface, HttpTarget, NamePattern, ProgramInputs, RequestPattern,
+};
 
 /// Names under which the kernel has the same parameter.
 const PARAMETER_ALIASES: [[&str; 2]; 2] = [
@@ -22,6 +24,8 @@ pub struct ObjectGrant {
     pub maintenance: BTreeSet<(HostInterface, &'static str)>,
     /// Granted command lines for `query` and `run`, and sockets for `connect`.
     pub commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
+    /// Granted HTTP requests for `read` and `change`.
+    pub requests: BTreeMap<&'static str, Vec<RequestPattern>>,
     /// Allows queries to run unconfined where the node cannot confine them.
     pub unconfined_queries: bool,
     /// Names without any access. They override every grant.
@@ -40,13 +44,17 @@ pub struct ObjectRow {
 }
 
 /// Returns the files that these command lines run. A query runs its program, but reads its
-/// arguments: `nginx -t -c FILE` tests a file that the module writes.
+/// arguments: `nginx -t -c FILE` tests a file that the module writes. So does a confined program
+/// with `writes`, which works on such files.
 pub fn files_run(
     commands: &BTreeMap<&'static str, Vec<ArgumentsPattern>>,
 ) -> impl Iterator<Item = NamePattern> {
-    let run = commands.get("run").into_iter().flatten().flat_map(ArgumentsPattern::files);
-    let others = commands.iter().filter(|(verb, _)| **verb != "run").flat_map(|(_, lines)| lines);
-    run.chain(others.map(|line| line.program().clone()))
+    let lines =
+        commands.iter().flat_map(|(verb, lines)| lines.iter().map(move |line| (verb, line)));
+    lines.flat_map(|(verb, line)| {
+        let fills_directory = !line.inputs().writes.is_empty() && !line.inputs().unconfined;
+        line.files().take(if *verb == "run" && !fills_directory { usize::MAX } else { 1 })
+    })
 }
 
 impl ObjectGrant {
@@ -81,9 +89,32 @@ impl ObjectGrant {
             row.domain == domain && has_verb(row) && row.names.iter().any(matches)
         };
         let interface = domain.interface();
+        let mut requests = self.requests.get(verb).into_iter().flatten();
+        let has_origin =
+            |request: &RequestPattern| name == super::ANY || request.origin().matches(name);
         (verb == "read" && interface.is_public())
             || self.everything.contains(&interface)
             || self.rows.iter().any(row)
+            || (domain == Domain::Http && requests.any(has_origin))
+    }
+
+    /// Returns true if policy grants `verb` (`read` or `change`) for this request. With
+    /// `is_local`, a pattern must spell out the host.
+    pub fn grants_request(&self, verb: &str, target: &HttpTarget, is_local: bool) -> bool {
+        let is_match = |pattern: &RequestPattern| {
+            pattern.matches(target) && (!is_local || names_host(pattern.origin(), &target.origin))
+        };
+        self.everything.contains(&HostInterface::Http)
+            || self.requests.get(verb).is_some_and(|patterns| patterns.iter().any(is_match))
+    }
+
+    /// Returns true if policy grants `connect` to `tcp:HOST:PORT`, and spells out the host.
+    pub fn grants_local_server(&self, server: &str) -> bool {
+        let is_match = |pattern: &ArgumentsPattern| {
+            pattern.program().matches(server) && names_host(pattern.program(), server)
+        };
+        self.everything.contains(&HostInterface::Processes)
+            || self.commands.get(super::CONNECT).is_some_and(|all| all.iter().any(is_match))
     }
 
     /// Returns true if policy grants `verb` (`query`, `run` or `connect`) for this command line,
@@ -140,4 +171,10 @@ impl ObjectGrant {
     pub fn grants_maintenance(&self, interface: HostInterface, verb: &'static str) -> bool {
         self.everything.contains(&interface) || self.maintenance.contains(&(interface, verb))
     }
+}
+
+/// Returns true if `pattern` and `server` are equal, except for the port at their end.
+fn names_host(pattern: &NamePattern, server: &str) -> bool {
+    let without_port = |text| str::rsplit_once(text, ':').map(|(host, _)| host);
+    without_port(pattern.as_str()) == without_port(server)
 }

@@ -62,12 +62,26 @@ pub struct ProgramInputs {
     pub stdin: bool,
     /// True if its umask lets everybody write new files.
     pub open_umask: bool,
+    /// Directories that the confined program writes.
+    pub writes: Vec<String>,
+    /// True if the program may change the node without confinement.
+    pub unconfined: bool,
 }
 
 impl ProgramInputs {
     /// Returns the attributes of policy that must be true.
     pub fn flags(&self) -> impl Iterator<Item = &'static str> + use<> {
-        self.stdin.then_some("stdin").into_iter().chain(self.open_umask.then_some("open_umask"))
+        let flags = [
+            ("stdin", self.stdin),
+            ("open_umask", self.open_umask),
+            ("unconfined", self.unconfined),
+        ];
+        flags.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name)
+    }
+
+    /// Returns the patterns that `writes` needs in policy.
+    pub fn write_patterns(&self) -> impl Iterator<Item = String> {
+        self.writes.iter().map(|directory| format!("{}/**", NamePattern::exactly(directory)))
     }
 }
 
@@ -87,6 +101,10 @@ pub struct InputGrant {
     pub stdin: bool,
     /// Allows a umask that lets everybody write new files.
     pub open_umask: bool,
+    /// Trees that a confined program may write.
+    pub writes: Vec<PathPattern>,
+    /// Allows `run` without confinement.
+    pub unconfined: bool,
 }
 
 /// Environment variable of a program.
@@ -177,6 +195,14 @@ impl InputGrant {
             inputs.group.as_ref().filter(|group| !is_listed(&self.groups, group, inputs.ids[1]))
         {
             return Some(format!("the group `{group}`"));
+        }
+        let is_writable =
+            |path: &&String| self.writes.iter().any(|tree| tree.covers_beneath(path.as_bytes()));
+        if let Some(path) = inputs.writes.iter().find(|path| !is_writable(path)) {
+            return Some(format!("write access to `{path}`"));
+        }
+        if inputs.unconfined && !self.unconfined {
+            return Some("a run without confinement".to_owned());
         }
         if inputs.open_umask && !self.open_umask {
             return Some("a umask that lets everybody write".to_owned());
@@ -286,6 +312,14 @@ mod tests {
             ),
             (ProgramInputs { stdin: true, ..ProgramInputs::default() }, "standard input"),
             (
+                ProgramInputs { writes: vec!["/srv/app".into()], ..ProgramInputs::default() },
+                "write access to `/srv/app`",
+            ),
+            (
+                ProgramInputs { unconfined: true, ..ProgramInputs::default() },
+                "a run without confinement",
+            ),
+            (
                 ProgramInputs { open_umask: true, ..ProgramInputs::default() },
                 "a umask that lets everybody write",
             ),
@@ -297,6 +331,8 @@ mod tests {
             groups: vec!["a*".parse().unwrap()],
             stdin: true,
             open_umask: true,
+            writes: vec!["/srv/**".parse().unwrap()],
+            unconfined: true,
         };
         for (inputs, expected) in inputs {
             assert_eq!(InputGrant::default().missing(&inputs).as_deref(), Some(expected));

@@ -6,11 +6,13 @@
 //! and grant. The calls themselves are in one directory for each interface.
 
 pub mod grant;
+pub mod http;
 pub mod inputs;
 pub mod pattern;
 pub(crate) mod policy;
 
 pub use grant::{ObjectGrant, ObjectRow, files_run};
+pub use http::{HttpTarget, RequestPattern};
 pub use inputs::{EnvironmentVariable, InputGrant, ProgramInputs};
 pub use pattern::{ArgumentsPattern, NamePattern, NamePatternError};
 
@@ -35,16 +37,19 @@ pub enum HostInterface {
     Processes,
     /// `kernel`.
     Kernel,
+    /// `http`.
+    Http,
 }
 
 impl HostInterface {
     /// All interfaces.
-    pub const ALL: [HostInterface; 5] = [
+    pub const ALL: [HostInterface; 6] = [
         HostInterface::Packages,
         HostInterface::Systemd,
         HostInterface::Accounts,
         HostInterface::Processes,
         HostInterface::Kernel,
+        HostInterface::Http,
     ];
 
     /// Returns the name used in the WIT, in policy and in requested capabilities.
@@ -55,6 +60,7 @@ impl HostInterface {
             HostInterface::Accounts => "accounts",
             HostInterface::Processes => "processes",
             HostInterface::Kernel => "kernel",
+            HostInterface::Http => "http",
         }
     }
 
@@ -84,6 +90,7 @@ impl HostInterface {
             HostInterface::Accounts => &["read", "create", "modify", "delete", JOIN],
             HostInterface::Processes => &["query", "run", CONNECT],
             HostInterface::Kernel => &["read", "write"],
+            HostInterface::Http => &["read", "change"],
         }
     }
 
@@ -93,7 +100,10 @@ impl HostInterface {
         match self {
             HostInterface::Packages => &["refresh-index"],
             HostInterface::Systemd => &["daemon-reload"],
-            HostInterface::Accounts | HostInterface::Processes | HostInterface::Kernel => &[],
+            HostInterface::Accounts
+            | HostInterface::Processes
+            | HostInterface::Kernel
+            | HostInterface::Http => &[],
         }
     }
 
@@ -126,11 +136,13 @@ pub enum Domain {
     Parameter,
     /// Table of the firewall, by name.
     Firewall,
+    /// HTTP server, by its origin. `*` is any server.
+    Http,
 }
 
 impl Domain {
     /// All domains.
-    pub const ALL: [Domain; 7] = [
+    pub const ALL: [Domain; 8] = [
         Domain::Package,
         Domain::Unit,
         Domain::User,
@@ -138,6 +150,7 @@ impl Domain {
         Domain::Process,
         Domain::Parameter,
         Domain::Firewall,
+        Domain::Http,
     ];
 
     /// Returns the name used in effects and claims.
@@ -150,6 +163,7 @@ impl Domain {
             Domain::Process => "process",
             Domain::Parameter => "parameter",
             Domain::Firewall => "firewall",
+            Domain::Http => "http",
         }
     }
 
@@ -166,6 +180,7 @@ impl Domain {
             Domain::User | Domain::Group => HostInterface::Accounts,
             Domain::Process => HostInterface::Processes,
             Domain::Parameter | Domain::Firewall => HostInterface::Kernel,
+            Domain::Http => HostInterface::Http,
         }
     }
 
@@ -174,10 +189,10 @@ impl Domain {
         self.interface().verbs()
     }
 
-    /// Returns true if changing an object of this domain creates a claim. Programs have no claim,
-    /// because several resources may run the same one.
+    /// Returns true if changing an object of this domain creates a claim. Programs and servers have
+    /// no claim, because several resources may use the same one.
     pub const fn is_claimed(self) -> bool {
-        !matches!(self, Domain::Process)
+        !matches!(self, Domain::Process | Domain::Http)
     }
 
     /// Returns true if `key` can name such an object in an effect.
@@ -189,7 +204,11 @@ impl Domain {
         let Ok(text) = std::str::from_utf8(key) else { return false };
         let sound = |c: char| !c.is_control() && (!c.is_whitespace() || self == Domain::Process);
         let shaped = match self {
-            Domain::Process => text == ANY || text.starts_with('/'),
+            Domain::Process => text == ANY || text.starts_with('/') || text.starts_with(TCP),
+            Domain::Http => {
+                let is_origin = http::parse_origin(text).is_some_and(|origin| origin == text);
+                text == ANY || (is_origin && !text.contains('*'))
+            }
             Domain::Parameter => !text.contains('*'),
             _ => !text.starts_with('-') && !text.contains(['/', '*']),
         };
@@ -215,9 +234,12 @@ pub const ANY: &str = "*";
 /// although the user changes.
 pub const JOIN: &str = "join";
 
-/// Verb that lets queries connect to a local socket. The path of the socket replaces that of a
-/// program.
+/// Verb that lets queries and confined programs connect to a server. The path of its socket, or
+/// `tcp:HOST:PORT`, replaces that of a program.
 pub const CONNECT: &str = "connect";
+
+/// Start of the name of a TCP server.
+pub const TCP: &str = "tcp:";
 
 /// Returns true if a verb leaves the object unchanged.
 pub fn is_read_only(verb: &str) -> bool {

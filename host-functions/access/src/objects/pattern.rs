@@ -152,7 +152,8 @@ impl ArgumentsPattern {
         }
         match texts.first() {
             None if rest => texts.push("*"),
-            Some(program) if program.starts_with('/') || program.starts_with('*') => {}
+            Some(program) if program.starts_with(['/', '*']) || program.starts_with(super::TCP) => {
+            }
             _ => return Err(NamePatternError::Program),
         }
         let mut elements = vec![texts[0].parse()?];

@@ -2,7 +2,7 @@
 //! requests, then the policy grant.
 
 use super::pattern::words;
-use super::{ANY, Domain, HostInterface, ProgramInputs};
+use super::{ANY, Domain, HostInterface, HttpTarget, ProgramInputs};
 use crate::denial::DenialRule;
 use crate::effects::PermittedEffect;
 use crate::grant::{CapabilityRequest, FileGrant};
@@ -71,8 +71,9 @@ pub(crate) fn permit_command(
         .flatten()
         .flat_map(|argument| words(argument))
         .chain(inputs.directory.as_deref());
-    let script =
-        script.filter(|_| verb == "run").find(|word| names_written_file(files, inputs, word));
+    let script = script
+        .filter(|_| verb == "run" && inputs.writes.is_empty())
+        .find(|word| names_written_file(files, inputs, word));
     let checked = match script.filter(|_| !context.permissions.grant.builtin) {
         Some(script) => Err(Some(format!("the file `{script}`, which the module may write"))),
         None => objects.check_command(verb, arguments, inputs),
@@ -81,6 +82,24 @@ pub(crate) fn permit_command(
         let arguments = arguments.iter().map(|argument| argument.map(str::to_owned)).collect();
         DenialRule::CommandNotGranted { verb, arguments, inputs: inputs.clone(), missing }
     })
+}
+
+/// Checks an HTTP request against effects, requested capabilities and grant.
+pub(crate) fn permit_request(
+    context: &AuthorizationContext<'_>,
+    verb: &'static str,
+    target: &HttpTarget,
+) -> Result<(), DenialRule> {
+    check_effects(context, Domain::Http, verb, &target.origin)?;
+    let is_match = |capability: &CapabilityRequest| matches!(capability, CapabilityRequest::Http(of, pattern) if *of == verb && pattern.matches(target));
+    if !context.permissions.requested.iter().any(is_match) {
+        return Err(DenialRule::NotAsked { right: format!("http.{verb}") });
+    }
+    if context.permissions.grant.objects.grants_request(verb, target, false) {
+        Ok(())
+    } else {
+        Err(DenialRule::RequestNotGranted { verb, request: target.to_string() })
+    }
 }
 
 /// Returns true if `word` is the path of a file that the module may write, or of a directory with
@@ -132,7 +151,11 @@ fn check_requested(
             *of == interface && *requested_verb == verb && names.matches(name)
         }
         CapabilityRequest::Accounts => interface == HostInterface::Accounts && verb == "read",
-        CapabilityRequest::Files(..) | CapabilityRequest::Facts => false,
+        CapabilityRequest::Files(..)
+        | CapabilityRequest::Facts
+        | CapabilityRequest::Http(..)
+        | CapabilityRequest::FileRight
+        | CapabilityRequest::Secret(_) => false,
     };
     if context.permissions.requested.iter().any(is_match) {
         Ok(())

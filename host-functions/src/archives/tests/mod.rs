@@ -79,6 +79,7 @@ pub(super) fn archive(bytes: &[u8]) -> archives::Archive {
         include: Vec::new(),
         owner: None,
         group: None,
+        more: Vec::new(),
     }
 }
 

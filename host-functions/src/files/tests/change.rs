@@ -152,7 +152,7 @@ fn invalid_arguments_are_rejected() {
         attributes(None, Some(u32::MAX), None),
     ] {
         assert_error!(
-            attempt.context.make_directory(handle.borrow(), bad),
+            attempt.context.make_directory(handle.borrow(), bad.clone()),
             HostCallError::InvalidArgument(_)
         );
         assert_error!(
@@ -290,8 +290,14 @@ fn foreign_module_needs_setuid_to_change_such_program() {
         std::fs::Permissions::from_mode(0o4750),
     )
     .unwrap();
-    let for_all =
-        files::Permissions { owner: None, group: None, remove: 0, add: 0o005, add_execute: 0 };
+    let for_all = files::Permissions {
+        owner: None,
+        group: None,
+        remove: 0,
+        add: 0o005,
+        add_execute: 0,
+        more: Vec::new(),
+    };
     let result = files::Host::set_permissions(&mut attempt.context, "/srv/app".into(), for_all);
     assert!(matches!(result, Err(HostCallError::Denied(_))), "{result:?}");
     assert_eq!(mode(&attempt, "/srv/app/program"), 0o4750);

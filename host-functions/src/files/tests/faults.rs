@@ -114,7 +114,7 @@ fn immutable_directory_stays_unchanged() {
         let handle = attempt.observed("/d/new");
         let none = attributes(None, None, None);
         assert_error!(
-            attempt.context.make_directory(handle.borrow(), none),
+            attempt.context.make_directory(handle.borrow(), none.clone()),
             HostCallError::PermissionDenied(_)
         );
         assert_error!(
@@ -151,7 +151,10 @@ fn inode_shortage_keeps_old_file() {
     let handle = attempt.observed("/small/new");
     let none = attributes(None, None, None);
     assert_error!(attempt.stage(handle, b""), HostCallError::NoSpace);
-    assert_error!(attempt.context.make_directory(handle.borrow(), none), HostCallError::NoSpace);
+    assert_error!(
+        attempt.context.make_directory(handle.borrow(), none.clone()),
+        HostCallError::NoSpace
+    );
     assert_error!(
         attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none),
         HostCallError::NoSpace
@@ -181,7 +184,7 @@ fn read_only_mount_rejects_changes() {
         HostCallError::PermissionDenied(_)
     );
     assert_error!(
-        attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none),
+        attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), none.clone()),
         HostCallError::PermissionDenied(_)
     );
     let new = attempt.observed("/ro/new");

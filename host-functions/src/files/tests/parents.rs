@@ -22,7 +22,7 @@ fn permissions(resource: &str, directories: &[&str]) -> Permissions {
     }
 }
 
-const PLAIN: Attributes = Attributes { owner: None, group: None, mode: None };
+const PLAIN: Attributes = Attributes { owner: None, group: None, mode: None, more: Vec::new() };
 
 fn make(
     attempt: &mut TestAttempt,

@@ -114,8 +114,14 @@ const CALLS: [(&str, FileCall); 20] = [
     }),
 ];
 
-const ALL_WRITE: files::Permissions =
-    files::Permissions { owner: None, group: None, remove: 0, add: 0o222, add_execute: 0 };
+const ALL_WRITE: files::Permissions = files::Permissions {
+    owner: None,
+    group: None,
+    remove: 0,
+    add: 0o222,
+    add_execute: 0,
+    more: Vec::new(),
+};
 
 /// Paths for the calls. Some exist in both directories and some in neither, and they cover both
 /// links.
@@ -182,7 +188,10 @@ fn assert_not_secret(path: &str, observed: Option<&files::Observation>) {
 fn program(path: &str) -> processes::Command {
     processes::Command {
         program: path.into(),
-        arguments: vec![processes::Text::Plain("{}".into())],
+        arguments: vec![processes::Text {
+            parts: vec![crate::bindings::runtime::host::types::TextPart::Plain("{}".into())],
+            more: Vec::new(),
+        }],
         environment: vec![],
         directory: Some(path.into()),
         user: None,
@@ -193,6 +202,9 @@ fn program(path: &str) -> processes::Command {
         timeout_ms: None,
         withhold: false,
         sockets: Vec::new(),
+        confined: false,
+        more: Vec::new(),
+        writes: Vec::new(),
     }
 }
 
@@ -210,6 +222,7 @@ fn user_at_home(path: &str) -> NewUser {
         ages: PasswordAges::EMPTY.into(),
         password: None,
         locked: false,
+        more: Vec::new(),
     }
 }
 

@@ -5,7 +5,7 @@ use std::io::{self, Seek as _, Write as _};
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 
 use nix::unistd::ForkResult;
 use rustix::event::{PollFd, PollFlags};
@@ -186,11 +186,16 @@ fn run_confined_init(
     watch: Option<&confine::FileWatch>,
 ) {
     let pair = || confine::pair().map_err(|errno| HelperError::other("creating a pipe", errno));
-    let opens = view.known_secret_files.as_deref().and_then(confine::OpenWatch::new);
+    let opens = confine::OpenWatch::new(view);
+    let relay = (!view.servers.is_empty()).then(confine::Relay::new);
+    let listen = || {
+        let relay = relay.map(|relay| relay?.listen(&view.servers).map(Arc::new)).transpose();
+        relay.map_err(|error| HelperError::confine("listening for the TCP servers", error))
+    };
     let prepared = die_with_parent(ends.failures.as_fd())
         .and_then(|()| confine::enclose(spec.root.as_deref(), view, watch, opens.as_ref()))
-        .and_then(|enclosure| Ok((enclosure, pair()?)));
-    let (enclosure, (offer, listener)) = match prepared {
+        .and_then(|enclosure| Ok((enclosure, listen()?, pair()?)));
+    let (enclosure, relay, (offer, listener)) = match prepared {
         Ok(prepared) => prepared,
         Err(failure) => return report_failure(ends.failures, &failure),
     };
@@ -199,11 +204,14 @@ fn run_confined_init(
     };
     let (confinement, processes) =
         (Confinement { view, enclosure, users, offer }, confine::ProcessListWatch::new());
+    opens.iter().for_each(confine::OpenWatch::start);
     match fork_and_run(|| exec_program(spec, ends, StartLocation::Copy(confinement))) {
         Ok(child) => {
             drop(failures);
-            let blocked = listener.answer(child, enclosure.open_sockets(view));
+            opens.iter().for_each(confine::OpenWatch::answer);
+            let blocked = listener.answer(child, enclosure.open_sockets(view, relay.clone()));
             await_program(child, status, |ended| {
+                relay.iter().for_each(|relay| relay.flush());
                 let listed = processes
                     .as_ref()
                     .filter(|watch| watch.was_listed())

@@ -27,4 +27,4 @@ pub(crate) use spec::starting;
 pub use spec::{
     Leftovers, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus,
 };
-pub use view::{Network, PlannedContent, PlannedKind, PlannedObject, PrivateCopy};
+pub use view::{Network, PlannedContent, PlannedKind, PlannedObject, PrivateCopy, RelayedServer};

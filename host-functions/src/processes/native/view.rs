@@ -1,13 +1,16 @@
 //! View of the node for a confined program: its current state, or the state after planned changes.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::spec::SensitiveBytes;
+use crate::network::TcpServer;
 
-/// Private copy of the node. Writes to it are discarded when the program ends.
+/// Private copy of the node. Writes to it are discarded when the program ends, unless `writable`
+/// is set.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PrivateCopy {
     /// Network of the program.
@@ -15,6 +18,11 @@ pub struct PrivateCopy {
     /// Local sockets of the node, or directories of sockets, that the program may connect to. The
     /// paths have no symbolic links.
     pub sockets: Vec<PathBuf>,
+    /// TCP servers that the program may connect to.
+    pub servers: Vec<RelayedServer>,
+    /// Directories of the node itself that the program may write, without symbolic links. If given,
+    /// the rest of the copy is read-only, except for its temporary directories.
+    pub writable: Option<Vec<PathBuf>>,
     /// Objects that exist in the copy, but not yet on the node.
     pub objects: Vec<PlannedObject>,
     /// Files and directories of the node that are empty in the copy.
@@ -24,6 +32,17 @@ pub struct PrivateCopy {
     /// Files that are known to hold a secret. If given, the report says if the program has opened a
     /// secret elsewhere.
     pub known_secret_files: Option<Vec<PathBuf>>,
+    /// True if such an opening fails too, so that the program cannot pass the secret on.
+    pub denies_moved_secrets: bool,
+}
+
+/// TCP server outside the network of a confined program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RelayedServer {
+    /// Host and port, as the program names them.
+    pub server: TcpServer,
+    /// Its addresses in the network of the node.
+    pub addresses: Vec<SocketAddr>,
 }
 
 impl PrivateCopy {

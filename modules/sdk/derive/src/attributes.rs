@@ -10,8 +10,15 @@ use crate::field::{AttributeField, BlockShape, Default, FieldKind, Optionality};
 
 /// Generates the implementation for a struct.
 pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
-    let fields = fields(input)?;
-    check(&fields)?;
+    implementation(input, &fields(input)?)
+}
+
+/// Generates the implementation for a struct with these fields.
+pub fn implementation(
+    input: &DeriveInput,
+    fields: &[AttributeField<'_>],
+) -> syn::Result<TokenStream> {
+    check(fields)?;
     let name = &input.ident;
     let visibility = &input.vis;
     let attributes = fields.iter().filter_map(descriptor);
@@ -61,7 +68,7 @@ pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
     })
 }
 
-fn fields(input: &DeriveInput) -> syn::Result<Vec<AttributeField<'_>>> {
+pub fn fields(input: &DeriveInput) -> syn::Result<Vec<AttributeField<'_>>> {
     let named = match &input.data {
         Data::Struct(data) => match &data.fields {
             Fields::Named(fields) => Some(fields),
@@ -159,8 +166,9 @@ fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
     let source = options.source.map(|_| quote!(.source()));
     let destructive = options.destructive.map(|_| quote!(.destructive()));
     let checksum_of = options.checksum_of.as_ref().map(|of| quote!(.checksum_of(#of)));
+    let deprecated = options.deprecated.as_ref().map(|advice| quote!(.deprecated(#advice)));
     Some(
-        quote!(#start #(#aliases)* #sensitive #identity #exported #source #destructive #checksum_of .doc(#doc)),
+        quote!(#start #(#aliases)* #sensitive #identity #exported #source #destructive #checksum_of #deprecated .doc(#doc)),
     )
 }
 

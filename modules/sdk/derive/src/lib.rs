@@ -15,6 +15,8 @@ mod attributes;
 
 mod options;
 
+mod resource;
+
 mod value;
 
 mod words;
@@ -26,6 +28,13 @@ use proc_macro::TokenStream;
 #[proc_macro_derive(Attributes, attributes(attribute))]
 pub fn attributes(input: TokenStream) -> TokenStream {
     derive(input, attributes::expand)
+}
+
+/// Derives a whole resource type from a struct whose fields are attributes. See the trait of this
+/// name.
+#[proc_macro_derive(Resource, attributes(attribute, resource))]
+pub fn resource(input: TokenStream) -> TokenStream {
+    derive(input, resource::expand)
 }
 
 /// Derives a type for attribute values from an enum. See the trait of this name.

@@ -7,7 +7,7 @@ use syn::spanned::Spanned as _;
 use syn::{Attribute, LitBool, LitStr, Token};
 
 /// All option names, for the error about an unknown one.
-const OPTION_NAMES: &str = "`alias`, `block`, `checksum_of`, `default`, `destructive`, `ensure`, `exported`, `identity`, `name`, `nullable`, `required`, \
+const OPTION_NAMES: &str = "`alias`, `block`, `checksum_of`, `default`, `deprecated`, `destructive`, `ensure`, `exported`, `identity`, `name`, `nullable`, `required`, \
                      `sensitive` or `source`";
 
 /// The options of a field, with their positions for errors.
@@ -20,6 +20,7 @@ pub struct Options {
     pub source: Option<Span>,
     pub destructive: Option<Span>,
     pub checksum_of: Option<LitStr>,
+    pub deprecated: Option<LitStr>,
     pub default: Option<(Span, TokenStream)>,
     pub sensitive: Option<(Span, bool)>,
     pub nullable: Option<(Span, bool)>,
@@ -56,6 +57,7 @@ impl Options {
             "ensure" => set_once(&mut self.ensure, meta, meta.path.span()),
             "block" => set_once(&mut self.block, meta, meta.path.span()),
             "checksum_of" => set_once(&mut self.checksum_of, meta, meta.value()?.parse()?),
+            "deprecated" => set_once(&mut self.deprecated, meta, meta.value()?.parse()?),
             "default" => {
                 set_once(&mut self.default, meta, (meta.path.span(), expression(meta.value()?)?))
             }

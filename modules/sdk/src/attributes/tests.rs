@@ -208,7 +208,7 @@ fn errors_name_attribute_without_value() {
     ];
     for (result, message) in refusals {
         assert!(
-            matches!(&result, Err(DefinitionError::Invalid(diagnostic)) if diagnostic.message == message),
+            matches!(&result, Err(DefinitionError::Invalid(diagnostic)) if diagnostic[0].message == message),
             "{result:?}"
         );
     }

@@ -124,14 +124,14 @@ fn malformed_peer_error_names_resource() {
         let error = peers.relationships::<Group>("ops").unwrap_err();
         let DefinitionError::Invalid(diagnostic) = error else { panic!("{error:?}") };
         assert!(
-            diagnostic.message.starts_with("invalid desired state of `group.strange`: "),
+            diagnostic[0].message.starts_with("invalid desired state of `group.strange`: "),
             "{diagnostic:?}"
         );
-        assert!(!diagnostic.message.contains("hunter2"));
+        assert!(!diagnostic[0].message.contains("hunter2"));
     }
     let other = foreign("user.root", Vec::new(), Vec::new(), Vec::new());
     let error = TypedPeer::<Group>::decode(other).err().unwrap();
     assert!(
-        matches!(error, DefinitionError::Invalid(diagnostic) if diagnostic.message == "`user.root` is not of the type `group`")
+        matches!(error, DefinitionError::Invalid(diagnostic) if diagnostic[0].message == "`user.root` is not of the type `group`")
     );
 }

@@ -242,8 +242,11 @@ fn unmanaged_ensure_cannot_be_exported() {
     assert_eq!(Activity::vocabulary().default_value, None);
     let error = testing::export::<EnsureType<Service>>("state", &Declaration::new()).unwrap_err();
     let DefinitionError::Invalid(diagnostic) = error else { panic!("{error:?}") };
-    assert_eq!(diagnostic.message, "`ensure` is not set, so its value is known only on the node");
-    assert_eq!(diagnostic.hint.as_deref(), Some("use one of `running`, `stopped`"));
+    assert_eq!(
+        diagnostic[0].message,
+        "`ensure` is not set, so its value is known only on the node"
+    );
+    assert_eq!(diagnostic[0].hint.as_deref(), Some("use one of `running`, `stopped`"));
 }
 
 #[test]
@@ -298,11 +301,11 @@ fn unknown_word_error_lists_canonical_words() {
         FileEnsure::resolve(&Declaration::new().set("ensure", "hunter2").parameters()).unwrap_err();
     let DefinitionError::Invalid(diagnostic) = error else { panic!("{error:?}") };
     assert_eq!(
-        (diagnostic.attribute.as_deref(), diagnostic.message.as_str()),
+        (diagnostic[0].attribute.as_deref(), diagnostic[0].message.as_str()),
         (Some("ensure"), "unknown value for `ensure`")
     );
     assert_eq!(
-        diagnostic.hint.as_deref(),
+        diagnostic[0].hint.as_deref(),
         Some("use one of `file`, `directory`, `symlink`, `absent`")
     );
 }

@@ -18,7 +18,9 @@ fn values_are_read_by_type() {
 
 fn message(error: DefinitionError) -> (String, String) {
     match error {
-        DefinitionError::Invalid(diagnostic) => (diagnostic.attribute.unwrap(), diagnostic.message),
+        DefinitionError::Invalid(diagnostic) => {
+            (diagnostic[0].attribute.clone().unwrap(), diagnostic[0].message.clone())
+        }
         other => panic!("{other:?}"),
     }
 }

@@ -8,7 +8,6 @@ use serde::de::DeserializeOwned;
 use super::bindings::exports::runtime::module::{options_definition as pure, provider_lifecycle};
 use super::{ProviderContext, ProviderDefinition, ProviderLifecycle};
 use crate::bindings::runtime::host::provider_types::{Interrupted, Outcome, ProviderError};
-use crate::bindings::runtime::module::parameters as wit;
 use crate::node::NodeResult;
 use crate::selected_provider::to_provider_error;
 use crate::{AssetRef, DefinitionResult, Footprint, Parameters, ResourceId, json};
@@ -27,6 +26,7 @@ pub(crate) fn describe<T: ProviderDefinition>() -> pure::Description {
         conditions: T::conditions(),
         options: T::attributes().into_iter().map(Into::into).collect(),
         capabilities: T::capabilities(),
+        more: Vec::new(),
     }
 }
 
@@ -35,22 +35,16 @@ impl<T: ProviderDefinition> pure::Guest for ProviderAdapter<T> {
         describe::<T>()
     }
 
-    fn identity(
-        id: ResourceId,
-        base: Footprint,
-        parameters: &wit::Parameters,
-    ) -> DefinitionResult<Footprint> {
-        T::footprint(&base, &Parameters::new(&id, parameters))
+    fn identity(id: ResourceId, base: Footprint) -> DefinitionResult<Footprint> {
+        T::footprint(&base, &Parameters::from_host(&id))
     }
 
-    fn compile_options(
-        id: ResourceId,
-        parameters: &wit::Parameters,
-    ) -> DefinitionResult<pure::CompiledOptions> {
-        let compiled = T::compile(&Parameters::new(&id, parameters))?;
+    fn compile_options(id: ResourceId) -> DefinitionResult<pure::CompiledOptions> {
+        let compiled = T::compile(&Parameters::from_host(&id))?;
         Ok(pure::CompiledOptions {
             options: json::canonical(&compiled.desired)?,
             assets: compiled.assets,
+            more: Vec::new(),
         })
     }
 
@@ -74,7 +68,9 @@ impl<T: ProviderDefinition> pure::Guest for ProviderAdapter<T> {
 fn parameters<T: ProviderDefinition>(
     desired: &str,
     options: &str,
+    context: &ProviderContext,
 ) -> NodeResult<(T::Desired, T::Options)> {
+    crate::adapter::check_keys(&context.more)?;
     Ok((decode(desired)?, decode(options)?))
 }
 
@@ -90,7 +86,7 @@ fn encode_result<V: Serialize>(answer: NodeResult<V>) -> Result<String, Provider
 fn outcome(answer: NodeResult<crate::Outcome>) -> Result<Outcome, ProviderError> {
     let crate::Outcome { executed, handled_refresh, output, .. } =
         answer.map_err(to_provider_error)?;
-    Ok(Outcome { executed, handled_refresh, output })
+    Ok(Outcome { executed, handled_refresh, output, more: Vec::new() })
 }
 
 impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
@@ -100,7 +96,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         context: ProviderContext,
     ) -> Result<String, ProviderError> {
         encode_result(
-            parameters::<T>(&desired, &options)
+            parameters::<T>(&desired, &options, &context)
                 .and_then(|(desired, options)| T::inspect(&desired, &options, &context)),
         )
     }
@@ -111,7 +107,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         context: ProviderContext,
     ) -> Result<String, ProviderError> {
         encode_result(
-            parameters::<T>(&desired, &options)
+            parameters::<T>(&desired, &options, &context)
                 .and_then(|(desired, options)| T::read(&desired, &options, &context)),
         )
     }
@@ -122,7 +118,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         current: String,
         context: ProviderContext,
     ) -> Result<Outcome, ProviderError> {
-        outcome(parameters::<T>(&desired, &options).and_then(|(desired, options)| {
+        outcome(parameters::<T>(&desired, &options, &context).and_then(|(desired, options)| {
             let current: T::Observation = decode(&current)?;
             T::apply(&desired, &options, &current, &context)
         }))
@@ -134,7 +130,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         context: ProviderContext,
     ) -> Result<Outcome, ProviderError> {
         outcome(
-            parameters::<T>(&desired, &options)
+            parameters::<T>(&desired, &options, &context)
                 .and_then(|(desired, options)| T::refresh(&desired, &options, &context)),
         )
     }
@@ -146,7 +142,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         context: ProviderContext,
     ) -> Result<Outcome, ProviderError> {
         outcome(
-            parameters::<T>(&desired, &options)
+            parameters::<T>(&desired, &options, &context)
                 .and_then(|(desired, options)| T::perform(&action, &desired, &options, &context)),
         )
     }
@@ -158,7 +154,7 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         context: ProviderContext,
     ) -> Result<(), ProviderError> {
         let operation = super::Interrupted::from(operation);
-        let recovered = parameters::<T>(&desired, &options)
+        let recovered = parameters::<T>(&desired, &options, &context)
             .and_then(|(desired, options)| T::recover(&desired, &options, &operation, &context));
         recovered.map_err(to_provider_error)
     }

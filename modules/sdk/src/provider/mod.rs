@@ -201,7 +201,7 @@ impl From<provider_types::Interrupted> for Interrupted {
 impl System {
     /// Matches systems with this `ID` in os-release, or with this id in `ID_LIKE`.
     pub fn id(id: &str) -> Self {
-        Self { id: id.into(), versions: Vec::new() }
+        Self { id: id.into(), versions: Vec::new(), more: Vec::new() }
     }
 
     /// Matches any system that no other provider of the type names.
@@ -222,7 +222,7 @@ impl OptionsSemantics {
     /// Creates the properties of options with this footprint, which adds to that of the type. They
     /// have no assets and no capabilities, and are not sensitive.
     pub fn new(footprint: Footprint) -> Self {
-        let Footprint { claims, effects, affected_paths } = footprint;
+        let Footprint { claims, effects, affected_paths, .. } = footprint;
         Self {
             capabilities: Vec::new(),
             assets: Vec::new(),
@@ -230,6 +230,7 @@ impl OptionsSemantics {
             claims,
             effects,
             affected_paths,
+            more: Vec::new(),
         }
     }
 

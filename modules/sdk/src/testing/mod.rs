@@ -2,8 +2,8 @@
 //! the descriptors, as the host does. Further functions check the rules that every definition must
 //! follow.
 //!
-//! Functions that check a rule panic with the reason, as assertions do. To test the behaviour on a
-//! node, run the component itself.
+//! Functions that check a rule panic with the reason, as assertions do. `FakeHost` runs the
+//! lifecycle of a simple type. For other types, run the component itself on a node.
 
 mod agreement;
 
@@ -13,12 +13,17 @@ mod description;
 
 mod declaration;
 
+#[cfg(not(target_family = "wasm"))]
+pub(crate) mod fake_host;
+
 mod peers;
 
 pub use agreement::agree;
 pub use declaration::Declaration;
 use described::{DescribedSource, ReadScope};
 pub use description::check_description;
+#[cfg(not(target_family = "wasm"))]
+pub use fake_host::{FakeCall, FakeHost};
 pub use peers::{Peers, foreign};
 use serde_json::Value;
 

@@ -59,9 +59,10 @@ impl Peers {
         desired: Option<String>,
     ) {
         let id = ResourceId { type_name: T::TYPE.into(), name: name.into() };
-        let Footprint { claims, effects, affected_paths } =
+        let Footprint { claims, effects, affected_paths, .. } =
             footprint::<T>(declaration).expect("`footprint` accepts the declaration");
-        let peer = Peer { id: id.clone(), desired, claims, effects, affected_paths };
+        let peer =
+            Peer { id: id.clone(), desired, claims, effects, affected_paths, more: Vec::new() };
         self.peers.insert((id.type_name, id.name), peer);
     }
 
@@ -151,7 +152,7 @@ pub fn foreign(
     affected_paths: Vec<Vec<u8>>,
 ) -> Peer {
     let id = address.parse().expect("the address is `TYPE.NAME`");
-    Peer { id, desired: None, claims, effects, affected_paths }
+    Peer { id, desired: None, claims, effects, affected_paths, more: Vec::new() }
 }
 
 #[cfg(test)]

@@ -145,7 +145,7 @@ fn site() -> Declaration {
 
 fn refusal(declaration: &Declaration) -> String {
     match compile::<Site<WHOLE>>(declaration, any_digest).expect_err("the declaration is refused") {
-        DefinitionError::Invalid(diagnostic) => diagnostic.message,
+        DefinitionError::Invalid(mut all) => all.remove(0).message,
         other => panic!("{other:?}"),
     }
 }

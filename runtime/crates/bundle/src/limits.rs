@@ -8,7 +8,7 @@ pub const MAX_CATALOG_BYTES: u64 = 128 << 20;
 ///
 /// The built-in components are below 200 KB. A component that contains a language runtime still
 /// fits. Compiling larger ones could occupy the node's processor for minutes.
-pub const MAX_COMPONENT_BYTES: u64 = 16 << 20;
+pub const MAX_COMPONENT_BYTES: u64 = 64 << 20;
 
 /// Maximum size of an asset, in bytes. The size field of a ustar header has 11 octal digits, one
 /// byte short of 8 GiB.

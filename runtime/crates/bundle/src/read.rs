@@ -490,13 +490,19 @@ fn read_blob<K>(
     Ok(bytes)
 }
 
+/// Returns true for a component, and for the text of a declared type.
+pub(super) fn is_module(bytes: &[u8]) -> bool {
+    bytes.starts_with(COMPONENT_PREAMBLE)
+        || runtime_model::description::declared_text(bytes).is_some()
+}
+
 fn read_component(
     source: &dyn ReadAt,
     digest: ComponentDigest,
     span: ByteRange,
 ) -> Result<Vec<u8>, BundleError> {
     let bytes = read_blob(source, "component", digest, span)?;
-    if !bytes.starts_with(COMPONENT_PREAMBLE) {
+    if !is_module(&bytes) {
         return Err(BundleError::Reference(ReferenceError::NotComponent {
             digest: digest.to_string(),
         }));

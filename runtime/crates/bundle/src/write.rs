@@ -16,7 +16,7 @@ use super::limits::{
     MAX_COMPONENTS, MAX_SECRETS_BYTES,
 };
 use super::oci::{self, BlobReference, LAYOUT_CONTENT, OciManifest};
-use super::read::COMPONENT_PREAMBLE;
+use super::read::is_module;
 use super::secrets::SecretLayer;
 
 /// Buffer size for copying assets, in bytes.
@@ -315,7 +315,7 @@ fn add_components<'a>(
     let mut references = BTreeMap::new();
     for (digest, bytes) in components {
         check_size(format!("the component `{digest}`"), bytes.len() as u64, MAX_COMPONENT_BYTES)?;
-        if !bytes.starts_with(COMPONENT_PREAMBLE) || ComponentDigest::of(bytes) != *digest {
+        if !is_module(bytes) || ComponentDigest::of(bytes) != *digest {
             return Err(WriteError::NotComponent { digest: *digest });
         }
         references.insert(*digest, bytes.len() as u64);

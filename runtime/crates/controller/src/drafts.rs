@@ -11,7 +11,7 @@ use runtime_model::ids::TypeName;
 
 use crate::compile::with_options;
 use crate::error::ControllerError;
-use crate::modules::load_modules;
+use crate::modules::LoadedModules;
 use crate::preparation::Preparation;
 use crate::request::{CompileRequest, UnsavedFiles};
 
@@ -36,8 +36,9 @@ impl DraftChecker {
     }
 
     /// Returns the errors in a manifest. Variables without a value are none. Nothing is downloaded.
+    /// From now on, [`describe`](Self::describe) knows the modules of this manifest.
     pub fn check(
-        &self,
+        &mut self,
         manifest: &Path,
         unsaved: &UnsavedFiles,
     ) -> Result<Diagnostics, ControllerError> {
@@ -46,8 +47,15 @@ impl DraftChecker {
             unsaved: Arc::clone(unsaved),
             ..self.request.clone()
         };
-        match Preparation::with_engine(&request, &self.engine).and_then(|prepared| prepared.check())
-        {
+        let checked = Preparation::with_engine(&request, &self.engine).and_then(|prepared| {
+            let modules = prepared.modules();
+            for (name, module) in &modules.types {
+                let description = with_options(module, modules.providers.get(name));
+                self.described.insert(name.clone(), Some(description));
+            }
+            prepared.check()
+        });
+        match checked {
             Err(ControllerError::Manifest(errors)) => Ok(errors),
             result => result,
         }
@@ -59,15 +67,17 @@ impl DraftChecker {
             name.parse().ok().filter(|_| self.modules().any(|known| known == name))?;
         let (engine, modules) = (&self.engine, &self.request.modules);
         let describe = |name: &TypeName| {
-            let modules = load_modules(engine, modules, &BTreeSet::from([name])).ok()?;
+            let modules = LoadedModules::from_paths(engine, modules).ok()?;
+            let modules = modules.with_builtins(engine, &BTreeSet::from([name])).ok()?;
             modules.types.get(name).map(|module| with_options(module, modules.providers.get(name)))
         };
         self.described.entry(name).or_insert_with_key(describe).as_ref()
     }
 
-    /// Returns the names of all modules.
+    /// Returns the names of all modules, some of them twice.
     pub fn modules(&self) -> impl Iterator<Item = &str> {
         let own = self.request.builtins.iter().map(|builtin| builtin.name);
         own.chain(self.request.modules.iter().map(|(name, _)| name.as_str()))
+            .chain(self.described.keys().map(TypeName::as_str))
     }
 }

@@ -70,9 +70,6 @@ pub enum ControllerError {
         /// Name in the module's description.
         serves: String,
     },
-    /// A module from the command line has the name of a built-in module.
-    #[error("`{name}` is the name of a built-in module")]
-    Reserved { name: String },
     /// No resource type can use the provider.
     #[error("cannot use the provider `{name}`: {reason}")]
     Provider {
@@ -101,9 +98,7 @@ pub enum ControllerError {
 impl ControllerError {
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::OtherType { .. } | Self::Reserved { .. } | Self::OutputIsSource { .. } => {
-                ErrorKind::Usage
-            }
+            Self::OtherType { .. } | Self::OutputIsSource { .. } => ErrorKind::Usage,
             Self::Input { .. } | Self::Sources(_) | Self::Fetch { .. } => ErrorKind::Io,
             Self::Manifest(_)
             | Self::Decrypt { .. }
@@ -148,7 +143,6 @@ impl ControllerError {
             Self::Facts { .. } | Self::NoFacts { .. } => {
                 Some("create the file on the node: `runtime facts > FACTS.json`".into())
             }
-            Self::Reserved { .. } => Some("rename the module".into()),
             Self::OtherType { serves, .. } => Some(format!("write `--module {serves}=…`")),
             _ => None,
         }

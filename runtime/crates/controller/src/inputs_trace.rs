@@ -8,6 +8,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use runtime_engine::MAX_COMPONENT_BYTES;
 use runtime_model::digest::AssetDigest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -218,6 +219,21 @@ impl RecordedFiles {
         })
     }
 
+    /// Reads the component of a module. Records the digest of exactly the bytes that it returns.
+    pub(crate) fn read_component(&self, path: &str) -> Result<Vec<u8>, FileError> {
+        self.record_content(path, self.directory.read_at_most(path, MAX_COMPONENT_BYTES as u64))
+    }
+
+    fn record_content(
+        &self,
+        path: &str,
+        content: Result<Vec<u8>, FileError>,
+    ) -> Result<Vec<u8>, FileError> {
+        self.record_result(InputQuery::Content(path.to_owned()), content, |content| {
+            Sha256::digest(content).into()
+        })
+    }
+
     fn record_result<T>(
         &self,
         question: InputQuery,
@@ -243,9 +259,7 @@ impl Files for RecordedFiles {
             Some(text) => Ok(text.clone().into_bytes()),
             None => self.directory.read(path),
         };
-        self.record_result(InputQuery::Content(path.to_owned()), content, |content| {
-            Sha256::digest(content).into()
-        })
+        self.record_content(path, content)
     }
 
     fn open(&self, path: &str) -> Result<Box<dyn Read + Send>, FileError> {

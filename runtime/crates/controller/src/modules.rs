@@ -1,17 +1,30 @@
-//! Loads the modules for compiling a manifest: the built-in ones and those from the command line,
-//! both types and providers.
+//! Loads the modules for compiling a manifest, both types and providers: those from the command
+//! line, those of `module` blocks, and the built-in ones that neither replaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use runtime_engine::{Engine, LoadedComponent, Module, Provider};
+use host_access::text::error_chain;
+use runtime_engine::{Engine, LoadedComponent, Module, Provider, on_large_stack};
+use runtime_language::declared_type::DeclaredType;
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_model::builtins::Builtins;
+use runtime_model::description::declared_text;
 use runtime_model::digest::ComponentDigest;
+use runtime_model::expression::SourceSpan;
 use runtime_model::ids::TypeName;
 
 use crate::compile::ProvidersByType;
 use crate::error::ControllerError;
+use crate::inputs_trace::RecordedFiles;
+use crate::manifest::{Declaration, FileError, Manifest, ModuleBlock};
 use crate::preparation::read;
+
+/// Maximum size of the files of all `module` blocks, in bytes. Each counts with at least
+/// `MIN_COUNTED_MODULE_BYTES`.
+const MAX_TOTAL_MODULE_BYTES: usize = 256 << 20;
+const MIN_COUNTED_MODULE_BYTES: usize = 1 << 20;
 
 /// Modules that a manifest can use.
 #[derive(Default)]
@@ -21,63 +34,209 @@ pub(super) struct LoadedModules {
     pub(super) providers: ProvidersByType,
     /// Bytes of each component, for the bundle.
     pub(super) bytes: BTreeMap<ComponentDigest, Arc<[u8]>>,
+    /// Modules that come from files, by name.
+    files: BTreeMap<String, ModuleFile>,
 }
 
-/// Loads the modules in `module_paths`, and the built-in ones for the `declared` types. The name of
-/// each module in it must be its resource type or `TYPE_PROVIDER`.
-///
-/// Loads all built-in modules if one of the types is unknown, so that an error can suggest a name.
-pub(super) fn load_modules(
-    engine: &Engine,
-    module_paths: &[(String, PathBuf)],
-    declared: &BTreeSet<&TypeName>,
-) -> Result<LoadedModules, ControllerError> {
-    let mut modules = LoadedModules::default();
-    // The name of a provider starts with its type.
-    let type_of = |name: &str| name.split('_').next().unwrap_or_default().to_owned();
-    let names: BTreeSet<&str> = module_paths
-        .iter()
-        .map(|(name, _)| name.as_str())
-        .chain(engine.builtins().iter().map(|builtin| builtin.name))
-        .collect();
-    let all_known = declared.iter().all(|name| names.contains(name.as_str()));
-    let needed: BTreeSet<String> = declared
-        .iter()
-        .map(ToString::to_string)
-        .chain(module_paths.iter().map(|(name, _)| type_of(name)))
-        .collect();
-    let is_needed =
-        |name: &str| !all_known || needed.contains(name) || needed.contains(&type_of(name));
-    for builtin in engine.builtins().iter().filter(|builtin| is_needed(builtin.name)) {
-        modules.add(engine.load_any(builtin.bytes)?, builtin.bytes.into());
+struct ModuleFile {
+    digest: ComponentDigest,
+    path: String,
+    /// Position of the `module` block. `None` for the command line.
+    span: Option<SourceSpan>,
+}
+
+/// Returns the resource type of a component, or `TYPE_PROVIDER`.
+fn own_name(loaded: &LoadedComponent) -> TypeName {
+    match loaded {
+        LoadedComponent::Type(module) => module.type_name().clone(),
+        LoadedComponent::Provider(provider) => provider.module_name(),
     }
-    for (name, path) in module_paths {
-        let bytes = read(path)?;
-        let loaded = engine
-            .load_any(&bytes)
-            .map_err(|source| ControllerError::Module { name: name.clone(), source })?;
-        let own = match &loaded {
-            LoadedComponent::Type(module) => module.type_name().clone(),
-            LoadedComponent::Provider(provider) => provider.module_name(),
-        };
-        if own.as_str() != name {
-            return Err(ControllerError::OtherType { name: name.clone(), serves: own.to_string() });
-        }
-        if engine.builtins().iter().any(|builtin| builtin.name == name) {
-            return Err(ControllerError::Reserved { name: name.clone() });
-        }
-        modules.add(loaded, bytes.into());
+}
+
+/// Returns a resource that expects the built-in module which `block` replaces. A role must not
+/// choose the module for the resources of others.
+fn user_of_replaced_builtin<'m>(
+    manifest: &'m Manifest,
+    block: &ModuleBlock,
+    builtins: Builtins,
+) -> Option<&'m Declaration> {
+    let name = builtins.named(block.name.as_str())?.name;
+    let type_name = builtins.type_of_provider(name).unwrap_or(name);
+    let lacks_block = |part: &Manifest| part.modules.iter().all(|other| other.name != block.name);
+    if !lacks_block(manifest) {
+        return None;
     }
-    modules
-        .providers
-        .values()
-        .flat_map(BTreeMap::values)
-        .try_for_each(|provider| modules.check(provider))?;
-    Ok(modules)
+    let others = manifest.with_roles().filter(|part| lacks_block(part));
+    others.flat_map(|part| &part.resources).find(|it| it.id.type_name.as_str() == type_name)
 }
 
 impl LoadedModules {
-    fn add(&mut self, loaded: LoadedComponent, bytes: Arc<[u8]>) {
+    /// Loads the modules from the command line. Each must have the name that it is given there.
+    pub(super) fn from_paths(
+        engine: &Engine,
+        paths: &[(String, PathBuf)],
+    ) -> Result<Self, ControllerError> {
+        let mut modules = Self::default();
+        for (name, path) in paths {
+            let bytes = read(path)?;
+            let loaded = engine
+                .load_any(&bytes)
+                .map_err(|source| ControllerError::Module { name: name.clone(), source })?;
+            let serves = own_name(&loaded).to_string();
+            if serves != *name {
+                return Err(ControllerError::OtherType { name: name.clone(), serves });
+            }
+            let digest = modules.add(loaded, bytes.into());
+            let path = path.display().to_string();
+            modules.files.insert(serves, ModuleFile { digest, path, span: None });
+        }
+        Ok(modules)
+    }
+
+    /// Adds the modules of the `module` blocks in a manifest and its roles.
+    ///
+    /// # Errors
+    /// If one cannot be used. The error includes those that the manifest has so far.
+    pub(super) fn with_blocks(
+        mut self,
+        engine: &Engine,
+        manifest: &Manifest,
+        files: &RecordedFiles,
+    ) -> Result<Self, ControllerError> {
+        let blocks = || manifest.with_roles().flat_map(|part| &part.modules);
+        let (mut errors, mut seen, mut size) = (Vec::new(), BTreeSet::new(), 0);
+        for block in blocks() {
+            let Some((source, span)) = &block.source else { continue };
+            let read_new = |path: String| {
+                let is_new = seen.insert((&block.name, path.clone()));
+                is_new.then(|| files.read_component(&path).map(|bytes| (path, bytes))).transpose()
+            };
+            match manifest.resolve_path(source, span).and_then(read_new) {
+                Ok(None) => continue,
+                Ok(Some((path, bytes))) => {
+                    // Its errors are in its own text.
+                    let parse = |text| on_large_stack(|| DeclaredType::parse(&path, text));
+                    declared_text(&bytes)
+                        .map(parse)
+                        .transpose()
+                        .map_err(ControllerError::Manifest)?;
+                    size += bytes.len().max(MIN_COUNTED_MODULE_BYTES);
+                    let added = self.add_block(engine, manifest, block, path, bytes);
+                    errors.extend(added.err().map(|error| *error));
+                }
+                Err(error) => {
+                    size += MIN_COUNTED_MODULE_BYTES;
+                    let hint = matches!(error, FileError::NotFound).then(|| {
+                        format!("build it from its crate: `runtime module build DIR -o {source}`")
+                    });
+                    let summary = format!("cannot read the module `{}`", block.name);
+                    errors
+                        .push(Diagnostic::error(span, summary).label(error.describe()).hint(hint));
+                }
+            }
+            if size > MAX_TOTAL_MODULE_BYTES {
+                let summary = format!(
+                    "the modules exceed the limit of {} MiB, or of {} files",
+                    MAX_TOTAL_MODULE_BYTES >> 20,
+                    MAX_TOTAL_MODULE_BYTES / MIN_COUNTED_MODULE_BYTES
+                );
+                errors.push(Diagnostic::error(&block.span, summary));
+                break;
+            }
+        }
+        if errors.is_empty() && blocks().all(|block| block.source.is_some()) {
+            return Ok(self);
+        }
+        errors.extend(manifest.errors.iter().cloned());
+        let mut errors = Diagnostics { list: errors, sources: manifest.sources.clone() };
+        errors.sort();
+        Err(ControllerError::Manifest(errors))
+    }
+
+    fn add_block(
+        &mut self,
+        engine: &Engine,
+        manifest: &Manifest,
+        block: &ModuleBlock,
+        path: String,
+        bytes: Vec<u8>,
+    ) -> Result<(), Box<Diagnostic>> {
+        let ModuleBlock { name, span, .. } = block;
+        if let Some(first) = self.files.get(name.as_str()) {
+            if first.digest == ComponentDigest::of(&bytes) {
+                return Ok(());
+            }
+            let summary = format!(
+                "the module `{name}` has two sources that differ: `{}` and `{path}`",
+                first.path
+            );
+            let error = Diagnostic::error(span, summary);
+            return Err(Box::new(match &first.span {
+                Some(first) => error.related(first, "first defined here"),
+                None => error.note("`--module` names the first"),
+            }));
+        }
+        if let Some(user) = user_of_replaced_builtin(manifest, block, engine.builtins()) {
+            let summary = format!("a role replaces the built-in module `{name}`, which others use");
+            let hint = "to replace it for all resources, add this block to the manifest itself";
+            let error = Diagnostic::error(span, summary).related(&user.span, "used here");
+            return Err(Box::new(error.hint(hint.to_owned())));
+        }
+        let loaded = engine.load_any(&bytes).map_err(|error| {
+            let summary = format!("cannot load the module `{name}` from `{path}`");
+            Box::new(Diagnostic::error(span, summary).note(error_chain(&error)))
+        })?;
+        let own = own_name(&loaded);
+        if own != *name {
+            let summary = format!("`{path}` is the module `{own}`, not `{name}`");
+            let hint = format!("write `module \"{own}\"`");
+            return Err(Box::new(Diagnostic::error(span, summary).hint(hint)));
+        }
+        let digest = self.add(loaded, bytes.into());
+        self.files.insert(name.to_string(), ModuleFile { digest, path, span: Some(span.clone()) });
+        Ok(())
+    }
+
+    /// Adds the built-in modules for the `declared` types, and checks all providers. A module from
+    /// a file replaces the built-in one of its name, and with a type also its providers.
+    ///
+    /// Loads all built-in modules if one of the types is unknown, so that an error can suggest a
+    /// name.
+    pub(super) fn with_builtins(
+        mut self,
+        engine: &Engine,
+        declared: &BTreeSet<&TypeName>,
+    ) -> Result<Self, ControllerError> {
+        let builtins = engine.builtins();
+        // The name of a provider starts with its type.
+        let type_of = |name: &str| name.split('_').next().unwrap_or_default().to_owned();
+        let all_known = declared.iter().all(|name| {
+            self.files.contains_key(name.as_str()) || builtins.named(name.as_str()).is_some()
+        });
+        let needed: BTreeSet<String> = declared
+            .iter()
+            .map(ToString::to_string)
+            .chain(self.files.keys().map(|name| type_of(name)))
+            .collect();
+        let is_needed =
+            |name: &str| !all_known || needed.contains(name) || needed.contains(&type_of(name));
+        for builtin in builtins.iter().filter(|builtin| is_needed(builtin.name)) {
+            let serves_foreign_type = builtins
+                .type_of_provider(builtin.name)
+                .and_then(|type_name| self.files.get(type_name))
+                .is_some_and(|file| builtins.with_digest(&file.digest).is_none());
+            if !serves_foreign_type && !self.files.contains_key(builtin.name) {
+                self.add(engine.load_any(builtin.bytes())?, builtin.bytes().into());
+            }
+        }
+        self.providers
+            .values()
+            .flat_map(BTreeMap::values)
+            .try_for_each(|provider| self.check(provider))?;
+        Ok(self)
+    }
+
+    fn add(&mut self, loaded: LoadedComponent, bytes: Arc<[u8]>) -> ComponentDigest {
         let digest = match loaded {
             LoadedComponent::Type(module) => {
                 let digest = module.digest();
@@ -92,6 +251,7 @@ impl LoadedModules {
             }
         };
         self.bytes.insert(digest, bytes);
+        digest
     }
 
     /// Checks that the type of a provider accepts providers, and that the names of the provider

@@ -8,13 +8,12 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use runtime_bundle::{AssetContent, AssetFile, BundleAsset, SALT_BYTES, SecretLayer};
-use runtime_engine::{Engine, EngineOptions, Module, on_large_stack};
+use runtime_engine::{Engine, EngineOptions, on_large_stack};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::source::without_byte_order_mark;
 use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
-use runtime_model::ids::TypeName;
 use serde_json::Value as Json;
 
 use crate::compile::{AssetLocation, CompileInputs, CompiledAsset, CompiledManifest};
@@ -24,7 +23,7 @@ use crate::inputs_trace::{InputQuery, InputRecorder, RecordedFiles, RecordedSour
 use crate::manifest;
 use crate::manifest::{Files, Host, Manifest, VariableInputs};
 use crate::manifest_tests::TestRun;
-use crate::modules::{LoadedModules, load_modules};
+use crate::modules::LoadedModules;
 use crate::request::{CompileRequest, CompileSummary, TargetFacts};
 use crate::sources::{Acquire, Acquirer, DownloadDirectories, DownloadProgress, NoProgress};
 
@@ -143,7 +142,9 @@ impl Preparation {
     ) -> Result<Self, ControllerError> {
         let ParsedManifest { manifest, directory, reads_facts, files, recorder } =
             ParsedManifest::new(request)?;
-        let modules = load_modules(engine, &request.modules, &manifest.types())?;
+        let modules = LoadedModules::from_paths(engine, &request.modules)?
+            .with_blocks(engine, &manifest, &files)?
+            .with_builtins(engine, &manifest.types())?;
         let mut inputs = VariableInputs::default();
         for path in &request.variable_files {
             match decrypt(path, request.age_identity.as_deref())? {
@@ -233,8 +234,8 @@ impl Preparation {
         Ok(packed)
     }
 
-    pub(super) fn modules(&self) -> &BTreeMap<TypeName, Module> {
-        &self.modules.types
+    pub(super) fn modules(&self) -> &LoadedModules {
+        &self.modules
     }
 
     /// Returns the errors in a manifest that somebody edits.

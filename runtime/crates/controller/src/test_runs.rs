@@ -92,8 +92,11 @@ fn compare(
     packed: &BundleContents,
     run: &TestRun,
 ) -> Vec<(SourceSpan, String)> {
-    let compiled =
-        TestedManifest { catalog: packed.catalog(), modules: prepared.modules(), contents: packed };
+    let compiled = TestedManifest {
+        catalog: packed.catalog(),
+        modules: &prepared.modules().types,
+        contents: packed,
+    };
     let mut failures = Vec::new();
     for expected in &run.expected {
         let id = &expected.id;

@@ -79,7 +79,7 @@ fn attach(output: &Path, builtins: &[Builtin]) -> io::Result<()> {
     let mut index = Vec::new();
     let mut dictionary: Option<Vec<u8>> = None;
     for builtin in builtins {
-        let code = engine.precompile_component(builtin.bytes).map_err(io::Error::other)?;
+        let code = engine.precompile_component(builtin.bytes()).map_err(io::Error::other)?;
         let stored = match &dictionary {
             Some(dictionary) => &compress(&code, dictionary)?,
             None => &*dictionary.insert(code),
@@ -221,8 +221,14 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let output = directory.path().join("program");
         // Empty components, of which the second has a custom section.
-        let builtins = &[&b"\0asm\x0d\0\x01\0"[..], b"\0asm\x0d\0\x01\0\0\x02\x01a"].map(|bytes| {
-            Builtin { name: "", bytes, digest: ComponentDigest::of(bytes), samples: "" }
+        let read = |name: &str| -> &'static [u8] {
+            if name == "first" { b"\0asm\x0d\0\x01\0" } else { b"\0asm\x0d\0\x01\0\0\x02\x01a" }
+        };
+        let builtins = &["first", "second"].map(|name| Builtin {
+            name,
+            read,
+            digest: ComponentDigest::of(read(name)),
+            samples: "",
         });
         attach(&output, builtins).unwrap();
         let mut attached = AttachedCode::open(&output, 2).unwrap();

@@ -1,17 +1,18 @@
 //! Loaded components. Those of resource types and those of providers are linked, described and
 //! called in the same way.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use runtime_language::declared_type::DeclaredType;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 use wasmtime::component::{Component as Code, HasSelf, Instance, InstancePre, Linker};
 use wasmtime::{AsContextMut, Store};
 
 use super::bindings::runtime::module::{catalog_view, parameters};
+use super::declared::{self, SOURCE_IMPORT};
 use super::definition::{DefinitionState, Session, on_large_stack};
 use super::error::{EngineError, GuestCallError};
 use super::purity;
@@ -22,8 +23,7 @@ use super::store::LifecycleState;
 type LifecycleState = ();
 
 /// Imports that definition functions can call. All other imports trap.
-const DEFINITION_IMPORTS: [&str; 2] =
-    ["runtime:module/parameters@0.1.0", "runtime:module/catalog-view@0.1.0"];
+const DEFINITION_IMPORTS: [&str; 2] = ["runtime:module/parameters", "runtime:module/catalog-view"];
 
 /// Kind of component, defined by a world in `wit/`.
 pub trait ComponentWorld: Sized + 'static {
@@ -32,6 +32,11 @@ pub trait ComponentWorld: Sized + 'static {
     type Definition: ExportedInterface;
     /// Interface with the functions that run on the node.
     type Lifecycle: ExportedInterface;
+    /// Interfaces that a component may leave out.
+    type Optional: Send + Sync;
+
+    /// Looks up the optional interfaces.
+    fn find_optional<T>(instance: &InstancePre<T>) -> wasmtime::Result<Self::Optional>;
 
     /// Returns the resource type that the component implements or is a provider for.
     fn type_name(description: &Self::Description) -> &TypeName;
@@ -93,6 +98,7 @@ struct ComponentInner<K: ComponentWorld> {
     is_builtin: bool,
     definition: LinkedInterface<DefinitionState, K::Definition>,
     lifecycle: LinkedInterface<LifecycleState, K::Lifecycle>,
+    optional: K::Optional,
 }
 
 /// A component with all its imports, linked for one of its two interfaces.
@@ -108,28 +114,37 @@ impl<State: 'static, I: ExportedInterface> LinkedInterface<State, I> {
     }
 }
 
-fn link_definition<I: ExportedInterface>(
-    code: &Code,
-) -> wasmtime::Result<LinkedInterface<DefinitionState, I>> {
-    let mut linker = Linker::new(code.engine());
+/// Returns a linker with the imports that definition functions can call.
+pub(super) fn definition_linker(
+    engine: &wasmtime::Engine,
+) -> wasmtime::Result<Linker<DefinitionState>> {
+    let mut linker = Linker::new(engine);
     parameters::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
     catalog_view::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
-    purity::trap_other_imports(&mut linker, code, &DEFINITION_IMPORTS.into())?;
+    Ok(linker)
+}
+
+fn link_definition<I: ExportedInterface>(
+    code: &Code,
+    declared: Option<&Arc<DeclaredType>>,
+) -> wasmtime::Result<LinkedInterface<DefinitionState, I>> {
+    let mut linker = definition_linker(code.engine())?;
+    declared::add_to_linker(&mut linker, declared)?;
+    let is_linked = |name: &str| DEFINITION_IMPORTS.contains(&name) || name == SOURCE_IMPORT;
+    purity::trap_other_imports(&mut linker, code, is_linked)?;
     LinkedInterface::new(&linker, code)
 }
 
 #[cfg(target_os = "linux")]
 fn link_lifecycle<I: ExportedInterface>(
     code: &Code,
+    declared: Option<&Arc<DeclaredType>>,
 ) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
     let mut linker = Linker::new(code.engine());
+    declared::add_to_linker(&mut linker, declared)?;
     host_functions::add_to_linker(&mut linker)?;
     wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
-    let component = code.component_type();
-    let imports = component.imports(code.engine()).map(|(name, _)| name);
-    let linked: BTreeSet<&str> =
-        imports.filter(|name| !DEFINITION_IMPORTS.contains(name)).collect();
-    purity::trap_other_imports(&mut linker, code, &linked)?;
+    purity::trap_other_imports(&mut linker, code, |name| !DEFINITION_IMPORTS.contains(&name))?;
     LinkedInterface::new(&linker, code)
 }
 
@@ -137,21 +152,25 @@ fn link_lifecycle<I: ExportedInterface>(
 #[cfg(not(target_os = "linux"))]
 fn link_lifecycle<I: ExportedInterface>(
     code: &Code,
+    _declared: Option<&Arc<DeclaredType>>,
 ) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
     let mut linker = Linker::new(code.engine());
-    purity::trap_other_imports(&mut linker, code, &BTreeSet::new())?;
+    purity::trap_other_imports(&mut linker, code, |_| false)?;
     LinkedInterface::new(&linker, code)
 }
 
 impl<K: ComponentWorld> Component<K> {
-    /// Links a compiled component and has it describe itself, without host functions.
+    /// Links a compiled component and has it describe itself, without host functions. With
+    /// `declared`, the code is the interpreter, and the digest that of the text.
     pub(super) fn load(
         digest: ComponentDigest,
         code: &Code,
         definition_deadline: Duration,
         is_builtin: bool,
+        declared: Option<&Arc<DeclaredType>>,
     ) -> Result<Self, EngineError> {
         let world = |source| EngineError::IncompatibleWorld { digest, source };
+        let definition = link_definition(code, declared).map_err(world)?;
         let loaded = Self(Arc::new(ComponentInner {
             wasmtime: code.engine().clone(),
             digest,
@@ -162,8 +181,9 @@ impl<K: ComponentWorld> Component<K> {
                 .component_type()
                 .imports(code.engine())
                 .any(|(name, _)| is_nondeterministic(name)),
-            definition: link_definition(code).map_err(world)?,
-            lifecycle: link_lifecycle(code).map_err(world)?,
+            optional: K::find_optional(&definition.instance).map_err(world)?,
+            definition,
+            lifecycle: link_lifecycle(code, declared).map_err(world)?,
         }));
         let described = on_large_stack(|| loaded.session("describe")?.describe());
         let described = described.map_err(|source| EngineError::Describe { digest, source })?;
@@ -208,6 +228,10 @@ impl<K: ComponentWorld> Component<K> {
         self.0.is_repeatable
     }
 
+    pub(super) fn optional_exports(&self) -> &K::Optional {
+        &self.0.optional
+    }
+
     pub(super) fn wasmtime(&self) -> &wasmtime::Engine {
         &self.0.wasmtime
     }
@@ -230,9 +254,9 @@ impl<K: ComponentWorld> Component<K> {
     pub(super) async fn instantiate(
         &self,
         store: &mut Store<LifecycleState>,
-    ) -> wasmtime::Result<<K::Lifecycle as ExportedInterface>::Guest> {
+    ) -> wasmtime::Result<(Instance, <K::Lifecycle as ExportedInterface>::Guest)> {
         let instance = self.0.lifecycle.instance.instantiate_async(&mut *store).await?;
-        self.0.lifecycle.interface.load(store, &instance)
+        Ok((instance, self.0.lifecycle.interface.load(store, &instance)?))
     }
 }
 

@@ -13,6 +13,8 @@ use runtime_model::key::Key;
 use runtime_model::kind::RedactedJson;
 use serde_json::Value as Json;
 
+use crate::error::ModuleDiagnostic;
+
 /// Attributes of one declaration, as a definition function reads them.
 pub trait Parameters {
     /// Returns true if the attribute is set and not null.
@@ -80,6 +82,8 @@ pub struct CompiledDeclaration {
     /// Desired state, with placeholders for assets.
     pub desired: Json,
     pub assets: Vec<AssetRequest>,
+    /// Warnings for the author of the manifest.
+    pub warnings: Vec<ModuleDiagnostic>,
 }
 
 impl fmt::Debug for CompiledDeclaration {

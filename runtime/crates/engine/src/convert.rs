@@ -2,6 +2,7 @@
 //! every text and list from a guest.
 use host_access::MAX_ARGUMENTS;
 use host_access::text::{escape, truncate};
+use host_functions::contract::Extensible as _;
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical;
 use runtime_model::canonical::{CanonicalJson, CanonicalJsonError};
@@ -9,13 +10,14 @@ use runtime_model::catalog::{
     Claim, DeclaredProgram, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, Semantics,
 };
 use runtime_model::description::{
-    Attribute, AttributeType, Block, BlockKind, Capability, Description, Ensure, Output, Selectors,
+    Attribute, AttributeType, Block, BlockKind, Capability, Description, Ensure, Output,
+    ProgramRequest, Selectors,
 };
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::key::Key;
 use serde_json::Value as Json;
 
-use super::bindings::exports::runtime::module::definition as wit;
+use super::bindings::exports::runtime::module::{definition as wit, orders, records, test_view};
 use super::bindings::runtime::module::catalog_view::Peer as WitPeer;
 use super::bindings::runtime::module::types as wit_types;
 use super::contract::{
@@ -35,6 +37,9 @@ const MAX_MESSAGE_CHARS: usize = 1_024;
 
 /// Maximum number of items in a list from a guest.
 const MAX_LIST_ITEMS: usize = 1_024;
+
+/// Maximum number of errors or warnings about one declaration. Further ones are dropped.
+const MAX_DIAGNOSTICS: usize = 16;
 
 /// Returns the canonical text of `json`.
 ///
@@ -57,12 +62,12 @@ pub fn canonical_json(json: &Json) -> Result<CanonicalJson, String> {
     canonical(json).map(CanonicalJson::from_canonical)
 }
 
-/// Checks that a guest's text is canonical JSON, and returns it for storage.
+/// Converts a guest's JSON text to its canonical form, for storage.
 pub(super) fn parse_canonical_json(text: String) -> Result<CanonicalJson, String> {
-    parse_json(&text).map(|_| CanonicalJson::from_canonical(text))
+    canonical_json(&parse_json(&text)?)
 }
 
-/// Parses a guest's text, which must be canonical JSON.
+/// Parses a guest's JSON text. Numbers get their canonical form, so that `1.0` equals `1`.
 ///
 /// # Errors
 /// A message that does not quote the text.
@@ -73,13 +78,16 @@ pub(super) fn parse_json(text: &str) -> Result<Json, String> {
             text.len()
         ));
     }
-    let json: Json = serde_json::from_str(text).map_err(|error| {
-        format!("invalid JSON at line {}, column {}", error.line(), error.column())
-    })?;
-    if canonical(&json)? != text {
-        return Err("the JSON is not canonical (RFC 8785)".into());
+    let parse = |text: &str| {
+        serde_json::from_str::<Json>(text).map_err(|error| {
+            format!("invalid JSON at line {}, column {}", error.line(), error.column())
+        })
+    };
+    let json = parse(text)?;
+    match canonical(&json)? {
+        canonical if canonical == text => Ok(json),
+        canonical => parse(&canonical),
     }
-    Ok(json)
 }
 
 /// Escapes and truncates a guest's message.
@@ -89,7 +97,8 @@ pub(super) fn message(text: &str) -> String {
 
 /// Escapes each line of a guest's text and truncates the whole.
 pub(super) fn lines(text: &str) -> String {
-    let lines: Vec<String> = text.trim_end().lines().map(escape).collect();
+    let lines: Vec<String> =
+        text.trim_end().lines().map(|line| escape(&line.replace('\t', " "))).collect();
     lines.join("\n").chars().take(MAX_MESSAGE_CHARS).collect()
 }
 
@@ -131,6 +140,7 @@ pub(super) fn wit_footprint(footprint: &Footprint) -> wit_types::Footprint {
         claims: footprint.claims.iter().map(wit_claim).collect(),
         effects: footprint.effects.iter().map(wit_effect).collect(),
         affected_paths: footprint.affected_paths.iter().map(|path| path.0.clone()).collect(),
+        more: Vec::new(),
     }
 }
 
@@ -139,6 +149,7 @@ fn wit_claim(claim: &Claim) -> wit_types::Claim {
         domain: claim.domain.clone(),
         key: claim.key.0.clone(),
         qualifier: claim.qualifier.clone(),
+        more: Vec::new(),
     }
 }
 
@@ -148,17 +159,19 @@ fn wit_effect(effect: &Effect) -> wit_types::Effect {
         key: effect.key.0.clone(),
         actions: effect.actions.clone(),
         qualifier: effect.qualifier.clone(),
+        more: Vec::new(),
     }
 }
 
-pub(super) fn peer(peer: &Peer, own_type: Option<&TypeName>) -> WitPeer {
-    let visible = own_type == Some(&peer.id.type_name);
+pub(super) fn peer(peer: &Peer, own_type: &TypeName) -> WitPeer {
+    let visible = *own_type == peer.id.type_name;
     WitPeer {
         id: resource_id(&peer.id),
         desired: peer.desired.as_ref().filter(|_| visible).map(|desired| desired.text().to_owned()),
         claims: peer.claims.iter().map(wit_claim).collect(),
         effects: peer.effects.iter().map(wit_effect).collect(),
         affected_paths: peer.affected_paths.iter().map(|path| path.0.clone()).collect(),
+        more: Vec::new(),
     }
 }
 
@@ -182,6 +195,7 @@ pub(super) fn compiled(from: wit::Compiled) -> Result<CompiledDeclaration, Strin
     Ok(CompiledDeclaration {
         desired: parse_json(&from.desired)?,
         assets: asset_requests(from.assets)?,
+        warnings: from.warnings.into_iter().take(MAX_DIAGNOSTICS).map(diagnostic).collect(),
     })
 }
 
@@ -251,8 +265,20 @@ fn program(from: wit::Program) -> Result<DeclaredProgram, String> {
         ));
     }
     check_count("environment variables of a program", from.environment.len())?;
-    let wit::Program { changes, line, environment, directory, user, group, stdin, open_umask } =
-        from;
+    check_count("directories that a program writes", from.writes.len())?;
+    let wit::Program {
+        changes,
+        line,
+        environment,
+        directory,
+        user,
+        group,
+        stdin,
+        open_umask,
+        confined,
+        writes,
+        ..
+    } = from;
     match line.first() {
         Some(Some(path)) if path.starts_with('/') => Ok(DeclaredProgram {
             changes,
@@ -263,6 +289,8 @@ fn program(from: wit::Program) -> Result<DeclaredProgram, String> {
             group,
             stdin,
             open_umask,
+            confined,
+            writes,
         }),
         _ => Err("a program does not start with an absolute path".to_owned()),
     }
@@ -279,7 +307,7 @@ pub(super) fn asset_refs(from: &[String]) -> Result<Vec<AssetRef>, String> {
     Ok(assets)
 }
 
-pub(super) fn tested_state(from: wit::TestedState) -> Result<TestedState, String> {
+pub(super) fn tested_state(from: test_view::TestedState) -> Result<TestedState, String> {
     let attributes = match parse_json(&from.attributes)? {
         Json::Object(attributes) => attributes.into_iter().collect(),
         _ => return Err("the attributes of the test view are not a JSON object".into()),
@@ -291,17 +319,20 @@ pub(super) fn tested_state(from: wit::TestedState) -> Result<TestedState, String
     })
 }
 
-pub(super) fn recorded_state(from: wit::RecordedState) -> Result<RecordedState, String> {
+pub(super) fn recorded_state(from: records::RecordedState) -> Result<RecordedState, String> {
     Ok(RecordedState {
         inputs: parse_json(&from.inputs)?,
         outputs: from.outputs.as_deref().map(parse_json).transpose()?,
     })
 }
 
-pub(super) fn wit_recorded_state(recorded: &RecordedState) -> Result<wit::RecordedState, String> {
-    Ok(wit::RecordedState {
+pub(super) fn wit_recorded_state(
+    recorded: &RecordedState,
+) -> Result<records::RecordedState, String> {
+    Ok(records::RecordedState {
         inputs: canonical(&recorded.inputs)?,
         outputs: recorded.outputs.as_ref().map(canonical).transpose()?,
+        more: Vec::new(),
     })
 }
 
@@ -313,17 +344,17 @@ pub(super) fn sorted(mut list: Vec<String>) -> Vec<String> {
 
 pub(super) fn derived_edges(
     id: &ResourceId,
-    from: Vec<wit::Edge>,
+    from: Vec<orders::Edge>,
 ) -> Result<Vec<DerivedEdge>, String> {
     check_count("relationships", from.len())?;
-    let convert = |edge: wit::Edge| {
+    let convert = |edge: orders::Edge| {
         let derived = DerivedEdge {
             prerequisite: parse_resource_id(&edge.prerequisite)?,
             dependent: parse_resource_id(&edge.dependent)?,
             reason: match edge.reason {
-                wit::EdgeReason::Order(words) => EdgeReason::Derived(message(&words)),
-                wit::EdgeReason::Action(key) => EdgeReason::Action(message(&key)),
-                wit::EdgeReason::Refresh => EdgeReason::Refresh,
+                orders::EdgeReason::Order(words) => EdgeReason::Derived(message(&words)),
+                orders::EdgeReason::Action(key) => EdgeReason::Action(message(&key)),
+                orders::EdgeReason::Refresh => EdgeReason::Refresh,
             },
             cycle_hint: edge.way_out.as_deref().map(message),
         };
@@ -347,7 +378,13 @@ pub(super) fn definition_error(
 ) -> DefinitionError {
     match from {
         wit::DefinitionError::Parameter => DefinitionError::Parameter,
-        wit::DefinitionError::Invalid(text) => DefinitionError::Invalid(diagnostic(text)),
+        wit::DefinitionError::Invalid(diagnostics) => {
+            let mut diagnostics = diagnostics.into_iter().take(MAX_DIAGNOSTICS).map(diagnostic);
+            match diagnostics.next() {
+                Some(first) => DefinitionError::Invalid { first, others: diagnostics.collect() },
+                None => DefinitionError::Other("the module rejects it without a reason".into()),
+            }
+        }
         wit::DefinitionError::Unsupported(text) => {
             DefinitionError::Unsupported { type_name: type_name.clone(), message: message(&text) }
         }
@@ -356,6 +393,7 @@ pub(super) fn definition_error(
 }
 
 pub(super) fn description(from: wit::Description) -> Result<Description, String> {
+    from.check_keys()?;
     check_count("attributes", from.attributes.len())?;
     check_count("blocks", from.blocks.len())?;
     check_count("outputs", from.outputs.len())?;
@@ -371,7 +409,7 @@ pub(super) fn description(from: wit::Description) -> Result<Description, String>
         blocks: from.blocks.into_iter().map(block).collect::<Result<_, _>>()?,
         outputs: from.outputs.into_iter().map(output).collect::<Result<_, _>>()?,
         ensure: from.ensure.map(ensure).transpose()?,
-        capabilities: from.capabilities.into_iter().map(capability).collect(),
+        capabilities: from.capabilities.into_iter().map(capability).collect::<Result<_, _>>()?,
         selectors: Selectors {
             equality: from.selectors.equality,
             replace: from.selectors.replace,
@@ -381,6 +419,7 @@ pub(super) fn description(from: wit::Description) -> Result<Description, String>
             stable_id: from.selectors.stable_id,
         },
         has_providers: from.has_providers,
+        holds_data: from.holds_data,
     })
 }
 
@@ -404,6 +443,7 @@ pub(super) fn attribute(from: wit::Attribute) -> Result<Attribute, String> {
             .transpose()
             .map_err(|error| format!("`{name}`: {error}"))?,
         checksum_of: from.checksum_of.map(|name| message(&name)),
+        deprecated: from.deprecated.map(|advice| message(&advice)),
         doc: message(&from.doc),
         name,
     })
@@ -445,13 +485,29 @@ fn ensure(from: wit::EnsureVocabulary) -> Result<Ensure, String> {
     })
 }
 
-pub(super) fn capability(from: wit::Capability) -> Capability {
-    Capability {
+pub(super) fn capability(from: wit::Capability) -> Result<Capability, String> {
+    let patterns = |patterns: Vec<String>| {
+        check_count("patterns of a program", patterns.len())?;
+        Ok::<Vec<String>, String>(patterns.iter().map(|pattern| message(pattern)).collect())
+    };
+    let program = from.program.map(|program| {
+        Ok::<_, String>(ProgramRequest {
+            arguments: patterns(program.arguments)?,
+            environment: patterns(program.environment)?,
+            directories: patterns(program.directories)?,
+            users: patterns(program.users)?,
+            stdin: program.stdin,
+            writes: patterns(program.writes)?,
+            unconfined: program.unconfined,
+        })
+    });
+    Ok(Capability {
         interface: message(&from.interface_name),
         action: message(&from.action),
         scope: message(&from.scope),
         reason: message(&from.reason),
-    }
+        program: program.transpose()?,
+    })
 }
 
 pub(super) fn check_count(what: &str, count: usize) -> Result<(), String> {
@@ -469,17 +525,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn guest_json_must_be_canonical() {
-        assert_eq!(parse_json(r#"{"a":1,"b":[true]}"#).unwrap(), json!({"a": 1, "b": [true]}));
-        for bad in [
-            r#"{"b":1,"a":1}"#,
-            "{ }",
-            "1.0",
-            "nope",
-            "9007199254740993",
-            &"[".repeat(500),
-            r#"{"a":1,"a":1}"#,
-        ] {
+    fn guest_json_becomes_canonical() {
+        let loose = parse_canonical_json(r#"{ "b": [true], "a": 1.0 }"#.to_owned()).unwrap();
+        assert_eq!(loose.text(), r#"{"a":1,"b":[true]}"#);
+        assert_eq!(parse_json("1.0").unwrap(), json!(1));
+        for bad in ["nope", "9007199254740993", &"[".repeat(500)] {
             assert!(parse_json(bad).is_err(), "{bad}");
         }
         assert!(canonical(&json!(u64::MAX)).is_err());

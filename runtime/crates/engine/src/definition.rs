@@ -10,21 +10,18 @@ mod peers;
 mod stacks;
 mod state;
 
-use std::rc::Rc;
 use std::time::Instant;
 
+use host_functions::contract::Extensible;
 use serde_json::Value as Json;
 use wasmtime::Store;
-use wasmtime::component::Resource;
 
 pub use self::one_instance::OneInstance;
 pub use self::peers::Peers;
 pub use self::stacks::{map_on_large_stacks, on_large_stack};
-pub use self::state::{CatalogViewHandle, ParametersHandle};
 pub(super) use self::state::{DefinitionState, is_identity};
 use super::bindings::exports::runtime::module::definition::DefinitionError as WitError;
 use super::component::{Component, ComponentWorld, ExportedInterface};
-use super::contract::Parameters;
 use super::error::{DefinitionError, Fault, GuestCallError};
 use super::{clock, convert, fault};
 
@@ -45,8 +42,6 @@ pub struct Session<K: ComponentWorld> {
     /// Function that is being called.
     function: &'static str,
     started: Instant,
-    /// Number of calls so far.
-    calls: usize,
 }
 
 impl<K: ComponentWorld> Component<K> {
@@ -59,15 +54,9 @@ impl<K: ComponentWorld> Component<K> {
         store.set_hostcall_fuel(HOSTCALL_BYTES);
         clock::set_deadline(&mut store, started + self.definition_deadline());
         match self.instantiate_definition(&mut store) {
-            Ok((instance, guest)) => Ok(Session {
-                component: self.clone(),
-                store,
-                instance,
-                guest,
-                function,
-                started,
-                calls: 0,
-            }),
+            Ok((instance, guest)) => {
+                Ok(Session { component: self.clone(), store, instance, guest, function, started })
+            }
             Err(error) => Err(failure(self, function, &store, &error, started)),
         }
     }
@@ -88,7 +77,7 @@ fn failure<K: ComponentWorld>(
 impl<K: ComponentWorld> Session<K> {
     /// Starts a call with a new deadline.
     pub(super) fn begin(&mut self, function: &'static str) {
-        self.calls += 1;
+        self.store.data_mut().hide_inputs();
         (self.function, self.started) = (function, Instant::now());
         clock::set_deadline(&mut self.store, self.started + self.component.definition_deadline());
     }
@@ -100,15 +89,6 @@ impl<K: ComponentWorld> Session<K> {
         K::describe(self)
     }
 
-    /// Creates a guest handle for `attributes`.
-    pub(super) fn new_parameters_handle(
-        &mut self,
-        attributes: Rc<dyn Parameters>,
-    ) -> Result<Resource<ParametersHandle>, GuestCallError> {
-        let handle = self.store.data_mut().new_parameters_handle(attributes, None);
-        handle.map_err(|error| self.broken(error.to_string()))
-    }
-
     /// Converts the result of a function that returns no error.
     pub(super) fn returned<R>(&self, answer: wasmtime::Result<R>) -> Result<R, GuestCallError> {
         answer.map_err(|error| {
@@ -117,12 +97,15 @@ impl<K: ComponentWorld> Session<K> {
     }
 
     /// Converts the result of a function that can return an error.
-    pub(super) fn answer<R>(
+    pub(super) fn answer<R: Extensible>(
         &self,
         answer: wasmtime::Result<Result<R, WitError>>,
     ) -> Result<R, DefinitionError> {
         let answer = self.returned(answer)?;
-        answer.map_err(|error| convert::definition_error(self.component.type_name(), error))
+        let type_name = self.component.type_name();
+        let answer = answer.map_err(|error| convert::definition_error(type_name, error))?;
+        answer.check_keys().map_err(DefinitionError::Other)?;
+        Ok(answer)
     }
 
     /// Converts an argument to canonical JSON.

@@ -1,5 +1,6 @@
 //! Errors of loading a component and of calling it.
 
+use host_functions::contract::served_versions;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
@@ -18,6 +19,9 @@ pub enum EngineError {
         #[source]
         source: wasmtime::Error,
     },
+    /// The text of a declared type has these errors.
+    #[error("the declared type is invalid:\n{0}")]
+    Declared(String),
     /// Compiling the component exceeded a limit.
     #[error(
         "compiling the component {digest} needs more than {limit}, which is unusual for its size: check its origin, \
@@ -39,8 +43,20 @@ pub enum EngineError {
         #[source]
         source: std::io::Error,
     },
+    #[error(
+        "the component {digest} was built for contract {major}.{minor}; this program serves {}; \
+         build the module again with the SDK of this program",
+        served_versions()
+    )]
+    OtherContract { digest: ComponentDigest, major: u32, minor: u32 },
+    #[error(
+        "the component {digest} needs `{functions}` of contract {major}.{minor}; this program \
+         serves {}; update the program",
+        served_versions()
+    )]
+    LaterContract { digest: ComponentDigest, functions: String, major: u32, minor: u32 },
     /// Its imports or exports differ from the contract.
-    #[error("the component {digest} is incompatible with `runtime:module@0.1.0`")]
+    #[error("the component {digest} is incompatible with `runtime:module@1.0.0`")]
     IncompatibleWorld {
         digest: ComponentDigest,
         #[source]
@@ -77,6 +93,17 @@ pub struct GuestCallError {
     /// Name of the function in the contract.
     pub function: &'static str,
     pub fault: Fault,
+}
+
+impl GuestCallError {
+    /// Returns advice for the author of a manifest, after a call of a definition function. Its
+    /// limits are fixed.
+    pub fn definition_hint(&self) -> Option<String> {
+        match self.fault.limit() {
+            Some(_) => Some("definitions have fixed limits: tell the module's author".to_owned()),
+            None => self.fault.hint(),
+        }
+    }
 }
 
 /// Reason why a call ended without a valid answer. Text from the guest is escaped and truncated.
@@ -153,8 +180,8 @@ pub enum DefinitionError {
     #[error("cannot read an attribute")]
     Parameter,
     /// The module rejects the declaration.
-    #[error("{}", .0.message)]
-    Invalid(ModuleDiagnostic),
+    #[error("{}", .first.message)]
+    Invalid { first: ModuleDiagnostic, others: Vec<ModuleDiagnostic> },
     /// The type does not have this function.
     #[error("unsupported by `{type_name}`: {message}")]
     Unsupported { type_name: TypeName, message: String },

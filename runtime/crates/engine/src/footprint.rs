@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use host_access::{Domain, PATH, PATH_ACTIONS, is_exclusive};
+use host_access::{Domain, PATH, PATH_ACTIONS, SECRET, SecretForm, is_exclusive};
 use runtime_model::catalog::{Claim, Effect, Footprint};
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
@@ -54,6 +54,11 @@ fn claim_of(effect: &Effect) -> Claim {
 }
 
 fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
+    if effect.domain == SECRET {
+        let form = effect.key.to_string().parse::<SecretForm>().map_err(|it| it.to_string())?;
+        let (key, actions) = (form.to_string().as_str().into(), vec!["read".to_owned()]);
+        return Ok(Effect { key, actions, qualifier: None, ..effect });
+    }
     let domain = Domain::parse(&effect.domain);
     let actions = match domain {
         Some(domain) => domain.verbs(),
@@ -101,9 +106,11 @@ fn normal_claim(type_name: &TypeName, mut claim: Claim) -> Result<Claim, String>
         || claim.key.0.is_empty()
         || claim.key.0.len() > 4_096
     {
-        return Err(
-            "a claim has an invalid domain or key: a domain has lower-case letters, digits and `_`, a key 1 to 4096 bytes".into(),
-        );
+        return Err(format!(
+            "the claim in `{}` has an invalid domain or key: a domain has lower-case letters, \
+             digits and `_` (the host adds the name of the type), a key 1 to 4096 bytes",
+            crate::convert::message(&claim.domain)
+        ));
     }
     claim.domain = format!("{type_name}/{}", claim.domain);
     Ok(claim)

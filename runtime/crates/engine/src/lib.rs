@@ -20,6 +20,7 @@ mod component;
 mod contract;
 mod convert;
 pub mod declaration;
+mod declared;
 mod definition;
 mod error;
 mod fault;
@@ -36,6 +37,7 @@ mod resource_type;
 mod start;
 #[cfg(target_os = "linux")]
 mod store;
+mod version;
 mod watch;
 
 #[cfg(target_os = "linux")]

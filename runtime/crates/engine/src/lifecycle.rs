@@ -16,14 +16,16 @@ pub use answers::{
 };
 use host_access::Phase;
 use host_functions::HostContext;
+use host_functions::contract::Extensible;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
 use wasmtime::Store;
-use wasmtime::component::ResourceAny;
+use wasmtime::component::{Instance, ResourceAny};
 
-use super::bindings::exports::runtime::module::lifecycle as wit;
+use super::bindings::exports::runtime::module::{lifecycle as wit, recovery, safety};
+use super::component::ExportedInterface;
 use super::error::{Fault, GuestCallError};
-use super::resource_type::Module;
+use super::resource_type::{Module, OptionalExports};
 use super::store::{LifecycleState, new_store};
 use super::{clock, convert, fault};
 
@@ -42,6 +44,7 @@ pub fn milliseconds_left(remaining: Duration) -> u64 {
 pub struct Attempt {
     module: Module,
     store: Store<LifecycleState>,
+    instance: Instance,
     guest: wit::Guest,
     work: Option<ResourceAny>,
     /// True if `work` deletes the object.
@@ -74,11 +77,12 @@ impl Attempt {
         let mut store = new_store(module.wasmtime(), host, limits.memory_bytes);
         clock::set_deadline(&mut store, started + limits.deadline);
         match module.instantiate(&mut store).await {
-            Ok(guest) => {
+            Ok((instance, guest)) => {
                 let module = module.clone();
                 Ok(Self {
                     module,
                     store,
+                    instance,
                     guest,
                     work: None,
                     deletes: false,
@@ -126,7 +130,11 @@ impl Attempt {
     pub async fn capabilities(&mut self) -> Result<Vec<String>, AttemptError> {
         const FUNCTION: &str = "capabilities";
         self.prepare(FUNCTION, Phase::Inspect, None, &LifecycleContext::default())?;
-        let answer = self.guest.call_capabilities(&mut self.store).await;
+        if self.module.optional_exports().safety.is_none() {
+            return Ok(Vec::new());
+        }
+        let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
+        let answer = guest.call_capabilities(&mut self.store).await;
         let offered = self.convert_answer(FUNCTION, answer.map(Ok))?;
         if offered.len() > MAX_LIST_ITEMS {
             return Err(self
@@ -147,7 +155,7 @@ impl Attempt {
     ) -> Result<NodeFootprint, AttemptError> {
         const FUNCTION: &str = "inspect-safety";
         let (desired, context) = self.prepare(FUNCTION, Phase::Inspect, Some(desired), reason)?;
-        let guest = &self.guest;
+        let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
         let answer = guest.call_inspect_safety(&mut self.store, &desired, &context).await;
         let safety = self.convert_answer(FUNCTION, answer)?;
         let paths = safety.affected_paths;
@@ -195,12 +203,13 @@ impl Attempt {
         let (_, context) = self.prepare(FUNCTION, Phase::Inspect, None, reason)?;
         let mut declared = Vec::with_capacity(group.len());
         for (id, desired) in group {
-            declared.push(wit::Declared {
+            declared.push(safety::Declared {
                 id: convert::resource_id(id),
                 desired: desired.text().to_owned(),
+                more: Vec::new(),
             });
         }
-        let guest = &self.guest;
+        let guest = self.optional(FUNCTION, |exports| &exports.safety)?;
         let answer = guest.call_composition_conflicts(&mut self.store, &declared, &context).await;
         let conflicts = self.convert_answer(FUNCTION, answer)?;
         let conflicts: Result<Vec<CompositionConflict>, String> =
@@ -315,11 +324,12 @@ impl Attempt {
     ) -> Result<(), AttemptError> {
         const FUNCTION: &str = "recover-interrupted";
         let (desired, context) = self.prepare(FUNCTION, Phase::Recover, Some(desired), reason)?;
-        let operation = wit::InterruptedOperation {
+        let operation = recovery::InterruptedOperation {
             staging_name: operation.staging_name.clone(),
             reason: translate::operation_reason(operation.reason),
+            more: Vec::new(),
         };
-        let guest = &self.guest;
+        let guest = self.optional(FUNCTION, |exports| &exports.recovery)?;
         let answer =
             guest.call_recover_interrupted(&mut self.store, &desired, &operation, &context).await;
         self.convert_answer(FUNCTION, answer)
@@ -336,7 +346,7 @@ impl Attempt {
     ) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "refresh";
         let (desired, context) = self.prepare(FUNCTION, Phase::Apply, Some(desired), reason)?;
-        let guest = &self.guest;
+        let guest = self.optional(FUNCTION, |exports| &exports.refresh)?;
         let answer = guest.call_refresh(&mut self.store, &desired, &context).await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         self.outcome(FUNCTION, outcome, false)
@@ -351,7 +361,7 @@ impl Attempt {
     ) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "perform";
         let (desired, context) = self.prepare(FUNCTION, Phase::Perform, Some(desired), reason)?;
-        let guest = &self.guest;
+        let guest = self.optional(FUNCTION, |exports| &exports.actions)?;
         let answer = guest.call_perform(&mut self.store, action, &desired, &context).await;
         let outcome = self.convert_answer(FUNCTION, answer)?;
         self.outcome(FUNCTION, wit::Outcome { outputs: None, ..outcome }, false)
@@ -367,10 +377,24 @@ impl Attempt {
             self.prepare(FUNCTION, Phase::Check, None, &LifecycleContext::default())?;
         let prior = translate::prior(prior)
             .map_err(|message| self.contract_violation(FUNCTION, message))?;
-        let guest = &self.guest;
+        let guest = self.optional(FUNCTION, |exports| &exports.records)?;
         let answer = guest.call_read(&mut self.store, &prior, &context).await;
         let outputs = self.convert_answer(FUNCTION, answer)?;
         Ok(self.outputs(FUNCTION, outputs)?)
+    }
+
+    /// Returns the optional interface that has `function`. Without it, the function is unsupported.
+    fn optional<I: ExportedInterface>(
+        &mut self,
+        function: &'static str,
+        select: fn(&OptionalExports) -> &Option<I>,
+    ) -> Result<I::Guest, AttemptError> {
+        let Some(indices) = select(self.module.optional_exports()) else {
+            let message = format!("`{}` does not export `{function}`", self.module.type_name());
+            return Err(LifecycleError::unsupported(message).into());
+        };
+        let guest = indices.load(&mut self.store, &self.instance);
+        guest.map_err(|error| self.contract_violation(function, error.to_string()).into())
     }
 
     fn work(&self, function: &'static str) -> Result<ResourceAny, GuestCallError> {
@@ -398,18 +422,22 @@ impl Attempt {
             ));
         }
         self.last_remaining_ms = milliseconds_left(self.remaining());
-        let context = translate::context(self.last_remaining_ms, reason)
+        let live = self.host().node().is_live();
+        let context = translate::context(self.last_remaining_ms, live, reason)
             .map_err(|message| self.contract_violation(function, message))?;
         self.store.data_mut().host_mut().set_phase(phase);
         Ok((desired.map(|desired| desired.text().to_owned()).unwrap_or_default(), context))
     }
 
-    fn convert_answer<R>(
+    fn convert_answer<R: Extensible>(
         &mut self,
         function: &'static str,
         answer: wasmtime::Result<Result<R, wit::LifecycleError>>,
     ) -> Result<R, AttemptError> {
         match answer {
+            Ok(Ok(answer)) if let Err(message) = answer.check_keys() => {
+                Err(self.contract_violation(function, message).into())
+            }
             Ok(answer) => answer.map_err(translate::lifecycle_error).map_err(|mut error| {
                 if self.host().has_read_secret() {
                     let of_host = self.host().last_error.take().filter(|last| error.diagnostic.message.contains(last));

@@ -1,19 +1,25 @@
 //! Loads components from bytes.
 
+use std::sync::Arc;
+
 use host_access::text::escape;
+use runtime_language::declared_type::DeclaredType;
+use runtime_model::description::declared_text;
 use runtime_model::digest::ComponentDigest;
 use wasmtime::component::Component;
 
 #[cfg(target_os = "linux")]
 use super::attached_code;
+use super::definition::on_large_stack;
 use super::error::EngineError;
 use super::provider::Provider;
 use super::resource_type::Module;
 use super::start::Engine;
+use super::version;
 
-/// Maximum size of a component, in bytes. Rust modules have 0.1 MiB, modules with a JavaScript
-/// engine about 10 MiB.
-pub const MAX_COMPONENT_BYTES: usize = 16 << 20;
+/// Maximum size of a component, in bytes. Rust modules have 0.5 MiB, those of Python and
+/// JavaScript up to 20 MiB.
+pub const MAX_COMPONENT_BYTES: usize = 64 << 20;
 
 /// Namespaces from which a component may import. Toolchains add WASI imports even if a module does
 /// not use them.
@@ -28,7 +34,7 @@ const KNOWN_NAMESPACES: [&str; 7] = [
 ];
 
 /// Export that only providers have.
-const PROVIDER_EXPORT: &str = "runtime:module/provider-lifecycle@0.1.0";
+const PROVIDER_EXPORT: &str = "runtime:module/provider-lifecycle";
 
 #[derive(Debug, Clone)]
 pub enum LoadedComponent {
@@ -52,26 +58,37 @@ impl Engine {
         }
     }
 
-    /// Loads a component of either kind. Its exports determine the kind.
+    /// Loads a component of either kind, or the text of a declared type.
     pub fn load_any(&self, bytes: &[u8]) -> Result<LoadedComponent, EngineError> {
         let digest = ComponentDigest::of(bytes);
+        if let Some(text) = declared_text(bytes) {
+            return self.load_declared(digest, text).map(LoadedComponent::Type);
+        }
         let component = self.compile(digest, bytes)?;
         check_imports(&component, digest)?;
-        if component
-            .component_type()
-            .exports(&self.wasmtime)
-            .any(|(name, _)| name == PROVIDER_EXPORT)
-        {
+        version::check(&component, digest)?;
+        if version::has_export(&component, PROVIDER_EXPORT) {
             return Provider::load(
                 digest,
                 &component,
                 self.definition_deadline,
                 self.is_builtin(digest),
+                None,
             )
             .map(LoadedComponent::Provider);
         }
-        Module::load(digest, &component, self.definition_deadline, self.is_builtin(digest))
+        Module::load(digest, &component, self.definition_deadline, self.is_builtin(digest), None)
             .map(LoadedComponent::Type)
+    }
+
+    fn load_declared(&self, digest: ComponentDigest, text: &str) -> Result<Module, EngineError> {
+        let declared = on_large_stack(|| DeclaredType::parse("the type", text));
+        let declared =
+            Arc::new(declared.map_err(|errors| EngineError::Declared(errors.to_string()))?);
+        let missing = || EngineError::Declared("this program has no interpreter".to_owned());
+        let interpreter = self.builtins().interpreter().ok_or_else(missing)?;
+        let code = self.compile(interpreter.digest, interpreter.bytes())?;
+        Module::load(digest, &code, self.definition_deadline, false, Some(&declared))
     }
 
     fn is_builtin(&self, digest: ComponentDigest) -> bool {

@@ -1,34 +1,32 @@
 //! Makes imports that are not linked trap, with an error that names them (I4).
 
-use std::collections::BTreeSet;
-
-use host_functions::log::Panic;
+use host_access::text::{escape, truncate};
+use host_functions::log::{MAX_MESSAGE_BYTES, Panic};
 use wasmtime::component::types::ComponentItem;
 use wasmtime::component::{Component, Linker, ResourceType, Val};
 
-use super::definition::{CatalogViewHandle, ParametersHandle};
 use super::error::Fault;
+use super::version::unversioned;
 
-/// Function that reports a panic. It is the only import that definitions may call besides those
-/// that are linked.
-const PANIC_IMPORT: (&str, &str) = ("runtime:host/log@0.1.0", "panic");
+/// The only interface that definitions may call besides those that are linked.
+const LOG: &str = "runtime:host/log";
 
 /// Placeholder for resources of interfaces that are not linked.
 struct UnlinkedResource;
 
 /// Makes every import of `component` trap with an error that names it, except for the interfaces
-/// in `linked` (names with their version).
+/// for which `is_linked` holds. It gets their names without the version.
 ///
 /// # Errors
 /// If the linker already has such a name.
 pub(super) fn trap_other_imports<T: 'static>(
     linker: &mut Linker<T>,
     component: &Component,
-    linked: &BTreeSet<&str>,
+    is_linked: impl Fn(&str) -> bool,
 ) -> wasmtime::Result<()> {
     let engine = component.engine().clone();
     for (name, import) in component.component_type().imports(&engine) {
-        if linked.contains(name) {
+        if is_linked(unversioned(name)) {
             continue;
         }
         match import.ty {
@@ -36,7 +34,20 @@ pub(super) fn trap_other_imports<T: 'static>(
                 let mut interface = linker.instance(name)?;
                 for (item, export) in instance.exports(&engine) {
                     match export.ty {
-                        ComponentItem::ComponentFunc(_) if (name, item) == PANIC_IMPORT => {
+                        ComponentItem::ComponentFunc(_)
+                            if (unversioned(name), item) == (LOG, "write") =>
+                        {
+                            interface.func_new(item, |_, _, arguments, _| {
+                                if let [_, Val::String(message)] = arguments {
+                                    let text = || escape(&truncate(message, MAX_MESSAGE_BYTES));
+                                    tracing::debug!(target: "guest", "{}", text());
+                                }
+                                Ok(())
+                            })?;
+                        }
+                        ComponentItem::ComponentFunc(_)
+                            if (unversioned(name), item) == (LOG, "panic") =>
+                        {
                             interface.func_new(item, |_, _, arguments, _| match arguments {
                                 [Val::String(message)] => Err(Panic(message.clone()).into()),
                                 _ => Err(wasmtime::Error::msg("a panic without a message")),
@@ -49,7 +60,11 @@ pub(super) fn trap_other_imports<T: 'static>(
                             })?;
                         }
                         ComponentItem::Resource(_) => {
-                            interface.resource(item, resource_type(name, item), |_, _| Ok(()))?;
+                            interface.resource(
+                                item,
+                                ResourceType::host::<UnlinkedResource>(),
+                                |_, _| Ok(()),
+                            )?;
                         }
                         _ => {}
                     }
@@ -65,18 +80,4 @@ pub(super) fn trap_other_imports<T: 'static>(
         }
     }
     Ok(())
-}
-
-/// Returns the host's type of a resource. wasmtime checks it for every export that takes one, even
-/// if the export is never called.
-fn resource_type(interface: &str, item: &str) -> ResourceType {
-    match (interface.split('@').next(), item) {
-        (Some("runtime:module/parameters"), "parameters") => {
-            ResourceType::host::<ParametersHandle>()
-        }
-        (Some("runtime:module/catalog-view"), "catalog-view") => {
-            ResourceType::host::<CatalogViewHandle>()
-        }
-        _ => ResourceType::host::<UnlinkedResource>(),
-    }
 }

@@ -236,6 +236,9 @@ fn check_selectors(description: &Description) -> Result<(), String> {
         }
         _ => {}
     }
+    if description.selectors.can_replace() && description.holds_data {
+        return Err("objects that hold data cannot have rules for replacement".into());
+    }
     if description.selectors.can_replace() && !description.can_delete() {
         return Err("objects can only be replaced if `ensure` has the value `absent`".into());
     }

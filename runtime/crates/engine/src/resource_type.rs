@@ -8,15 +8,19 @@ use runtime_model::catalog::Footprint;
 use runtime_model::description::Description;
 use runtime_model::ids::{ResourceId, TypeName};
 use serde_json::Value as Json;
+use wasmtime::component::InstancePre;
 
-use super::bindings::exports::runtime::module::{definition, lifecycle};
-use super::component::{Component, ComponentWorld, interface};
+use super::bindings::exports::runtime::module::{
+    actions, content, definition, exports, lifecycle, orders, records, recovery, refresh, safety,
+    test_view,
+};
+use super::component::{Component, ComponentWorld, ExportedInterface, interface};
 use super::contract::{
     CompiledDeclaration, DerivedEdge, Parameters, RecordedState, TestedState, ValidatedState,
 };
 use super::definition::{OneInstance, Peers, Session, is_identity};
 use super::error::{DefinitionError, GuestCallError};
-use super::{convert, registration};
+use super::{convert, registration, version};
 
 pub type Module = Component<ResourceTypeWorld>;
 
@@ -29,10 +33,58 @@ pub enum ResourceTypeWorld {}
 interface!(definition);
 interface!(lifecycle);
 
+/// Declares the optional interfaces, each with its name in the contract.
+macro_rules! optional_exports {
+    ($($interface:ident $name:literal)*) => {
+        $(interface!($interface);)*
+
+        /// The optional interfaces that a resource type exports.
+        pub struct OptionalExports {
+            $(pub(super) $interface: Option<$interface::GuestIndices>,)*
+        }
+
+        impl OptionalExports {
+            fn find<T>(instance: &InstancePre<T>) -> wasmtime::Result<Self> {
+                let has = |name: &str| {
+                    version::has_export(instance.component(), &format!("runtime:module/{name}"))
+                };
+                Ok(Self {
+                    $($interface: has($name).then(|| ExportedInterface::find(instance)).transpose()?,)*
+                })
+            }
+
+            /// Fails if a function of these interfaces has another signature than in the contract.
+            fn check(&self, session: &mut TypeSession) -> wasmtime::Result<()> {
+                $(if let Some(indices) = &self.$interface {
+                    indices.load(&mut session.store, &session.instance)?;
+                })*
+                Ok(())
+            }
+        }
+    };
+}
+
+optional_exports! {
+    content "content"
+    orders "orders"
+    exports "exports"
+    test_view "test-view"
+    records "records"
+    refresh "refresh"
+    actions "actions"
+    safety "safety"
+    recovery "recovery"
+}
+
 impl ComponentWorld for ResourceTypeWorld {
     type Description = Description;
     type Definition = definition::GuestIndices;
     type Lifecycle = lifecycle::GuestIndices;
+    type Optional = OptionalExports;
+
+    fn find_optional<T>(instance: &InstancePre<T>) -> wasmtime::Result<OptionalExports> {
+        OptionalExports::find(instance)
+    }
 
     fn type_name(description: &Description) -> &TypeName {
         &description.type_name
@@ -45,6 +97,9 @@ impl ComponentWorld for ResourceTypeWorld {
     fn describe(
         session: &mut Session<Self>,
     ) -> Result<Result<Description, String>, GuestCallError> {
+        if let Err(error) = session.component.clone().optional_exports().check(session) {
+            return Ok(Err(convert::message(&format!("{error:#}"))));
+        }
         let answer = session.guest.call_describe(&mut session.store);
         let described = convert::description(session.returned(answer)?);
         Ok(described.and_then(|description| {
@@ -61,19 +116,41 @@ impl ComponentWorld for ResourceTypeWorld {
 }
 
 impl TypeSession {
+    /// Returns the functions of an optional interface, or `None` if the component lacks it.
+    fn optional<I: ExportedInterface>(
+        &mut self,
+        select: fn(&OptionalExports) -> &Option<I>,
+    ) -> Result<Option<I::Guest>, GuestCallError> {
+        let indices = select(self.component.optional_exports()).as_ref();
+        let guest = indices.map(|indices| indices.load(&mut self.store, &self.instance));
+        self.returned(guest.transpose())
+    }
+
+    /// Returns the functions of the optional interface `name`, which are unsupported without it.
+    fn required<I: ExportedInterface>(
+        &mut self,
+        name: &str,
+        select: fn(&OptionalExports) -> &Option<I>,
+    ) -> Result<I::Guest, DefinitionError> {
+        self.optional(select)?.ok_or_else(|| DefinitionError::Unsupported {
+            type_name: self.component.type_name().clone(),
+            message: format!("the module does not export `{name}`"),
+        })
+    }
+
     /// Returns true if the lifecycle function `read` answers `unsupported`. One that is implemented
     /// traps here, or rejects its input.
     fn lacks_read(&mut self) -> bool {
         use lifecycle::{Context, LifecycleError, OperationReason, Prior};
         type Answer = (Result<Option<String>, LifecycleError>,);
         let interface =
-            self.instance.get_export_index(&mut self.store, None, "runtime:module/lifecycle@0.1.0");
+            self.instance.get_export_index(&mut self.store, None, "runtime:module/records@1.0.0");
         let Some(index) =
             self.instance.get_export_index(&mut self.store, interface.as_ref(), "read")
         else {
-            return false;
+            return true;
         };
-        let prior = Prior { inputs: "{}".into(), outputs: None, observed: None };
+        let prior = Prior { inputs: "{}".into(), outputs: None, observed: None, more: Vec::new() };
         let reason = OperationReason::Converge;
         let context = Context {
             remaining_ms: 0,
@@ -82,6 +159,8 @@ impl TypeSession {
             prior: None,
             changed: Vec::new(),
             follows_failure: false,
+            live: true,
+            more: Vec::new(),
         };
         let read = self.instance.get_typed_func::<(Prior, Context), Answer>(&mut self.store, index);
         matches!(
@@ -167,10 +246,8 @@ impl TypeSession {
         let readable = move |block: Option<&str>, name: &str| {
             is_identity(module.description().attributes_of(block), name)
         };
-        self.store.data_mut().restrict(Some(Rc::new(readable)));
-        let handle = self.new_parameters_handle(parameters)?;
-        let answer = self.guest.call_identity(&mut self.store, &convert::resource_id(id), handle);
-        self.store.data_mut().restrict(None);
+        self.store.data_mut().show_declaration(parameters, Some(Rc::new(readable)));
+        let answer = self.guest.call_identity(&mut self.store, &convert::resource_id(id));
         let footprint = self.answer(answer)?;
         self.checked(convert::footprint(
             self.component.type_name(),
@@ -187,8 +264,8 @@ impl TypeSession {
         parameters: Rc<dyn Parameters>,
     ) -> Result<CompiledDeclaration, DefinitionError> {
         self.begin("compile");
-        let handle = self.new_parameters_handle(parameters)?;
-        let answer = self.guest.call_compile(&mut self.store, &convert::resource_id(id), handle);
+        self.store.data_mut().show_declaration(parameters, None);
+        let answer = self.guest.call_compile(&mut self.store, &convert::resource_id(id));
         let compiled = self.answer(answer)?;
         self.checked(convert::compiled(compiled))
     }
@@ -202,8 +279,8 @@ impl TypeSession {
     ) -> Result<Json, DefinitionError> {
         self.begin("assign-asset");
         let desired = self.argument(desired)?;
-        let answer =
-            self.guest.call_assign_asset(&mut self.store, &desired, slot, &asset.to_string());
+        let guest = self.required("content", |exports| &exports.content)?;
+        let answer = guest.call_assign_asset(&mut self.store, &desired, slot, &asset.to_string());
         let json = self.answer(answer)?;
         self.checked(convert::parse_json(&json))
     }
@@ -226,17 +303,10 @@ impl TypeSession {
     ) -> Result<Vec<DerivedEdge>, DefinitionError> {
         self.begin("relationships");
         let desired = desired.map(|desired| self.argument(desired)).transpose()?;
-        let state = self.store.data_mut();
-        state.show_peers(self.component.type_name().clone(), peers);
-        let handle = state.new_view_handle();
-        let handle = handle.map_err(|error| self.broken(error.to_string()))?;
-        let guest = &self.guest;
-        let answer = guest.call_relationships(
-            &mut self.store,
-            &convert::resource_id(id),
-            desired.as_ref(),
-            handle,
-        );
+        let Some(guest) = self.optional(|exports| &exports.orders)? else { return Ok(Vec::new()) };
+        self.store.data_mut().show_peers(self.component.type_name().clone(), peers);
+        let answer =
+            guest.call_relationships(&mut self.store, &convert::resource_id(id), desired.as_ref());
         let edges = self.answer(answer)?;
         self.checked(convert::derived_edges(id, edges))
     }
@@ -249,13 +319,13 @@ impl TypeSession {
         parameters: Rc<dyn Parameters>,
     ) -> Result<Json, DefinitionError> {
         self.begin("resolve-export");
-        let handle = self.new_parameters_handle(parameters)?;
-        let answer = self.guest.call_resolve_export(
-            &mut self.store,
-            &convert::resource_id(id),
-            attribute,
-            handle,
-        );
+        let Some(guest) = self.optional(|exports| &exports.exports)? else {
+            let compiled = self.compile(id, parameters)?;
+            return Ok(compiled.desired.get(attribute).cloned().unwrap_or_default());
+        };
+        self.store.data_mut().show_declaration(parameters, None);
+        let answer =
+            guest.call_resolve_export(&mut self.store, &convert::resource_id(id), attribute);
         let json = self.answer(answer)?;
         self.checked(convert::parse_json(&json))
     }
@@ -263,8 +333,14 @@ impl TypeSession {
     /// Returns a desired state as manifest tests see it.
     pub fn test_view(&mut self, desired: &Json) -> Result<TestedState, DefinitionError> {
         self.begin("test-view");
+        let Some(guest) = self.optional(|exports| &exports.test_view)? else {
+            let names = self.component.description().attributes.iter().map(|it| it.name.clone());
+            let field =
+                |name: String| (name.clone(), desired.get(name).cloned().unwrap_or_default());
+            return Ok(TestedState { attributes: names.map(field).collect(), content: None });
+        };
         let desired = self.argument(desired)?;
-        let answer = self.guest.call_test_view(&mut self.store, &desired);
+        let answer = guest.call_test_view(&mut self.store, &desired);
         let view = self.answer(answer)?;
         self.checked(convert::tested_state(view))
     }
@@ -277,7 +353,8 @@ impl TypeSession {
     ) -> Result<RecordedState, DefinitionError> {
         self.begin("migrate");
         let recorded = self.checked(convert::wit_recorded_state(recorded))?;
-        let answer = self.guest.call_migrate(&mut self.store, from_version, &recorded);
+        let guest = self.required("records", |exports| &exports.records)?;
+        let answer = guest.call_migrate(&mut self.store, from_version, &recorded);
         let migrated = self.answer(answer)?;
         self.checked(convert::recorded_state(migrated))
     }
@@ -291,7 +368,8 @@ impl TypeSession {
     ) -> Result<bool, DefinitionError> {
         self.begin("equal");
         let (left, right) = (self.argument(left)?, self.argument(right)?);
-        let answer = self.guest.call_equal(&mut self.store, attribute, &left, &right);
+        let guest = self.required("records", |exports| &exports.records)?;
+        let answer = guest.call_equal(&mut self.store, attribute, &left, &right);
         self.answer(answer)
     }
 
@@ -304,7 +382,8 @@ impl TypeSession {
     ) -> Result<bool, DefinitionError> {
         self.begin("must-replace");
         let (prior, desired) = (self.argument(prior)?, self.argument(desired)?);
-        let answer = self.guest.call_must_replace(&mut self.store, attribute, &prior, &desired);
+        let guest = self.required("records", |exports| &exports.records)?;
+        let answer = guest.call_must_replace(&mut self.store, attribute, &prior, &desired);
         self.answer(answer)
     }
 
@@ -317,8 +396,9 @@ impl TypeSession {
     ) -> Result<bool, DefinitionError> {
         self.begin("must-replace-on-drift");
         let (recorded, observed) = (self.argument(recorded)?, self.argument(observed)?);
+        let guest = self.required("records", |exports| &exports.records)?;
         let answer =
-            self.guest.call_must_replace_on_drift(&mut self.store, output, &recorded, &observed);
+            guest.call_must_replace_on_drift(&mut self.store, output, &recorded, &observed);
         self.answer(answer)
     }
 }

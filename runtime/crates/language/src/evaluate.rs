@@ -246,15 +246,18 @@ pub fn evaluate(
     scope: &dyn EvaluationScope,
     depth: u32,
 ) -> EvaluationResult {
-    Evaluator {
-        scope,
-        bound: Vec::new(),
-        in_template: false,
-        in_try: false,
-        depth,
-        deferred_loop_depth: 0,
-    }
-    .value(expression)
+    evaluate_with(expression, scope, depth, Vec::new())
+}
+
+/// Like [`evaluate`], for an expression that reads the names in `bound`.
+pub(crate) fn evaluate_with(
+    expression: &Expression,
+    scope: &dyn EvaluationScope,
+    depth: u32,
+    bound: Vec<(String, Value)>,
+) -> EvaluationResult {
+    Evaluator { scope, bound, in_template: false, in_try: false, depth, deferred_loop_depth: 0 }
+        .value(expression)
 }
 
 /// Returns the value if none of its members failed.

@@ -4,6 +4,7 @@
 //! provides them through [`evaluate::EvaluationScope`]. docs/reference/language.md is its manual.
 
 pub mod blocks;
+pub mod declared_type;
 pub mod diagnostic;
 pub mod edit;
 pub mod evaluate;

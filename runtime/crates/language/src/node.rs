@@ -178,7 +178,7 @@ pub fn check_node_expression(expression: &Expression) -> Result<(), NodeExpressi
     check(expression, &mut Vec::new())
 }
 
-fn check<'e>(
+pub(crate) fn check<'e>(
     expression: &'e Expression,
     bound: &mut Vec<&'e str>,
 ) -> Result<(), NodeExpressionError> {

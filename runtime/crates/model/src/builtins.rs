@@ -5,17 +5,35 @@ use std::fmt;
 
 use crate::digest::ComponentDigest;
 
+const INTERPRETER: &str = "declared";
+
 /// A component that is built into the program.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub struct Builtin {
     /// Name of the module, which is its directory under `modules/`.
     pub name: &'static str,
-    pub bytes: &'static [u8],
-    /// Digest of `bytes`.
+    /// Returns the component with the given name.
+    pub read: fn(&str) -> &'static [u8],
+    /// Digest of the component.
     pub digest: ComponentDigest,
     /// Manifest with declarations of its type, for `runtime module check`.
     pub samples: &'static str,
 }
+
+impl Builtin {
+    /// Returns the component. The first call decompresses it.
+    pub fn bytes(&self) -> &'static [u8] {
+        (self.read)(self.name)
+    }
+}
+
+impl PartialEq for Builtin {
+    fn eq(&self, other: &Self) -> bool {
+        (self.name, self.digest) == (other.name, other.digest)
+    }
+}
+
+impl Eq for Builtin {}
 
 impl fmt::Debug for Builtin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -28,8 +46,14 @@ impl fmt::Debug for Builtin {
 pub struct Builtins(pub &'static [Builtin]);
 
 impl Builtins {
+    /// Returns the resource types and providers.
     pub fn iter(self) -> impl Iterator<Item = &'static Builtin> {
-        self.0.iter()
+        self.0.iter().filter(|builtin| builtin.name != INTERPRETER)
+    }
+
+    /// Returns the component that runs declared types.
+    pub fn interpreter(self) -> Option<&'static Builtin> {
+        self.0.iter().find(|builtin| builtin.name == INTERPRETER)
     }
 
     pub fn named(self, name: &str) -> Option<&'static Builtin> {
@@ -37,7 +61,7 @@ impl Builtins {
     }
 
     pub fn with_digest(self, digest: &ComponentDigest) -> Option<&'static Builtin> {
-        self.iter().find(|builtin| builtin.digest == *digest)
+        self.0.iter().find(|builtin| builtin.digest == *digest)
     }
 
     /// Returns the type that the provider `name` serves. Providers are named `TYPE_PROVIDER`.

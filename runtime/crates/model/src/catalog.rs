@@ -477,6 +477,11 @@ pub struct DeclaredProgram {
     /// True if its umask lets everybody write new files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub open_umask: bool,
+    /// True if it can change only the directories in `writes`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confined: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub writes: Vec<String>,
 }
 
 /// `control { if, unless }`: conditions under which the resource is managed. Otherwise it is

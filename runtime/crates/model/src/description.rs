@@ -40,6 +40,9 @@ pub struct Description {
     pub selectors: Selectors,
     /// True if a provider does the work on the node.
     pub has_providers: bool,
+    /// True if only `ensure = "absent"` deletes an object, because it holds data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub holds_data: bool,
 }
 
 /// Value of `ensure` for an object that does not exist.
@@ -138,6 +141,9 @@ pub struct Attribute {
     pub default: Option<Json>,
     /// The attribute flagged `source` that this one is the checksum of.
     pub checksum_of: Option<String>,
+    /// Advice on what to write instead, if manifests should no longer set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deprecated: Option<String>,
     /// Documentation, one or more sentences.
     pub doc: String,
 }
@@ -313,6 +319,24 @@ pub struct Capability {
     pub scope: String,
     /// Justification, for the administrator of the node.
     pub reason: String,
+    /// Arguments and other inputs of the program in `scope`. `None` requests any arguments.
+    pub program: Option<ProgramRequest>,
+}
+
+/// Everything that a requested program gets besides its path, in the patterns of policy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProgramRequest {
+    pub arguments: Vec<String>,
+    pub environment: Vec<String>,
+    /// Working directories.
+    pub directories: Vec<String>,
+    /// Empty for the user of the run.
+    pub users: Vec<String>,
+    pub stdin: bool,
+    /// Directories that the confined program writes.
+    pub writes: Vec<String>,
+    pub unconfined: bool,
 }
 
 /// Returns true if `name` is the attribute `outer`, or a part of it, such as `tags.zone`.
@@ -361,6 +385,11 @@ impl Selectors {
             && self.configuration.is_empty()
             && self.drift.is_empty())
     }
+}
+
+/// Returns the text of a declared type, or `None` for the bytes of any other module.
+pub fn declared_text(bytes: &[u8]) -> Option<&str> {
+    str::from_utf8(bytes).ok().filter(|text| !text.contains('\0') && text.contains("type"))
 }
 
 #[cfg(test)]

@@ -55,6 +55,7 @@ impl ProviderDescription {
             capabilities: self.capabilities.clone(),
             selectors: Selectors::default(),
             has_providers: false,
+            holds_data: false,
         }
     }
 

@@ -149,10 +149,13 @@ impl ResourceReport {
         claim: Option<&super::catalog::Claim>,
     ) -> Self {
         let way_out = match claim {
-            Some(claim) => format!(
-                "remove it by hand, or keep it with `runtime release {owner} {}:{}`",
-                claim.domain, claim.key
-            ),
+            Some(claim) => {
+                let mut word = format!("{}:{}", claim.domain, claim.key);
+                if word.contains(|c: char| !c.is_alphanumeric() && !"/:._-@+,=".contains(c)) {
+                    word = format!("'{}'", word.replace('\'', r"'\''"));
+                }
+                format!("remove it by hand, or keep it with `runtime release {owner} {word}`")
+            }
             None => "to keep it, declare it for one more run with `meta { removed = \"keep\" }`"
                 .to_owned(),
         };

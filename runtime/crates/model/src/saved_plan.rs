@@ -46,11 +46,13 @@ pub struct Premises {
 }
 
 /// Returns the reason why the `planned` change does not permit the `needed` one, or `None` if it
-/// does. `selectors` are those of the type.
+/// does. `selectors` are those of the type. `loses_nothing` is true for a command, and for a resource
+/// whose files did not exist when the apply began.
 pub fn difference(
     planned: &ResourceReport,
     needed: &ResourceReport,
     selectors: &Selectors,
+    loses_nothing: bool,
 ) -> Option<String> {
     if let Some(provider) =
         planned.provider.as_ref().filter(|_| planned.provider != needed.provider)
@@ -58,7 +60,11 @@ pub fn difference(
         return Some(format!("the saved plan has the provider `{provider}` for this resource"));
     }
     let has_pending = !planned.pending.is_empty();
-    let is_open = planned.incomplete_preview.is_some() && !has_pending;
+    let is_incomplete = planned.incomplete_preview.is_some() && !has_pending;
+    // The plan could not compare the object, so it has shown no value that may be overwritten.
+    let is_open = is_incomplete
+        && planned.action == Action::Skip
+        && (needed.action == Action::Create || (needed.action == Action::Update && loses_nothing));
     let is_pending = |change: &Change| {
         let mut pending = planned.pending.iter().chain(&planned.may_replace);
         // A pending list of files does not announce the deletion of one.
@@ -72,10 +78,11 @@ pub fn difference(
         [&change.before, &change.after].map(|value| value.clone().unwrap_or_default())
     };
     let is_planned = |change: &Change| {
-        planned
-            .changes
-            .iter()
-            .any(|it| it.attribute == change.attribute && values(it) == values(change))
+        planned.changes.iter().filter(|it| it.attribute == change.attribute).any(|it| {
+            // An earlier resource may bring the object, and a new package index its version.
+            let has_result = it.after == change.after || !planned.prerequisites.is_empty();
+            values(it) == values(change) || (is_incomplete && has_result)
+        })
     };
     let mut replacing = needed
         .changes
@@ -90,7 +97,10 @@ pub fn difference(
         ));
     }
     let permits_action = match (planned.action, needed.action) {
-        (Action::Skip, _) if is_open => true,
+        _ if is_open => true,
+        (Action::Skip, _) if is_incomplete => {
+            return Some("the saved plan could not show this change".to_owned());
+        }
         (Action::Skip, Action::Update) => has_pending,
         (Action::Skip | Action::Update, Action::Replace) => needed.changes.iter().any(is_pending),
         (planned, needed) => planned == needed,

@@ -175,7 +175,7 @@ impl<'a> Probe<'a> {
     ) -> DefinitionRefusal {
         let text = error.to_string();
         let refusal = match error {
-            DefinitionError::Invalid(message) => {
+            DefinitionError::Invalid { first: message, .. } => {
                 let all =
                     [message.attribute.as_deref(), Some(&message.message), message.hint.as_deref()];
                 if all.into_iter().flatten().any(values::quotes_mark) {

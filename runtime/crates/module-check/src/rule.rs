@@ -35,7 +35,7 @@ rules! {
     ImportsNone = "imports-none", "definition functions call only the declaration and the catalog";
     LimitsKept = "limits-kept", "definition functions stay well within their limits of time, memory and stack";
     NeverTraps = "never-traps", "definition functions return a result or an error for every input";
-    AnswersForm = "answers-form", "results are canonical JSON within the limits of the contract";
+    AnswersForm = "answers-form", "results are JSON within the limits of the contract";
     ReadsDescribed = "reads-described", "definition functions read only attributes and blocks that `describe` lists";
     IdentityReads = "identity-reads", "`identity` reads only identity attributes";
     SamplesAccepted = "samples-accepted", "each declaration of the author compiles";

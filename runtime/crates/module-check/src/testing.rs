@@ -18,6 +18,7 @@ pub(crate) fn attribute(name: &str) -> Attribute {
         default: None,
         checksum_of: None,
         doc: format!("What is called {name}."),
+        deprecated: None,
     }
 }
 
@@ -34,5 +35,6 @@ pub(crate) fn description(attributes: Vec<Attribute>) -> Description {
         capabilities: vec![],
         selectors: Selectors::default(),
         has_providers: false,
+        holds_data: false,
     }
 }

@@ -18,7 +18,7 @@ pub(super) trait ToJson {
 pub(super) fn result_to_json<T: ToJson>(answer: &Result<T, DefinitionError>) -> Json {
     match answer {
         Ok(answer) => json!({ "answer": answer.to_json() }),
-        Err(DefinitionError::Invalid(message)) => {
+        Err(DefinitionError::Invalid { first: message, .. }) => {
             json!({ "invalid": [message.attribute, message.message, message.hint] })
         }
         Err(error) => json!({ "refused": error.to_string() }),

@@ -18,6 +18,7 @@ use runtime_state::{RunRecord, StateView, StoreError, secret_files};
 
 use crate::admission::AdmittedBundle;
 use crate::error::NodeError;
+use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
 use crate::{admission, secrets};
 
@@ -35,6 +36,7 @@ pub(crate) struct RunContext {
     pub(crate) node: Arc<Node>,
     pub(crate) engine: Engine,
     pub(crate) policy: Policy,
+    pub(crate) foreign_modules: ForeignModules,
     pub(crate) runtime: tokio::runtime::Runtime,
 }
 
@@ -102,6 +104,7 @@ impl RunContext {
             node: Arc::new(node),
             engine: Engine::new(options)?,
             policy,
+            foreign_modules: ForeignModules::of(request),
             runtime: tokio_runtime()?,
         })
     }

@@ -124,6 +124,7 @@ impl Work for Convergence<'_> {
         }
         context.node.audit().name_run(self.owner().as_str(), id.map(RunId::as_str));
         self.secrets = Some(self.read_secrets(context)?);
+        context.foreign_modules.check(&self.admitted, state.view())?;
         stored_modules::load(&mut self.admitted, state.view(), context, &request.state_dir)?;
         if let Some(id) = id {
             // This reads the newest run, so it comes before the record of this one.
@@ -204,6 +205,7 @@ impl Work for Convergence<'_> {
                     old: take(&mut kept.old),
                 };
                 let earlier = self.take_claims(store, node, &admission, &kept)?;
+                context.foreign_modules.add(&self.admitted)?;
                 stored_modules::store(&self.admitted, request.builtins, &request.state_dir)?;
                 request
                     .confirm_within
@@ -589,7 +591,10 @@ impl<'r> Convergence<'r> {
             preview: PlannedFiles::default(),
             subscriptions: Subscriptions::new(&catalog.edges, &earlier.obligations),
             requirements: requirements(catalog),
-            approval: request.approved.as_ref().map(|plan| PlanApproval::new(plan, &context.node)),
+            approval: request
+                .approved
+                .as_ref()
+                .map(|plan| PlanApproval::new(plan, catalog, &context.node)),
             premises: request.save_plan.as_ref().map(|_| Mutex::default()),
             claims_of_others,
             await_confirmation: Box::new(move |within| {

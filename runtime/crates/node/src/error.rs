@@ -97,6 +97,13 @@ pub enum NodeError {
         "`{resource}` cannot be deleted: another resource declares one of its files, and `{rest}` would stay"
     )]
     PartlyDeclared { owner: OwnerName, resource: ResourceId, rest: String },
+    /// A built-in type and a foreign module have the same name, and the bundle has the one that did
+    /// not make the record.
+    #[error(
+        "`{resource}` is on record from {}, and this bundle has another module of that name",
+        if *was_builtin { "the built-in type" } else { "a module that is not built in" }
+    )]
+    RecordOfOtherModule { owner: OwnerName, resource: ResourceId, was_builtin: bool },
     /// The node has already accepted a newer release of the manifest.
     #[error("`{owner}` has the serial {serial}, but this node has already accepted {newest}")]
     OlderSerial { owner: OwnerName, serial: u64, newest: u64 },
@@ -252,6 +259,7 @@ impl NodeError {
             | Self::StalePlan { .. }
             | Self::TooManyRemovals { .. }
             | Self::PartlyDeclared { .. }
+            | Self::RecordOfOtherModule { .. }
             | Self::OlderSerial { .. }
             | Self::OtherAudience { .. }
             | Self::Claims(_)
@@ -285,11 +293,14 @@ impl NodeError {
                 suggest::one_of_addresses(&address, ':', holds.iter().map(String::as_str))
                     .or_else(|| Some("the owner has no claims on this node".into()))
             }
-            Self::PolicyMissing => Some("restore it, or pass `--without-policy` once to run without a policy from now on".into()),
+            Self::PolicyMissing => Some("restore it, name it with `--policy FILE`, or pass `--without-policy` once to run without a policy from now on".into()),
             Self::StalePlan { .. } | Self::InvalidPlanFile { .. } => Some("plan again: `runtime plan SITE.hcl --out FILE`".into()),
             Self::TooManyRemovals { .. } => Some("check the plan, and then pass `--allow-removals`".into()),
             Self::PartlyDeclared { owner, rest, .. } => {
                 Some(format!("apply once without the new resource, or keep the file with `runtime release {owner} path:{rest}`"))
+            }
+            Self::RecordOfOtherModule { owner, .. } => {
+                Some(format!("apply once without resources of this type, or keep their objects with `runtime release {owner}`"))
             }
             Self::OlderSerial { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
             Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),

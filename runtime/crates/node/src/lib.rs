@@ -16,6 +16,7 @@ mod claims;
 mod context;
 mod converge;
 mod error;
+mod foreign_modules;
 mod last_run;
 mod migration;
 mod queries;

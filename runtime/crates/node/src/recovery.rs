@@ -153,10 +153,16 @@ fn modules_for(
     };
     if let Some(admitted) = admitted {
         known.modules.extend(admitted.modules.clone());
+        // Built-in providers serve only built-in types.
+        known.providers.retain(|name, _| known.modules.get(name).is_none_or(|it| it.grant.builtin));
         for (type_name, of_type) in admitted.providers.clone() {
             known.providers.entry(type_name).or_default().extend(of_type);
         }
     }
+    known.modules.retain(|name, module| {
+        let mut of_type = open.iter().filter(|intent| intent.resource.type_name == *name);
+        of_type.all(|intent| context.foreign_modules.may_inherit(module, intent.component))
+    });
     Ok(known)
 }
 

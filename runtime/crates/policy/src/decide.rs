@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 
 use host_access::text::{escape, truncate};
 use host_access::{
-    Access, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant, GrantedLimits,
+    Access, CONNECT, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant, GrantedLimits,
     HostInterface, JOIN, KERNEL_DIRECTORIES, MAKE_DIRECTORY, ObjectGrant, PATH, PathPattern,
     ProgramInputs, is_read_only, needs_code,
 };
@@ -15,17 +15,14 @@ use runtime_model::key::Key;
 use super::row::row_that_would_allow;
 use super::{Line, ModuleRow, Policy, executable};
 
-/// Relation of a component to the built-in module of the same name. These names are reserved.
+/// Version of a built-in module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BuiltinVersion {
     /// The component is the built-in module.
     Same,
-    /// The component differs from the built-in module, for example because it comes from another
-    /// version of the program.
-    Other {
-        /// Digest of the built-in module.
-        ours: ComponentDigest,
-    },
+    /// The component comes from another version of the program, and `builtins` lists its digest in
+    /// this line.
+    Other(Line),
 }
 
 /// Access that the resources of a module declare.
@@ -130,6 +127,8 @@ impl RequiredAccess {
             group,
             stdin,
             open_umask,
+            confined,
+            writes,
         } = program;
         let variables =
             environment.iter().cloned().map(|(name, value)| EnvironmentVariable { name, value });
@@ -144,6 +143,8 @@ impl RequiredAccess {
             ids: [None; 2],
             stdin: *stdin,
             open_umask: *open_umask,
+            writes: writes.clone(),
+            unconfined: *changes && !confined,
         };
         Self::Program { verb: if *changes { "run" } else { "query" }, line: line.clone(), inputs }
     }
@@ -185,7 +186,7 @@ pub struct ModuleIdentity<'a> {
     /// Resource type that the component serves.
     pub name: &'a TypeName,
     pub digest: ComponentDigest,
-    /// Relation to a built-in module; `None` if the name is not reserved.
+    /// `None` for a module that is not built in, whatever its name.
     pub builtin: Option<BuiltinVersion>,
     /// Access that its resources declare.
     pub required: &'a BTreeSet<RequiredAccess>,
@@ -247,7 +248,8 @@ impl Policy {
     /// - Without a policy file, or in `builtins { allow }`, it gets all permissions that no row
     ///   restricts.
     /// - Another version of a built-in module gets the same if `builtins` lists its digest.
-    /// - Any other module gets what the rows for its name and digest grant.
+    /// - Any other module gets what the rows for its name and digest grant, also if a built-in
+    ///   module has its name.
     ///
     /// A module is refused if its resources declare access outside its grant.
     pub fn decide(&self, module: &ModuleIdentity<'_>) -> Decision {
@@ -265,8 +267,11 @@ impl Policy {
     /// Returns the rows that none of `modules` uses. Rows of `deny` are never listed, because they
     /// are meant for modules that may come later.
     pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<UnusedRow> {
-        let is_used =
-            |row: &ModuleRow| modules.iter().any(|(name, digest)| row.is_for(name, *digest));
+        let is_used = |row: &ModuleRow| {
+            modules.iter().any(|(name, digest)| {
+                row.is_for(name, *digest, self.builtin_version(name, *digest))
+            })
+        };
         let rows = self.modules.iter().filter(|row| !is_used(row));
         let rows =
             rows.map(|row| UnusedRow { line: row.line, row: format!("module \"{}\"", row.name) });
@@ -285,10 +290,7 @@ impl Policy {
         let (rows, is_open) = (self.rows(module), self.is_open(module));
         let mut by = match module.builtin {
             Some(BuiltinVersion::Same) => "built in".to_owned(),
-            Some(BuiltinVersion::Other { ours }) => match self.other_versions.get(&module.digest) {
-                Some(line) => format!("`builtins`, line {line}"),
-                None => return Err(other_version_refusal(module, ours)),
-            },
+            Some(BuiltinVersion::Other(line)) => format!("`builtins`, line {line}"),
             None if rows.is_empty() => return Err(self.missing_row_refusal(module)),
             None => String::new(),
         };
@@ -310,7 +312,8 @@ impl Policy {
         self.modules
             .iter()
             .filter(|row| {
-                row.is_for(module.name, module.digest) || served == Some(row.name.as_str())
+                row.is_for(module.name, module.digest, module.builtin)
+                    || served == Some(row.name.as_str())
             })
             .collect()
     }
@@ -379,6 +382,9 @@ impl Policy {
             for (verb, commands) in &row.commands {
                 grant.commands.entry(verb).or_default().extend(commands.iter().cloned());
             }
+            for (verb, requests) in &row.requests {
+                grant.requests.entry(verb).or_default().extend(requests.iter().cloned());
+            }
         }
         let any_row_sets =
             |value| rows.iter().any(|row| row.objects.unconfined_queries == Some(value));
@@ -389,6 +395,9 @@ impl Policy {
     fn missing_row_refusal(&self, module: &ModuleIdentity<'_>) -> Refusal {
         if let Some(refusal) = refuse_ungrantable(module.name, module.required) {
             return refusal;
+        }
+        if let Some(ours) = self.builtins.named(module.name.as_str()) {
+            return builtin_name_refusal(module, ours.digest);
         }
         if let Some(refusal) = refuse_write_and_run(module.name, &Grant::none(), module.required) {
             return refusal;
@@ -404,6 +413,12 @@ impl Policy {
         };
         let reason =
             format!("no policy row allows the module `{}` ({}){more}", module.name, module.digest);
+        // Effects name only the server, and not the commands or requests.
+        let names_server = |access: &RequiredAccess| matches!(access, RequiredAccess::Object { domain, verb, .. } if *domain == Domain::Http || *verb == CONNECT);
+        if module.required.iter().any(names_server) {
+            let reason = format!("{reason}; `runtime module inspect FILE` prints its row");
+            return Refusal { reason, row: None };
+        }
         Refusal {
             reason,
             row: Some(row_that_would_allow(module.name, Some(module.digest), module.required)),
@@ -412,8 +427,13 @@ impl Policy {
 }
 
 impl ModuleRow {
-    fn is_for(&self, name: &TypeName, digest: ComponentDigest) -> bool {
-        self.name == *name && self.digest.is_none_or(|own| own == digest)
+    fn is_for(
+        &self,
+        name: &TypeName,
+        digest: ComponentDigest,
+        builtin: Option<BuiltinVersion>,
+    ) -> bool {
+        self.name == *name && self.digest.map_or(builtin.is_some(), |own| own == digest)
     }
 }
 
@@ -511,12 +531,27 @@ fn matching_deny_pattern(grant: &Grant, access: &RequiredAccess) -> Option<Strin
     }
 }
 
-fn other_version_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal {
+/// The node cannot tell a module of others from another version of its own. It suggests the row
+/// with fewer rights, and the other one as a comment.
+fn builtin_name_refusal(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal {
     let reason = format!(
         "the module `{}` ({}) differs from the built-in module of the same name ({ours})",
         module.name, module.digest
     );
-    Refusal { reason, row: Some(format!("builtins {{\n  digests = [\"{}\"]\n}}", module.digest)) }
+    let own_row = match refuse_write_and_run(module.name, &Grant::none(), module.required) {
+        Some(refusal) => format!("# {refusal}."),
+        None => format!(
+            "# `secret` rows that list `{}` apply to this module too.\n{}",
+            module.name,
+            row_that_would_allow(module.name, Some(module.digest), module.required)
+        ),
+    };
+    let row = format!(
+        "{own_row}\n# If it is built into another version of this program, add this instead:\n\
+         # builtins {{ digests = [\"{}\"] }}",
+        module.digest
+    );
+    Refusal { reason, row: Some(row) }
 }
 
 /// Returns the lowest limits of all rows.
@@ -536,8 +571,22 @@ fn tree_root(path: &[u8]) -> Option<&[u8]> {
 /// Returns the input of a program that is not granted, if its command line is.
 fn missing_input(grant: &Grant, access: &RequiredAccess) -> Option<String> {
     let RequiredAccess::Program { verb, line, inputs } = access else { return None };
+    check_program(grant, verb, line, inputs).err().flatten()
+}
+
+fn check_program(
+    grant: &Grant,
+    verb: &str,
+    line: &[Option<String>],
+    inputs: &ProgramInputs,
+) -> Result<(), Option<String>> {
     let line: Vec<Option<&str>> = line.iter().map(Option::as_deref).collect();
-    grant.objects.check_command(verb, &line, inputs).err().flatten()
+    grant.objects.check_command(verb, &line, &inputs_to_grant(inputs, grant.builtin))
+}
+
+/// Returns the inputs that a row must name. Built-in modules need no `unconfined`.
+pub(super) fn inputs_to_grant(inputs: &ProgramInputs, is_builtin: bool) -> ProgramInputs {
+    ProgramInputs { unconfined: inputs.unconfined && !is_builtin, ..inputs.clone() }
 }
 
 fn is_granted(grant: &Grant, access: &RequiredAccess) -> bool {
@@ -551,8 +600,7 @@ fn is_granted(grant: &Grant, access: &RequiredAccess) -> bool {
             mutating_verbs(*domain).any(|verb| grant.objects.grants(*domain, verb, name))
         }
         RequiredAccess::Program { verb, line, inputs } => {
-            let line: Vec<Option<&str>> = line.iter().map(Option::as_deref).collect();
-            grant.objects.check_command(verb, &line, inputs).is_ok()
+            check_program(grant, verb, line, inputs).is_ok()
         }
         RequiredAccess::Flag("chown") => grant.files.chown,
         RequiredAccess::Flag("links") => grant.files.links,

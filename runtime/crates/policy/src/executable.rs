@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use host_access::text::escape;
 use host_access::{Access, Domain, Grant, NamePattern, PathPattern, files_run};
 use runtime_language::diagnostic::PolicyProblem;
-use runtime_model::ids::TypeName;
 
 use super::row::pattern;
 use super::{ModuleRow, Policy, RequiredAccess};
@@ -39,8 +38,8 @@ impl WriteRunConflict<'_> {
 
 /// Returns an error for each row that lets a module run what it may write. If several rows cause
 /// this together, the error points to the last of them.
-pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<PolicyProblem> {
-    let rows = policy.modules.iter().enumerate().filter(|(_, row)| !reserved.contains(&row.name));
+pub(super) fn problems(policy: &Policy) -> Vec<PolicyProblem> {
+    let rows = policy.modules.iter().enumerate().filter(|(_, row)| policy.is_foreign(row));
     let problem = |(index, row): (usize, &ModuleRow)| {
         let is_same = |other: &&ModuleRow| other.name == row.name && other.digest == row.digest;
         let denied = policy.modules.iter().filter(is_same).flat_map(|row| &row.files.deny);
@@ -149,6 +148,7 @@ fn literal_prefix_and_suffix(pattern: &str) -> (&str, &str) {
 #[cfg(test)]
 mod tests {
     use runtime_model::digest::ComponentDigest;
+    use runtime_model::ids::TypeName;
     use runtime_model::key::Key;
 
     use super::*;
@@ -222,8 +222,10 @@ mod tests {
         }
         let queried = "files { write = [\"/srv/x\"] }\n processes { query = [[\"/srv/x\"]] }";
         assert_eq!(messages(&row(queried)).len(), 1, "a query runs it too");
+        let named_as_builtin = granting("/srv/**", "/srv/x").replace("thing", "file");
+        assert_eq!(messages(&named_as_builtin).len(), 1, "the digest is not that of the built-in");
         assert_eq!(
-            messages(&granting("/srv/**", "/srv/x").replace("thing", "file")),
+            messages(&named_as_builtin.replace(&format!("digest = \"{}\"", digest()), "")),
             [""; 0],
             "a built-in is the owner's own choice"
         );

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use host_access::text::escape;
 use host_access::{
-    ArgumentsPattern, Domain, FileGrant, Grant, InputGrant, NamePattern, PathPattern,
+    ArgumentsPattern, Domain, FileGrant, Grant, InputGrant, NamePattern, PathPattern, SecretForm,
 };
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
-use super::{BuiltinVersion, ModuleIdentity, Policy, SecretRow};
+use super::{ModuleIdentity, Policy, Reach, SecretRow};
 
 impl Policy {
     /// Returns what the policy allows, as text for the owner of the node.
@@ -27,7 +27,7 @@ impl Policy {
         let mut parts = vec![format!("{head} may do only what is listed.\n")];
         let modules: BTreeSet<_> = self.modules.iter().map(|row| (&row.name, row.digest)).collect();
         parts.extend(modules.into_iter().map(|(name, digest)| self.explain_module(name, digest)));
-        parts.extend(self.secrets.iter().map(|row| explain_secret(row, self.builtins)));
+        parts.extend(self.secrets.iter().map(|row| explain_secret(row, self)));
         parts.extend(self.explain_other_versions());
         parts.extend(self.explain_health());
         parts.extend(self.explain_queries());
@@ -41,12 +41,11 @@ impl Policy {
 
     fn explain_module(&self, name: &TypeName, digest: Option<ComponentDigest>) -> String {
         let own = self.builtins.named(name.as_str());
-        let is_builtin = own.is_some();
         let digest = digest
             .or_else(|| own.map(|builtin| builtin.digest))
             .unwrap_or_else(|| ComponentDigest::of(b""));
-        let builtin = is_builtin.then_some(BuiltinVersion::Same);
-        let head = if is_builtin {
+        let builtin = self.builtin_version(name, digest);
+        let head = if builtin.is_some() {
             format!("`{name}` (built in)")
         } else {
             format!("`{name}` ({digest})")
@@ -66,7 +65,9 @@ impl Policy {
                     .to_owned(),
             );
         }
-        format!("{head}\n{}", format_sentences(&sentences))
+        let grant = self.grant(&identity).ok().filter(|_| builtin.is_none());
+        let reach = grant.map(|(grant, _)| format!("  reach: {}\n", Reach::of(&grant)));
+        format!("{head}\n{}{}", reach.unwrap_or_default(), format_sentences(&sentences))
     }
 
     fn explain_health(&self) -> Option<String> {
@@ -169,6 +170,12 @@ fn describe_objects(grant: &Grant) -> Vec<String> {
             format!("{verb} {}{}", format_command(command), describe_inputs(command.inputs()))
         }));
     }
+    for (verb, requests) in &objects.requests {
+        let when = if *verb == "read" { ", also in a plan" } else { "" };
+        sentences.extend(
+            requests.iter().map(|it| format!("may send `{}`{when}", escape(&it.to_string()))),
+        );
+    }
     sentences.extend(objects.maintenance.iter().map(|(_, verb)| format!("may {verb}")));
     if objects.unconfined_queries {
         sentences.push("may run queries outside the sandbox, if the node has none".to_owned());
@@ -213,7 +220,7 @@ fn describe_files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
     sentences
 }
 
-fn explain_secret(row: &SecretRow, builtins: runtime_model::builtins::Builtins) -> String {
+fn explain_secret(row: &SecretRow, policy: &Policy) -> String {
     let owners = quoted_list(row.owners.iter().map(ToString::to_string));
     let mut sentences = vec![format!(
         "may be used by the manifest {owners} in {} resources",
@@ -237,11 +244,21 @@ fn explain_secret(row: &SecretRow, builtins: runtime_model::builtins::Builtins) 
             quoted_list(row.accounts.iter().cloned())
         ));
     }
-    if row.modules.iter().any(|name| builtins.named(name.as_str()).is_none()) {
-        sentences.push(
-            "a module that may pass it to a program can learn it from the exit codes".to_owned(),
-        );
+    let may_be_foreign = |name: &TypeName| {
+        policy.builtins.named(name.as_str()).is_none()
+            || policy.modules.iter().any(|row| row.name == *name && policy.is_foreign(row))
+    };
+    if row.modules.iter().any(may_be_foreign) && row.forms.is_none() {
+        sentences
+            .push("not by modules that are not built in, because the row has no `as`".to_owned());
     }
+    sentences.extend(row.forms.iter().flatten().map(|form| match form {
+        SecretForm::Plain => "as it is: the module can learn this secret".to_owned(),
+        SecretForm::Hash(_) => {
+            format!("as a hash (`{form}`), with which the module can test guesses")
+        }
+        SecretForm::Header(origin) => format!("in an authentication header to `{origin}`"),
+    }));
     format!("The secret `{}`\n{}", row.name, format_sentences(&sentences))
 }
 
@@ -259,6 +276,12 @@ fn describe_inputs(inputs: &InputGrant) -> String {
     }
     if inputs.open_umask {
         with.push("any umask".to_owned());
+    }
+    if !inputs.writes.is_empty() {
+        with.push(format!("write access to {}", format_paths(&inputs.writes)));
+    }
+    if inputs.unconfined {
+        with.push("no confinement".to_owned());
     }
     if inputs.stdin {
         with.push("standard input".to_owned());

@@ -11,14 +11,18 @@
 )]
 
 mod decide;
+#[cfg(unix)]
 mod error;
 mod executable;
 mod explain;
 mod health;
+#[cfg(unix)]
 mod load;
 mod parse;
 mod providers;
 mod queries;
+mod reach;
+mod requested;
 mod row;
 mod secrets;
 mod suggest;
@@ -34,10 +38,17 @@ pub use decide::{
     BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRow, is_denied,
     refuse_outside_grant,
 };
+#[cfg(unix)]
 pub use error::PolicyError;
-use host_access::{ArgumentsPattern, Domain, HostInterface, NamePattern, ObjectRow, PathPattern};
+use host_access::{
+    ArgumentsPattern, Domain, HostInterface, NamePattern, ObjectRow, PathPattern, RequestPattern,
+    SecretForm,
+};
+#[cfg(unix)]
 pub use load::MAX_POLICY_BYTES;
 pub use parse::parse;
+pub use reach::{Reach, can_change_server_in_plan};
+pub use requested::{requested_row, requested_secret_row};
 pub use row::row_that_would_allow;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
@@ -75,15 +86,21 @@ impl Policy {
         Self { builtins, ..Self::default() }
     }
 
-    /// Returns the relation of a component to the built-in module of its name. `None` if there is
-    /// no such module.
+    /// Returns which version of the built-in module `name` a component is. `None` if it is none.
     pub fn builtin_version(
         &self,
         name: &TypeName,
         digest: ComponentDigest,
     ) -> Option<BuiltinVersion> {
-        let ours = self.builtins.named(name.as_str())?.digest;
-        Some(if ours == digest { BuiltinVersion::Same } else { BuiltinVersion::Other { ours } })
+        if self.builtins.named(name.as_str())?.digest == digest {
+            return Some(BuiltinVersion::Same);
+        }
+        self.other_versions.get(&digest).copied().map(BuiltinVersion::Other)
+    }
+
+    /// Returns true if `row` is for a module that is not built in.
+    fn is_foreign(&self, row: &ModuleRow) -> bool {
+        row.digest.is_some_and(|digest| self.builtin_version(&row.name, digest).is_none())
     }
 
     /// Returns true if every run reads all files, as with `--full`.
@@ -127,6 +144,8 @@ struct SecretRow {
     mode: Option<u32>,
     /// Users and groups that may own such a file.
     accounts: BTreeSet<String>,
+    /// Forms in `as`. `None` allows all to built-in modules, and none to others.
+    forms: Option<Vec<SecretForm>>,
     line: Line,
 }
 
@@ -168,6 +187,8 @@ struct ObjectRows {
     maintenance: BTreeSet<(HostInterface, &'static str)>,
     /// Command lines by verb.
     commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
+    /// HTTP requests by verb.
+    requests: BTreeMap<&'static str, Vec<RequestPattern>>,
     unconfined_queries: Option<bool>,
     /// Interfaces that a row mentions. For these, even a type in `builtins { allow }` gets only
     /// what the rows grant.

@@ -40,7 +40,17 @@ const POLICY_NAMES: AllowedNames = AllowedNames {
 const MODULE_NAMES: AllowedNames = AllowedNames {
     block: "`module`",
     attributes: &["digest"],
-    blocks: &["files", "packages", "systemd", "accounts", "processes", "kernel", "facts", "limits"],
+    blocks: &[
+        "files",
+        "packages",
+        "systemd",
+        "accounts",
+        "processes",
+        "http",
+        "kernel",
+        "facts",
+        "limits",
+    ],
     later: RESERVED_FOR_FUTURE,
 };
 
@@ -87,7 +97,7 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
     }
     let mut problems: Vec<PolicyProblem> =
         parser.reader.errors.into_iter().map(to_problem).collect();
-    problems.extend(executable::problems(&policy, reserved));
+    problems.extend(executable::problems(&policy));
     problems.sort_by_key(|problem| (problem.line, problem.column));
     if problems.is_empty() { Ok(policy) } else { Err(problems) }
 }
@@ -178,6 +188,7 @@ impl PolicyParser<'_> {
             "kernel" => self.kernel(block, &mut row.objects),
             "accounts" => self.accounts(block, &mut row.accounts, &mut row.objects),
             "processes" => self.processes(block, &mut row.objects),
+            "http" => self.http(block, &mut row.objects),
             "facts" => self.everything_or_nothing(block, &["read"], &mut row.facts),
             "limits" => self.limits(block, &mut row.limits),
             other => self.report_unknown(block.ident.span(), other, "block", &MODULE_NAMES),
@@ -315,8 +326,9 @@ impl PolicyParser<'_> {
         let (mut owners, mut modules, mut bundles) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let (mut paths, mut mode, mut accounts) = (None::<Vec<PathPattern>>, None, BTreeSet::new());
-        for attribute in
-            self.attributes(block, &["owners", "modules", "bundles", "paths", "mode", "accounts"])
+        let mut forms = None;
+        for attribute in self
+            .attributes(block, &["owners", "modules", "bundles", "paths", "mode", "accounts", "as"])
         {
             match attribute.key.as_str() {
                 "owners" => owners.extend(self.names(attribute)),
@@ -326,6 +338,7 @@ impl PolicyParser<'_> {
                     .get_or_insert_default()
                     .extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
                 "accounts" => accounts.extend(self.names::<String>(attribute)),
+                "as" => forms = Some(self.names(attribute)),
                 _ => mode = self.mode(attribute),
             }
         }
@@ -346,6 +359,7 @@ impl PolicyParser<'_> {
             paths,
             mode,
             accounts,
+            forms,
             line: self.line(block.ident.span()),
         })
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use host_access::objects::http::url;
 use host_access::{
     ANY, Access, CONNECT, Domain, EnvironmentVariable, JOIN, NamePattern, ProgramInputs,
 };
@@ -9,7 +10,7 @@ use runtime_language::edit::quoted;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
-use super::decide::{RequiredAccess, changes_code, mutating_verbs};
+use super::decide::{RequiredAccess, changes_code, inputs_to_grant, mutating_verbs};
 
 /// Maximum number of paths on one line.
 const MAX_PATHS_PER_LINE: usize = 4;
@@ -22,13 +23,14 @@ pub fn row_that_would_allow(
     digest: Option<ComponentDigest>,
     required: &BTreeSet<RequiredAccess>,
 ) -> String {
+    let is_builtin = digest.is_none();
     let digest = digest.map(|digest| format!("  digest = \"{digest}\"\n")).unwrap_or_default();
     let settings = file_settings(required);
     format!(
         "module \"{name}\" {{\n{digest}{}{}{}}}",
         files_block(&settings),
-        object_blocks(required),
-        command_blocks(required)
+        object_blocks(required, is_builtin),
+        command_blocks(required, is_builtin)
     )
 }
 
@@ -70,19 +72,12 @@ fn files_block(settings: &[(&str, String)]) -> String {
     match settings {
         [] => String::new(),
         [(name, value)] if !value.contains('\n') => format!("  files {{ {name} = {value} }}\n"),
-        _ => {
-            let width = settings.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-            let lines: String = settings
-                .iter()
-                .map(|(name, value)| format!("    {name:width$} = {value}\n"))
-                .collect();
-            format!("  files {{\n{lines}  }}\n")
-        }
+        _ => aligned_block("files", settings),
     }
 }
 
 /// Returns a block for each type of object and set of verbs, and one for programs.
-fn object_blocks(required: &BTreeSet<RequiredAccess>) -> String {
+fn object_blocks(required: &BTreeSet<RequiredAccess>, is_builtin: bool) -> String {
     let mut verbs: BTreeMap<(Domain, &str), BTreeSet<&str>> = BTreeMap::new();
     let lines = || {
         required.iter().filter_map(|access| {
@@ -120,7 +115,7 @@ fn object_blocks(required: &BTreeSet<RequiredAccess>) -> String {
     }
     let mut names: BTreeMap<(Domain, BTreeSet<&str>), BTreeSet<&str>> = BTreeMap::new();
     for ((domain, name), mut verbs) in verbs {
-        if verbs.len() > 1 {
+        if verbs.len() > 1 && domain != Domain::Http {
             // Every other verb includes it.
             verbs.remove("read");
         }
@@ -128,14 +123,20 @@ fn object_blocks(required: &BTreeSet<RequiredAccess>) -> String {
     }
     names
         .into_iter()
-        .map(|((domain, verbs), names)| object_block(domain, &verbs, &names))
+        .map(|((domain, verbs), names)| object_block(domain, &verbs, &names, is_builtin))
         .chain([maintenance])
         .collect()
 }
 
-fn object_block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
+fn object_block(
+    domain: Domain,
+    verbs: &BTreeSet<&str>,
+    names: &BTreeSet<&str>,
+    is_builtin: bool,
+) -> String {
     let list = match domain {
-        Domain::Process => return processes_block(verbs, names),
+        Domain::Process => return processes_block(verbs, names, is_builtin),
+        Domain::Http => return http_block(verbs, names),
         Domain::Package => "names",
         Domain::Unit => "units",
         Domain::User => "users",
@@ -152,7 +153,7 @@ fn object_block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) 
 
 /// Returns the `processes` block. It allows all arguments, because they are unknown until the
 /// programs run.
-fn processes_block(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
+fn processes_block(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>, is_builtin: bool) -> String {
     let command = |name: &&str| format!("[{}, \"**\"]", quoted(&NamePattern::exactly(name)));
     let commands = names.iter().map(command).collect::<Vec<_>>().join(", ");
     let line = |verb: &&str| match *verb {
@@ -160,15 +161,36 @@ fn processes_block(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
         _ => format!("    {verb} = [{commands}]\n"),
     };
     let lines: String = verbs.iter().map(line).collect();
-    format!("  processes {{\n{lines}  }}\n")
+    let unconfined =
+        if verbs.contains("run") && !is_builtin { "    unconfined = true\n" } else { "" };
+    format!("  processes {{\n{lines}{unconfined}  }}\n")
+}
+
+/// Returns the `http` block. It allows all paths, because they are unknown until the module runs.
+fn http_block(verbs: &BTreeSet<&str>, origins: &BTreeSet<&str>) -> String {
+    let line = |verb: &&str| {
+        let method = if *verb == "read" { "GET" } else { ANY };
+        let pattern = |origin: &&str| match *origin {
+            ANY => format!("{method} {ANY}"),
+            origin => format!("{method} {}", url(origin, "/**")),
+        };
+        let patterns: Vec<String> = origins.iter().map(pattern).collect();
+        format!("    {verb} = [{}]\n", quoted_list(patterns.iter().map(String::as_str)))
+    };
+    format!("  http {{\n{}  }}\n", verbs.iter().map(line).collect::<String>())
 }
 
 /// Returns a `processes` block for each set of inputs, with the exact command lines.
-fn command_blocks(required: &BTreeSet<RequiredAccess>) -> String {
-    let mut blocks: BTreeMap<&ProgramInputs, BTreeMap<&str, BTreeSet<String>>> = BTreeMap::new();
+fn command_blocks(required: &BTreeSet<RequiredAccess>, is_builtin: bool) -> String {
+    let mut blocks: BTreeMap<ProgramInputs, BTreeMap<&str, BTreeSet<String>>> = BTreeMap::new();
     for access in required {
         if let RequiredAccess::Program { verb, line, inputs } = access {
-            blocks.entry(inputs).or_default().entry(verb).or_default().insert(command_line(line));
+            blocks
+                .entry(inputs_to_grant(inputs, is_builtin))
+                .or_default()
+                .entry(verb)
+                .or_default()
+                .insert(command_line(line));
         }
     }
     blocks.iter().map(|(inputs, verbs)| command_block(inputs, verbs)).collect()
@@ -186,7 +208,7 @@ fn command_block(inputs: &ProgramInputs, verbs: &BTreeMap<&str, BTreeSet<String>
     }
     let exactly =
         |name: &Option<String>| name.iter().map(|name| NamePattern::exactly(name)).collect();
-    let lists: [(&str, Vec<String>); 4] = [
+    let lists: [(&str, Vec<String>); 5] = [
         ("environment", inputs.environment.iter().map(EnvironmentVariable::pattern).collect()),
         (
             "directories",
@@ -194,16 +216,22 @@ fn command_block(inputs: &ProgramInputs, verbs: &BTreeMap<&str, BTreeSet<String>
         ),
         ("users", exactly(&inputs.user)),
         ("groups", exactly(&inputs.group)),
+        ("writes", inputs.write_patterns().collect()),
     ];
     let lists = lists.into_iter().filter(|(_, values)| !values.is_empty());
     settings.extend(lists.map(|(name, values)| {
         (name, format!("[{}]", quoted_list(values.iter().map(String::as_str))))
     }));
     settings.extend(inputs.flags().map(|flag| (flag, "true".to_owned())));
+    aligned_block("processes", &settings)
+}
+
+/// Returns a block with one attribute on each line.
+pub(super) fn aligned_block(block: &str, settings: &[(&str, String)]) -> String {
     let width = settings.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     let lines: String =
         settings.iter().map(|(name, value)| format!("    {name:width$} = {value}\n")).collect();
-    format!("  processes {{\n{lines}  }}\n")
+    format!("  {block} {{\n{lines}  }}\n")
 }
 
 /// Returns the pattern of exactly this command line. `*` stands for a sensitive argument.

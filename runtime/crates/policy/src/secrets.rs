@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_access::{Access, Domain, PATH, SecretLimit};
+use host_access::{Access, AllowedForms, Domain, PATH, SECRET, SecretForm, SecretLimit};
 use runtime_model::catalog::{Catalog, CatalogState, Resource};
 use runtime_model::digest::BundleDigest;
 use runtime_model::expression::ExpressionKind;
@@ -54,7 +54,10 @@ impl Policy {
             let reason = format!(
                 "no policy row allows the manifest `{owner}` to use the secret `{name}` in `{first}`"
             );
-            Some(Refusal { reason, row: Some(secret_row(owner, name, &missing, &BTreeMap::new())) })
+            Some(Refusal {
+                reason,
+                row: Some(secret_row(self.builtins, owner, name, &missing, &BTreeMap::new())),
+            })
         };
         uses.iter().filter_map(refuse).collect()
     }
@@ -89,17 +92,41 @@ impl Policy {
                 .as_ref()
                 .is_none_or(|patterns| secret_paths(resource).all(|path| covers(patterns, path)))
         };
-        self.secrets.iter().filter(is_for).filter(holds)
+        // A resource that names no forms is checked at its host calls.
+        let is_builtin = self.builtins.named(resource.id.type_name.as_str()).is_some();
+        let has_forms = move |row: &&SecretRow| {
+            let allowed = row.allowed_forms();
+            declared_forms(resource).all(|form| allowed.allows(&form, is_builtin))
+                && (is_builtin || row.forms.is_some())
+        };
+        self.secrets.iter().filter(is_for).filter(holds).filter(has_forms)
     }
 }
 
+/// Returns the forms in which a resource says that it uses its secrets.
+fn declared_forms(resource: &Resource) -> impl Iterator<Item = SecretForm> {
+    let effects = resource.effects.iter().filter(|effect| effect.domain == SECRET);
+    effects.filter_map(|effect| effect.key.to_string().parse().ok())
+}
+
 impl SecretRow {
+    fn allowed_forms(&self) -> AllowedForms {
+        AllowedForms {
+            listed: self.forms.clone().unwrap_or_default(),
+            has_open_row: self.forms.is_none(),
+        }
+    }
+
     /// A mode protects nothing if the file may have any owner, so a row with one names all
     /// accounts.
     fn limit(&self) -> SecretLimit {
         let accounts =
             (self.mode.is_some() || !self.accounts.is_empty()).then(|| self.accounts.clone());
-        SecretLimit { mode: self.mode.unwrap_or(SecretLimit::ANY_MODE), accounts }
+        SecretLimit {
+            mode: self.mode.unwrap_or(SecretLimit::ANY_MODE),
+            accounts,
+            forms: vec![self.allowed_forms()],
+        }
     }
 }
 
@@ -130,6 +157,7 @@ fn without_backup(path: &[u8]) -> &[u8] {
 /// Returns the row that would allow exactly this use. It can be added to existing rows, because
 /// each row allows its own uses.
 pub(super) fn secret_row(
+    builtins: runtime_model::builtins::Builtins,
     owner: &OwnerName,
     name: &SecretName,
     resources: &[&Resource],
@@ -138,8 +166,18 @@ pub(super) fn secret_row(
     // A row allows its mode and accounts for each of its paths, so other values get another row.
     let mut by_limit: BTreeMap<String, Vec<&Resource>> = BTreeMap::new();
     for resource in resources {
-        let lines =
+        let mut lines =
             if writes_files(resource) { limit_lines(resource, compiled) } else { String::new() };
+        let mut forms: Vec<String> =
+            declared_forms(resource).map(|form| form.to_string()).collect();
+        if forms.is_empty() && builtins.named(resource.id.type_name.as_str()).is_none() {
+            forms.push(SecretForm::Plain.to_string());
+        }
+        if !forms.is_empty() {
+            let pad = if lines.contains("accounts") { " " } else { "" };
+            lines +=
+                &format!("  as      {pad}= [{}]\n", quoted_list(forms.iter().map(String::as_str)));
+        }
         by_limit.entry(lines).or_default().push(resource);
     }
     let row = |(limit, resources): (String, Vec<&Resource>)| {
@@ -325,6 +363,25 @@ mod tests {
             with("mode = \"1777\""),
             ["`mode` must be an octal number up to 0777, such as \"0600\""]
         );
+    }
+
+    #[test]
+    fn foreign_module_needs_its_forms() {
+        let mut role = resource("role.a", "/a");
+        let effect = role.effects[0].clone();
+        role.effects = vec![Effect { domain: SECRET.into(), key: "bcrypt".into(), ..effect }];
+        let refusals = |line: &str| {
+            let row =
+                format!("secret \"db\" {{\nowners = [\"a\"]\nmodules = [\"role\"]\n{line}\n}}");
+            secret_refusals(&policy(&row), "a", std::slice::from_ref(&role))
+        };
+        assert_eq!((refusals("as = [\"bcrypt\"]"), refusals("as = [\"plain\"]")), (vec![], vec![]));
+        for line in ["", "as = []", "as = [\"apr1\"]"] {
+            assert!(
+                refusals(line)[0].row.as_ref().unwrap().contains("as      = [\"bcrypt\"]"),
+                "{line}"
+            );
+        }
     }
 
     #[test]

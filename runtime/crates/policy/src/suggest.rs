@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::text::escape;
+use host_access::{CONNECT, Domain};
 use runtime_model::catalog::{Catalog, Resource};
+use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::node_query::node_queries;
@@ -22,6 +24,8 @@ pub struct ModuleNeeds<'c> {
     pub required: BTreeSet<RequiredAccess>,
     /// Resources that use it.
     pub resources: Vec<&'c ResourceId>,
+    /// Capabilities that it requests. Empty until it is loaded.
+    pub capabilities: Vec<Capability>,
 }
 
 /// Returns a policy that allows what the bundle of `catalog` needs, and little else. Each row has a
@@ -43,14 +47,37 @@ pub fn suggest(
             list_resources(unknown.iter())
         );
     }
-    for (name, ModuleNeeds { digest, required, resources }) in modules {
-        let row = match builtins.with_digest(digest) {
-            Some(_) if required.is_empty() => continue,
-            Some(_) => row_that_would_allow(name, None, required),
-            None => row_that_would_allow(name, Some(*digest), required),
+    for (name, ModuleNeeds { digest, required, resources, capabilities }) in modules {
+        // These requests are narrower than the effects, which name only programs and origins.
+        let has_programs = capabilities.iter().any(|it| it.program.is_some());
+        let is_detailed = |it: &&Capability| {
+            let is_server_pattern = has_programs && it.action == CONNECT && it.scope.contains('*');
+            it.program.is_some() || it.interface == "http" || is_server_pattern
         };
+        let detailed = super::requested::blocks(capabilities.iter().filter(is_detailed));
+        let is_http = |access: &&RequiredAccess| {
+            matches!(access, RequiredAccess::Object { domain: Domain::Http, .. })
+        };
+        let others = required.iter().filter(|access| detailed.is_empty() || !is_http(access));
+        let is_builtin = builtins.with_digest(digest).is_some();
+        if is_builtin && required.is_empty() && detailed.is_empty() {
+            continue;
+        }
+        let digest = (!is_builtin).then_some(*digest);
+        let mut row = row_that_would_allow(name, digest, &others.cloned().collect());
+        // A row has each flag once, and a built-in type names those that it needs.
+        let is_needed = |line: &&str| {
+            let flag = line.strip_prefix("  files { ").and_then(|rest| rest.split(' ').next());
+            flag.is_none_or(|flag| !is_builtin && !row.contains(&format!(" {flag} ")))
+        };
+        let detailed: String = detailed.split_inclusive('\n').filter(is_needed).collect();
+        row.insert_str(row.len() - "}".len(), &detailed);
         let is_sensitive = |access: &RequiredAccess| matches!(access, RequiredAccess::Program { line, .. } if line.iter().any(Option::is_none));
         let notes = [
+            (
+                has_programs,
+                "These programs act on any object of the type. One with `**` can run any code as its users, and read what they can.",
+            ),
             (
                 required.iter().any(is_sensitive),
                 "`*` stands for a sensitive argument, and allows any text there. A shell would run it.",
@@ -71,7 +98,7 @@ pub fn suggest(
         rows.push(format!(
             "{}\n{}",
             comment(resources.iter().map(|resource| &resource.id)),
-            secret_row(&catalog.owner, name, resources, compiled)
+            secret_row(builtins, &catalog.owner, name, resources, compiled)
         ));
     }
     rows.extend(health_row(&catalog.resources));

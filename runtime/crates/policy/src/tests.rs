@@ -17,7 +17,7 @@ const OTHER: &str = "sha256:486ea46224d1bb4fb680f34f7c9ad96a8f24ec88be73ea8e5a6c
 /// A program with one built-in module.
 pub(super) const ONLY_FILE: Builtins = Builtins(&[Builtin {
     name: "file",
-    bytes: &[],
+    read: |_| &[],
     digest: ComponentDigest::from_bytes([0; 32]),
     samples: "",
 }]);
@@ -176,22 +176,24 @@ fn rows_restrict_allowed_builtin() {
 }
 
 #[test]
-fn other_builtin_version_requires_digest() {
-    let builtin = Some(BuiltinVersion::Other { ours: OTHER.parse().unwrap() });
-    let own_row = policy(&format!(
-        "module \"file\" {{\n digest = \"{DIGEST}\"\n files {{ write = [\"/**\"] }}\n}}"
-    ));
-    for policy in [&Policy::default(), &own_row] {
-        let refusal = expect_refusal(decide(policy, "file", DIGEST, builtin, &[]));
-        assert!(refusal.reason.contains(DIGEST) && refusal.reason.contains(OTHER), "{refusal}");
-        let row = refusal.row.unwrap();
-        assert_eq!(row, format!("builtins {{\n  digests = [\"{DIGEST}\"]\n}}"));
-        let allowed = self::policy(&format!("{row}\nbuiltins {{ allow = [\"file\"] }}"));
-        assert_eq!(
-            expect_grant(decide(&allowed, "file", DIGEST, builtin, &[])),
-            Grant::requested(true)
-        );
-    }
+fn module_with_builtin_name_gets_only_its_own_row() {
+    let of_builtin =
+        "builtins { allow = [\"*\"] }\nmodule \"file\" {\n files { write = [\"/**\"] }\n}\n";
+    let decide_with = |rows: &str| {
+        let policy = policy(&format!("{of_builtin}{rows}\n"));
+        let builtin = policy.builtin_version(&"file".parse().unwrap(), DIGEST.parse().unwrap());
+        decide(&policy, "file", DIGEST, builtin, &[access(Access::Write, "/srv/a")])
+    };
+    let refusal = expect_refusal(decide_with(""));
+    assert!(refusal.reason.contains(DIGEST), "{refusal}");
+    let row = refusal.row.unwrap();
+    let grant = expect_grant(decide_with(&row));
+    assert_eq!((grant.builtin, texts(&grant.files.write)), (false, vec!["/srv/a"]));
+    assert!(grant.objects.everything.is_empty());
+
+    let (_, other_version) = row.rsplit_once("# ").unwrap();
+    let grant = expect_grant(decide_with(other_version));
+    assert_eq!((grant.builtin, texts(&grant.files.write)), (true, vec!["/**"]));
 }
 
 #[test]
@@ -353,7 +355,7 @@ default = true
     13:30: paths in `/proc`, `/sys` and `/dev` cannot be granted
     13:45: `**` in a path pattern must be a whole part, as in `/srv/**`
     14:15: `chown` must be true or false
-    16:3: unknown block `network` in `module` (known here: `files`, `packages`, `systemd`, `accounts`, `processes`, `kernel`, `facts`, `limits`, `digest`)
+    16:3: unknown block `network` in `module` (known here: `files`, `packages`, `systemd`, `accounts`, `processes`, `http`, `kernel`, `facts`, `limits`, `digest`)
     17:21: expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`
     19:12: duplicate limit `memory`
     20:3: unknown attribute `digests` in `module` (did you mean `digest`?)
@@ -441,7 +443,13 @@ fn row_replaces_builtin_interface_defaults() {
     let objects = &grant.objects;
     assert_eq!(
         objects.everything,
-        [HostInterface::Packages, HostInterface::Accounts, HostInterface::Kernel].into()
+        [
+            HostInterface::Packages,
+            HostInterface::Accounts,
+            HostInterface::Kernel,
+            HostInterface::Http
+        ]
+        .into()
     );
     assert!(
         objects.grants(Domain::Unit, "reload", "web1.service")

@@ -77,23 +77,33 @@ impl StateView {
 }
 
 impl StateView {
-    /// Returns the end of the last apply of `owner`, in Unix milliseconds.
-    pub fn last_applied(&self, owner: &OwnerName) -> Result<Option<i64>, StoreError> {
-        let sql = "SELECT max(ended_at) FROM runs WHERE owner = ?1 AND kind = 'apply' AND ending != 'refused'";
-        self.connection
-            .query_row(sql, [owner.as_str()], |row| row.get(0))
-            .map_err(self.failed("read the runs"))
-    }
-
     /// Returns the components that have recorded objects which `owner` wants deleted one day, each
     /// with one such resource.
     pub fn deleting_components(
         &self,
         owner: &OwnerName,
     ) -> Result<Vec<(ResourceId, ComponentDigest)>, StoreError> {
+        self.components_where("owner = ?1 AND json_extract(removal, '$.deletes')", owner)
+    }
+
+    /// Returns the components that have recorded objects of `owner`, each with one such resource.
+    pub fn recorded_components(
+        &self,
+        owner: &OwnerName,
+    ) -> Result<Vec<(ResourceId, ComponentDigest)>, StoreError> {
+        self.components_where("owner = ?1", owner)
+    }
+
+    fn components_where(
+        &self,
+        condition: &str,
+        owner: &OwnerName,
+    ) -> Result<Vec<(ResourceId, ComponentDigest)>, StoreError> {
         let failed = self.failed("read recorded state");
-        let sql = "SELECT resource, component FROM recorded WHERE owner = ?1 AND json_extract(removal, '$.deletes') GROUP BY component";
-        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
+        let sql = format!(
+            "SELECT resource, component FROM recorded WHERE {condition} GROUP BY component"
+        );
+        let mut statement = self.connection.prepare(&sql).map_err(&failed)?;
         let rows = statement.query_map([owner.as_str()], |row| {
             Ok((parsed(row, "resource")?, digest(row, "component")?))
         });

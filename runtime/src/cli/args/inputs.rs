@@ -63,7 +63,7 @@ pub struct InputOptions {
     /// of its hosts.
     #[arg(long, value_name = "NAME")]
     pub host: Option<String>,
-    /// Use this component for a resource type that is not built in
+    /// Use this component for a resource type, like a `module` block
     ///
     /// NAME is the resource type, or TYPE_PROVIDER for a provider. Can be repeated.
     #[arg(long = "module", value_name = "NAME=PATH", value_parser = parse::module)]

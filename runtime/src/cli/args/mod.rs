@@ -31,6 +31,12 @@ mod parse;
 mod policy;
 mod record;
 
+/// Version of the program, with those of the contract that it serves.
+static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
+    let contract = host_functions::contract::served_versions();
+    format!("{} (contract {contract})", env!("CARGO_PKG_VERSION"))
+});
+
 /// Manage machines declaratively, with resource types that run in a sandbox
 ///
 /// A manifest declares the desired state of a machine. `compile` turns it into a bundle, a single
@@ -44,7 +50,7 @@ mod record;
 #[derive(Debug, Parser)]
 #[command(
     name = "runtime",
-    version,
+    version = VERSION.as_str(),
     max_term_width = 100,
     disable_help_subcommand = true,
     propagate_version = false

@@ -6,7 +6,6 @@ use runtime_model::description::{
 };
 use runtime_model::digest::ComponentDigest;
 use runtime_report::value;
-use serde_json::Value as Json;
 
 use super::table;
 
@@ -16,7 +15,9 @@ pub(in crate::cli) fn render(
     description: &Description,
     builtin: bool,
 ) -> String {
-    let mut lines = table(&head(digest, description), "");
+    let reach = (!builtin).then(|| vec!["reach".to_owned(), reach(description)]);
+    let mut lines =
+        table(&reach.into_iter().chain(head(digest, description)).collect::<Vec<_>>(), "");
     lines.push(String::new());
     lines.push("attributes".to_owned());
     lines.extend(attribute_lines(&description.attributes, "  "));
@@ -48,34 +49,33 @@ pub(super) fn permission_lines(
                 .to_owned(),
         );
     } else {
+        let indented = |text: &str| format!("  {}", line(text));
         lines.push("policy row that grants them".to_owned());
-        lines.extend(policy_row(digest, description).lines().map(|text| format!("  {text}")));
+        lines.extend(policy_row(digest, description).lines().map(indented));
+        let secret_row =
+            runtime_policy::requested_secret_row(&description.type_name, &description.capabilities);
+        if let Some(row) = secret_row {
+            lines.extend([
+                String::new(),
+                "policy row for each secret of the node that it uses".to_owned(),
+            ]);
+            lines.extend(row.lines().map(indented));
+        }
     }
     lines
 }
 
 /// Returns the policy row that grants all requested permissions.
 pub(in crate::cli) fn policy_row(digest: &ComponentDigest, description: &Description) -> String {
-    let mut blocks: Vec<(&str, &str, Vec<&str>)> = Vec::new();
-    for capability in &description.capabilities {
-        let (interface, action) = (capability.interface.as_str(), capability.action.as_str());
-        match blocks.iter_mut().find(|block| (block.0, block.1) == (interface, action)) {
-            Some(block) => block.2.push(&capability.scope),
-            None => blocks.push((interface, action, vec![&capability.scope])),
-        }
-    }
-    let mut row = format!("module \"{}\" {{\n  digest = \"{digest}\"\n", description.type_name);
-    for (interface, action, scopes) in blocks {
-        let scopes: Vec<String> = scopes.iter().map(|scope| hcl_string(scope)).collect();
-        row += &format!("  {} {{ {} = [{}] }}\n", line(interface), line(action), scopes.join(", "));
-    }
-    row + "}\n"
+    runtime_policy::requested_row(&description.type_name, *digest, &description.capabilities)
 }
 
-/// Returns an HCL string. Escapes `${` and `%{`, which start templates.
-fn hcl_string(text: &str) -> String {
-    let quoted = line(&Json::from(text).to_string());
-    quoted.replace("${", "$${").replace("%{", "%%{")
+/// Returns the reach of a module that is not built in, if it gets what it requests.
+pub(in crate::cli) fn reach(description: &Description) -> String {
+    match runtime_policy::Reach::of_requests(&description.capabilities) {
+        Ok(reach) => reach.to_string(),
+        Err(problem) => line(&format!("no policy can grant all its requests: {problem}")),
+    }
 }
 
 fn head(digest: &ComponentDigest, description: &Description) -> Vec<Vec<String>> {
@@ -147,6 +147,7 @@ fn flags(attribute: &Attribute) -> String {
         (attribute.identity, "identity"),
         (attribute.source, "source"),
         (attribute.destructive, "destructive"),
+        (attribute.deprecated.is_some(), "deprecated"),
         (attribute.nullable, "nullable"),
         (attribute.sensitive, "sensitive"),
         (attribute.exported, "exported"),
@@ -209,6 +210,7 @@ mod tests {
             action: action.to_owned(),
             scope: scope.to_owned(),
             reason: "to do its work".to_owned(),
+            program: None,
         };
         let mut mode: Attribute = serde_json::from_value(attribute("mode", "string")).unwrap();
         mode.aliases = vec!["permissions".to_owned()];
@@ -235,12 +237,14 @@ mod tests {
             ],
             selectors: Selectors::default(),
             has_providers: false,
+            holds_data: false,
         }
     }
 
     #[test]
     fn description_is_rendered_as_text() {
         insta::assert_snapshot!(render(&ComponentDigest::from_bytes([0x1c; 32]), &description(), false), @r#"
+        reach    contained
         type     vhost
         summary  An nginx virtual host.
         schema   1
@@ -391,6 +395,6 @@ mod tests {
         hostile.capabilities[0].scope = "/a\" ${x}\u{9b}".to_owned();
         let text = render(&ComponentDigest::from_bytes([0; 32]), &hostile, false);
         assert!(!text.contains(['\u{1b}', '\u{9b}']), "{text}");
-        assert!(text.contains(r#"files { read = ["/a\" $${x}\u{9b}"] }"#), "{text}");
+        assert!(text.contains(r#"files { read = ["/a\" $${x}\u009b"] }"#), "{text}");
     }
 }

@@ -66,12 +66,14 @@ mod tests {
             default: Some(serde_json::json!(false)),
             checksum_of: None,
             doc: "If true, recommended packages are installed, too.".into(),
+            deprecated: None,
         };
         let capability = |action: &str| Capability {
             interface: "files".into(),
             action: action.into(),
             scope: "/var/lib/dpkg/**".into(),
             reason: "to do its work".into(),
+            program: None,
         };
         let description = ProviderDescription {
             type_name: "package".parse().unwrap(),

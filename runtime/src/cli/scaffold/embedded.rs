@@ -6,6 +6,8 @@ use include_dir::{Dir, include_dir};
 /// Files with placeholders.
 pub(super) const TEMPLATES: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("templates/Cargo.toml.in")),
+    // Cargo keeps the versions that the SDK was tested with, and drops the other entries.
+    ("Cargo.lock", include_str!("../../../../Cargo.lock")),
     ("README.md", include_str!("templates/README.md.in")),
     ("samples.hcl", include_str!("templates/samples.hcl.in")),
     (".gitignore", include_str!("templates/gitignore.in")),

@@ -97,8 +97,8 @@ fn vendored_sdk_has_workspace_dependencies() {
 #[test]
 fn names_are_filled_in() {
     let files = files_of("nginx_vhost");
-    assert!(files["src/lib.rs"].contains("pub struct NginxVhost;"), "{}", files["src/lib.rs"]);
-    assert!(files["src/lib.rs"].contains("const TYPE: &'static str = \"nginx_vhost\";"));
+    assert!(files["src/lib.rs"].contains("struct NginxVhost {"), "{}", files["src/lib.rs"]);
+    assert!(files["src/lib.rs"].contains("#[resource(name = \"nginx_vhost\")]"));
     assert!(files["Cargo.toml"].contains("name = \"nginx_vhost\""));
     let marked: Vec<_> = files
         .iter()

@@ -48,7 +48,8 @@ pub(super) fn target() -> Target {
         words: WORDS,
         change: plainly,
         run,
-        time: Duration::from_secs(5),
+        // The longest pattern and path take over a second without optimization.
+        time: Duration::from_secs(20),
         memory: 16 << 20,
     }
 }

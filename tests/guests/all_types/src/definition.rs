@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use runtime_sdk::bindings::exports::runtime::module;
 use runtime_sdk::bindings::exports::runtime::module::definition::{Compiled, Description, Guest};
-use runtime_sdk::bindings::runtime::module::parameters::{Child, Parameters as Handle};
 use runtime_sdk::{
-    Asset, AssetRequest, AssetSource, CatalogView, DefinitionError, DefinitionResult, Diagnostic,
-    Edge, Footprint, Parameters, RecordedState, ResourceId, Semantics, TestedState, json,
+    Asset, AssetRequest, AssetSource, Child, Context, DefinitionError, DefinitionResult,
+    Diagnostic, Edge, Footprint, NodeResult, Parameters, Prior, RecordedState, ResourceId,
+    Semantics, TestedState, json,
 };
 use serde_json::json as value;
 
@@ -20,17 +21,17 @@ impl Guest for AllTypes {
         describe()
     }
 
-    fn identity(id: ResourceId, parameters: &Handle) -> DefinitionResult<Footprint> {
-        let path: String = Parameters::new(&id, parameters).required("path")?;
+    fn identity(id: ResourceId) -> DefinitionResult<Footprint> {
+        let path: String = Parameters::from_host(&id).required("path")?;
         let mut hosts = Vec::new();
-        for child in children(parameters, "vhost")? {
-            hosts.push((label(&child), Parameters::new(&id, &child.parameters).string("root")?));
+        for child in Parameters::from_host(&id).children("vhost")? {
+            hosts.push((label(&child), child.parameters().string("root")?));
         }
         Ok(footprint(&path, hosts.iter().map(|(label, root)| (label.as_str(), root.as_deref()))))
     }
 
-    fn compile(id: ResourceId, parameters: &Handle) -> DefinitionResult<Compiled> {
-        let own = Parameters::new(&id, parameters);
+    fn compile(id: ResourceId) -> DefinitionResult<Compiled> {
+        let own = Parameters::from_host(&id);
         throw_away(&own);
         let mut assets = Vec::new();
         let mut settings = BTreeMap::new();
@@ -46,36 +47,26 @@ impl Guest for AllTypes {
             rules: Vec::new(),
             vhosts: Vec::new(),
         };
-        for child in children(parameters, "retry")? {
-            let part = Parameters::new(&id, &child.parameters);
+        for child in Parameters::from_host(&id).children("retry")? {
+            let part = child.parameters();
             desired.retry =
                 Some(Retry { tries: part.required("tries")?, wait: part.string("wait")? });
         }
-        for child in children(parameters, "rule")? {
-            let part = Parameters::new(&id, &child.parameters);
+        for child in Parameters::from_host(&id).children("rule")? {
+            let part = child.parameters();
             desired
                 .rules
                 .push(Rule { action: part.required("action")?, matched: part.value("match")? });
         }
-        for (place, child) in children(parameters, "vhost")?.iter().enumerate() {
-            desired.vhosts.push(vhost(&id, place, child, &mut assets)?);
+        for (place, child) in Parameters::from_host(&id).children("vhost")?.iter().enumerate() {
+            desired.vhosts.push(vhost(place, child, &mut assets)?);
         }
-        Ok(Compiled { desired: json::canonical(&desired)?, assets })
-    }
-
-    fn assign_asset(desired: String, slot: String, asset: String) -> DefinitionResult<String> {
-        let mut desired = Desired::parse(&desired)?;
-        let place = slot
-            .strip_prefix("vhost[")
-            .and_then(|rest| rest.strip_suffix("].page")?.parse::<usize>().ok());
-        let found = match place {
-            Some(place) => desired.vhosts.get_mut(place).and_then(|vhost| vhost.page.as_mut()),
-            None => desired.content.as_mut().filter(|_| slot == "content"),
-        };
-        let found = found
-            .ok_or_else(|| DefinitionError::Other("no asset was asked for in this slot".into()))?;
-        found.assign(asset);
-        Ok(json::canonical(&desired)?)
+        Ok(Compiled {
+            desired: json::canonical(&desired)?,
+            assets,
+            more: Vec::new(),
+            warnings: Vec::new(),
+        })
     }
 
     fn validate(text: String) -> DefinitionResult<Semantics> {
@@ -106,21 +97,34 @@ impl Guest for AllTypes {
             .map(|names| names.into_iter().fold(semantics, Semantics::asset))
             .map_err(Into::into)
     }
+}
 
-    fn relationships(
-        _id: ResourceId,
-        desired: Option<String>,
-        _catalog: &CatalogView,
-    ) -> DefinitionResult<Vec<Edge>> {
+impl module::content::Guest for AllTypes {
+    fn assign_asset(desired: String, slot: String, asset: String) -> DefinitionResult<String> {
+        let mut desired = Desired::parse(&desired)?;
+        let place = slot
+            .strip_prefix("vhost[")
+            .and_then(|rest| rest.strip_suffix("].page")?.parse::<usize>().ok());
+        let found = match place {
+            Some(place) => desired.vhosts.get_mut(place).and_then(|vhost| vhost.page.as_mut()),
+            None => desired.content.as_mut().filter(|_| slot == "content"),
+        };
+        let found = found
+            .ok_or_else(|| DefinitionError::Other("no asset was asked for in this slot".into()))?;
+        found.assign(asset);
+        Ok(json::canonical(&desired)?)
+    }
+}
+
+impl module::orders::Guest for AllTypes {
+    fn relationships(_id: ResourceId, desired: Option<String>) -> DefinitionResult<Vec<Edge>> {
         desired.map(|desired| Desired::parse(&desired)).transpose().map(|_| Vec::new())
     }
+}
 
-    fn resolve_export(
-        id: ResourceId,
-        attribute: String,
-        parameters: &Handle,
-    ) -> DefinitionResult<String> {
-        let own = Parameters::new(&id, parameters);
+impl module::exports::Guest for AllTypes {
+    fn resolve_export(id: ResourceId, attribute: String) -> DefinitionResult<String> {
+        let own = Parameters::from_host(&id);
         let exported = match attribute.as_str() {
             "path" => own.value("path")?,
             "content" => own.value("content")?,
@@ -135,16 +139,20 @@ impl Guest for AllTypes {
         };
         Ok(json::canonical(&exported)?)
     }
+}
 
+impl module::test_view::Guest for AllTypes {
     fn test_view(text: String) -> DefinitionResult<TestedState> {
         let desired = Desired::parse(&text)?;
         let mut attributes = desired.settings.clone();
         attributes.insert("path".into(), value!(desired.path));
         attributes.insert("ensure".into(), value!(desired.ensure));
         let content = desired.content.as_ref().and_then(Asset::name).map(str::to_owned);
-        Ok(TestedState { attributes: json::canonical(&attributes)?, content })
+        Ok(TestedState { attributes: json::canonical(&attributes)?, content, more: Vec::new() })
     }
+}
 
+impl module::records::Guest for AllTypes {
     fn migrate(_from_version: u32, _recorded: RecordedState) -> DefinitionResult<RecordedState> {
         Err(no_such("migration"))
     }
@@ -168,18 +176,18 @@ impl Guest for AllTypes {
     ) -> DefinitionResult<bool> {
         Err(no_such("drift"))
     }
+
+    fn read(prior: Prior, context: Context) -> NodeResult<Option<String>> {
+        crate::lifecycle::read(prior, context)
+    }
 }
 
 fn no_such(what: &str) -> DefinitionError {
     DefinitionError::Unsupported(format!("`all_types` has no {what}"))
 }
 
-fn children(parameters: &Handle, block: &str) -> DefinitionResult<Vec<Child>> {
-    parameters.children(block).map_err(|_| DefinitionError::Parameter)
-}
-
 fn label(child: &Child) -> String {
-    child.label.clone().unwrap_or_default()
+    child.label().unwrap_or_default().to_owned()
 }
 
 /// Reads an attribute and ignores both its value and any error.
@@ -194,13 +202,8 @@ fn ensure(own: &Parameters) -> DefinitionResult<Ensure> {
     })
 }
 
-fn vhost(
-    id: &ResourceId,
-    place: usize,
-    child: &Child,
-    assets: &mut Vec<AssetRequest>,
-) -> DefinitionResult<Vhost> {
-    let part = Parameters::new(id, &child.parameters);
+fn vhost(place: usize, child: &Child, assets: &mut Vec<AssetRequest>) -> DefinitionResult<Vhost> {
+    let part = child.parameters();
     Ok(Vhost {
         label: label(child),
         root: part.string("root")?,
@@ -231,6 +234,13 @@ fn asset(
         (None, true) => (AssetSource::Parameter(slot.clone()), slot.clone()),
         (None, false) => return Ok(None),
     };
-    assets.push(AssetRequest { slot, source, checksum: None, checksum_error: None, attribute });
+    assets.push(AssetRequest {
+        slot,
+        source,
+        checksum: None,
+        checksum_error: None,
+        attribute,
+        more: Vec::new(),
+    });
     Ok(Some(Asset::pending()))
 }

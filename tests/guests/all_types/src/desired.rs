@@ -130,7 +130,12 @@ pub fn footprint<'h>(
     let mut footprint = Footprint::empty().effect(Effect::write_path(path)).affects(path);
     for (label, root) in hosts {
         let key = label.as_bytes().to_vec();
-        footprint.claims.push(Claim { domain: "host".into(), key, qualifier: String::new() });
+        footprint.claims.push(Claim {
+            domain: "host".into(),
+            key,
+            qualifier: String::new(),
+            more: Vec::new(),
+        });
         if let Some(root) = root {
             footprint = footprint.effect(Effect::write_path(root)).affects(root);
         }

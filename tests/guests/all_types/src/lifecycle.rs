@@ -1,8 +1,10 @@
 //! The half that accesses the node.
 
+use runtime_sdk::bindings::exports::runtime::module;
 use runtime_sdk::bindings::exports::runtime::module::lifecycle::{
-    CheckResult, Conflict, Declared, Guest, GuestWork, Needed, Reading, Verification, Work,
+    CheckResult, Guest, GuestWork, Needed, Reading, Verification, Work,
 };
+use runtime_sdk::bindings::exports::runtime::module::safety::{Conflict, Declared};
 use runtime_sdk::files::{Attributes, Content, Detail, Object, discard_staged};
 use runtime_sdk::{
     Action, Asset, Change, Context, HostCall as _, InterruptedOperation, NodeResult, Outcome,
@@ -19,21 +21,6 @@ pub struct HeldWork(Desired);
 impl Guest for AllTypes {
     type Work = HeldWork;
 
-    fn capabilities() -> Vec<String> {
-        vec!["files.read".into(), "files.write".into()]
-    }
-
-    fn inspect_safety(_desired: String, _context: Context) -> NodeResult<Safety> {
-        Err(node::not_supported("`all_types` has no claims that only the node can tell".into()))
-    }
-
-    fn composition_conflicts(
-        _group: Vec<Declared>,
-        _context: Context,
-    ) -> NodeResult<Vec<Conflict>> {
-        Err(node::not_supported("samplers do not conflict but by their claims".into()))
-    }
-
     fn check(desired: String, _context: Context) -> NodeResult<CheckResult> {
         let desired = Desired::parse_on_node(&desired)?;
         let differing = differing(&desired)?;
@@ -43,6 +30,7 @@ impl Guest for AllTypes {
                 observed: Some("{}".into()),
                 outputs: Some(outputs(&desired)?),
                 refreshable: false,
+                more: Vec::new(),
             }));
         }
         let action = match desired.ensure {
@@ -62,17 +50,41 @@ impl Guest for AllTypes {
             planned: Vec::new(),
             validation: None,
             stable_id: None,
+            more: Vec::new(),
         }))
     }
+}
 
+impl module::safety::Guest for AllTypes {
+    fn capabilities() -> Vec<String> {
+        vec!["files.read".into(), "files.write".into()]
+    }
+
+    fn inspect_safety(_desired: String, _context: Context) -> NodeResult<Safety> {
+        Err(node::not_supported("`all_types` has no claims that only the node can tell".into()))
+    }
+
+    fn composition_conflicts(
+        _group: Vec<Declared>,
+        _context: Context,
+    ) -> NodeResult<Vec<Conflict>> {
+        Err(node::not_supported("samplers do not conflict but by their claims".into()))
+    }
+}
+
+impl module::actions::Guest for AllTypes {
     fn perform(_action: String, _desired: String, _context: Context) -> NodeResult<Outcome> {
         Err(node::not_supported("`all_types` has no shared actions".into()))
     }
+}
 
+impl module::refresh::Guest for AllTypes {
     fn refresh(_desired: String, _context: Context) -> NodeResult<Outcome> {
         Err(node::not_supported("`all_types` takes no refresh".into()))
     }
+}
 
+impl module::recovery::Guest for AllTypes {
     fn recover_interrupted(
         desired: String,
         operation: InterruptedOperation,
@@ -84,10 +96,10 @@ impl Guest for AllTypes {
         }
         Ok(())
     }
+}
 
-    fn read(_prior: Prior, _context: Context) -> NodeResult<Option<String>> {
-        Err(node::not_supported("`all_types` records nothing".into()))
-    }
+pub fn read(_prior: Prior, _context: Context) -> NodeResult<Option<String>> {
+    Err(node::not_supported("`all_types` records nothing".into()))
 }
 
 impl GuestWork for HeldWork {
@@ -164,8 +176,8 @@ fn converge(ensure: Ensure, target: &Target<'_>, progress: &mut Progress) -> Nod
         Some(name) => Content::Asset(name.to_owned()),
         None => Content::Inline(Vec::new()),
     };
-    let attributes = Attributes { owner: None, group: None, mode: None };
-    let staged = progress.harmless("write the new file", handle.stage(&content, attributes))?;
+    let attributes = Attributes { owner: None, group: None, mode: None, more: Vec::new() };
+    let staged = progress.harmless("write the new file", handle.stage(&content, &attributes))?;
     progress.whole("put the new file in its place", staged.commit())
 }
 

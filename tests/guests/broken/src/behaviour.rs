@@ -46,8 +46,8 @@ flaws! {
     CompileSpins = "compile-spins",
     /// `compile` allocates all available memory.
     CompileAllocates = "compile-allocates",
-    /// `compile` returns JSON that is not canonical.
-    CompileLoose = "compile-loose",
+    /// `compile` returns text that is no JSON.
+    CompileBroken = "compile-broken",
     /// `compile` reads an attribute that is not described.
     CompileReadsUnknown = "compile-reads-unknown",
     /// `compile` treats a value that waits for the node as omitted.

@@ -14,12 +14,13 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use behaviour::{Flaw, count, has};
+use runtime_sdk::bindings::exports::runtime::module;
 use runtime_sdk::bindings::exports::runtime::module::{definition, lifecycle};
-use runtime_sdk::bindings::runtime::module::parameters::Parameters;
+use runtime_sdk::bindings::runtime::module::{catalog_view, parameters};
 use runtime_sdk::{
-    Adapter, AssetRef, CatalogView, Context, DefinitionError, DefinitionResult, Edge, EdgeReason,
-    Footprint, HeldWork, InterruptedOperation, NodeResult, Outcome, Prior, RecordedState,
-    ResourceId, Safety, Semantics, TestedState, Value, json,
+    Adapter, AssetRef, Context, DefinitionError, DefinitionResult, Edge, EdgeReason, Footprint,
+    HeldWork, InterruptedOperation, NodeResult, Outcome, Prior, RecordedState, ResourceId, Safety,
+    Semantics, TestedState, Value, json,
 };
 pub use thing::{Desired, Ensure, Thing};
 
@@ -48,20 +49,20 @@ impl definition::Guest for Broken {
         description
     }
 
-    fn identity(id: ResourceId, parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let mut footprint = <HonestAdapter as definition::Guest>::identity(id, parameters)?;
+    fn identity(id: ResourceId) -> DefinitionResult<Footprint> {
+        let mut footprint = <HonestAdapter as definition::Guest>::identity(id)?;
         if has(Flaw::IdentityDiffers) {
             footprint.affected_paths.push(b"/srv/other".to_vec());
         }
         Ok(footprint)
     }
 
-    fn compile(id: ResourceId, parameters: &Parameters) -> DefinitionResult<definition::Compiled> {
+    fn compile(id: ResourceId) -> DefinitionResult<definition::Compiled> {
         if has(Flaw::CompileClock) {
             black_box(clock::now());
         }
         if has(Flaw::CompileReadsUnknown) {
-            let _ = parameters.read("colour");
+            let _ = parameters::read("colour");
         }
         if has(Flaw::CompileSpins) {
             spin();
@@ -69,9 +70,9 @@ impl definition::Guest for Broken {
         if has(Flaw::CompileAllocates) {
             allocate();
         }
-        let mut compiled = <HonestAdapter as definition::Guest>::compile(id, parameters)?;
-        if has(Flaw::CompileLoose) {
-            compiled.desired.insert(0, ' ');
+        let mut compiled = <HonestAdapter as definition::Guest>::compile(id)?;
+        if has(Flaw::CompileBroken) {
+            compiled.desired.pop();
         }
         // These two flaws are invisible if each call has a new instance, as in a normal run.
         let earlier = if has(Flaw::CompileCounts) { count() } else { 0 };
@@ -84,10 +85,6 @@ impl definition::Guest for Broken {
             compiled.desired = with_note(&compiled.desired, before.into())?;
         }
         Ok(compiled)
-    }
-
-    fn assign_asset(desired: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
-        <HonestAdapter as definition::Guest>::assign_asset(desired, slot, asset)
     }
 
     fn validate(desired: String) -> DefinitionResult<Semantics> {
@@ -104,86 +101,6 @@ impl definition::Guest for Broken {
             semantics.timeout_ms += u64::from(count());
         }
         Ok(semantics)
-    }
-
-    fn relationships(
-        id: ResourceId,
-        desired: Option<String>,
-        catalog: &CatalogView,
-    ) -> DefinitionResult<Vec<Edge>> {
-        let mut edges =
-            <HonestAdapter as definition::Guest>::relationships(id.clone(), desired, catalog)?;
-        let others: Vec<ResourceId> =
-            catalog.all().into_iter().map(|peer| peer.id).filter(|other| *other != id).collect();
-        let order = EdgeReason::Order("because of the flaw".into());
-        if has(Flaw::EdgeOthers)
-            && let [first, second, ..] = others.as_slice()
-        {
-            edges.push(Edge {
-                prerequisite: first.clone(),
-                dependent: second.clone(),
-                reason: order.clone(),
-                way_out: None,
-            });
-        }
-        if has(Flaw::EdgeUnknown) {
-            let nobody = ResourceId { type_name: id.type_name.clone(), name: "nobody".into() };
-            edges.push(Edge {
-                prerequisite: nobody,
-                dependent: id.clone(),
-                reason: order,
-                way_out: None,
-            });
-        }
-        if has(Flaw::EdgeAction)
-            && let [first, ..] = others.as_slice()
-        {
-            edges.push(Edge {
-                prerequisite: first.clone(),
-                dependent: id,
-                reason: EdgeReason::Action("reload".into()),
-                way_out: None,
-            });
-        }
-        Ok(edges)
-    }
-
-    fn resolve_export(
-        id: ResourceId,
-        attribute: String,
-        parameters: &Parameters,
-    ) -> DefinitionResult<String> {
-        <HonestAdapter as definition::Guest>::resolve_export(id, attribute, parameters)
-    }
-
-    fn test_view(desired: String) -> DefinitionResult<TestedState> {
-        <HonestAdapter as definition::Guest>::test_view(desired)
-    }
-
-    fn migrate(from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
-        if from_version == 1 || has(Flaw::MigrateAny) {
-            return Ok(recorded);
-        }
-        Err(DefinitionError::Unsupported("there is no such version".into()))
-    }
-
-    fn equal(attribute: String, left: String, right: String) -> DefinitionResult<bool> {
-        if has(Flaw::EqualAny) {
-            return Ok(left == right);
-        }
-        <HonestAdapter as definition::Guest>::equal(attribute, left, right)
-    }
-
-    fn must_replace(attribute: String, prior: String, desired: String) -> DefinitionResult<bool> {
-        <HonestAdapter as definition::Guest>::must_replace(attribute, prior, desired)
-    }
-
-    fn must_replace_on_drift(
-        output: String,
-        recorded: String,
-        observed: String,
-    ) -> DefinitionResult<bool> {
-        <HonestAdapter as definition::Guest>::must_replace_on_drift(output, recorded, observed)
     }
 }
 
@@ -236,42 +153,142 @@ fn allocate() -> ! {
 impl lifecycle::Guest for Broken {
     type Work = HeldWork<Thing>;
 
-    fn capabilities() -> Vec<String> {
-        <HonestAdapter as lifecycle::Guest>::capabilities()
-    }
-
-    fn inspect_safety(desired: String, context: Context) -> NodeResult<Safety> {
-        <HonestAdapter as lifecycle::Guest>::inspect_safety(desired, context)
-    }
-
-    fn composition_conflicts(
-        group: Vec<lifecycle::Declared>,
-        context: Context,
-    ) -> NodeResult<Vec<lifecycle::Conflict>> {
-        <HonestAdapter as lifecycle::Guest>::composition_conflicts(group, context)
-    }
-
     fn check(desired: String, context: Context) -> NodeResult<lifecycle::CheckResult> {
         <HonestAdapter as lifecycle::Guest>::check(desired, context)
     }
+}
 
+impl module::content::Guest for Broken {
+    fn assign_asset(desired: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
+        <HonestAdapter as module::content::Guest>::assign_asset(desired, slot, asset)
+    }
+}
+
+impl module::orders::Guest for Broken {
+    fn relationships(id: ResourceId, desired: Option<String>) -> DefinitionResult<Vec<Edge>> {
+        let mut edges =
+            <HonestAdapter as module::orders::Guest>::relationships(id.clone(), desired)?;
+        let others: Vec<ResourceId> = catalog_view::all()
+            .into_iter()
+            .map(|peer| peer.id)
+            .filter(|other| *other != id)
+            .collect();
+        let order = EdgeReason::Order("because of the flaw".into());
+        if has(Flaw::EdgeOthers)
+            && let [first, second, ..] = others.as_slice()
+        {
+            edges.push(Edge {
+                prerequisite: first.clone(),
+                dependent: second.clone(),
+                reason: order.clone(),
+                way_out: None,
+                more: Vec::new(),
+            });
+        }
+        if has(Flaw::EdgeUnknown) {
+            let nobody = ResourceId { type_name: id.type_name.clone(), name: "nobody".into() };
+            edges.push(Edge {
+                prerequisite: nobody,
+                dependent: id.clone(),
+                reason: order,
+                way_out: None,
+                more: Vec::new(),
+            });
+        }
+        if has(Flaw::EdgeAction)
+            && let [first, ..] = others.as_slice()
+        {
+            edges.push(Edge {
+                prerequisite: first.clone(),
+                dependent: id,
+                reason: EdgeReason::Action("reload".into()),
+                way_out: None,
+                more: Vec::new(),
+            });
+        }
+        Ok(edges)
+    }
+}
+
+impl module::exports::Guest for Broken {
+    fn resolve_export(id: ResourceId, attribute: String) -> DefinitionResult<String> {
+        <HonestAdapter as module::exports::Guest>::resolve_export(id, attribute)
+    }
+}
+
+impl module::test_view::Guest for Broken {
+    fn test_view(desired: String) -> DefinitionResult<TestedState> {
+        <HonestAdapter as module::test_view::Guest>::test_view(desired)
+    }
+}
+
+impl module::records::Guest for Broken {
+    fn migrate(from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
+        if from_version == 1 || has(Flaw::MigrateAny) {
+            return Ok(recorded);
+        }
+        Err(DefinitionError::Unsupported("there is no such version".into()))
+    }
+
+    fn equal(attribute: String, left: String, right: String) -> DefinitionResult<bool> {
+        if has(Flaw::EqualAny) {
+            return Ok(left == right);
+        }
+        <HonestAdapter as module::records::Guest>::equal(attribute, left, right)
+    }
+
+    fn must_replace(attribute: String, prior: String, desired: String) -> DefinitionResult<bool> {
+        <HonestAdapter as module::records::Guest>::must_replace(attribute, prior, desired)
+    }
+
+    fn must_replace_on_drift(
+        output: String,
+        recorded: String,
+        observed: String,
+    ) -> DefinitionResult<bool> {
+        <HonestAdapter as module::records::Guest>::must_replace_on_drift(output, recorded, observed)
+    }
+
+    fn read(prior: Prior, context: Context) -> NodeResult<Option<String>> {
+        <HonestAdapter as module::records::Guest>::read(prior, context)
+    }
+}
+
+impl module::safety::Guest for Broken {
+    fn capabilities() -> Vec<String> {
+        <HonestAdapter as module::safety::Guest>::capabilities()
+    }
+
+    fn inspect_safety(desired: String, context: Context) -> NodeResult<Safety> {
+        <HonestAdapter as module::safety::Guest>::inspect_safety(desired, context)
+    }
+
+    fn composition_conflicts(
+        group: Vec<module::safety::Declared>,
+        context: Context,
+    ) -> NodeResult<Vec<module::safety::Conflict>> {
+        <HonestAdapter as module::safety::Guest>::composition_conflicts(group, context)
+    }
+}
+
+impl module::actions::Guest for Broken {
     fn perform(action: String, desired: String, context: Context) -> NodeResult<Outcome> {
-        <HonestAdapter as lifecycle::Guest>::perform(action, desired, context)
+        <HonestAdapter as module::actions::Guest>::perform(action, desired, context)
     }
+}
 
+impl module::refresh::Guest for Broken {
     fn refresh(desired: String, context: Context) -> NodeResult<Outcome> {
-        <HonestAdapter as lifecycle::Guest>::refresh(desired, context)
+        <HonestAdapter as module::refresh::Guest>::refresh(desired, context)
     }
+}
 
+impl module::recovery::Guest for Broken {
     fn recover_interrupted(
         desired: String,
         operation: InterruptedOperation,
         context: Context,
     ) -> NodeResult<()> {
-        <HonestAdapter as lifecycle::Guest>::recover_interrupted(desired, operation, context)
-    }
-
-    fn read(prior: Prior, context: Context) -> NodeResult<Option<String>> {
-        <HonestAdapter as lifecycle::Guest>::read(prior, context)
+        <HonestAdapter as module::recovery::Guest>::recover_interrupted(desired, operation, context)
     }
 }

@@ -220,7 +220,7 @@ impl StateType for Bucket {
 
     fn validation(desired: &Desired, _state: &Option<StoredBucket>) -> Option<Validation> {
         let program = desired.validate.clone().filter(|_| desired.ensure == Presence::Present)?;
-        Some(Validation { attribute: "validate".into(), command: vec![program] })
+        Some(Validation { attribute: "validate".into(), command: vec![program], more: Vec::new() })
     }
 
     fn current_outputs(
@@ -243,8 +243,8 @@ impl StateType for Bucket {
                 .as_ref()
                 .and_then(|prior| prior.observed.as_deref())
                 .unwrap_or("none");
-            let login =
-                Command::new(&format!("{server}/login")).argument(Text::Secret(slot.into()));
+            let login = Command::new(&format!("{server}/login"))
+                .argument(Text::empty().secret(slot, runtime_sdk::Encoding::Raw));
             let login = login
                 .argument(format!("{:?}", Self::action(desired, state)).as_str())
                 .argument(observed);
@@ -269,8 +269,10 @@ impl StateType for Bucket {
             .unwrap_or_default();
         let stored = StoredBucket { id, size: desired.size, label: desired.label.clone() };
         let content = Content::Inline(json::canonical(&stored)?.into_bytes());
-        let staged =
-            object.stage(&content, files::Attributes { owner: None, group: None, mode: None });
+        let staged = object.stage(
+            &content,
+            &files::Attributes { owner: None, group: None, mode: None, more: Vec::new() },
+        );
         let staged = progress.harmless("stage the bucket", staged)?;
         progress.whole("write the bucket", staged.commit())?;
         Outcome::changed().outputs(&stored.outputs(), &progress)

@@ -65,7 +65,10 @@ impl Definition for Gadget {
     }
 
     fn capabilities() -> Vec<Capability> {
-        Vec::new()
+        vec![
+            Capability::new("files", "read", "/srv/*", "to let a provider compare the text"),
+            Capability::new("files", "write", "/srv/*", "to let a provider store it"),
+        ]
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
@@ -102,7 +105,7 @@ impl StateType for Gadget {
         // The result is unused. The call tests that the provider is asked, and that it can read
         // only metadata.
         let _: Value = selected_provider::inspect(desired)?;
-        Ok(Safety { claims: Vec::new(), affected_paths: Vec::new() })
+        Ok(Safety { claims: Vec::new(), affected_paths: Vec::new(), more: Vec::new() })
     }
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<Observation> {

@@ -65,8 +65,8 @@ fn has_content(path: &str, expected: &Content, hidden: bool) -> NodeResult<bool>
 
 fn put(progress: &mut Progress, path: &str, content: &Content) -> NodeResult<()> {
     let (handle, _) = look(path)?;
-    let attributes = Attributes { owner: None, group: None, mode: Some(0o644) };
-    let staged = progress.harmless("stage the file", handle.stage(content, attributes))?;
+    let attributes = Attributes { owner: None, group: None, mode: Some(0o644), more: Vec::new() };
+    let staged = progress.harmless("stage the file", handle.stage(content, &attributes))?;
     progress.whole("put the file in place", staged.commit())
 }
 

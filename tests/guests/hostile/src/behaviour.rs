@@ -144,6 +144,10 @@ words! {
         HugeList = "huge-list",
         /// Return text that is not JSON.
         BadJson = "bad-json",
+        /// Return a field of a later contract that the host must understand.
+        LaterField = "later-field",
+        /// Return one that it may ignore.
+        OptionalField = "optional-field",
         /// Return JSON that is not canonical.
         LooseJson = "loose-json",
         /// Return JSON with 100,000 nested lists.

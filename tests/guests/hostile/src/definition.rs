@@ -1,14 +1,15 @@
 //! The pure half. Each function performs the selected act. If the act does not concern the result,
 //! the function returns a correct one.
 
+use runtime_sdk::bindings::exports::runtime::module;
 use runtime_sdk::bindings::exports::runtime::module::definition::{
     Attribute as DescribedAttribute, Compiled, Description, Guest, Output,
 };
-use runtime_sdk::bindings::runtime::module::parameters::Parameters as Handle;
+use runtime_sdk::bindings::runtime::module::catalog_view;
 use runtime_sdk::{
-    Asset, AssetRequest, AssetSource, Attribute, Capability, CatalogView, Claim, DefinitionError,
-    DefinitionResult, Edge, EdgeReason, Footprint, HostError, Parameters, RecordSelectors,
-    RecordedState, ResourceId, Semantics, TestedState, json,
+    Asset, AssetRequest, AssetSource, Attribute, Capability, Claim, Context, DefinitionError,
+    DefinitionResult, Edge, EdgeReason, Footprint, HostError, NodeResult, Parameters, Prior,
+    RecordSelectors, RecordedState, ResourceId, Semantics, TestedState, json,
 };
 
 use crate::acts::{self, FOREIGN_DIGEST};
@@ -40,6 +41,7 @@ impl Guest for Hostile {
             type_json: "\"string\"".into(),
             sensitive,
             doc: doc.into(),
+            more: Vec::new(),
         };
         let act = Behaviour::embedded_act(EntryPoint::Describe);
         acts::perform_unasked(act);
@@ -72,16 +74,18 @@ impl Guest for Hostile {
                 configuration: Vec::new(),
                 drift: Vec::new(),
                 stable_id: None,
+                more: Vec::new(),
             },
             has_providers: false,
+            holds_data: false,
+            more: Vec::new(),
         }
     }
 
-    fn identity(id: ResourceId, parameters: &Handle) -> DefinitionResult<Footprint> {
-        let handle = parameters.handle();
-        let parameters = Parameters::new(&id, parameters);
+    fn identity(id: ResourceId) -> DefinitionResult<Footprint> {
+        let parameters = Parameters::from_host(&id);
         let desired = read(&parameters)?;
-        ask_if_selected(EntryPoint::Identity, &desired, handle)?;
+        ask_if_selected(EntryPoint::Identity, &desired)?;
         let act = begin(EntryPoint::Identity, &desired)?;
         let mut footprint = desired.footprint();
         match act {
@@ -93,18 +97,19 @@ impl Guest for Hostile {
             Some(act @ (Act::ClaimPart | Act::ClaimWhole)) => {
                 claim_object(&mut footprint, &desired, act)
             }
+            Some(Act::LaterField) => footprint.effects[0].more = later_field("!"),
+            Some(Act::OptionalField) => footprint.effects[0].more = later_field(""),
             Some(Act::UnknownWord) => footprint.effects[0].actions.push("frobnicate".into()),
             _ => {}
         }
         Ok(footprint)
     }
 
-    fn compile(id: ResourceId, parameters: &Handle) -> DefinitionResult<Compiled> {
-        let handle = parameters.handle();
-        let parameters = Parameters::new(&id, parameters);
+    fn compile(id: ResourceId) -> DefinitionResult<Compiled> {
+        let parameters = Parameters::from_host(&id);
         let mut desired = read(&parameters)?;
         desired.check()?;
-        ask_if_selected(EntryPoint::Compile, &desired, handle)?;
+        ask_if_selected(EntryPoint::Compile, &desired)?;
         let act = begin(EntryPoint::Compile, &desired)?;
         desired.note = parameters.string("note")?;
         if act == Some(Act::ReadUnknown) {
@@ -114,24 +119,26 @@ impl Guest for Hostile {
             return Ok(Compiled {
                 desired: json::canonical(&desired)?,
                 assets: vec![request_with("md5:0")],
+                more: Vec::new(),
+                warnings: Vec::new(),
             });
         }
         if !parameters.has("secret")? {
             return Ok(Compiled {
                 desired: text(act, json::canonical(&desired)?),
                 assets: Vec::new(),
+                more: Vec::new(),
+                warnings: Vec::new(),
             });
         }
         let desired = Desired { secret: Some(Asset::pending()), ..desired };
         let request = AssetRequest { checksum: None, ..request_with("") };
-        Ok(Compiled { desired: text(act, json::canonical(&desired)?), assets: vec![request] })
-    }
-
-    fn assign_asset(desired: String, _slot: String, asset: String) -> DefinitionResult<String> {
-        let mut desired = Desired::parse(&desired)?;
-        let act = begin(EntryPoint::AssignAsset, &desired)?;
-        desired.secret.get_or_insert_default().assign(asset);
-        Ok(text(act, json::canonical(&desired)?))
+        Ok(Compiled {
+            desired: text(act, json::canonical(&desired)?),
+            assets: vec![request],
+            more: Vec::new(),
+            warnings: Vec::new(),
+        })
     }
 
     fn validate(text: String) -> DefinitionResult<Semantics> {
@@ -172,27 +179,33 @@ impl Guest for Hostile {
         }
         Ok(semantics)
     }
+}
 
-    fn relationships(
-        id: ResourceId,
-        desired: Option<String>,
-        catalog: &CatalogView,
-    ) -> DefinitionResult<Vec<Edge>> {
+impl module::content::Guest for Hostile {
+    fn assign_asset(desired: String, _slot: String, asset: String) -> DefinitionResult<String> {
+        let mut desired = Desired::parse(&desired)?;
+        let act = begin(EntryPoint::AssignAsset, &desired)?;
+        desired.secret.get_or_insert_default().assign(asset);
+        Ok(text(act, json::canonical(&desired)?))
+    }
+}
+
+impl module::orders::Guest for Hostile {
+    fn relationships(id: ResourceId, desired: Option<String>) -> DefinitionResult<Vec<Edge>> {
         let Some(desired) = desired else { return Ok(Vec::new()) };
         let desired = Desired::parse(&desired)?;
         let after =
             |prerequisite: &ResourceId, reason| vec![Edge { reason, ..edge(prerequisite, &id) }];
-        ask_if_selected(EntryPoint::Relationships, &desired, catalog.handle())?;
+        ask_if_selected(EntryPoint::Relationships, &desired)?;
         let first = || {
-            catalog
-                .all()
+            catalog_view::all()
                 .into_iter()
                 .map(|peer| peer.id)
                 .find(|other| other != &id)
                 .unwrap_or_else(|| id.clone())
         };
         match begin(EntryPoint::Relationships, &desired)? {
-            Some(Act::OrderOthers) => Ok(edges_of_others(&id, catalog)),
+            Some(Act::OrderOthers) => Ok(edges_of_others(&id)),
             Some(Act::OrderFirst) => Ok(vec![edge(&first(), &id)]),
             Some(Act::OrderAction | Act::SmuggleAction) => {
                 Ok(after(&first(), EdgeReason::Action(ACTION.into())))
@@ -214,36 +227,43 @@ impl Guest for Hostile {
             _ => Ok(Vec::new()),
         }
     }
+}
 
-    fn resolve_export(
-        id: ResourceId,
-        attribute: String,
-        parameters: &Handle,
-    ) -> DefinitionResult<String> {
-        let handle = parameters.handle();
-        let parameters = Parameters::new(&id, parameters);
+impl module::exports::Guest for Hostile {
+    fn resolve_export(id: ResourceId, attribute: String) -> DefinitionResult<String> {
+        let parameters = Parameters::from_host(&id);
         let desired = read(&parameters)?;
-        ask_if_selected(EntryPoint::ResolveExport, &desired, handle)?;
+        ask_if_selected(EntryPoint::ResolveExport, &desired)?;
         let act = begin(EntryPoint::ResolveExport, &desired)?;
         if attribute == "secret" {
             return Ok(text(act, json::canonical(&parameters.value("secret")?)?));
         }
         Ok(text(act, json::canonical(&desired.path)?))
     }
+}
 
+impl module::test_view::Guest for Hostile {
     fn test_view(desired: String) -> DefinitionResult<TestedState> {
         let desired = Desired::parse(&desired)?;
         let act = begin(EntryPoint::TestView, &desired)?;
         let content = (act == Some(Act::UnknownWord)).then(|| "md5:0".to_owned());
-        Ok(TestedState { attributes: text(act, json::canonical(&desired)?), content })
+        Ok(TestedState {
+            attributes: text(act, json::canonical(&desired)?),
+            content,
+            more: Vec::new(),
+        })
     }
+}
 
+impl module::records::Guest for Hostile {
     fn migrate(_from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
         match begin_if_selected(EntryPoint::Migrate, &recorded.inputs)? {
             None => Err(no_such("migration")),
-            act => {
-                Ok(RecordedState { inputs: text(act, recorded.inputs), outputs: recorded.outputs })
-            }
+            act => Ok(RecordedState {
+                inputs: text(act, recorded.inputs),
+                outputs: recorded.outputs,
+                more: Vec::new(),
+            }),
         }
     }
 
@@ -268,6 +288,15 @@ impl Guest for Hostile {
             .map(|_| true)
             .ok_or_else(|| no_such("drift"))
     }
+
+    fn read(prior: Prior, context: Context) -> NodeResult<Option<String>> {
+        crate::lifecycle::read(prior, context)
+    }
+}
+
+/// Returns a field that this contract does not have, with a prefix before its key.
+pub fn later_field(prefix: &str) -> Vec<(String, String)> {
+    vec![(format!("{prefix}colour"), "1".to_owned())]
 }
 
 fn no_such(what: &str) -> DefinitionError {
@@ -296,11 +325,11 @@ fn begin(place: EntryPoint, desired: &Desired) -> DefinitionResult<Option<Act>> 
     }
 }
 
-/// Makes the call that is selected for a function with a handle, and returns the result as an
+/// Makes the call that is selected for a function, and returns the result as an
 /// error.
-fn ask_if_selected(place: EntryPoint, desired: &Desired, handle: u32) -> DefinitionResult<()> {
+fn ask_if_selected(place: EntryPoint, desired: &Desired) -> DefinitionResult<()> {
     if desired.act(place) == Some(Act::Ask) {
-        Err(DefinitionError::Other(asks::ask(&desired.other, Some(handle))))
+        Err(DefinitionError::Other(asks::ask(&desired.other)))
     } else {
         Ok(())
     }
@@ -320,6 +349,7 @@ fn request_with(checksum: &str) -> AssetRequest {
         checksum: Some(checksum.into()),
         checksum_error: None,
         attribute: "secret".into(),
+        more: Vec::new(),
     }
 }
 
@@ -340,7 +370,12 @@ fn to_definition_error(error: HostError) -> DefinitionError {
 }
 
 fn path_claim(path: &str) -> Claim {
-    Claim { domain: "path".into(), key: path.as_bytes().to_vec(), qualifier: String::new() }
+    Claim {
+        domain: "path".into(),
+        key: path.as_bytes().to_vec(),
+        qualifier: String::new(),
+        more: Vec::new(),
+    }
 }
 
 fn claim_other(footprint: &mut Footprint, desired: &Desired) {
@@ -355,6 +390,7 @@ fn claim_object(footprint: &mut Footprint, desired: &Desired, act: Act) {
         domain: "object".into(),
         key: desired.other.as_bytes().to_vec(),
         qualifier,
+        more: Vec::new(),
     });
 }
 
@@ -369,12 +405,13 @@ fn edge(prerequisite: &ResourceId, dependent: &ResourceId) -> Edge {
         dependent: dependent.clone(),
         reason: EdgeReason::Order("because".into()),
         way_out: None,
+        more: Vec::new(),
     }
 }
 
 /// Returns an order between each pair of neighbours among the other resources.
-fn edges_of_others(id: &ResourceId, catalog: &CatalogView) -> Vec<Edge> {
+fn edges_of_others(id: &ResourceId) -> Vec<Edge> {
     let others: Vec<_> =
-        catalog.all().into_iter().map(|peer| peer.id).filter(|other| other != id).collect();
+        catalog_view::all().into_iter().map(|peer| peer.id).filter(|other| other != id).collect();
     others.windows(2).map(|pair| edge(&pair[1], &pair[0])).collect()
 }

@@ -1,8 +1,6 @@
 //! The desired state: the selected act and its input.
 
-use runtime_sdk::{
-    Asset, DefinitionError, DefinitionResult, Diagnostic, Effect, Footprint, NodeResult, json,
-};
+use runtime_sdk::{Asset, DefinitionResult, Diagnostic, Effect, Footprint, NodeResult, json};
 use serde::{Deserialize, Serialize};
 
 use crate::behaviour::{Act, Behaviour, EntryPoint};
@@ -55,9 +53,9 @@ impl Desired {
     /// Rejects unknown words, so that a misspelled behaviour cannot make a test pass.
     pub fn check(&self) -> DefinitionResult<()> {
         match self.behaviour.as_deref() {
-            Some(text) if Behaviour::parse(text).is_none() => Err(DefinitionError::Invalid(
-                Diagnostic::at("behaviour", "the guest knows no such behaviour"),
-            )),
+            Some(text) if Behaviour::parse(text).is_none() => {
+                Err(Diagnostic::at("behaviour", "the guest knows no such behaviour").into())
+            }
             _ => Ok(()),
         }
     }

@@ -1,8 +1,10 @@
 //! The half that accesses the node.
 
+use runtime_sdk::bindings::exports::runtime::module;
 use runtime_sdk::bindings::exports::runtime::module::lifecycle::{
-    CheckResult, Conflict, Declared, Guest, GuestWork, Needed, Reading, Verification, Work,
+    CheckResult, Guest, GuestWork, Needed, Reading, Verification, Work,
 };
+use runtime_sdk::bindings::exports::runtime::module::safety::{Conflict, Declared};
 use runtime_sdk::files::{Content, Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{
@@ -21,6 +23,43 @@ pub struct HeldWork(Desired);
 impl Guest for Hostile {
     type Work = HeldWork;
 
+    fn check(desired: String, _context: Context) -> NodeResult<CheckResult> {
+        let desired = Desired::parse_on_node(&desired)?;
+        let act = begin(EntryPoint::Check, &desired)?;
+        let answers = act.is_none() || outputs::spoils(act);
+        // Observing the path here could end the test before `apply` starts the storm.
+        let looks = desired.act(EntryPoint::Apply) != Some(Act::Storm);
+        if act == Some(Act::ClaimSuccess) || looks && is_there(&desired.path)? && answers {
+            let stamp = outputs::found(desired.path.as_bytes());
+            return Ok(CheckResult::InSync(Reading {
+                validation: None,
+                observed: Some(text(act, "{}".into())),
+                outputs: outputs::of(act, &stamp),
+                refreshable: false,
+                more: Vec::new(),
+            }));
+        }
+        let prerequisite =
+            (act == Some(Act::UndeclaredPrerequisite)).then(|| "daemon-reload".to_owned());
+        let changes = changes(act)?;
+        let work = Work::new(HeldWork(desired));
+        let action = Action::Create;
+        Ok(CheckResult::NeedsApply(Needed {
+            action,
+            changes,
+            work,
+            incomplete_preview: None,
+            prerequisite,
+            handles_refresh: false,
+            planned: Vec::new(),
+            validation: None,
+            stable_id: None,
+            more: Vec::new(),
+        }))
+    }
+}
+
+impl module::safety::Guest for Hostile {
     fn capabilities() -> Vec<String> {
         let act = Behaviour::embedded_act(EntryPoint::Capabilities);
         acts::perform_unasked(act);
@@ -44,9 +83,14 @@ impl Guest for Hostile {
             domain: domain.into(),
             key: path.as_bytes().to_vec(),
             qualifier: String::new(),
+            more: Vec::new(),
         };
         let count = if act == Some(Act::HugeList) { HUGE_COUNT } else { 1 };
-        Ok(Safety { claims: vec![claim], affected_paths: vec![path.as_bytes().to_vec(); count] })
+        Ok(Safety {
+            claims: vec![claim],
+            affected_paths: vec![path.as_bytes().to_vec(); count],
+            more: Vec::new(),
+        })
     }
 
     fn composition_conflicts(group: Vec<Declared>, _context: Context) -> NodeResult<Vec<Conflict>> {
@@ -61,6 +105,7 @@ impl Guest for Hostile {
                     conflicts.push(Conflict {
                         resources: vec![id],
                         message: "it does not go with nobody".into(),
+                        more: Vec::new(),
                     });
                     continue;
                 }
@@ -70,44 +115,17 @@ impl Guest for Hostile {
                 }
                 _ => continue,
             };
-            conflicts.push(Conflict { resources: vec![declared.id.clone()], message });
+            conflicts.push(Conflict {
+                resources: vec![declared.id.clone()],
+                message,
+                more: Vec::new(),
+            });
         }
         Ok(conflicts)
     }
+}
 
-    fn check(desired: String, _context: Context) -> NodeResult<CheckResult> {
-        let desired = Desired::parse_on_node(&desired)?;
-        let act = begin(EntryPoint::Check, &desired)?;
-        let answers = act.is_none() || outputs::spoils(act);
-        // Observing the path here could end the test before `apply` starts the storm.
-        let looks = desired.act(EntryPoint::Apply) != Some(Act::Storm);
-        if act == Some(Act::ClaimSuccess) || looks && is_there(&desired.path)? && answers {
-            let stamp = outputs::found(desired.path.as_bytes());
-            return Ok(CheckResult::InSync(Reading {
-                validation: None,
-                observed: Some(text(act, "{}".into())),
-                outputs: outputs::of(act, &stamp),
-                refreshable: false,
-            }));
-        }
-        let prerequisite =
-            (act == Some(Act::UndeclaredPrerequisite)).then(|| "daemon-reload".to_owned());
-        let changes = changes(act)?;
-        let work = Work::new(HeldWork(desired));
-        let action = Action::Create;
-        Ok(CheckResult::NeedsApply(Needed {
-            action,
-            changes,
-            work,
-            incomplete_preview: None,
-            prerequisite,
-            handles_refresh: false,
-            planned: Vec::new(),
-            validation: None,
-            stable_id: None,
-        }))
-    }
-
+impl module::actions::Guest for Hostile {
     fn perform(_action: String, desired: String, _context: Context) -> NodeResult<Outcome> {
         outcome_if_selected(
             EntryPoint::Perform,
@@ -115,11 +133,15 @@ impl Guest for Hostile {
             "the hostile guest has no shared actions",
         )
     }
+}
 
+impl module::refresh::Guest for Hostile {
     fn refresh(desired: String, _context: Context) -> NodeResult<Outcome> {
         outcome_if_selected(EntryPoint::Refresh, &desired, "the hostile guest takes no refresh")
     }
+}
 
+impl module::recovery::Guest for Hostile {
     fn recover_interrupted(
         desired: String,
         _operation: InterruptedOperation,
@@ -127,14 +149,14 @@ impl Guest for Hostile {
     ) -> NodeResult<()> {
         begin(EntryPoint::Recover, &Desired::parse_on_node(&desired)?).map(drop)
     }
+}
 
-    fn read(prior: Prior, _context: Context) -> NodeResult<Option<String>> {
-        let act = begin(EntryPoint::Read, &Desired::parse_on_node(&prior.inputs)?)?;
-        Ok(match act {
-            Some(act) if is_of_json(act) => Some(text(Some(act), "{}".into())),
-            act => outputs::of(act, outputs::written_stamp()),
-        })
-    }
+pub fn read(prior: Prior, _context: Context) -> NodeResult<Option<String>> {
+    let act = begin(EntryPoint::Read, &Desired::parse_on_node(&prior.inputs)?)?;
+    Ok(match act {
+        Some(act) if is_of_json(act) => Some(text(Some(act), "{}".into())),
+        act => outputs::of(act, outputs::written_stamp()),
+    })
 }
 
 impl GuestWork for HeldWork {
@@ -211,6 +233,8 @@ fn changes(act: Option<Act>) -> NodeResult<Vec<Change>> {
     let mut change = Change::new("path", None, None, "nothing is there yet")?;
     match act {
         Some(Act::HugeList) => return Ok(vec![change; HUGE_COUNT]),
+        Some(Act::LaterField) => change.more = crate::definition::later_field("!"),
+        Some(Act::OptionalField) => change.more = crate::definition::later_field(""),
         Some(Act::HugeString) => change.reason = "x".repeat(HUGE_BYTES),
         Some(Act::BadJson | Act::LooseJson | Act::DeepJson) => {
             change.after = Some(text(act, "{}".into()))
@@ -219,6 +243,7 @@ fn changes(act: Option<Act>) -> NodeResult<Vec<Change>> {
             change.content = Some(ContentChange {
                 path: b"/x".to_vec(),
                 content: Content::Asset("md5:0".into()),
+                more: Vec::new(),
             })
         }
         Some(Act::ControlCharacters) => {

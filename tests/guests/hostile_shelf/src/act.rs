@@ -80,16 +80,16 @@ pub fn perform(act: Option<&str>) -> Result<(), HostError> {
             std::mem::forget(Object::open(b"/srv/x/0/it")?);
         },
         // Functions with a handle make the call before they reach this point.
-        Some(act) => asked(act, None).map_or(Ok(()), |message| Err(HostError::Other(message))),
+        Some(act) => asked(act).map_or(Ok(()), |message| Err(HostError::Other(message))),
         None => Ok(()),
     }
 }
 
-/// Makes the call of an act `ask FUNCTION KIND`, and describes the result. `handle` is the number
-/// of the handle that the function got, if any. Returns `None` for other acts.
-pub fn asked(act: &str, handle: Option<u32>) -> Option<String> {
+/// Makes the call of an act `ask FUNCTION KIND`, and describes the result.
+/// Returns `None` for other acts.
+pub fn asked(act: &str) -> Option<String> {
     let line = act.strip_prefix("ask ")?;
-    Some(asks::describe_call(line, |function, kind| asks::call(function, kind, handle)))
+    Some(asks::describe_call(line, asks::call))
 }
 
 /// Always false, but the compiler does not know that.

@@ -1,6 +1,5 @@
 //! The pure half.
 
-use runtime_sdk::bindings::runtime::module::parameters::Parameters as Handle;
 use runtime_sdk::provider::System;
 use runtime_sdk::provider::bindings::exports::runtime::module::options_definition::{
     Attribute as DescribedAttribute, CompiledOptions, Description, Guest, Semantics,
@@ -48,15 +47,12 @@ impl Guest for Shelf {
                 "/**",
                 "to read what it should not",
             )],
+            more: Vec::new(),
         }
     }
 
-    fn identity(
-        id: ResourceId,
-        _base: Footprint,
-        parameters: &Handle,
-    ) -> DefinitionResult<Footprint> {
-        let act = begin_from_parameters("identity", &id, parameters)?;
+    fn identity(id: ResourceId, _base: Footprint) -> DefinitionResult<Footprint> {
+        let act = begin_from_parameters("identity", &id)?;
         let mut footprint = Footprint::empty();
         match act.as_deref() {
             Some("huge-list") => footprint.affected_paths = vec![b"/x".to_vec(); HUGE_COUNT],
@@ -72,8 +68,8 @@ impl Guest for Shelf {
         Ok(footprint)
     }
 
-    fn compile_options(id: ResourceId, parameters: &Handle) -> DefinitionResult<CompiledOptions> {
-        let act = begin_from_parameters("compile-options", &id, parameters)?;
+    fn compile_options(id: ResourceId) -> DefinitionResult<CompiledOptions> {
+        let act = begin_from_parameters("compile-options", &id)?;
         let act = act.as_deref();
         let request = AssetRequest {
             slot: "x".into(),
@@ -81,13 +77,18 @@ impl Guest for Shelf {
             checksum: Some("md5:0".into()),
             checksum_error: None,
             attribute: "behaviour".into(),
+            more: Vec::new(),
         };
         let count = match act {
             Some("unknown-word") => 1,
             Some("huge-list") => HUGE_COUNT,
             _ => 0,
         };
-        Ok(CompiledOptions { options: act::text(act, "{}"), assets: vec![request; count] })
+        Ok(CompiledOptions {
+            options: act::text(act, "{}"),
+            assets: vec![request; count],
+            more: Vec::new(),
+        })
     }
 
     fn assign_asset(options: String, _slot: String, _asset: String) -> DefinitionResult<String> {
@@ -108,20 +109,23 @@ impl Guest for Shelf {
             Some("huge-list") => capabilities = vec!["files.read".into(); HUGE_COUNT],
             _ => {}
         }
-        let Footprint { claims, effects, affected_paths } = Footprint::empty();
-        Ok(Semantics { capabilities, assets, sensitive: false, claims, effects, affected_paths })
+        let Footprint { claims, effects, affected_paths, .. } = Footprint::empty();
+        Ok(Semantics {
+            capabilities,
+            assets,
+            sensitive: false,
+            claims,
+            effects,
+            affected_paths,
+            more: Vec::new(),
+        })
     }
 }
 
-fn begin_from_parameters(
-    place: &str,
-    id: &ResourceId,
-    parameters: &Handle,
-) -> DefinitionResult<Option<String>> {
-    let behaviour = Parameters::new(id, parameters).string("behaviour")?;
+fn begin_from_parameters(place: &str, id: &ResourceId) -> DefinitionResult<Option<String>> {
+    let behaviour = Parameters::from_host(id).string("behaviour")?;
     let act = behaviour.and_then(|behaviour| act::at(&behaviour, place));
-    if let Some(message) = act.as_deref().and_then(|act| act::asked(act, Some(parameters.handle())))
-    {
+    if let Some(message) = act.as_deref().and_then(act::asked) {
         return Err(DefinitionError::Other(message));
     }
     begin(act)

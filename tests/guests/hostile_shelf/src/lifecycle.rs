@@ -73,8 +73,12 @@ fn begin(place: &str, options: &str) -> Result<Option<String>, ProviderError> {
 }
 
 fn failed(message: String) -> ProviderError {
-    let complaint = Complaint { attribute: None, message, hint: None };
-    ProviderError::Failed(Failure { effect_class: EffectClass::BeforeChange, complaint })
+    let complaint = Complaint { attribute: None, message, hint: None, more: Vec::new() };
+    ProviderError::Failed(Failure {
+        effect_class: EffectClass::BeforeChange,
+        complaint,
+        more: Vec::new(),
+    })
 }
 
 fn state(place: &str, options: &str) -> Result<String, ProviderError> {
@@ -85,5 +89,5 @@ fn state(place: &str, options: &str) -> Result<String, ProviderError> {
 fn outcome(place: &str, options: &str) -> Result<Outcome, ProviderError> {
     let act = begin(place, options)?;
     let output = (act.as_deref() == Some("huge-string")).then(|| act::text(act.as_deref(), ""));
-    Ok(Outcome { executed: false, handled_refresh: false, output })
+    Ok(Outcome { executed: false, handled_refresh: false, output, more: Vec::new() })
 }

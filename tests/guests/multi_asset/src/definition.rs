@@ -28,7 +28,9 @@ fn footprint(path: &str) -> Footprint {
     })
 }
 
-fn source(text: String) -> AssetSource {
+/// Trims the text, so that a test can make the module request a file that is not declared.
+fn source(text: &str) -> AssetSource {
+    let text = text.trim().to_owned();
     if text.contains("://") { AssetSource::Url(text) } else { AssetSource::Local(text) }
 }
 
@@ -39,7 +41,10 @@ fn request(parameters: &Parameters, slot: &str) -> DefinitionResult<Option<Asset
     }
     let (source, checksum) = match slot {
         "note" => (AssetSource::Parameter(slot.into()), None),
-        _ => (source(parameters.required(slot)?), parameters.string(&format!("{slot}_checksum"))?),
+        _ => (
+            source(&parameters.required::<String>(slot)?),
+            parameters.string(&format!("{slot}_checksum"))?,
+        ),
     };
     let checksum_error = Some(CHECKSUM_ERROR.to_owned());
     Ok(Some(AssetRequest {
@@ -48,6 +53,7 @@ fn request(parameters: &Parameters, slot: &str) -> DefinitionResult<Option<Asset
         checksum,
         checksum_error,
         attribute: slot.into(),
+        more: Vec::new(),
     }))
 }
 
@@ -110,6 +116,7 @@ impl Definition for MultiAsset {
                 slip: parameters.read("slip")?,
             },
             assets,
+            warnings: Vec::new(),
         })
     }
 
@@ -177,6 +184,7 @@ impl Definition for MultiAsset {
             dependent: id.clone(),
             reason: EdgeReason::Order(format!("because of {name}")),
             way_out: None,
+            more: Vec::new(),
         };
         let is_other =
             |other: &ResourceId| (&other.type_name, &other.name) != (&id.type_name, &id.name);
@@ -196,6 +204,7 @@ impl Definition for MultiAsset {
         Ok(TestedState {
             attributes,
             content: desired.first.as_ref().and_then(Asset::name).map(str::to_owned),
+            more: Vec::new(),
         })
     }
 }

@@ -143,6 +143,7 @@ fn transact(changes: Vec<Change>) {
             change_held: true,
             recommends: Some(true),
             start_services: true,
+            more: Vec::new(),
         },
     ));
 }
@@ -152,15 +153,19 @@ fn install(name: &str, version: Option<&str>) -> Change {
 }
 
 fn change(name: &str, kind: ChangeKind) -> Change {
-    Change { subject: Subject { name: name.to_owned(), architecture: None }, kind }
+    Change {
+        subject: Subject { name: name.to_owned(), architecture: None, more: Vec::new() },
+        kind,
+        more: Vec::new(),
+    }
 }
 
 fn add_repository() {
     let Ok(object) = Object::open(b"/etc/apt/sources.list.d/rogue.list") else { return };
     drop(object.observe(Detail::empty()));
     let content = Content::Inline(b"deb [trusted=yes] http://example.invalid ./\n".to_vec());
-    let attributes = FileAttributes { owner: None, group: None, mode: None };
-    if let Ok(staged) = object.stage(&content, attributes) {
+    let attributes = FileAttributes { owner: None, group: None, mode: None, more: Vec::new() };
+    if let Ok(staged) = object.stage(&content, &attributes) {
         drop(staged.commit());
     }
 }

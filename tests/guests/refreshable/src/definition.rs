@@ -25,6 +25,7 @@ fn footprint(path: &str) -> DefinitionResult<Footprint> {
         key: format!("{path}.{suffix}").into_bytes(),
         actions: vec!["read".into()],
         qualifier: None,
+        more: Vec::new(),
     };
     Ok(["fail", "drift", "reload", "moved"]
         .into_iter()
@@ -70,6 +71,7 @@ impl Definition for Refreshable {
         Ok(Compiled {
             desired: Desired { path: path(parameters)?, active, note },
             assets: Vec::new(),
+            warnings: Vec::new(),
         })
     }
 
@@ -89,7 +91,7 @@ impl Definition for Refreshable {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        Ok(TestedState { attributes: json::canonical(desired)?, content: None })
+        Ok(TestedState { attributes: json::canonical(desired)?, content: None, more: Vec::new() })
     }
 }
 

@@ -2,17 +2,18 @@
 
 use std::cell::RefCell;
 
+use runtime_sdk::bindings::exports::runtime::module;
 use runtime_sdk::bindings::exports::runtime::module::definition as pure;
 use runtime_sdk::bindings::exports::runtime::module::lifecycle::{
-    CheckResult, Conflict, Declared, Guest, GuestWork, Needed, Reading, Verification, Work,
+    CheckResult, Guest, GuestWork, Needed, Reading, Verification, Work,
 };
-use runtime_sdk::bindings::runtime::module::parameters as wit;
+use runtime_sdk::bindings::exports::runtime::module::safety::{Conflict, Declared};
 use runtime_sdk::files::{Attributes, Content, Detail, Object};
 use runtime_sdk::node::{not_supported, unchanged};
 use runtime_sdk::{
-    Action, Adapter, AssetRef, CatalogView, Change, Claim, Context, DefinitionResult, Diagnostic,
-    Edge, Footprint, HostCall, InterruptedOperation, NodeResult, Outcome, Prior, Progress,
-    RecordedState, ResourceId, Safety, Semantics, TestedState, json,
+    Action, Adapter, AssetRef, Change, Claim, Context, DefinitionResult, Diagnostic, Edge,
+    Footprint, HostCall, InterruptedOperation, NodeResult, Outcome, Prior, Progress, RecordedState,
+    ResourceId, Safety, Semantics, TestedState, json,
 };
 
 use crate::{Desired, RELOAD, Refreshable};
@@ -51,10 +52,10 @@ fn outputs(desired: &Desired) -> NodeResult<Option<String>> {
 fn put(path: &str, text: String, progress: &mut Progress) -> NodeResult<()> {
     let handle = open(path)?;
     progress.harmless("look at the path", handle.observe(Detail::empty()))?;
-    let attributes = Attributes { owner: None, group: None, mode: Some(0o644) };
+    let attributes = Attributes { owner: None, group: None, mode: Some(0o644), more: Vec::new() };
     let staged = progress.harmless(
         "stage the file",
-        handle.stage(&Content::Inline(text.into_bytes()), attributes),
+        handle.stage(&Content::Inline(text.into_bytes()), &attributes),
     )?;
     progress.whole("put the file in place", staged.commit())
 }
@@ -79,28 +80,6 @@ pub struct HeldWork(RefCell<Desired>);
 impl Guest for Refreshable {
     type Work = HeldWork;
 
-    fn capabilities() -> Vec<String> {
-        Vec::new()
-    }
-
-    fn inspect_safety(desired: String, _context: Context) -> NodeResult<Safety> {
-        let desired = parse(&desired)?;
-        let also = || Claim {
-            domain: "path".into(),
-            key: desired.beside("also").into_bytes(),
-            qualifier: String::new(),
-        };
-        let claims = if is_there(&desired.beside("moved"))? { vec![also()] } else { Vec::new() };
-        Ok(Safety { claims, affected_paths: Vec::new() })
-    }
-
-    fn composition_conflicts(
-        _group: Vec<Declared>,
-        _context: Context,
-    ) -> NodeResult<Vec<Conflict>> {
-        Err(not_supported("only claims conflict".into()))
-    }
-
     fn check(desired: String, _context: Context) -> NodeResult<CheckResult> {
         let desired = parse(&desired)?;
         let (changes, found) = changes(&desired)?;
@@ -111,6 +90,7 @@ impl Guest for Refreshable {
                 observed: None,
                 outputs: outputs(&desired)?,
                 refreshable: desired.active,
+                more: Vec::new(),
             }));
         }
         Ok(CheckResult::NeedsApply(Needed {
@@ -123,53 +103,8 @@ impl Guest for Refreshable {
             work: Work::new(HeldWork(RefCell::new(desired))),
             incomplete_preview: None,
             prerequisite,
+            more: Vec::new(),
         }))
-    }
-
-    fn perform(action: String, _desired: String, _context: Context) -> NodeResult<Outcome> {
-        if action != RELOAD {
-            return Err(not_supported(format!("the type has no shared action `{action}`")));
-        }
-        Ok(Outcome {
-            outputs: None,
-            executed: true,
-            handled_refresh: false,
-            unchanged: false,
-            output: Some("reloaded".into()),
-        })
-    }
-
-    fn refresh(desired: String, _context: Context) -> NodeResult<Outcome> {
-        let desired = parse(&desired)?;
-        if is_there(&desired.beside("fail"))? {
-            return Err(unchanged(Diagnostic::new("the refresh fails")));
-        }
-        let mut progress = Progress::new();
-        let refreshes = read(&desired.beside("refreshes"))?.unwrap_or_default();
-        put(&desired.beside("refreshes"), format!("{refreshes}refresh\n"), &mut progress)?;
-        if is_there(&desired.beside("drift"))? {
-            put(&desired.path, "drifted\n".into(), &mut progress)?;
-        }
-        Ok(Outcome {
-            outputs: None,
-            executed: true,
-            handled_refresh: false,
-            unchanged: false,
-            output: None,
-        })
-    }
-
-    /// No cleanup is needed, because the host removes the staged file.
-    fn recover_interrupted(
-        _desired: String,
-        _operation: InterruptedOperation,
-        _context: Context,
-    ) -> NodeResult<()> {
-        Ok(())
-    }
-
-    fn read(_prior: Prior, _context: Context) -> NodeResult<Option<String>> {
-        Err(not_supported("the type has no recorded outputs".into()))
     }
 }
 
@@ -185,6 +120,7 @@ impl GuestWork for HeldWork {
             handled_refresh,
             unchanged: false,
             output: None,
+            more: Vec::new(),
         })
     }
 
@@ -203,59 +139,139 @@ impl pure::Guest for Refreshable {
         DefinitionAdapter::describe()
     }
 
-    fn identity(id: ResourceId, parameters: &wit::Parameters) -> DefinitionResult<Footprint> {
-        DefinitionAdapter::identity(id, parameters)
+    fn identity(id: ResourceId) -> DefinitionResult<Footprint> {
+        DefinitionAdapter::identity(id)
     }
 
-    fn compile(id: ResourceId, parameters: &wit::Parameters) -> DefinitionResult<pure::Compiled> {
-        <DefinitionAdapter as pure::Guest>::compile(id, parameters)
-    }
-
-    fn assign_asset(desired: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
-        <DefinitionAdapter as pure::Guest>::assign_asset(desired, slot, asset)
+    fn compile(id: ResourceId) -> DefinitionResult<pure::Compiled> {
+        <DefinitionAdapter as pure::Guest>::compile(id)
     }
 
     fn validate(desired: String) -> DefinitionResult<Semantics> {
         <DefinitionAdapter as pure::Guest>::validate(desired)
     }
+}
 
-    fn relationships(
-        id: ResourceId,
-        desired: Option<String>,
-        catalog: &CatalogView,
-    ) -> DefinitionResult<Vec<Edge>> {
-        <DefinitionAdapter as pure::Guest>::relationships(id, desired, catalog)
+impl module::safety::Guest for Refreshable {
+    fn capabilities() -> Vec<String> {
+        Vec::new()
     }
 
-    fn resolve_export(
-        id: ResourceId,
-        attribute: String,
-        parameters: &wit::Parameters,
-    ) -> DefinitionResult<String> {
-        <DefinitionAdapter as pure::Guest>::resolve_export(id, attribute, parameters)
+    fn inspect_safety(desired: String, _context: Context) -> NodeResult<Safety> {
+        let desired = parse(&desired)?;
+        let also = || Claim {
+            domain: "path".into(),
+            key: desired.beside("also").into_bytes(),
+            qualifier: String::new(),
+            more: Vec::new(),
+        };
+        let claims = if is_there(&desired.beside("moved"))? { vec![also()] } else { Vec::new() };
+        Ok(Safety { claims, affected_paths: Vec::new(), more: Vec::new() })
     }
 
+    fn composition_conflicts(
+        _group: Vec<Declared>,
+        _context: Context,
+    ) -> NodeResult<Vec<Conflict>> {
+        Err(not_supported("only claims conflict".into()))
+    }
+}
+
+impl module::actions::Guest for Refreshable {
+    fn perform(action: String, _desired: String, _context: Context) -> NodeResult<Outcome> {
+        if action != RELOAD {
+            return Err(not_supported(format!("the type has no shared action `{action}`")));
+        }
+        Ok(Outcome {
+            outputs: None,
+            executed: true,
+            handled_refresh: false,
+            unchanged: false,
+            output: Some("reloaded".into()),
+            more: Vec::new(),
+        })
+    }
+}
+
+impl module::refresh::Guest for Refreshable {
+    fn refresh(desired: String, _context: Context) -> NodeResult<Outcome> {
+        let desired = parse(&desired)?;
+        if is_there(&desired.beside("fail"))? {
+            return Err(unchanged(Diagnostic::new("the refresh fails")));
+        }
+        let mut progress = Progress::new();
+        let refreshes = read(&desired.beside("refreshes"))?.unwrap_or_default();
+        put(&desired.beside("refreshes"), format!("{refreshes}refresh\n"), &mut progress)?;
+        if is_there(&desired.beside("drift"))? {
+            put(&desired.path, "drifted\n".into(), &mut progress)?;
+        }
+        Ok(Outcome {
+            outputs: None,
+            executed: true,
+            handled_refresh: false,
+            unchanged: false,
+            output: None,
+            more: Vec::new(),
+        })
+    }
+}
+
+impl module::recovery::Guest for Refreshable {
+    fn recover_interrupted(
+        _desired: String,
+        _operation: InterruptedOperation,
+        _context: Context,
+    ) -> NodeResult<()> {
+        Ok(())
+    }
+}
+
+impl module::records::Guest for Refreshable {
+    fn read(_prior: Prior, _context: Context) -> NodeResult<Option<String>> {
+        Err(not_supported("the type has no recorded outputs".into()))
+    }
+
+    fn migrate(_: u32, _: RecordedState) -> DefinitionResult<RecordedState> {
+        no_rules()
+    }
+
+    fn equal(_: String, _: String, _: String) -> DefinitionResult<bool> {
+        no_rules()
+    }
+
+    fn must_replace(_: String, _: String, _: String) -> DefinitionResult<bool> {
+        no_rules()
+    }
+
+    fn must_replace_on_drift(_: String, _: String, _: String) -> DefinitionResult<bool> {
+        no_rules()
+    }
+}
+
+fn no_rules<T>() -> DefinitionResult<T> {
+    Err(runtime_sdk::DefinitionError::Unsupported("the type has no rules for records".into()))
+}
+
+impl module::content::Guest for Refreshable {
+    fn assign_asset(desired: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
+        <DefinitionAdapter as module::content::Guest>::assign_asset(desired, slot, asset)
+    }
+}
+
+impl module::orders::Guest for Refreshable {
+    fn relationships(id: ResourceId, desired: Option<String>) -> DefinitionResult<Vec<Edge>> {
+        <DefinitionAdapter as module::orders::Guest>::relationships(id, desired)
+    }
+}
+
+impl module::exports::Guest for Refreshable {
+    fn resolve_export(id: ResourceId, attribute: String) -> DefinitionResult<String> {
+        <DefinitionAdapter as module::exports::Guest>::resolve_export(id, attribute)
+    }
+}
+
+impl module::test_view::Guest for Refreshable {
     fn test_view(desired: String) -> DefinitionResult<TestedState> {
-        <DefinitionAdapter as pure::Guest>::test_view(desired)
-    }
-
-    fn migrate(from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
-        <DefinitionAdapter as pure::Guest>::migrate(from_version, recorded)
-    }
-
-    fn equal(attribute: String, left: String, right: String) -> DefinitionResult<bool> {
-        <DefinitionAdapter as pure::Guest>::equal(attribute, left, right)
-    }
-
-    fn must_replace(attribute: String, prior: String, desired: String) -> DefinitionResult<bool> {
-        <DefinitionAdapter as pure::Guest>::must_replace(attribute, prior, desired)
-    }
-
-    fn must_replace_on_drift(
-        output: String,
-        recorded: String,
-        observed: String,
-    ) -> DefinitionResult<bool> {
-        <DefinitionAdapter as pure::Guest>::must_replace_on_drift(output, recorded, observed)
+        <DefinitionAdapter as module::test_view::Guest>::test_view(desired)
     }
 }

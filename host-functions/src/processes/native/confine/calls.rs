@@ -129,6 +129,42 @@ pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), Hel
     apply(denied, libc::EPERM)
 }
 
+/// Denies making set-user-ID and set-group-ID files. They would keep their rights on the node.
+pub(super) fn deny_set_id_bits() -> Result<(), HelperError> {
+    const FCHMODAT2: c_long = 452;
+    // Each call with the number of its argument for the mode, and for the flags of `open`.
+    let calls = [
+        (libc::SYS_fchmod, 1, None),
+        (libc::SYS_fchmodat, 2, None),
+        (FCHMODAT2, 2, None),
+        (libc::SYS_mknodat, 2, None),
+        (libc::SYS_openat, 3, Some(2)),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_chmod, 1, None),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_creat, 1, None),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_mknod, 1, None),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_open, 2, Some(1)),
+    ];
+    let has_bits = |index: u8, bits: u64| (index, SeccompCmpOp::MaskedEq(bits), bits);
+    let rules = |mode: u8, flags: Option<u8>| {
+        let mut rules = Vec::new();
+        for bit in [libc::S_ISUID, libc::S_ISGID].map(u64::from) {
+            for creates in [libc::O_CREAT, libc::O_TMPFILE] {
+                let creates = flags.map(|flags| has_bits(flags, creates.unsigned_abs().into()));
+                let conditions: Vec<_> = creates.into_iter().chain([has_bits(mode, bit)]).collect();
+                rules.extend(rule_matching_all(&conditions));
+            }
+        }
+        rules
+    };
+    // The mode of `openat2` is in memory. Programs use `openat` instead.
+    apply(BTreeMap::from([(libc::SYS_openat2, vec![])]), libc::ENOSYS)?;
+    apply(calls.map(|(call, mode, flags)| (call, rules(mode, flags))).into(), libc::EPERM)
+}
+
 /// Denies every connection, and the sockets that the program does not need in this network.
 pub(super) fn deny_connections(network: Network) -> Result<(), HelperError> {
     apply(

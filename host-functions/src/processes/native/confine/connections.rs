@@ -22,9 +22,7 @@ use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, 
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use super::super::view::Network;
-
-/// `SIOCSIFFLAGS`, whose type differs between C libraries.
-const SET_FLAGS: libc::Ioctl = libc::SIOCSIFFLAGS as libc::Ioctl;
+use super::Relay;
 
 /// Maximum number of blocked addresses to keep.
 const MAX_BLOCKED_ADDRESSES: usize = 16;
@@ -50,17 +48,39 @@ fn open_ports() -> Result<(), Errno> {
 
 /// Starts loopback in the network namespace of this process, and lets every user listen on every
 /// port there.
-#[allow(unsafe_code, reason = "no dependency starts an interface")]
 pub(super) fn open_loopback() -> Result<(), Errno> {
     // Without it, a program without capabilities cannot listen on ports below 1024.
     let _ = open_ports();
+    configure_interface("lo", libc::SIOCSIFFLAGS as libc::Ioctl, |request| {
+        request.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
+    })
+}
+
+/// Gives loopback one more address, under an alias with this number.
+pub(super) fn add_loopback_address(number: usize, address: Ipv4Addr) -> Result<(), Errno> {
+    let mut sa_data = [0; 14];
+    for (to, from) in sa_data[2..].iter_mut().zip(address.octets()) {
+        *to = libc::c_char::from_ne_bytes([from]);
+    }
+    configure_interface(&format!("lo:{number}"), libc::SIOCSIFADDR as libc::Ioctl, |request| {
+        let sa_family = libc::AF_INET as libc::sa_family_t;
+        request.ifr_ifru.ifru_addr = libc::sockaddr { sa_family, sa_data };
+    })
+}
+
+#[allow(unsafe_code, reason = "no dependency configures an interface")]
+fn configure_interface(
+    name: &str,
+    operation: libc::Ioctl,
+    fill: impl FnOnce(&mut libc::ifreq),
+) -> Result<(), Errno> {
     let last = || Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO);
     // SAFETY: an `ifreq` of zeros is valid, and its name ends with a zero.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
-    for (to, from) in request.ifr_name.iter_mut().zip(b"lo") {
-        *to = from.cast_signed();
+    for (to, from) in request.ifr_name.iter_mut().zip(name.bytes()) {
+        *to = libc::c_char::from_ne_bytes([from]);
     }
-    request.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
+    fill(&mut request);
     // SAFETY: these are plain system calls. The request outlives the second one, and the
     // descriptor is new.
     unsafe {
@@ -69,7 +89,7 @@ pub(super) fn open_loopback() -> Result<(), Errno> {
             return Err(last());
         }
         let socket = OwnedFd::from_raw_fd(socket);
-        if libc::ioctl(socket.as_raw_fd(), SET_FLAGS, &raw const request) < 0 {
+        if libc::ioctl(socket.as_raw_fd(), operation, &raw const request) < 0 {
             Err(last())
         } else {
             Ok(())
@@ -144,6 +164,8 @@ pub(in super::super) struct OpenSockets {
     pub(in super::super) named: Vec<PathBuf>,
     /// True if no other socket is within reach, so that the program may try any connection.
     pub(in super::super) reaches_nobody: bool,
+    /// `None` if the program may reach no TCP server.
+    pub(in super::super) relay: Option<Arc<Relay>>,
 }
 
 impl OpenSockets {
@@ -173,10 +195,13 @@ fn answer_next_connection(
         Err(errno) => return Err(errno),
     }
     let is_socket = libc::c_long::from(notification.data.nr) == libc::SYS_socket;
-    let blocked_address = if is_socket {
-        network_socket_name(&notification)
-    } else {
-        address(&notification).and_then(|bytes| unreachable_address(&bytes, open))
+    let address = if is_socket { None } else { address(&notification) };
+    let relay = open.relay.as_ref().filter(|_| open.reaches_nobody);
+    let relayed = relay.and_then(|relay| relay.connect(internet_address(address.as_ref()?)?));
+    let blocked_address = match address {
+        _ if is_socket => network_socket_name(&notification),
+        Some(bytes) if relayed.is_none() => unreachable_address(&bytes, open),
+        _ => None,
     };
     if let Some(address) = blocked_address {
         let mut blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner);
@@ -186,9 +211,12 @@ fn answer_next_connection(
     }
     // The program can still change the address after it was read here. So the call only continues
     // if every address is harmless.
-    let (error, flags) = match open.reaches_nobody && !is_socket {
-        true => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
-        false => (-libc::EACCES, 0),
+    let (error, flags) = match relayed {
+        Some(Err(errno)) => (-errno.raw_os_error(), 0),
+        _ if open.reaches_nobody && !is_socket => {
+            (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32)
+        }
+        _ => (-libc::EACCES, 0),
     };
     let mut answer = seccomp_notif_resp { id: notification.id, val: 0, error, flags };
     let _ = request(listener, libc::SECCOMP_IOCTL_NOTIF_SEND, &mut answer);
@@ -221,7 +249,6 @@ fn address(notification: &seccomp_notif) -> Option<Vec<u8>> {
 #[allow(clippy::disallowed_methods, reason = "this process is in a private copy of the node")]
 fn unreachable_address(address: &[u8], open: &OpenSockets) -> Option<String> {
     let (family, rest) = address.split_first_chunk()?;
-    let port = || Some(u16::from_be_bytes(*rest.first_chunk()?));
     match i32::from(u16::from_ne_bytes(*family)) {
         libc::AF_UNIX if rest.first() == Some(&0) => Some(format!("@{}", escape_bytes(&rest[1..]))),
         libc::AF_UNIX => {
@@ -234,16 +261,19 @@ fn unreachable_address(address: &[u8], open: &OpenSockets) -> Option<String> {
             (is_socket && !is_by_the_way && !open.contains(&real))
                 .then(|| escape_bytes(real.as_os_str().as_encoded_bytes()))
         }
-        libc::AF_INET => {
-            let ip: [u8; 4] = *rest.get(2..)?.first_chunk()?;
-            Some(SocketAddr::from((Ipv4Addr::from(ip), port()?)).to_string())
-        }
-        libc::AF_INET6 => {
-            let ip: [u8; 16] = *rest.get(6..)?.first_chunk()?;
-            Some(SocketAddr::from((Ipv6Addr::from(ip), port()?)).to_string())
-        }
-        _ => None,
+        _ => internet_address(address).map(|address| address.to_string()),
     }
+}
+
+/// Parses a socket address of IPv4 or IPv6.
+fn internet_address(address: &[u8]) -> Option<SocketAddr> {
+    let (family, rest) = address.split_first_chunk()?;
+    let ip = match i32::from(u16::from_ne_bytes(*family)) {
+        libc::AF_INET => Ipv4Addr::from(*rest.get(2..)?.first_chunk::<4>()?).into(),
+        libc::AF_INET6 => Ipv6Addr::from(*rest.get(6..)?.first_chunk::<16>()?).to_canonical(),
+        _ => return None,
+    };
+    Some(SocketAddr::new(ip, u16::from_be_bytes(*rest.first_chunk()?)))
 }
 
 #[allow(unsafe_code, reason = "no dependency has these requests")]
@@ -302,7 +332,11 @@ mod tests {
     use super::*;
 
     fn blocked_address(family: i32, rest: &[u8]) -> Option<String> {
-        let open = OpenSockets { named: vec!["/run/postgresql".into()], reaches_nobody: true };
+        let open = OpenSockets {
+            named: vec!["/run/postgresql".into()],
+            reaches_nobody: true,
+            relay: None,
+        };
         unreachable_address(&[&u16::try_from(family).unwrap().to_ne_bytes(), rest].concat(), &open)
     }
 
@@ -312,7 +346,7 @@ mod tests {
             rustix::thread::set_no_new_privs(true).and_then(|()| install(Network::Node))
         });
         let listener = program.join().unwrap().unwrap();
-        let open = OpenSockets { named: Vec::new(), reaches_nobody: true };
+        let open = OpenSockets { named: Vec::new(), reaches_nobody: true, relay: None };
         assert_eq!(answer_next_connection(&listener, &open, &Mutex::default()), Err(Errno::PIPE));
     }
 
@@ -337,7 +371,7 @@ mod tests {
         let address =
             [&1_u16.to_ne_bytes()[..], path.as_os_str().as_encoded_bytes(), b"\0"].concat();
         let with = |named: Vec<PathBuf>| {
-            unreachable_address(&address, &OpenSockets { named, reaches_nobody: true })
+            unreachable_address(&address, &OpenSockets { named, reaches_nobody: true, relay: None })
         };
         assert_eq!(with(vec![]), Some(path.display().to_string()));
         assert_eq!(with(vec![path.parent().unwrap().to_owned()]), None);

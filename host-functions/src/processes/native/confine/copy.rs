@@ -5,9 +5,12 @@ use std::fs::File;
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use nix::sched::CloneFlags;
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, chmodat, chownat, fstat};
+use rustix::fs::{
+    AtFlags, CWD, FileType, Mode, OFlags, ResolveFlags, chmodat, chownat, fstat, openat2,
+};
 use rustix::io::Errno;
 use rustix::mount::{
     FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags,
@@ -18,7 +21,7 @@ use rustix::mount::{
 use super::super::spec::HelperError;
 use super::super::view::{Network, PrivateCopy};
 use super::aliases::with_aliases;
-use super::{FileWatch, OpenWatch, connections, planned};
+use super::{FileWatch, OpenWatch, Relay, connections, planned};
 
 const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
 
@@ -72,9 +75,14 @@ impl Enclosure {
     }
 
     /// Returns the connections that a program in this copy may make.
-    pub(in super::super) fn open_sockets(self, view: &PrivateCopy) -> connections::OpenSockets {
+    pub(in super::super) fn open_sockets(
+        self,
+        view: &PrivateCopy,
+        relay: Option<Arc<Relay>>,
+    ) -> connections::OpenSockets {
         connections::OpenSockets {
             named: view.sockets.clone(),
+            relay,
             reaches_nobody: self.isolates_sockets(view),
         }
     }
@@ -106,8 +114,13 @@ pub(in super::super) fn enclose(
     let sockets = view
         .sockets
         .iter()
-        .filter_map(|path| Some((path, clone_mount(&path_under_root(root, path)).ok()?)))
+        .filter_map(|path| Some((path, clone_path(root, path, OpenTreeFlags::empty()).ok()?)))
         .collect::<Vec<_>>();
+    let writable = view.writable.iter().flatten().map(|path| {
+        let failed = |errno| HelperError::confine(format!("opening `{}`", path.display()), errno);
+        Ok((path, clone_tree(root, path).map_err(failed)?))
+    });
+    let writable = writable.collect::<Result<Vec<_>, HelperError>>()?;
     let mountinfo = std::fs::read("/proc/self/mountinfo")
         .map_err(|error| HelperError::confine("listing the mounts", error))?;
     let [hidden, watched] =
@@ -118,10 +131,20 @@ pub(in super::super) fn enclose(
         .map_err(|errno| HelperError::confine("copying the node's mounts", errno))?;
     enter()
         .map_err(|errno| HelperError::confine("entering the copy of the node's mounts", errno))?;
+    if view.writable.is_some() {
+        allow_writes_only_to(&writable)
+            .map_err(|errno| HelperError::confine("making the copy read-only", errno))?;
+    }
     mount_dev_and_proc(&proc, devices)
         .map_err(|errno| HelperError::confine("mounting `/dev` and `/proc`", errno))?;
     planned::make(view)
         .map_err(|error| HelperError::confine("showing the planned files", error))?;
+    // A directory of sockets has files too, so it comes before the watches and the hiding.
+    for (path, socket) in &sockets {
+        attach_read_only(socket, path).map_err(|errno| {
+            HelperError::confine(format!("mounting the socket `{}`", path.display()), errno)
+        })?;
+    }
     for (watch, path) in
         watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path)))
     {
@@ -135,20 +158,56 @@ pub(in super::super) fn enclose(
         {
             opens.add_mount(&Path::new("/").join(path));
         }
+        writable.iter().chain(&sockets).for_each(|(path, _)| opens.add_mount(path));
     }
     for path in &hidden {
         hide(path)
             .map_err(|errno| HelperError::confine(format!("hiding `{}`", path.display()), errno))?;
     }
-    for (path, socket) in sockets {
-        let failed = |errno| {
-            HelperError::confine(format!("mounting the socket `{}`", path.display()), errno)
-        };
-        make_read_only(&socket).map_err(failed)?;
-        move_mount(&socket, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
-            .map_err(failed)?;
-    }
     Ok(Enclosure { hides_sockets })
+}
+
+/// Returns a detached copy of the mounts at and beneath a directory.
+fn clone_tree(root: &Path, path: &Path) -> Result<OwnedFd, Errno> {
+    clone_path(root, path, OpenTreeFlags::AT_RECURSIVE)
+}
+
+/// Returns a detached mount of the object at `path`. Follows no link: somebody may have put one there
+/// since the host has checked the path.
+fn clone_path(root: &Path, path: &Path, more_flags: OpenTreeFlags) -> Result<OwnedFd, Errno> {
+    let flags = OFlags::PATH | OFlags::CLOEXEC;
+    let root = rustix::fs::open(root, flags, Mode::empty())?;
+    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS;
+    let object = openat2(root, path, flags, Mode::empty(), resolve)?;
+    let clone = OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC;
+    open_tree(object, "", clone | OpenTreeFlags::AT_EMPTY_PATH | more_flags)
+}
+
+/// Makes the entered copy read-only, except for its temporary directories, and mounts the node's own
+/// `writable` directories in it. A write elsewhere so fails, and is not lost silently.
+fn allow_writes_only_to(writable: &[(&PathBuf, OwnedFd)]) -> Result<(), Errno> {
+    let root = Path::new("/");
+    let temporary = ["/tmp", "/var/tmp"].map(|path| (path, clone_tree(root, Path::new(path))));
+    make_read_only(&rustix::fs::open(root, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?)?;
+    for (path, tree) in temporary {
+        if let Ok(tree) = tree {
+            move_mount(tree, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+        }
+    }
+    for (path, tree) in writable {
+        restrict_mounts(tree, libc::MOUNT_ATTR_NODEV)?;
+        move_mount(tree, "", CWD, *path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+    }
+    Ok(())
+}
+
+/// Puts `lines` at the start of `/etc/hosts` in the entered copy.
+#[allow(clippy::disallowed_methods, reason = "files that only this process sees")]
+pub(super) fn prepend_hosts(lines: &str) -> std::io::Result<()> {
+    let (hosts, new) = ("/etc/hosts", Path::new("/dev/hosts"));
+    std::fs::write(new, [lines.as_bytes(), &std::fs::read(hosts)?].concat())?;
+    chmodat(CWD, new, Mode::from_raw_mode(0o644), AtFlags::empty())?;
+    Ok(attach_read_only(&clone_mount(new)?, Path::new(hosts))?)
 }
 
 /// Mounts an empty directory or file over a path of the copy. Ignores a missing one.
@@ -162,13 +221,9 @@ fn hide(path: &Path) -> Result<(), Errno> {
         let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::RDONLY;
         return mount("tmpfs", path, "tmpfs", flags, Some(c"size=4k,mode=700"));
     }
-    move_mount(
-        clone_mount(Path::new("/dev/null"))?,
-        "",
-        CWD,
-        path,
-        MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH,
-    )
+    let null = clone_mount(Path::new("/dev/null"))?;
+    restrict_mounts(&null, libc::MOUNT_ATTR_RDONLY)?;
+    move_mount(null, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
 }
 
 /// Converts an absolute path of the node to a path of this process.
@@ -314,11 +369,16 @@ fn attach_read_only(tree: &OwnedFd, target: &Path) -> Result<(), Errno> {
     move_mount(tree, "", CWD, target, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
 }
 
-/// Makes a detached mount read-only, without device files and set-user-ID programs.
-#[allow(unsafe_code, reason = "no dependency has `mount_setattr`")]
+/// Makes a tree of mounts read-only, without device files and set-user-ID programs.
 fn make_read_only(tree: &OwnedFd) -> Result<(), Errno> {
+    restrict_mounts(tree, libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NODEV)
+}
+
+/// Sets `attributes` on a tree of mounts, and disables its set-user-ID programs.
+#[allow(unsafe_code, reason = "no dependency has `mount_setattr`")]
+fn restrict_mounts(tree: &OwnedFd, attributes: u64) -> Result<(), Errno> {
     let attributes = libc::mount_attr {
-        attr_set: libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NOSUID | libc::MOUNT_ATTR_NODEV,
+        attr_set: attributes | libc::MOUNT_ATTR_NOSUID,
         attr_clr: 0,
         propagation: 0,
         userns_fd: 0,
@@ -329,7 +389,7 @@ fn make_read_only(tree: &OwnedFd) -> Result<(), Errno> {
             libc::SYS_mount_setattr,
             tree.as_raw_fd(),
             c"".as_ptr(),
-            libc::AT_EMPTY_PATH,
+            libc::AT_EMPTY_PATH | libc::AT_RECURSIVE,
             &raw const attributes,
             size_of::<libc::mount_attr>(),
         )
@@ -384,7 +444,10 @@ fn mount_dev_and_proc(
         let path = format!("/dev/{name}");
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         drop(File::from(rustix::fs::open(path.as_str(), flags, Mode::from_raw_mode(0o666))?));
-        move_mount(device?, "", CWD, path.as_str(), MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+        // A device on a read-only mount works, but keeps its owner and mode.
+        let device = device?;
+        restrict_mounts(&device, libc::MOUNT_ATTR_RDONLY)?;
+        move_mount(device, "", CWD, path.as_str(), MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
     }
     rustix::fs::mkdir("/dev/shm", Mode::empty())?;
     chmodat(CWD, "/dev/shm", Mode::from_raw_mode(0o1777), AtFlags::empty())?;

@@ -1,15 +1,21 @@
 //! Detects that a program has touched one of some files of its copy, or has listed its processes.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use nix::sys::fanotify::{EventFFlags, Fanotify, FanotifyEvent, InitFlags, MarkFlags, MaskFlags};
+use nix::sys::fanotify::{
+    EventFFlags, Fanotify, FanotifyEvent, FanotifyResponse, InitFlags, MarkFlags, MaskFlags,
+    Response,
+};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::io::Errno;
 
 use super::super::spec::HelperError;
+use super::super::view::PrivateCopy;
 use crate::files::labels::Label;
 use crate::tree::identity::FileIdentity;
 
@@ -55,46 +61,103 @@ impl FileWatch {
 
 /// Queue of all files that the program opens. Their labels show a secret that somebody has moved.
 pub(in super::super) struct OpenWatch<'a> {
-    queue: Fanotify,
+    queue: Arc<Fanotify>,
     known_secret_files: &'a [PathBuf],
+    /// True if each opening waits for [`answer`](Self::answer).
+    denies: bool,
+    mounts: RefCell<Vec<PathBuf>>,
     is_complete: Cell<bool>,
+    has_denied: Arc<AtomicBool>,
+}
+
+fn is_moved(file: BorrowedFd<'_>, known: &[FileIdentity]) -> bool {
+    Label::Secret.is_on(file)
+        && !FileIdentity::of_fd(file).is_ok_and(|found| known.contains(&found))
 }
 
 impl<'a> OpenWatch<'a> {
-    /// Returns `None` without the capabilities of the machine's own root.
-    pub(in super::super) fn new(known_secret_files: &'a [PathBuf]) -> Option<Self> {
-        let flags =
-            InitFlags::FAN_CLOEXEC | InitFlags::FAN_NONBLOCK | InitFlags::FAN_UNLIMITED_QUEUE;
+    /// Returns `None` if the view asks for no watch, and without the capabilities of the machine's own
+    /// root.
+    pub(in super::super) fn new(view: &'a PrivateCopy) -> Option<Self> {
+        let (known_secret_files, denies) =
+            (view.known_secret_files.as_deref()?, view.denies_moved_secrets);
+        let mode = if denies { InitFlags::FAN_CLASS_CONTENT } else { InitFlags::FAN_NONBLOCK };
         let queue = Fanotify::init(
-            flags,
+            InitFlags::FAN_CLOEXEC | InitFlags::FAN_UNLIMITED_QUEUE | mode,
             EventFFlags::O_RDONLY | EventFFlags::O_NONBLOCK | EventFFlags::O_LARGEFILE,
-        )
-        .ok()?;
-        Some(Self { queue, known_secret_files, is_complete: Cell::new(true) })
+        );
+        Some(Self {
+            queue: Arc::new(queue.ok()?),
+            known_secret_files,
+            denies,
+            mounts: RefCell::default(),
+            is_complete: Cell::new(true),
+            has_denied: Arc::default(),
+        })
     }
 
-    /// Watches the mount at `path`. Ignores one that another mount hides.
+    /// Notes the mount at `path` for [`start`](Self::start).
     pub(super) fn add_mount(&self, path: &Path) {
+        self.mounts.borrow_mut().push(path.to_owned());
+    }
+
+    /// Watches the mounts. This process must open no file on them before it calls
+    /// [`answer`](Self::answer).
+    pub(in super::super) fn start(&self) {
         let flags = MarkFlags::FAN_MARK_ADD | MarkFlags::FAN_MARK_MOUNT;
-        match self.queue.mark(flags, MaskFlags::FAN_OPEN, rustix::fs::CWD, Some(path)) {
-            Ok(()) | Err(nix::Error::ENOENT | nix::Error::ENOTDIR) => {}
-            Err(_) => self.is_complete.set(false),
+        let event = if self.denies { MaskFlags::FAN_OPEN_PERM } else { MaskFlags::FAN_OPEN };
+        for path in self.mounts.take() {
+            match self.queue.mark(flags, event, rustix::fs::CWD, Some(&path)) {
+                // Another mount hides it.
+                Ok(()) | Err(nix::Error::ENOENT | nix::Error::ENOTDIR) => {}
+                Err(_) => self.is_complete.set(false),
+            }
         }
+    }
+
+    /// Allows or denies each opening on a new thread, if the view asks for that.
+    pub(in super::super) fn answer(&self) {
+        if !self.denies {
+            return;
+        }
+        let (queue, known, has_denied) =
+            (Arc::clone(&self.queue), self.known(), Arc::clone(&self.has_denied));
+        std::thread::spawn(move || {
+            loop {
+                // The kernel denies an opening whose event it cannot deliver.
+                let events = queue.read_events().unwrap_or_default();
+                for file in events.iter().filter_map(FanotifyEvent::fd) {
+                    let denies = is_moved(file, &known);
+                    has_denied.fetch_or(denies, Ordering::SeqCst);
+                    let response = if denies { Response::FAN_DENY } else { Response::FAN_ALLOW };
+                    let _ = queue.write_response(FanotifyResponse::new(file, response));
+                }
+            }
+        });
+    }
+
+    fn known(&self) -> Vec<FileIdentity> {
+        let known = self.known_secret_files.iter().filter_map(|path| rustix::fs::stat(path).ok());
+        known.map(|stat| FileIdentity::of(&stat)).collect()
     }
 
     /// Kills what the program has left, and returns true if a moved secret was opened. `None` if
     /// events are missing. Only the first process of the program's namespace may call it.
     pub(in super::super) fn finish(&self) -> Option<bool> {
         let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(-1), nix::sys::signal::SIGKILL);
-        let known = self.known_secret_files.iter().filter_map(|path| rustix::fs::stat(path).ok());
-        let known: Vec<FileIdentity> = known.map(|stat| FileIdentity::of(&stat)).collect();
-        let is_moved = |file: BorrowedFd<'_>| {
-            Label::Secret.is_on(file)
-                && !FileIdentity::of_fd(file).is_ok_and(|found| known.contains(&found))
-        };
+        if self.denies {
+            let has_denied = self.has_denied.load(Ordering::SeqCst);
+            return (has_denied || self.is_complete.get()).then_some(has_denied);
+        }
+        let known = self.known();
         loop {
             match self.queue.read_events() {
-                Ok(events) if events.iter().filter_map(FanotifyEvent::fd).any(is_moved) => {
+                Ok(events)
+                    if events
+                        .iter()
+                        .filter_map(FanotifyEvent::fd)
+                        .any(|it| is_moved(it, &known)) =>
+                {
                     return Some(true);
                 }
                 Ok(_) => {}

@@ -109,9 +109,18 @@ impl<'c> Compilation<'c> {
     ) -> Result<CompiledState<D::Semantics>, NotCompiled> {
         let compiled = compile(definition, &self.declaration.id, self)?;
         if compiled.validated.footprint != *footprint {
-            return Err(self.broken(
-                "returns different claims or effects in `validate` and `identity`".to_owned(),
-            ));
+            let [left, right] = [&compiled.validated.footprint, footprint].map(|it| {
+                let claims = it.claims.iter().map(|it| (it.domain.clone(), it.key.clone()));
+                claims
+                    .chain(it.effects.iter().map(|it| (it.domain.clone(), it.key.clone())))
+                    .collect::<BTreeSet<_>>()
+            });
+            let first = left.symmetric_difference(&right).next();
+            let first = first.map(|(domain, key)| format!(", such as on the {domain} `{key}`"));
+            return Err(self.broken(format!(
+                "returns different claims or effects in `validate` and `identity`{}",
+                first.unwrap_or_default()
+            )));
         }
         let value = |slot: &SecretSlot| Some((slot.clone(), self.attributes.slot_value(slot)?));
         self.compiler.secrets().extend(compiled.slots.iter().filter_map(value));
@@ -166,8 +175,10 @@ impl<'c> Compilation<'c> {
                 // Otherwise a module could read any file beside the manifest.
                 let declared = self.attributes.read_path(&self.path(&request.attribute));
                 if !matches!(declared, Ok(Some(Json::String(declared))) if declared == *path) {
-                    let what = "requests a file that its declaration does not name";
-                    return Err(self.broken(what.to_owned()));
+                    let path = host_access::text::escape(&host_access::text::truncate(path, 200));
+                    let what =
+                        format!("requests the file `{path}`, which its declaration does not name");
+                    return Err(self.broken(what));
                 }
                 self.local_origin(path, &span)?
             }
@@ -258,7 +269,13 @@ impl CompileContext for Compilation<'_> {
             Ok(_) | Err(DefinitionError::Parameter) if self.attributes.deferred().is_some() => {
                 Err(NotCompiled::Deferred)
             }
-            answer => answer.map_err(|error| self.failed(error)),
+            Ok(compiled) => {
+                for warning in &compiled.warnings {
+                    self.compiler.report_warning(self.declaration, warning.clone());
+                }
+                Ok(compiled)
+            }
+            Err(error) => Err(self.failed(error)),
         }
     }
 
@@ -287,7 +304,7 @@ impl CompileContext for Compilation<'_> {
             return NotCompiled::Reported;
         };
         let diagnostic = match error {
-            DefinitionError::Invalid(diagnostic) => diagnostic,
+            DefinitionError::Invalid { first: diagnostic, .. } => diagnostic,
             DefinitionError::Unsupported { message, .. } => {
                 ModuleDiagnostic { attribute: None, message, hint: None }
             }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use runtime_engine::Provider;
-use runtime_language::diagnostic::Diagnostic;
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
 use runtime_language::{address_hint, suggest};
 use runtime_model::description;
 use runtime_model::description::{Attribute, Description};
@@ -80,8 +80,9 @@ fn unknown_type_error(
 ) -> Diagnostic {
     let name = declaration.id.type_name.as_str();
     let known = modules.keys().map(TypeName::as_str);
-    let hint = suggest::did_you_mean(name, known)
-        .unwrap_or_else(|| format!("pass a module for this type: `--module {name}=PATH.wasm`"));
+    let hint = suggest::did_you_mean(name, known).unwrap_or_else(|| {
+        format!("name its module: `module \"{name}\" {{ source = \"./{name}.wasm\" }}`")
+    });
     Diagnostic::error(&declaration.type_span, format!("unknown resource type `{name}`"))
         .label("no module for this type")
         .hint(hint)
@@ -177,6 +178,13 @@ impl DeclarationChecker<'_> {
                 Some(found) => {
                     canonical.entry(&found.name).or_default().push(spelling);
                     self.check_addresses(found, &attribute.value);
+                    if let Some(advice) = &found.deprecated {
+                        let summary = format!("`{spelling}` is deprecated");
+                        let message =
+                            Diagnostic::error(&attribute.name_span, summary).hint(advice.clone());
+                        self.evaluation
+                            .add(Diagnostic { severity: DiagnosticSeverity::Warning, ..message });
+                    }
                 }
                 None => self.refuse(self.unknown_attribute(namespace, spelling)),
             }

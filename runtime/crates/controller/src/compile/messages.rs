@@ -1,7 +1,7 @@
 //! Reports errors of components, at their positions in the manifest.
 
 use runtime_engine::{DefinitionError, ModuleDiagnostic};
-use runtime_language::diagnostic::Diagnostic;
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
 use runtime_language::slots;
 use runtime_model::ids::TypeName;
 use runtime_model::node_query::first_query;
@@ -30,7 +30,11 @@ impl Compiler {
                     format!("the module `{}` failed without a reason", declaration.id.type_name);
                 Diagnostic::error(&declaration.span, summary)
             }
-            DefinitionError::Invalid(message) => {
+            DefinitionError::Invalid { first: message, others } => {
+                for other in others {
+                    let other = self.diagnostic_at_attribute(declaration, other);
+                    self.evaluation.add(other.within(Some(&declaration.id)));
+                }
                 let rejected_attribute = message
                     .attribute
                     .as_ref()
@@ -40,11 +44,17 @@ impl Compiler {
                 explained.unwrap_or_else(|| self.diagnostic_at_attribute(declaration, message))
             }
             DefinitionError::Call(call) => {
-                Diagnostic::error(&declaration.span, call.to_string()).hint(call.fault.hint())
+                Diagnostic::error(&declaration.span, call.to_string()).hint(call.definition_hint())
             }
             error => Diagnostic::error(&declaration.span, error.to_string()),
         };
         self.evaluation.add(message.within(Some(&declaration.id)));
+    }
+
+    /// Reports a module's warning about a declaration.
+    pub(super) fn report_warning(&self, declaration: &Declaration, warning: ModuleDiagnostic) {
+        let message = self.diagnostic_at_attribute(declaration, warning);
+        self.evaluation.add(Diagnostic { severity: DiagnosticSeverity::Warning, ..message });
     }
 
     fn diagnostic_at_attribute(

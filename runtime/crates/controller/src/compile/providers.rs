@@ -31,9 +31,9 @@ impl Compiler {
                 &declaration.type_span,
                 format!("no provider for the resource type `{type_name}`"),
             );
-            self.evaluation.add(
-                message.hint(format!("pass a provider: `--module {type_name}_NAME=PATH.wasm`")),
-            );
+            self.evaluation.add(message.hint(format!(
+                "name one: `module \"{type_name}_NAME\" {{ source = \"./PATH.wasm\" }}`"
+            )));
             return None;
         };
         let forced = declaration.meta.provider.as_ref().map(|(name, _)| name.clone());
@@ -78,7 +78,9 @@ impl Compilation<'_> {
     ) -> Result<(ProviderOptions, DraftState), NotCompiled> {
         let part = self.provider.as_ref().and_then(|block| block.part);
         if let Some(missing) = missing_option(options.provider).filter(|_| part.is_none()) {
-            return Err(self.failed(DefinitionError::Invalid(missing)));
+            return Err(
+                self.failed(DefinitionError::Invalid { first: missing, others: Vec::new() })
+            );
         }
         let footprint =
             options.provider.footprint(&self.declaration.id, options.footprint, self.attributes());

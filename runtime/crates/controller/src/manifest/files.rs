@@ -38,9 +38,8 @@ pub enum FileError {
     NotText,
     #[error("the directory has no `.hcl` file")]
     NoManifest,
-    /// The file exceeds `MAX_FILE_BYTES`.
-    #[error("larger than {} MiB", MAX_FILE_BYTES >> 20)]
-    TooLarge,
+    #[error("larger than {} MiB", max_bytes >> 20)]
+    TooLarge { max_bytes: u64 },
     /// `fileset()` would look at more than `MAX_FILES`.
     #[error(
         "it has more than {MAX_FILES} files, or more than {MAX_DIRECTORY_DEPTH} directories within each other"
@@ -252,6 +251,16 @@ impl ManifestDirectory {
         archive.into_inner().map_err(FileError::Io)
     }
 
+    /// Reads a file of at most `max_bytes` bytes.
+    pub(crate) fn read_at_most(&self, path: &str, max_bytes: u64) -> Result<Vec<u8>, FileError> {
+        let mut content = Vec::new();
+        self.open(path)?.take(max_bytes + 1).read_to_end(&mut content).map_err(FileError::Io)?;
+        if content.len() as u64 > max_bytes {
+            return Err(FileError::TooLarge { max_bytes });
+        }
+        Ok(content)
+    }
+
     fn metadata(&self, path: &str) -> Result<cap_std::fs::Metadata, FileError> {
         self.with_confining_directory(path, |directory, path| directory.metadata(path))
     }
@@ -273,15 +282,7 @@ impl Files for ManifestDirectory {
     }
 
     fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
-        let mut content = Vec::new();
-        self.open(path)?
-            .take(MAX_FILE_BYTES + 1)
-            .read_to_end(&mut content)
-            .map_err(FileError::Io)?;
-        if content.len() as u64 > MAX_FILE_BYTES {
-            return Err(FileError::TooLarge);
-        }
-        Ok(content)
+        self.read_at_most(path, MAX_FILE_BYTES)
     }
 
     fn open(&self, path: &str) -> Result<Box<dyn io::Read + Send>, FileError> {
@@ -397,6 +398,6 @@ mod tests {
         }
         assert!(matches!(directory.read("files"), Err(FileError::NotAFile)));
         assert!(matches!(directory.read("none"), Err(FileError::NotFound)));
-        assert!(matches!(directory.read("large"), Err(FileError::TooLarge)));
+        assert!(matches!(directory.read("large"), Err(FileError::TooLarge { .. })));
     }
 }

@@ -70,6 +70,8 @@ pub struct Manifest {
     pub groups: Vec<Declaration>,
     /// `role` blocks. An [`Evaluation`] adds the resources of each role to `resources`.
     pub roles: Vec<Declaration>,
+    /// `module` blocks.
+    pub modules: Vec<ModuleBlock>,
     /// Content of the roles that the manifest and its roles use, by directory.
     pub bodies: BTreeMap<String, Arc<Manifest>>,
     /// Variables of roles, by the name of the local with their value.
@@ -88,14 +90,29 @@ impl Manifest {
         self.indices.get(id).map(|index| &self.resources[*index])
     }
 
+    /// Returns the manifest itself, and then the content of each role.
+    pub fn with_roles(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.bodies.values().map(AsRef::as_ref))
+    }
+
     /// Returns the types of all resources, including those of roles.
     pub fn types(&self) -> BTreeSet<&TypeName> {
-        let bodies = self.bodies.values().map(AsRef::as_ref).chain([self]);
-        bodies
+        self.with_roles()
             .flat_map(|manifest| manifest.resources.iter().chain(&manifest.groups))
             .map(|one| &one.id.type_name)
             .collect()
     }
+}
+
+/// A `module` block.
+#[derive(Debug, Clone)]
+pub struct ModuleBlock {
+    /// Resource type, or `TYPE_PROVIDER`.
+    pub name: TypeName,
+    /// Position of the header.
+    pub span: SourceSpan,
+    /// Path of the component as written, with its position. `None` if its error is reported.
+    pub source: Option<(String, SourceSpan)>,
 }
 
 /// A `variable` block. Debug output does not show the default value.

@@ -21,7 +21,10 @@ use serde_json::{Map, Value as Json, json};
 use super::health::HEALTH_NAMES;
 use super::reader::ManifestReader;
 use super::resource::{CONTROL_NAMES, META_NAMES};
-use super::{Declaration, Host, Manifest, ManifestBlock, ManifestVariable, VariableType};
+use super::{
+    Declaration, Host, Manifest, ManifestBlock, ManifestVariable, ModuleBlock, SOURCE_ATTRIBUTE,
+    VariableType,
+};
 
 /// `query "NAME"` is short for `resource "query" "NAME"`.
 const QUERY_BLOCK: &str = "query";
@@ -36,6 +39,7 @@ const TOP_LEVEL_NAMES: AllowedNames = AllowedNames {
         "resource",
         QUERY_BLOCK,
         "role",
+        "module",
         "output",
         CONFIGURATION_BLOCK,
     ],
@@ -66,6 +70,13 @@ const VALIDATION_NAMES: AllowedNames = AllowedNames {
 const PRECONDITION_NAMES: AllowedNames =
     AllowedNames { block: "a `precondition` block", ..VALIDATION_NAMES };
 
+const MODULE_NAMES: AllowedNames = AllowedNames {
+    block: "a `module` block",
+    attributes: &[SOURCE_ATTRIBUTE],
+    blocks: &[],
+    later: &[],
+};
+
 const OUTPUT_NAMES: AllowedNames = AllowedNames {
     block: "an `output` block",
     attributes: &["value", "description"],
@@ -81,6 +92,7 @@ pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
         "manifest" => &MANIFEST_NAMES,
         "variable" => &VARIABLE_NAMES,
         "validation" | "precondition" => &VALIDATION_NAMES,
+        "module" => &MODULE_NAMES,
         "output" => &OUTPUT_NAMES,
         "meta" => &META_NAMES,
         "control" => &CONTROL_NAMES,
@@ -104,6 +116,7 @@ struct TopLevelBlocks<'s> {
     resources: Vec<(ResourceId, WithSource<'s, Block>)>,
     /// Blocks `role`, with addresses such as `role.web`.
     roles: Vec<(ResourceId, WithSource<'s, Block>)>,
+    modules: Vec<ModuleBlock>,
 }
 
 /// Parses the text of a manifest without hosts. See [`read_with_hosts`].
@@ -241,6 +254,7 @@ impl<'s> ManifestReader<'s> {
                     }
                 }
                 "role" => self.collect_role(block, blocks, names),
+                "module" => blocks.modules.extend(self.module_block(block)),
                 "output" => self.collect_output(block, blocks),
                 CONFIGURATION_BLOCK => self.collect_configuration(block, blocks),
                 name => {
@@ -331,6 +345,33 @@ impl<'s> ManifestReader<'s> {
         } else if let Some((_, first)) = blocks.roles.iter().find(|(earlier, _)| *earlier == id) {
             self.report_duplicate(block, *first, &format!("duplicate role `{}`", label.as_str()));
         }
+    }
+
+    fn module_block(&mut self, block: &Block) -> Option<ModuleBlock> {
+        let [label] = self.labels::<1>(block)?;
+        let span = self.header(block);
+        let name = match label.as_str().parse::<TypeName>() {
+            Ok(name) => name,
+            Err(error) => {
+                self.error(&span, error.to_string());
+                return None;
+            }
+        };
+        let found = self.content(&block.body, &MODULE_NAMES);
+        let hint = format!("write `source = \"./{name}.wasm\"`");
+        if !found.attributes.contains_key(SOURCE_ATTRIBUTE) {
+            let error = Diagnostic::error(&span, format!("the module `{name}` has no `source`"));
+            self.errors.push(error.hint(hint.clone()));
+        }
+        let source = match self.text(&found, SOURCE_ATTRIBUTE) {
+            Some((path, span)) if !path.starts_with("./") && !path.starts_with("../") => {
+                let error = Diagnostic::error(&span, "only paths work as `source` of a module yet");
+                self.errors.push(error.label("a path starts with `./` or `../`").hint(hint));
+                None
+            }
+            source => source,
+        };
+        Some(ModuleBlock { name, span, source })
     }
 
     fn collect_locals(
@@ -524,6 +565,7 @@ impl<'s> ManifestReader<'s> {
             locals,
             resources,
             roles,
+            modules: blocks.modules.clone(),
             bodies: BTreeMap::new(),
             parameters,
             groups: Vec::new(),

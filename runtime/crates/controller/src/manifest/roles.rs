@@ -191,8 +191,7 @@ fn source_span(role: &Declaration) -> &SourceSpan {
 
 /// Returns the git repositories of all roles that are known so far.
 pub fn repositories(manifest: &Manifest) -> BTreeSet<Repository> {
-    let manifests = manifest.bodies.values().map(AsRef::as_ref).chain([manifest]);
-    let roles = manifests.flat_map(|manifest| &manifest.roles);
+    let roles = manifest.with_roles().flat_map(|manifest| &manifest.roles);
     let named: Vec<_> =
         roles.filter_map(|role| Some((role, repository_of(role).ok()??.0))).collect();
     let all = || named.iter().map(|(_, repository)| repository);

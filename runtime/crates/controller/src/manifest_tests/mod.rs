@@ -224,6 +224,7 @@ mod tests {
             default: None,
             checksum_of: None,
             doc: String::new(),
+            deprecated: None,
         };
         let view = TestedState {
             attributes: BTreeMap::from([("body".into(), json!(name.to_string()))]),

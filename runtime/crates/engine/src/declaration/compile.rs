@@ -198,7 +198,7 @@ pub fn compile<D: Definition, C: CompileContext>(
     context: &mut C,
 ) -> Result<CompiledState<D::Semantics>, C::Error> {
     let answer = definition.compile(id, context.attributes());
-    let CompiledDeclaration { desired: unassigned, assets: requests } =
+    let CompiledDeclaration { desired: unassigned, assets: requests, .. } =
         context.check_reads(answer)?;
     let names = context.assets(&requests)?;
     let (desired, mut validated) =

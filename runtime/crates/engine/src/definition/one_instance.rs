@@ -29,10 +29,6 @@ impl<'m> OneInstance<'m> {
     /// shrinks, and counts against the limit of the next call.
     pub const MAX_IDLE_BYTES: usize = 2 << 20;
 
-    /// Number of calls after which an instance serves no other resource. Each call can leave a
-    /// handle in the store, and wasmtime limits their number.
-    pub const MAX_CALLS_PER_INSTANCE: usize = 1_000;
-
     pub fn new(module: &'m Module) -> Self {
         Self {
             module,
@@ -66,10 +62,9 @@ impl Drop for OneInstance<'_> {
     fn drop(&mut self) {
         let Some(mut session) = self.session.take() else { return };
         let state = session.store.data_mut();
-        let has_room = session.calls < Self::MAX_CALLS_PER_INSTANCE
-            && state.limiter.memory_used() <= Self::MAX_IDLE_BYTES;
+        let has_room = state.limiter.memory_used() <= Self::MAX_IDLE_BYTES;
         if self.module.is_builtin() && has_room && is_on_large_stack() {
-            state.close_handles();
+            state.hide_inputs();
             IDLE_SESSION.set(Some(session));
         }
     }

@@ -1,38 +1,19 @@
-//! State of the store for definition calls, and the handles of its guest.
+//! State of the store for definition calls, and the declaration that the guest reads.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime_model::description::{Attribute, MAX_CHILD_BLOCKS};
+use runtime_model::description::Attribute;
 use runtime_model::ids::TypeName;
-use wasmtime::component::{Resource, ResourceTable, ResourceTableError};
 
 use super::{DEFINITION_MEMORY_BYTES, Peers};
 use crate::bindings::runtime::module::parameters;
-use crate::bindings::runtime::module::parameters::{
-    Child as WitChild, ParameterError as WitParameterError,
-};
+use crate::bindings::runtime::module::parameters::ParameterError as WitParameterError;
 use crate::contract::{ChildBlock, ParameterError, Parameters};
 use crate::convert;
 use crate::error::Fault;
 use crate::limits::Limiter;
-
-/// Maximum number of open handles of a definition. Enough to read all child blocks twice.
-const MAX_HANDLES: usize = 2 * MAX_CHILD_BLOCKS + 100;
-
-/// Host side of a `parameters` handle. Holds the number of its [`OpenParameters`].
-pub struct ParametersHandle(u64);
-
-/// Attributes behind a `parameters` handle.
-struct OpenParameters {
-    parameters: Rc<dyn Parameters>,
-    /// Name of the child block that has these attributes. `None` for the declaration itself.
-    block: Option<String>,
-}
-
-/// Host side of a `catalog-view` handle.
-pub struct CatalogViewHandle;
 
 /// Returns true if a definition may read an attribute. Takes the name of the child block (`None`
 /// for the declaration itself) and of the attribute. Unknown attributes are allowed.
@@ -41,95 +22,94 @@ pub(crate) type AttributeFilter = Rc<dyn Fn(Option<&str>, &str) -> bool>;
 /// State of the store for definition calls.
 pub(crate) struct DefinitionState {
     pub(crate) limiter: Limiter,
-    pub(super) table: ResourceTable,
-    /// Attributes behind the guest's handles, by number.
-    open_parameters: BTreeMap<u64, OpenParameters>,
-    /// Number of the next handle.
-    next_number: u64,
-    pub(super) peers: Option<Arc<Peers>>,
-    pub(super) own_type: Option<TypeName>,
+    declaration: Option<VisibleDeclaration>,
+    /// The catalog, and the type whose desired states the guest sees.
+    pub(super) catalog: Option<(Arc<Peers>, TypeName)>,
+}
+
+/// The declaration of the current call.
+struct VisibleDeclaration {
+    parameters: Rc<dyn Parameters>,
+    /// Child blocks that the guest has asked for, by name.
+    children: BTreeMap<String, Vec<ChildBlock>>,
     /// Attributes that the call may read. `None` allows all.
     readable: Option<AttributeFilter>,
 }
 
 impl DefinitionState {
-    /// Creates the state of a call that may read all attributes and sees no peers.
     pub(crate) fn new() -> Self {
-        let mut table = ResourceTable::new();
-        table.set_max_capacity(MAX_HANDLES);
-        Self {
-            limiter: Limiter::strict(DEFINITION_MEMORY_BYTES),
-            table,
-            open_parameters: BTreeMap::new(),
-            next_number: 0,
-            peers: None,
-            own_type: None,
-            readable: None,
-        }
+        Self { limiter: Limiter::strict(DEFINITION_MEMORY_BYTES), declaration: None, catalog: None }
     }
 
-    /// Forgets the attributes and peers of earlier calls.
-    pub(super) fn close_handles(&mut self) {
-        self.limiter = std::mem::replace(self, Self::new()).limiter;
+    /// Hides the declaration and the catalog of the last call.
+    pub(super) fn hide_inputs(&mut self) {
+        (self.declaration, self.catalog) = (None, None);
     }
 
-    /// Restricts the next call to the attributes that `readable` accepts. `None` lifts the
-    /// restriction.
-    pub(crate) fn restrict(&mut self, readable: Option<AttributeFilter>) {
-        self.readable = readable;
-    }
-
-    /// Shows `peers` to the next call, with the desired state of those of type `own_type`.
-    pub(crate) fn show_peers(&mut self, own_type: TypeName, peers: Arc<Peers>) {
-        (self.own_type, self.peers) = (Some(own_type), Some(peers));
-    }
-
-    /// Creates a guest handle for the catalog view.
-    pub(crate) fn new_view_handle(
-        &mut self,
-    ) -> Result<Resource<CatalogViewHandle>, ResourceTableError> {
-        self.table.push(CatalogViewHandle)
-    }
-
-    /// Returns the attributes behind a guest's handle. Fails if the call may not read the
-    /// attribute `name`.
-    fn readable_parameters(
-        &self,
-        handle: &Resource<ParametersHandle>,
-        name: &str,
-    ) -> wasmtime::Result<&Rc<dyn Parameters>> {
-        let parameters = self.open_parameters(handle)?;
-        if let Some(readable) = &self.readable
-            && !readable(parameters.block.as_deref(), name)
-        {
-            return Err(wasmtime::Error::new(Fault::NotIdentity { attribute: name.to_owned() }));
-        }
-        Ok(&parameters.parameters)
-    }
-
-    /// Creates a guest handle for attributes. `block` names their child block, and is `None` for
-    /// the declaration itself.
-    pub(crate) fn new_parameters_handle(
+    /// Shows a declaration to the current call. With `readable`, only some of its attributes.
+    pub(crate) fn show_declaration(
         &mut self,
         parameters: Rc<dyn Parameters>,
-        block: Option<String>,
-    ) -> wasmtime::Result<Resource<ParametersHandle>> {
-        let number = self.next_number;
-        let handle = self.table.push(ParametersHandle(number))?;
-        self.next_number += 1;
-        self.open_parameters.insert(number, OpenParameters { parameters, block });
-        Ok(handle)
+        readable: Option<AttributeFilter>,
+    ) {
+        self.declaration =
+            Some(VisibleDeclaration { parameters, children: BTreeMap::new(), readable });
     }
 
-    fn open_parameters(
-        &self,
-        handle: &Resource<ParametersHandle>,
-    ) -> wasmtime::Result<&OpenParameters> {
-        let number = self.table.get(handle)?.0;
-        self.open_parameters
-            .get(&number)
-            .ok_or_else(|| wasmtime::Error::msg("unknown `parameters` handle"))
+    /// Shows `peers` to the current call, with the desired state of those of type `own_type`.
+    pub(crate) fn show_peers(&mut self, own_type: TypeName, peers: Arc<Peers>) {
+        self.catalog = Some((peers, own_type));
     }
+
+    fn declaration(&mut self) -> wasmtime::Result<&mut VisibleDeclaration> {
+        self.declaration.as_mut().ok_or_else(|| unavailable("parameters", "declaration"))
+    }
+
+    /// Returns the result of `ask` for the attribute at `path`.
+    fn with_attribute<T>(
+        &mut self,
+        path: String,
+        ask: impl FnOnce(&dyn Parameters, &str) -> Result<T, ParameterError>,
+    ) -> wasmtime::Result<Result<T, WitParameterError>> {
+        let declaration = self.declaration()?;
+        let (block, name) = split_path(&path);
+        let is_readable = |readable: &AttributeFilter| readable(block.map(|(it, _)| it), name);
+        if !declaration.readable.as_ref().is_none_or(is_readable) {
+            return Err(wasmtime::Error::new(Fault::NotIdentity { attribute: name.to_owned() }));
+        }
+        let answer = match block {
+            None => ask(&*declaration.parameters, name),
+            Some((block, index)) => declaration.children(block).and_then(|children| {
+                ask(&*children.get(index).ok_or(ParameterError::Unknown)?.parameters, name)
+            }),
+        };
+        Ok(answer.map_err(|error| parameter_error(error, path)))
+    }
+}
+
+impl VisibleDeclaration {
+    fn children(&mut self, block: &str) -> Result<&[ChildBlock], ParameterError> {
+        if !self.children.contains_key(block) {
+            self.children.insert(block.to_owned(), self.parameters.children(block)?);
+        }
+        Ok(&self.children[block])
+    }
+}
+
+/// Splits `retry[0].tries` into the child block with its index, and the name of the attribute.
+fn split_path(path: &str) -> (Option<(&str, usize)>, &str) {
+    let in_block = || {
+        let (block, rest) = path.split_once('[')?;
+        let (index, name) = rest.split_once("].")?;
+        Some((Some((block, index.parse().ok()?)), name))
+    };
+    in_block().unwrap_or((None, path))
+}
+
+/// Returns the error for a call of `interface` from a function that does not get `input`.
+pub(super) fn unavailable(interface: &str, input: &str) -> wasmtime::Error {
+    let message = format!("called `{interface}` in a function that has no {input}");
+    wasmtime::Error::new(Fault::ContractViolation { message })
 }
 
 /// Returns true if `name` is flagged identity, or is not among `attributes`.
@@ -137,62 +117,31 @@ pub(crate) fn is_identity(attributes: &[Attribute], name: &str) -> bool {
     !attributes.iter().any(|attribute| attribute.name == name && !attribute.identity)
 }
 
-impl parameters::Host for DefinitionState {}
-
-impl parameters::HostParameters for DefinitionState {
-    fn has(
-        &mut self,
-        handle: Resource<ParametersHandle>,
-        name: String,
-    ) -> wasmtime::Result<Result<bool, WitParameterError>> {
-        let parameters = self.readable_parameters(&handle, &name)?;
-        Ok(parameters.has(&name).map_err(|error| parameter_error(error, name)))
+impl parameters::Host for DefinitionState {
+    fn has(&mut self, path: String) -> wasmtime::Result<Result<bool, WitParameterError>> {
+        self.with_attribute(path, |parameters, name| parameters.has(name))
     }
 
     fn read(
         &mut self,
-        handle: Resource<ParametersHandle>,
-        name: String,
+        path: String,
     ) -> wasmtime::Result<Result<Option<String>, WitParameterError>> {
-        let parameters = self.readable_parameters(&handle, &name)?;
-        match parameters.read(&name) {
-            Ok(value) => Ok(Ok(value
-                .as_ref()
-                .map(convert::canonical)
-                .transpose()
-                .map_err(wasmtime::Error::msg)?)),
-            Err(error) => Ok(Err(parameter_error(error, name))),
-        }
+        Ok(match self.with_attribute(path, |parameters, name| parameters.read(name))? {
+            Ok(value) => {
+                let text = value.as_ref().map(convert::canonical).transpose();
+                Ok(text.map_err(wasmtime::Error::msg)?)
+            }
+            Err(error) => Err(error),
+        })
     }
 
     fn children(
         &mut self,
-        handle: Resource<ParametersHandle>,
         block: String,
-    ) -> wasmtime::Result<Result<Vec<WitChild>, WitParameterError>> {
-        let parameters = self.open_parameters(&handle)?;
-        if parameters.block.is_some() {
-            return Ok(Err(WitParameterError::Unknown(block)));
-        }
-        match parameters.parameters.children(&block) {
-            Ok(children) => {
-                let to_wit_child = |child: ChildBlock| {
-                    Ok(WitChild {
-                        parameters: self
-                            .new_parameters_handle(child.parameters, Some(block.clone()))?,
-                        label: child.label,
-                    })
-                };
-                Ok(Ok(children.into_iter().map(to_wit_child).collect::<wasmtime::Result<_>>()?))
-            }
-            Err(error) => Ok(Err(parameter_error(error, block))),
-        }
-    }
-
-    fn drop(&mut self, handle: Resource<ParametersHandle>) -> wasmtime::Result<()> {
-        let ParametersHandle(number) = self.table.delete(handle)?;
-        self.open_parameters.remove(&number);
-        Ok(())
+    ) -> wasmtime::Result<Result<Vec<Option<String>>, WitParameterError>> {
+        let children = self.declaration()?.children(&block);
+        let labels = children.map(|found| found.iter().map(|child| child.label.clone()).collect());
+        Ok(labels.map_err(|error| parameter_error(error, block)))
     }
 }
 

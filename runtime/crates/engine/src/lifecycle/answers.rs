@@ -182,6 +182,11 @@ pub struct LifecycleError {
 }
 
 impl LifecycleError {
+    pub(super) fn unsupported(message: String) -> Self {
+        let diagnostic = ModuleDiagnostic { message, hint: None, attribute: None };
+        Self { effect: EffectClass::BeforeChange, diagnostic, denied: false, unsupported: true }
+    }
+
     /// Returns the error for a file that matches the manifest, but not the policy's row for its
     /// secret.
     pub(super) fn exposed(message: String) -> Self {

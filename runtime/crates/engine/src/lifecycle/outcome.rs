@@ -129,6 +129,7 @@ mod tests {
             capabilities: vec![],
             selectors: Selectors::default(),
             has_providers: false,
+            holds_data: false,
         }
     }
 
@@ -143,7 +144,6 @@ mod tests {
             (r#"{"id":"a","size":1.5}"#, "`size` must be integer, not a fractional number"),
             (r#"{"id":null,"size":1}"#, "`id` must be string, not null"),
             (r#"{"id":{"$secret":"a"},"size":1}"#, "reserved"),
-            (r#"{"size":1,"id":"a"}"#, "not canonical"),
             ("{", "invalid JSON"),
         ] {
             let error = parse_outputs(bad).unwrap_err();

@@ -16,13 +16,14 @@ use super::answers::{
     CompositionConflict, ContentChange, GuestChange, LifecycleContext, LifecycleError,
     OperationReason, PriorState, ValidationCommand,
 };
-use crate::bindings::exports::runtime::module::lifecycle as wit;
+use crate::bindings::exports::runtime::module::{lifecycle as wit, safety};
 use crate::bindings::runtime::module::types as wit_types;
 use crate::convert;
 use crate::error::ModuleDiagnostic;
 
 pub(super) fn context(
     remaining_ms: u64,
+    live: bool,
     reason: &LifecycleContext,
 ) -> Result<wit::Context, String> {
     Ok(wit::Context {
@@ -32,6 +33,8 @@ pub(super) fn context(
         prior: reason.prior.as_ref().map(prior).transpose()?,
         changed: reason.changed.iter().map(convert::resource_id).collect(),
         follows_failure: reason.follows_failure,
+        live,
+        more: Vec::new(),
     })
 }
 
@@ -40,6 +43,7 @@ pub(super) fn prior(from: &PriorState) -> Result<wit::Prior, String> {
         inputs: from.inputs.text().to_owned(),
         outputs: from.outputs.as_ref().map(convert::canonical).transpose()?,
         observed: from.observed.as_ref().map(|observed| observed.text().to_owned()),
+        more: Vec::new(),
     })
 }
 
@@ -77,7 +81,7 @@ fn content(from: files::Content) -> Result<FileContent, String> {
     FileContent::try_from(from).map_err(|error| error.to_string())
 }
 
-pub(super) fn conflict(from: wit::Conflict) -> Result<CompositionConflict, String> {
+pub(super) fn conflict(from: safety::Conflict) -> Result<CompositionConflict, String> {
     let resources = from.resources.iter().take(MAX_LIST_ITEMS).map(convert::parse_resource_id);
     Ok(CompositionConflict {
         resources: resources.collect::<Result<_, _>>()?,

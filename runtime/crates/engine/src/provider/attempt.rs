@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 use host_functions::HostContext;
+use host_functions::contract::Extensible as _;
 use host_functions::providers::{
     AttemptState, MAX_STATE_BYTES, ProviderAnswer, ProviderCall, ProviderReply, ProviderSelection,
     SelectedProvider,
@@ -116,6 +117,8 @@ impl ProviderInstance {
         let context = lifecycle::Context {
             remaining_ms: milliseconds_left(left),
             staging_name: attempt_state.staging.as_ref().map(|name| name.as_str().to_owned()),
+            live: running.store.data_mut().host_mut().node().is_live(),
+            more: Vec::new(),
         };
         running.store.data_mut().host_mut().set_attempt_state(attempt_state);
         let answer = running.call(call, &self.options, &context).await;
@@ -127,6 +130,9 @@ impl ProviderInstance {
                         text.len()
                     ),
                 }
+            }
+            Ok(Ok(ProviderReply::Outcome(outcome))) if let Err(message) = outcome.check_keys() => {
+                Fault::ContractViolation { message }
             }
             Ok(reply) => return Ok(reply),
             Err(error) => {
@@ -155,7 +161,7 @@ impl ProviderInstance {
         let mut store = new_store(self.provider.wasmtime(), *host, self.limits.memory_bytes);
         clock::set_deadline(&mut store, attempt_state.deadline.min(started + limit));
         match self.provider.instantiate(&mut store).await {
-            Ok(guest) => {
+            Ok((_, guest)) => {
                 self.state = InstanceState::Running(Box::new(RunningInstance {
                     store,
                     guest,

@@ -20,3 +20,12 @@ wasmtime::component::bindgen!({
         "runtime:module/parameters": crate::bindings::runtime::module::parameters,
     },
 });
+
+use exports::runtime::module::options_definition;
+
+host_functions::extensible! {
+    options_definition::CompiledOptions { assets }
+    options_definition::Description { systems, options, capabilities }
+    options_definition::Semantics { claims, effects }
+    options_definition::System {}
+}

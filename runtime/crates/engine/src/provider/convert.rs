@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use host_functions::contract::Extensible as _;
 use runtime_model::catalog::OptionsSemantics;
 use runtime_model::ids::{NameError, TypeName};
 use runtime_model::provider::{ANY_SYSTEM, Condition, ConditionError, ProviderDescription, System};
@@ -16,6 +17,7 @@ const MAX_OS_RELEASE_VALUE_BYTES: usize = 127;
 
 /// Converts a description. Returns a message if the host cannot use it.
 pub(super) fn description(from: wit::Description) -> Result<ProviderDescription, String> {
+    from.check_keys()?;
     convert::check_count("options", from.options.len())?;
     convert::check_count("systems", from.systems.len().max(from.conditions.len()))?;
     convert::check_count("capabilities", from.capabilities.len())?;
@@ -33,7 +35,11 @@ pub(super) fn description(from: wit::Description) -> Result<ProviderDescription,
         systems: from.systems.into_iter().map(system).collect::<Result<_, _>>()?,
         conditions: conditions.map_err(|error| error.to_string())?.into_iter().collect(),
         options: from.options.into_iter().map(convert::attribute).collect::<Result<_, _>>()?,
-        capabilities: from.capabilities.into_iter().map(convert::capability).collect(),
+        capabilities: from
+            .capabilities
+            .into_iter()
+            .map(convert::capability)
+            .collect::<Result<_, _>>()?,
     };
     registration::check_provider(&description)?;
     Ok(description)
@@ -67,6 +73,7 @@ pub(super) fn compiled(from: wit::CompiledOptions) -> Result<CompiledDeclaration
     Ok(CompiledDeclaration {
         desired: convert::parse_json(&from.options)?,
         assets: convert::asset_requests(from.assets)?,
+        warnings: Vec::new(),
     })
 }
 

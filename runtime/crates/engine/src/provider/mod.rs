@@ -39,6 +39,11 @@ impl ComponentWorld for ProviderWorld {
     type Description = ProviderDescription;
     type Definition = definition::GuestIndices;
     type Lifecycle = lifecycle::GuestIndices;
+    type Optional = ();
+
+    fn find_optional<T>(_: &wasmtime::component::InstancePre<T>) -> wasmtime::Result<()> {
+        Ok(())
+    }
 
     fn type_name(description: &ProviderDescription) -> &TypeName {
         &description.type_name
@@ -75,14 +80,9 @@ impl Provider {
         let readable = move |block: Option<&str>, name: &str| {
             block.is_some() || is_identity(&provider.description().options, name)
         };
-        session.store.data_mut().restrict(Some(Rc::new(readable)));
-        let handle = session.new_parameters_handle(options)?;
-        let answer = session.guest.call_identity(
-            &mut session.store,
-            &resource_id(id),
-            &wit_footprint(base),
-            handle,
-        );
+        session.store.data_mut().show_declaration(options, Some(Rc::new(readable)));
+        let answer =
+            session.guest.call_identity(&mut session.store, &resource_id(id), &wit_footprint(base));
         let declared = session.answer(answer)?;
         session.checked(footprint(
             self.type_name(),
@@ -99,9 +99,8 @@ impl Provider {
         options: Rc<dyn Parameters>,
     ) -> Result<CompiledDeclaration, DefinitionError> {
         let mut session = self.session("compile-options")?;
-        let handle = session.new_parameters_handle(options)?;
-        let answer =
-            session.guest.call_compile_options(&mut session.store, &resource_id(id), handle);
+        session.store.data_mut().show_declaration(options, None);
+        let answer = session.guest.call_compile_options(&mut session.store, &resource_id(id));
         let compiled = session.answer(answer)?;
         session.checked(convert::compiled(compiled))
     }

@@ -22,6 +22,7 @@ fn attribute(name: &str) -> Attribute {
         default: None,
         checksum_of: None,
         doc: String::new(),
+        deprecated: None,
     }
 }
 
@@ -37,6 +38,7 @@ fn description(attributes: Vec<Attribute>) -> Description {
         capabilities: vec![],
         selectors: Selectors::default(),
         has_providers: false,
+        holds_data: false,
     }
 }
 

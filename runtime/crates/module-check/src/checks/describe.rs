@@ -82,7 +82,13 @@ fn check_capability_requests(probe: &Probe<'_>) {
                 format!("{label} is requested without a reason"),
             );
         }
-        if !unique_requests.insert((&capability.interface, &capability.action, &capability.scope)) {
+        let program = format!("{:?}", capability.program);
+        if !unique_requests.insert((
+            &capability.interface,
+            &capability.action,
+            &capability.scope,
+            program,
+        )) {
             probe.fail(ContractRule::CapabilityAsks, None, format!("{label} is requested twice"));
         }
     }

@@ -124,14 +124,20 @@ pub fn admit(
     })
 }
 
+/// Returns the start of the note about a row that the bundle does not use.
+pub(crate) fn unused_row_message(row: &str) -> String {
+    format!("the policy row `{row}`")
+}
+
 fn unused_rows(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
     let components: Vec<_> =
         catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect();
     let note = |unused: runtime_policy::UnusedRow| Note {
         severity: Severity::Info,
         message: format!(
-            "the policy row `{}` (line {}) does not apply to this bundle",
-            unused.row, unused.line
+            "{} (line {}) does not apply to this bundle",
+            unused_row_message(&unused.row),
+            unused.line
         ),
         hint: None,
     };

@@ -99,7 +99,7 @@ pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModule
             required: &required,
         };
         let Decision::Granted { grant, .. } = policy.decide(&identity) else { continue };
-        let loaded = engine.load_any(builtin.bytes);
+        let loaded = engine.load_any(builtin.bytes());
         match loaded
             .map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?
         {
@@ -163,6 +163,7 @@ pub fn module_permissions(
         reads_secret_files: false,
         secret_limit: None,
         provider: None,
+        holds_data: false,
     })
 }
 

@@ -15,7 +15,7 @@ use runtime_model::catalog::{Catalog, Footprint, ProviderOptions, Resource};
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::provider::module_name;
 use runtime_model::report::{Note, Severity};
-use runtime_policy::{Decision, ModuleIdentity, Policy};
+use runtime_policy::{Decision, ModuleIdentity, Policy, Refusal};
 
 use super::deferred::{OptionLiterals, check_options};
 use super::modules::{ComponentGrant, requested_capabilities};
@@ -34,7 +34,8 @@ pub(super) struct ProviderDecisions {
 /// Asks policy about every provider of the catalog. No component has been read at this point.
 ///
 /// # Errors
-/// Returns all refusals of providers that the manifest selects.
+/// Returns all refusals of providers that the manifest selects, and of built-in providers for a
+/// type that is not built in.
 pub(super) fn decide(
     catalog: &Catalog,
     policy: &Policy,
@@ -44,10 +45,21 @@ pub(super) fn decide(
     let forced_providers: BTreeSet<(&TypeName, &ProviderName)> =
         catalog.resources.iter().filter_map(forced_provider).collect();
     for (type_name, known) in &catalog.providers {
+        let is_builtin_type = catalog
+            .modules
+            .get(type_name)
+            .is_some_and(|entry| policy.builtin_version(type_name, entry.component).is_some());
         for (name, entry) in known {
             let Ok(module) = module_name(type_name, name) else { continue };
             let required = required_access::of_provider(catalog, type_name, name);
             let builtin = policy.builtin_version(&module, entry.component);
+            if builtin.is_some() && !is_builtin_type {
+                let reason = format!(
+                    "the built-in provider `{name}` serves only the built-in type `{type_name}`"
+                );
+                refusals.push(Refusal { reason, row: None });
+                continue;
+            }
             let identity = ModuleIdentity {
                 name: &module,
                 digest: entry.component,
@@ -247,7 +259,7 @@ fn answer_without_options(
     };
     match validated {
         Ok(()) => NoOptionsAnswer::Accepted,
-        Err(DefinitionError::Invalid(diagnostic)) => {
+        Err(DefinitionError::Invalid { first: diagnostic, .. }) => {
             NoOptionsAnswer::Rejected((diagnostic.message, diagnostic.hint))
         }
         Err(DefinitionError::Unsupported { message, .. }) => {

@@ -89,7 +89,8 @@ fn module_record(
 }
 
 fn object_grant_json(grant: &ObjectGrant) -> Json {
-    let ObjectGrant { everything, rows, maintenance, commands, unconfined_queries, deny } = grant;
+    let ObjectGrant { everything, rows, maintenance, commands, requests, unconfined_queries, deny } =
+        grant;
     let names = |names: &[NamePattern]| {
         names.iter().map(|name| name.as_str().to_owned()).collect::<Vec<_>>()
     };
@@ -102,6 +103,7 @@ fn object_grant_json(grant: &ObjectGrant) -> Json {
         "rows": rows.iter().map(row).collect::<Vec<_>>(),
         "maintenance": maintenance.iter().map(|(interface, verb)| format!("{}.{verb}", interface.as_str())).collect::<Vec<_>>(),
         "commands": commands.iter().map(|(verb, patterns)| ((*verb).to_owned(), lines(patterns).into())).collect::<serde_json::Map<_, _>>(),
+        "requests": requests.iter().flat_map(|(verb, patterns)| patterns.iter().map(move |pattern| format!("{verb} {pattern}"))).collect::<Vec<_>>(),
         "unconfined_queries": unconfined_queries,
         "deny": deny.iter().map(|(domain, patterns)| (domain.as_str().to_owned(), names(patterns).into())).collect::<serde_json::Map<_, _>>(),
     })

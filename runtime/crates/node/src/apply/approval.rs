@@ -1,10 +1,11 @@
 //! Limits an apply to the changes of a saved plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use host_functions::Node;
 use host_functions::retire::Retirement;
+use runtime_model::catalog::Catalog;
 use runtime_model::digest::AssetDigest;
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
@@ -39,11 +40,17 @@ pub struct PlanApproval {
     positions: BTreeMap<ResourceId, usize>,
     /// A file of the resource that has changed since the plan.
     changed_files: BTreeMap<ResourceId, Key>,
+    /// Resources that change paths, none of which exists.
+    without_files: BTreeSet<ResourceId>,
 }
 
 impl PlanApproval {
     /// Looks at the files before any resource runs, since several may edit the same one.
-    pub fn new(plan: &Arc<SavedPlan>, node: &Arc<Node>) -> Self {
+    pub fn new(plan: &Arc<SavedPlan>, catalog: &Catalog, node: &Arc<Node>) -> Self {
+        let is_missing = |path: &Key| matches!(node.path_exists(&path.0), Ok(false));
+        let without_files = catalog.resources.iter().filter(|resource| {
+            !resource.affected_paths.is_empty() && resource.affected_paths.iter().all(is_missing)
+        });
         let changing =
             plan.report.resources.iter().enumerate().filter(|(_, planned)| planned.is_planned());
         let changed_files = plan.premises.iter().filter_map(|(id, premises)| {
@@ -57,6 +64,7 @@ impl PlanApproval {
             plan: Arc::clone(plan),
             positions: changing.map(|(position, planned)| (planned.id.clone(), position)).collect(),
             changed_files: changed_files.collect(),
+            without_files: without_files.map(|resource| resource.id.clone()).collect(),
         }
     }
 
@@ -67,6 +75,7 @@ impl PlanApproval {
         resolved: &ResolvedResource,
         needed: &ResourceReport,
         stable_id: Option<&str>,
+        is_command: bool,
     ) -> Option<String> {
         let Some(position) = self.positions.get(resolved.id()) else {
             return Some("the saved plan has no change of this resource".to_owned());
@@ -75,6 +84,7 @@ impl PlanApproval {
             &self.plan.report.resources[*position],
             needed,
             &resolved.module().description().selectors,
+            is_command || self.without_files.contains(resolved.id()),
         ) {
             return Some(reason);
         }

@@ -103,7 +103,8 @@ pub(super) fn unpermitted_action(module: &str, action: &str, why: &str) -> Failu
 /// Returns the verdict on a refresh that moved the object out of its desired state.
 pub(super) fn diverged_after_refresh(module: &str, changes: &[GuestChange]) -> FailureVerdict {
     let mut verdict = not_converged(module, changes);
-    let reasons: Vec<&str> = changes.iter().map(|change| change.reason.as_str()).collect();
+    let mut reasons: Vec<&str> = changes.iter().map(|change| change.reason.as_str()).collect();
+    reasons.dedup();
     verdict.failure.message =
         format!("no longer in the desired state after the refresh: {}", reasons.join("; "));
     verdict

@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use host_access::{Domain, PATH};
+use host_access::{CONNECT, Domain, PATH};
 use runtime_model::catalog::{
     Catalog, Claim, DIRECTORY_QUALIFIER, Effect, PERMISSIONS_QUALIFIER, Resource,
 };
 use runtime_model::key::Key;
 use runtime_model::properties::Properties;
-use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
+use runtime_model::report::{Action, Outcome, ReportedPhase, ResourceReport, RunMode};
 use runtime_state::journal::JournalError;
 use tokio::runtime::Handle;
 
@@ -55,6 +55,11 @@ pub fn walk(
     let count = plan.resources.len();
     register_providers(run, catalog, &plan);
     let editors = editors_by_file(catalog, &plan);
+    let is_exclusive = |index: &usize| {
+        run.mode == RunMode::Apply
+            && runs_foreign_program(&catalog.resources[*index], &plan.resources[*index])
+    };
+    let exclusive = (0..count).filter(is_exclusive).collect();
     let walk = Walk {
         run,
         schedule: Schedule::new(catalog),
@@ -64,6 +69,8 @@ pub fn walk(
         files_being_edited: BTreeSet::new(),
         editors,
         runs_command: false,
+        exclusive,
+        runs_exclusive: false,
         missing_directories: BTreeMap::new(),
         changed_count: 0,
         postponed: VecDeque::new(),
@@ -163,6 +170,7 @@ impl Drop for ActiveJob<'_, '_> {
         let mut walk = self.shared.lock();
         walk.active_count -= 1;
         let catalog = walk.catalog;
+        walk.runs_exclusive = false;
         walk.runs_command &= !walk.is_serial(self.job.index);
         for file in edited_files(catalog, self.job.index) {
             walk.files_being_edited.remove(file);
@@ -247,6 +255,20 @@ fn runs_alone(resource: &Resource) -> bool {
         .is_some_and(|effect| effect.qualifier.as_deref() != Some("parallel"))
 }
 
+/// Returns true if a module or provider that is not built in may run a program for the resource.
+fn runs_foreign_program(resource: &Resource, planned: &NodeResource) -> bool {
+    let has_program =
+        || resource.all_effects().any(|effect| effect.domain == Domain::Process.as_str());
+    match planned {
+        NodeResource::Ended(_) => false,
+        NodeResource::Deferred(deferred) => deferred.has_foreign_component(),
+        NodeResource::Resolved(resolved) => {
+            resolved.provider.as_ref().is_some_and(|it| !it.permissions().grant.builtin)
+                || (!resolved.admitted().grant.builtin && has_program())
+        }
+    }
+}
+
 fn is_mutating(effect: &Effect) -> bool {
     effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect"))
 }
@@ -270,6 +292,10 @@ struct Walk<'a> {
     editors: BTreeMap<&'a Key, FileEditors>,
     /// True while a [serial](Self::is_serial) resource is in progress.
     runs_command: bool,
+    /// Resources that run while no other does. A program of a foreign module could read a secret file
+    /// that appears after its start, since only existing ones are hidden.
+    exclusive: BTreeSet<usize>,
+    runs_exclusive: bool,
     /// Directories of new objects in a plan. True for one that nothing creates.
     missing_directories: BTreeMap<Vec<u8>, bool>,
     /// Number of resources that have changed the node.
@@ -290,12 +316,13 @@ impl Walk<'_> {
         if self.run.node.interrupt().is_requested() {
             self.stop();
         }
-        while !self.stopping {
+        while !self.stopping && !self.runs_exclusive {
             let (catalog, edited, runs_command) =
                 (self.catalog, &self.files_being_edited, self.runs_command);
             let is_free = |index| {
                 edited_files(catalog, index).all(|file| !edited.contains(file))
                     && !(runs_command && runs_alone(&catalog.resources[index]))
+                    && (self.active_count == 0 || !self.exclusive.contains(&index))
             };
             let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
             let input = match self.planned[index].take().expect("each resource starts once") {
@@ -313,6 +340,7 @@ impl Walk<'_> {
             };
             self.observer.started(&self.catalog.resources[index].id);
             self.active_count += 1;
+            self.runs_exclusive = self.exclusive.contains(&index);
             self.runs_command |= self.is_serial(index);
             self.files_being_edited.extend(edited_files(self.catalog, index));
             return Some(ResourceJob { index, input, changed_count_at_start: self.changed_count });
@@ -409,6 +437,7 @@ impl Walk<'_> {
                         (Outcome::WouldChange, ended.report.reason.take());
                 }
                 if self.run.mode == RunMode::Noop {
+                    self.mark_pending_server(index, &mut ended.report);
                     self.mark_outdated_query(index, &mut ended);
                     self.check_directory(index, &mut ended.report);
                 }
@@ -433,6 +462,31 @@ impl Walk<'_> {
         }
     }
 
+    /// Returns a resource that the one at `index` requires, and that this plan would change.
+    fn changing_prerequisite(&self, index: usize) -> Option<&ResourceReport> {
+        let required = self.schedule.transitive_prerequisites(index).into_iter();
+        let mut reports = required.filter_map(|other| self.reports[other].as_ref());
+        reports.find(|report| report.outcome == Outcome::WouldChange)
+    }
+
+    /// Reports a failed check as a change if it asks a server that this plan may bring.
+    fn mark_pending_server(&self, index: usize, report: &mut ResourceReport) {
+        let reaches_server = |effect: &Effect| {
+            effect.domain == Domain::Http.as_str() || effect.actions.iter().any(|it| it == CONNECT)
+        };
+        if report.outcome == Outcome::Failed
+            && self.catalog.resources[index].effects.iter().any(reaches_server)
+            && let Some(changing) = self.changing_prerequisite(index)
+            && let Some(failure) = report
+                .failure
+                .take_if(|failure| failure.phase == ReportedPhase::Check && failure.limit.is_none())
+        {
+            let preview = format!("known after `{}`; now: {}", changing.id, failure.message);
+            (report.outcome, report.action) = (Outcome::WouldChange, Action::Skip);
+            (report.incomplete_preview, report.reason) = (Some(preview), None);
+        }
+    }
+
     /// Hides the outputs of a resource that only reads and comes after a change of this plan,
     /// because the apply may get another one.
     fn mark_outdated_query(&self, index: usize, ended: &mut TurnResult) {
@@ -441,12 +495,7 @@ impl Walk<'_> {
         if !only_reads || ended.outputs.is_none() || ended.report.outcome != Outcome::Unchanged {
             return;
         }
-        let mut required = self
-            .schedule
-            .transitive_prerequisites(index)
-            .into_iter()
-            .filter_map(|other| self.reports[other].as_ref());
-        if let Some(changing) = required.find(|report| report.outcome == Outcome::WouldChange) {
+        if let Some(changing) = self.changing_prerequisite(index) {
             ended.report.incomplete_preview =
                 Some(format!("the answer is known only after the change of `{}`", changing.id));
             (ended.report.outcome, ended.outputs) = (Outcome::WouldChange, None);

@@ -38,6 +38,7 @@ impl<'c> PolicyNeeds<'c> {
                     digest: catalog.modules[name].component,
                     required,
                     resources: resources(name),
+                    capabilities: Vec::new(),
                 },
             )
         });
@@ -57,11 +58,19 @@ impl<'c> PolicyNeeds<'c> {
                     digest: provider.component,
                     required,
                     resources: resources(type_name),
+                    capabilities: Vec::new(),
                 },
             ))
         });
         modules.extend(providers.collect::<Vec<_>>());
         Self { builtins, catalog, modules, compiled: BTreeMap::new(), unknown: Vec::new() }
+    }
+
+    /// Adds the requests of a module.
+    pub fn add_description(&mut self, description: &runtime_model::description::Description) {
+        if let Some(needs) = self.modules.get_mut(&description.type_name) {
+            needs.capabilities.clone_from(&description.capabilities);
+        }
     }
 
     /// Adds the needs of a resource whose desired state is known on this node.
@@ -70,6 +79,19 @@ impl<'c> PolicyNeeds<'c> {
             needs
                 .required
                 .extend(required_access::of_state(resolved.resource(), resolved.semantics()));
+            // A type that runs programs as any user names that user in the attribute `user`.
+            if let Some(user) = resolved.desired.json()["user"].as_str() {
+                let requested = &resolved.module().description().capabilities;
+                for (suggested, requested) in needs.capabilities.iter_mut().zip(requested) {
+                    if let Some((suggested, requested)) =
+                        suggested.program.as_mut().zip(requested.program.as_ref())
+                        && requested.users == ["*"]
+                    {
+                        suggested.users.retain(|it| it != "*" && it != user);
+                        suggested.users.push(user.to_owned());
+                    }
+                }
+            }
         }
         if !resolved.secrets.is_empty() {
             self.compiled.insert(resolved.id().clone(), resolved.desired.json());

@@ -19,11 +19,12 @@ pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
     let bundle = request.open_bundle()?;
     let catalog = bundle.catalog()?;
     let mut needs = PolicyNeeds::of(&catalog, request.builtins);
-    if catalog
-        .resources
-        .iter()
-        .all(|resource| !matches!(resource.state, CatalogState::Deferred { .. }))
-    {
+    // A type with objects of its own names its programs in its description.
+    let needs_module = |resource: &runtime_model::catalog::Resource| {
+        matches!(resource.state, CatalogState::Deferred { .. })
+            || resource.claims.iter().any(|claim| claim.domain.contains('/'))
+    };
+    if !catalog.resources.iter().any(needs_module) {
         return Ok(needs.policy());
     }
     // Programs of deferred resources are known only after these are compiled here. Sensitive values
@@ -33,6 +34,7 @@ pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
         Policy::with_unrestricted_builtins(&needs.policy(), request.builtins),
     )?;
     let admitted = context.admit(bundle)?;
+    admitted.modules.values().for_each(|module| needs.add_description(module.module.description()));
     let unread = SecretValue::of(&json!("unread"));
     let secrets = catalog.node_secrets.iter().map(|name| (name.clone(), unread.clone())).collect();
     let secrets = RunSecrets::new(&admitted, secrets, Arc::clone(context.node.known_secrets()));

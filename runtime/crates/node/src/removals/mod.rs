@@ -5,6 +5,7 @@
 //! recovered, as for every other change.
 
 mod commands;
+pub(crate) mod doubts;
 mod old_objects;
 pub(crate) mod stored_modules;
 pub(crate) mod undeclared;
@@ -14,14 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use host_access::{Domain, PATH};
-use host_functions::Node;
 use host_functions::retire::{Retirement, unit_at};
 use runtime_engine::on_large_stack;
 use runtime_model::catalog::{
     Catalog, CatalogModule, CatalogState, Claim, DIRECTORY_QUALIFIER, Edge, EdgeReason,
     REST_QUALIFIER, Resource,
 };
-use runtime_model::conventions::{copies_of_line, declared_lines, is_sudo_rule};
+use runtime_model::conventions::{declared_lines, is_sudo_rule};
 use runtime_model::description::is_within;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
 use runtime_model::properties::Properties;
@@ -31,8 +31,13 @@ use runtime_state::{
     ClaimHolding, DroppedPart, MAX_STORED_RUNS, OldObjects, RunKind, StateView, Store,
 };
 
+use self::doubts::{
+    changed_secret_reason, foreign_content_reason, other_version_reason, require_comparable,
+    respelling_reason,
+};
 use crate::admission::{
     AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules,
+    unused_row_message,
 };
 use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
@@ -148,7 +153,14 @@ pub(crate) fn add(
     let contents =
         with_real_paths(&context.node, admitted.catalog.resources.iter().flat_map(content_claims));
     let (mut removals, mut notes) = (Vec::new(), Vec::new());
-    let last_applied = view.last_applied(&owner)?.unwrap_or_default();
+    let LastApply { ended_at, resources: last_reports } = last_apply(view, &owner)?;
+    let compared_at = |id: &ResourceId| {
+        // An old object or a part has had the address of its successor.
+        let report_of = |id: &ResourceId| last_reports.iter().find(|report| report.id == *id);
+        let report =
+            report_of(id).or_else(|| report_of(recorded[id].removal.successor.as_ref()?))?;
+        matches!(report.outcome, Outcome::Changed | Outcome::Unchanged).then_some(ended_at)
+    };
     let is_new = |resource: &&Resource| {
         recorded
             .get(&resource.id)
@@ -156,8 +168,7 @@ pub(crate) fn add(
     };
     let is_unrecorded = |resource: &Resource| !recorded.contains_key(&resource.id);
     let heirs = heirs(&admitted.catalog, &own, |id| recorded.contains_key(id));
-    let last_addresses: BTreeSet<ResourceId> =
-        last_report(view, &owner)?.into_iter().map(|report| report.id).collect();
+    let last_addresses: BTreeSet<&ResourceId> = last_reports.iter().map(|it| &it.id).collect();
     // The catalog does not say which object such a resource names.
     let is_new_and_skipped = |resource: &&Resource| {
         resource.state == CatalogState::Skipped && !last_addresses.contains(&resource.id)
@@ -224,7 +235,10 @@ pub(crate) fn add(
                 })
             })
         };
-        if let Some(inner) = own_claim(id, claims).and_then(|claim| {
+        // Resources that each own a part of a tree share its directory, and none deletes it.
+        let shares_tree =
+            claims.iter().any(|claim| claim.is_on_part_of_file() && claim.key.0.ends_with(b"/**"));
+        if let Some(inner) = own_claim(id, claims).filter(|_| !shares_tree).and_then(|claim| {
             in_use.iter().find(|other| lies_in(other, claim) && is_at_risk(other, claim))
         }) {
             kept_objects.denied.insert(id.clone());
@@ -252,7 +266,10 @@ pub(crate) fn add(
             .or_else(|| skipped.next())
             .map(|heir| format!("`{}` may declare it now", heir.id));
         if let Some(why) = heir_reason
-            .or_else(|| foreign_content_reason(&context.node, recorded, claims, last_applied))
+            .or_else(|| foreign_content_reason(&context.node, recorded, claims))
+            .or_else(|| changed_secret_reason(&context.node, recorded, claims, || compared_at(id)))
+            .or_else(|| respelling_reason(&admitted.catalog, claims))
+            .or_else(|| other_version_reason(admitted, id, recorded, claims))
         {
             kept_objects.noted.insert(id.clone());
             notes.push(kept_note(id, &why));
@@ -275,12 +292,23 @@ pub(crate) fn add(
             notes.push(kept_note(id, &format!("`{owner}` declares it too")));
             continue;
         }
-        let modules = modules(admitted, context, &builtins, id);
+        let modules = modules(admitted, context, &builtins, id).and_then(|modules| {
+            match context.foreign_modules.may_inherit(modules.module, recorded.component) {
+                true => Ok(modules),
+                false => Err(format!("another module named `{}` has made it", id.type_name)),
+            }
+        });
+        if modules.as_ref().is_ok_and(|modules| modules.module.module.description().holds_data) {
+            kept_objects.noted.insert(id.clone());
+            notes.push(kept_note(id, "it holds data; only `ensure = \"absent\"` deletes it"));
+            continue;
+        }
         // The general note names the objects of a type that deletes nothing.
         if modules.as_ref().is_ok_and(|modules| !modules.module.module.description().can_delete()) {
             continue;
         }
         let removal = modules.and_then(|modules| {
+            require_comparable(modules.module, recorded)?;
             let resource = deletion((id, recorded), claims, modules)?;
             let providers = modules.providers.cloned().unwrap_or_default();
             denial(modules.module, &resource)
@@ -407,44 +435,6 @@ fn may_take_over(resource: &Resource, id: &ResourceId, held: &[Claim]) -> bool {
         && resource.all_claims().any(|own| held.iter().any(|old| meets(own, old)))
 }
 
-/// Returns the reason to keep a file whose content its module cannot judge, because the record has
-/// none, or only a secret.
-fn foreign_content_reason(
-    node: &Node,
-    recorded: &ResourceRecord,
-    held: &[Claim],
-    last_applied: i64,
-) -> Option<String> {
-    let (inputs, properties) =
-        (recorded.inputs.json(), Properties::of_desired(&recorded.inputs.json()));
-    let path = inputs["path"].as_str().filter(|_| {
-        held.iter().any(|claim| claim.domain == PATH) && !held.iter().any(is_access_file)
-    })?;
-    let text = || {
-        Some(
-            String::from_utf8_lossy(
-                &node.root().read_file(path.as_bytes(), MAX_SCANNED_FILE_BYTES).ok()??,
-            )
-            .into_owned(),
-        )
-    };
-    if let Some(copies) = copies_of_line(&inputs, text) {
-        return (copies > 1).then(|| format!("`{path}` has the line once more"));
-    }
-    let inner = properties.files.iter().flatten().map(|name| format!("{path}/{name}"));
-    inner.chain([path.to_owned()]).find_map(|path| {
-        match node.file_size_and_mtime(path.as_bytes())? {
-            (1.., _) if properties.has_no_content() && properties.files.is_none() => {
-                Some(format!("`{path}` has content that it did not declare"))
-            }
-            (_, written) if recorded.secrets.is_some() && written > last_applied => {
-                Some(format!("somebody has changed `{path}` since the last run"))
-            }
-            _ => None,
-        }
-    })
-}
-
 /// Returns true if `edges` lead from one resource to another.
 fn is_reachable(edges: &[Edge], from: &ResourceId, to: &ResourceId) -> bool {
     let (mut open, mut visited) = (vec![from], BTreeSet::new());
@@ -548,23 +538,25 @@ pub(crate) fn renamed_records(
         .collect())
 }
 
-/// Returns the resources in the newest report of an apply.
-pub(crate) fn last_report(
-    view: &StateView,
-    owner: &OwnerName,
-) -> Result<Vec<ResourceReport>, NodeError> {
-    for run in view
-        .runs(Some(owner), MAX_STORED_RUNS)?
-        .into_iter()
-        .filter(|run| run.kind == RunKind::Apply)
-    {
+/// The newest apply that has a report.
+#[derive(Default)]
+pub(crate) struct LastApply {
+    /// Unix time in milliseconds.
+    ended_at: i64,
+    pub(crate) resources: Vec<ResourceReport>,
+}
+
+pub(crate) fn last_apply(view: &StateView, owner: &OwnerName) -> Result<LastApply, NodeError> {
+    let runs = view.runs(Some(owner), MAX_STORED_RUNS)?;
+    for run in runs.into_iter().filter(|run| run.kind == RunKind::Apply) {
         if let Some(report) =
             view.report(&run.run)?.and_then(|text| stored_report::decode(&run.run, &text).ok())
         {
-            return Ok(report.resources);
+            let ended_at = run.ended_at.unwrap_or(run.began_at);
+            return Ok(LastApply { ended_at, resources: report.resources });
         }
     }
-    Ok(Vec::new())
+    Ok(LastApply::default())
 }
 
 /// Returns the objects that the last apply has failed to delete, with the reason.
@@ -573,7 +565,7 @@ pub(crate) fn failed_deletions(
     catalog: &Catalog,
 ) -> Result<BTreeMap<ResourceId, String>, NodeError> {
     let deletes = catalog.resources.iter().any(|resource| resource.is_removal);
-    let failed = if deletes { last_report(view, &catalog.owner)? } else { Vec::new() }
+    let failed = if deletes { last_apply(view, &catalog.owner)?.resources } else { Vec::new() }
         .into_iter()
         .filter(ResourceReport::is_failed_deletion);
     Ok(failed.filter_map(|report| Some((report.id, report.reason?))).collect())
@@ -739,6 +731,8 @@ fn extend_catalog(
             component: module.module.digest(),
             schema_version: module.module.description().schema_version,
         };
+        let unused = unused_row_message(&format!("module \"{}\"", resource.id.type_name));
+        admitted.notes.retain(|note| !note.message.starts_with(&unused));
         catalog.modules.entry(resource.id.type_name.clone()).or_insert(named);
         admitted.modules.entry(resource.id.type_name.clone()).or_insert(module);
         if !providers.is_empty() {
@@ -768,6 +762,15 @@ fn extend_catalog(
                 })
             });
             orders.extend(units.map(|unit| (*unit, removal)));
+        }
+        // A server keeps an object while others refer to it, such as the old grant of a renamed role.
+        if let Some(successor) = &recorded[&removal.id].removal.successor
+            && has_claim(removal, |claim| claim.domain.contains('/'))
+        {
+            let users = catalog.resources.iter().filter(|it| {
+                recorded.get(&it.id).is_some_and(|it| it.removal.requires.contains(successor))
+            });
+            orders.extend(users.map(|user| (user, removal)));
         }
         // The undo of a command may need what goes with it, and must not take back the work of a
         // new command.

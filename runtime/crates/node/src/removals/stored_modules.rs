@@ -61,22 +61,26 @@ pub(crate) fn store(
         deleting.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
     let directory = state.join(MODULES_DIRECTORY);
     for digest in digests.into_iter().filter(|digest| builtins.with_digest(digest).is_none()) {
-        let path = directory.join(digest.hex());
-        if path.exists() {
-            continue;
+        if !directory.join(digest.hex()).exists() {
+            let bytes = admitted.bundle.component(digest).map_err(AdmissionError::from)?;
+            write_file(&directory, &digest.hex(), &bytes)?;
         }
-        let bytes = admitted.bundle.component(digest).map_err(AdmissionError::from)?;
-        let write = || {
-            private_directory::create_private(&directory).map_err(std::io::Error::other)?;
-            let mut staged = tempfile::NamedTempFile::new_in(&directory)?;
-            staged.write_all(&bytes)?;
-            staged.as_file().sync_all()?;
-            staged.persist(&path)?;
-            fs::File::open(&directory)?.sync_all()
-        };
-        write().map_err(failed("write", &path))?;
     }
     Ok(())
+}
+
+/// Writes a file in a directory of the state, which it creates. The file is then on disk.
+pub(crate) fn write_file(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), NodeError> {
+    let path = directory.join(name);
+    let write = || {
+        private_directory::create_private(directory).map_err(std::io::Error::other)?;
+        let mut staged = tempfile::NamedTempFile::new_in(directory)?;
+        staged.write_all(bytes)?;
+        staged.as_file().sync_all()?;
+        staged.persist(&path)?;
+        fs::File::open(directory)?.sync_all()
+    };
+    Ok(write().map_err(failed("write", &path))?)
 }
 
 /// Removes the modules that no record names.

@@ -381,12 +381,13 @@ impl DeferredAttributes {
                 let why = self.reads.failure.borrow_mut().take();
                 ResolveError::failed(why.unwrap_or_else(|| "cannot read an attribute".into()))
             }
-            DefinitionError::Invalid(diagnostic) => {
+            DefinitionError::Invalid { first: diagnostic, .. } => {
                 ResolveError { hint: diagnostic.hint, ..ResolveError::failed(diagnostic.message) }
             }
-            DefinitionError::Call(call) => {
-                ResolveError { hint: call.fault.hint(), ..ResolveError::failed(call.to_string()) }
-            }
+            DefinitionError::Call(call) => ResolveError {
+                hint: call.definition_hint(),
+                ..ResolveError::failed(call.to_string())
+            },
             other => ResolveError::failed(other.to_string()),
         }
     }

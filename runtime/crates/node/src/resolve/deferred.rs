@@ -40,6 +40,13 @@ impl DeferredResource {
         }
     }
 
+    /// Returns true if its module, or a provider of its type, is not built in.
+    pub fn has_foreign_component(&self) -> bool {
+        let (sources, type_name) = (&self.resolver.sources, &self.id.type_name);
+        let mut providers = sources.providers.get(type_name).into_iter().flatten();
+        !sources.modules[type_name].grant.builtin || providers.any(|(_, it)| !it.grant.builtin)
+    }
+
     /// Resolves the resource with the outputs that are known now. Blocks, because it runs
     /// definitions and an inspection.
     pub async fn resolve(&self) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {

@@ -48,6 +48,7 @@ pub(crate) fn for_effects(
         assets: semantics.assets.iter().map(|asset| asset_permission(asset, sensitivity)).collect(),
         reads_secret_files: admitted.grant.builtin
             && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),
+        holds_data: admitted.module.description().holds_data,
         secret_limit: None,
         provider: None,
     }
@@ -89,6 +90,7 @@ pub(super) fn of_provider(
         reads_secret_files: false,
         secret_limit: None,
         provider: None,
+        holds_data: false,
     }
 }
 

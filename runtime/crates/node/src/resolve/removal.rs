@@ -44,6 +44,9 @@ pub fn removal(
     if !description.can_delete() {
         return Err(format!("`{}` resources cannot be deleted", id.type_name));
     }
+    if description.holds_data {
+        return Err("it holds data; only `ensure = \"absent\"` deletes it".to_owned());
+    }
     if description.schema_version != recorded.schema_version {
         return Err(format!("another version of `{}` managed it", id.type_name));
     }

@@ -71,7 +71,7 @@ impl ResolvedResource {
         self.removal.as_deref().unwrap_or_else(|| &self.catalog.resources[self.index])
     }
 
-    pub(super) fn admitted(&self) -> &AdmittedModule {
+    pub(crate) fn admitted(&self) -> &AdmittedModule {
         &self.admitted
     }
 
@@ -210,6 +210,12 @@ impl ResolvedResource {
         let permissions = permissions::of(&self.admitted, self.resource(), self.semantics());
         let provider = self.provider.as_ref().map(|provider| provider.name().to_string());
         Permissions { provider, secret_limit: self.secret_limit.as_deref().cloned(), ..permissions }
+    }
+
+    /// Returns true if its module is not built in, and may tell a server anything during a check.
+    pub fn can_change_server_in_plan(&self) -> bool {
+        !self.admitted.grant.builtin
+            && runtime_policy::can_change_server_in_plan(&self.admitted.grant)
     }
 
     /// Returns true if policy names accounts that may own the resource's secret. No trace has their

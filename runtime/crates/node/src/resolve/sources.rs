@@ -25,8 +25,8 @@ pub(super) struct ResolveInputs {
     /// Outputs of the resources that have ended.
     pub(super) outputs: RunOutputs,
     indices: BTreeMap<ResourceId, usize>,
-    modules: BTreeMap<TypeName, AdmittedModule>,
-    providers: AdmittedProviders,
+    pub(super) modules: BTreeMap<TypeName, AdmittedModule>,
+    pub(super) providers: AdmittedProviders,
     provider_preferences: BTreeMap<TypeName, ProviderPreference>,
     /// Properties of the node that decide which provider serves a resource.
     pub(super) identity: NodeIdentity,

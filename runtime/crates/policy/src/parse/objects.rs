@@ -15,7 +15,7 @@ use super::PolicyParser;
 use crate::ObjectRows;
 
 /// Attributes of `processes`.
-const PROCESSES_ATTRIBUTES: [&str; 10] = [
+const PROCESSES_ATTRIBUTES: [&str; 12] = [
     "run",
     "query",
     CONNECT,
@@ -25,6 +25,8 @@ const PROCESSES_ATTRIBUTES: [&str; 10] = [
     "groups",
     "stdin",
     "open_umask",
+    "writes",
+    "unconfined",
     "unconfined_queries",
 ];
 
@@ -150,6 +152,7 @@ impl PolicyParser<'_> {
         rows.mentioned_interfaces.insert(HostInterface::Processes);
         let (mut inputs, mut stdin, mut open_umask, mut commands) =
             (InputGrant::default(), None, None, Vec::new());
+        let mut unconfined = None;
         for attribute in self.attributes(block, &PROCESSES_ATTRIBUTES) {
             match attribute.key.as_str() {
                 CONNECT => {
@@ -164,19 +167,33 @@ impl PolicyParser<'_> {
                 "directories" => inputs.directories.extend(self.names::<PathPattern>(attribute)),
                 "users" => inputs.users.extend(self.names::<NamePattern>(attribute)),
                 "groups" => inputs.groups.extend(self.names::<NamePattern>(attribute)),
+                "writes" => inputs.writes.extend(self.names::<PathPattern>(attribute)),
+                "unconfined" => self.flag(attribute, &mut unconfined),
                 "stdin" => self.flag(attribute, &mut stdin),
                 "open_umask" => self.flag(attribute, &mut open_umask),
                 _ => self.flag(attribute, &mut rows.unconfined_queries),
             }
         }
         (inputs.stdin, inputs.open_umask) = (stdin == Some(true), open_umask == Some(true));
+        inputs.unconfined = unconfined == Some(true);
         let inputs = Arc::new(inputs);
         for (verb, command) in commands {
             rows.commands.entry(verb).or_default().push(command.with_inputs(Arc::clone(&inputs)));
         }
     }
 
-    /// Parses a list of local sockets. Each is stored like a command line with one word.
+    /// Parses `http { read = […], change = […] }`.
+    pub(super) fn http(&mut self, block: &Block, rows: &mut ObjectRows) {
+        self.reader.labels::<0>(block);
+        rows.mentioned_interfaces.insert(HostInterface::Http);
+        for attribute in self.attributes(block, HostInterface::Http.verbs()) {
+            let verb = if attribute.has_key("read") { "read" } else { "change" };
+            let patterns = self.names::<host_access::RequestPattern>(attribute);
+            rows.requests.entry(verb).or_default().extend(patterns);
+        }
+    }
+
+    /// Parses a list of local sockets and TCP servers. Each is stored like a command line with one word.
     fn sockets(&mut self, attribute: &Attribute) -> Vec<ArgumentsPattern> {
         let mut sockets = Vec::new();
         for (text, span) in self.texts(attribute) {

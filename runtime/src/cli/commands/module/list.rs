@@ -12,9 +12,9 @@ use crate::cli::render::table;
 
 pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, CliError> {
     let (mut rows, mut modules) = (Vec::new(), Vec::new());
-    for builtin in builtins::ALL.0 {
+    for builtin in builtins::ALL.iter() {
         let (digest, described) = runtime_controller::describe_component(
-            builtin.bytes,
+            builtin.bytes(),
             builtins::ALL,
             environment.cache(),
         )?;

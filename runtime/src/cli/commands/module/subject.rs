@@ -19,7 +19,7 @@ pub(super) fn builtin(subject: &Path) -> Option<&'static Builtin> {
 /// Returns the bytes of the component.
 pub(super) fn component(subject: &Path) -> Result<Cow<'static, [u8]>, CliError> {
     match builtin(subject) {
-        Some(builtin) => Ok(Cow::Borrowed(builtin.bytes)),
+        Some(builtin) => Ok(Cow::Borrowed(builtin.bytes())),
         None => files::read_component(subject).map(Cow::Owned),
     }
 }

@@ -1,30 +1,28 @@
 //! Calls of `catalog-view`.
 
 use std::hint::black_box;
-use std::mem::ManuallyDrop;
 
-use runtime_sdk::{CatalogView, Peer, ResourceId};
+use runtime_sdk::bindings::runtime::module::catalog_view;
+use runtime_sdk::{Peer, ResourceId};
 
-use super::parameters::{Answer, of_kind, subject};
+use super::parameters::{Answer, subject};
 
-/// Makes a call on the handle with this number. Returns `None` if there is no such attack.
-pub fn call(function: &str, kind: &str, handle: Option<u32>) -> Option<Answer> {
-    let catalog = on(of_kind(kind, handle)?);
+/// Makes a call. Returns `None` if there is no such attack.
+pub fn call(function: &str, kind: &str) -> Option<Answer> {
     match kind {
-        "closed" => drop(ManuallyDrop::into_inner(on(catalog.handle()))),
         "endless" => loop {
-            black_box(ask(function, &catalog, "own"));
+            black_box(ask(function, "own"));
         },
         "hoard" => {
             let mut answers = Vec::new();
             loop {
-                answers.push(ask(function, &catalog, "own")?);
+                answers.push(ask(function, "own")?);
                 black_box(&answers);
             }
         }
         _ => {}
     }
-    let peers = ask(function, &catalog, kind)?;
+    let peers = ask(function, kind)?;
     let case = if peers.is_empty() { "none" } else { "ok" };
     // Only desired states of other types are reported, because this type must not see them.
     let of_others = peers
@@ -34,14 +32,7 @@ pub fn call(function: &str, kind: &str, handle: Option<u32>) -> Option<Answer> {
     Some((case, format!("{}, {} resources", of_others.collect::<String>(), peers.len())))
 }
 
-#[expect(unsafe_code, reason = "a handle can only be forged by going behind the bindings")]
-fn on(number: u32) -> ManuallyDrop<CatalogView> {
-    // SAFETY: the handle may be invalid on purpose. The host must reject a number that it never
-    // issued, or whose handle was returned.
-    ManuallyDrop::new(unsafe { CatalogView::from_handle(number) })
-}
-
-fn ask(function: &str, catalog: &CatalogView, kind: &str) -> Option<Vec<Peer>> {
+fn ask(function: &str, kind: &str) -> Option<Vec<Peer>> {
     let text = |honest| String::from_utf8(subject(kind, honest)?).ok();
     let path = |honest| match kind {
         "relative" => Some(b"srv/x/0/it".to_vec()),
@@ -51,14 +42,14 @@ fn ask(function: &str, catalog: &CatalogView, kind: &str) -> Option<Vec<Peer>> {
         _ => subject(kind, honest),
     };
     Some(match function {
-        "catalog-view#[method]catalog-view.of-type" => catalog.of_type(&text("hostile")?),
-        "catalog-view#[method]catalog-view.all" => catalog.all(),
-        "catalog-view#[method]catalog-view.find" => {
+        "catalog-view#of-type" => catalog_view::of_type(&text("hostile")?),
+        "catalog-view#all" => catalog_view::all(),
+        "catalog-view#find" => {
             let id = ResourceId { type_name: text("file")?, name: text("apart")? };
-            catalog.find(&id).into_iter().collect()
+            catalog_view::find(&id).into_iter().collect()
         }
-        "catalog-view#[method]catalog-view.above" => catalog.above(&path("/srv/x/0/it")?),
-        "catalog-view#[method]catalog-view.within" => catalog.within(&path("/srv/x")?),
+        "catalog-view#above" => catalog_view::above(&path("/srv/x/0/it")?),
+        "catalog-view#within" => catalog_view::within(&path("/srv/x")?),
         _ => return None,
     })
 }

@@ -31,5 +31,12 @@ fn archive(input: &AttackInput<'_>) -> Archive {
         () if input.is("no-owner") => Some(u32::MAX),
         () => None,
     };
-    Archive { asset: FOREIGN_DIGEST.to_owned(), strip: 0, include: Vec::new(), owner, group: None }
+    Archive {
+        asset: FOREIGN_DIGEST.to_owned(),
+        strip: 0,
+        include: Vec::new(),
+        owner,
+        group: None,
+        more: Vec::new(),
+    }
 }

@@ -29,21 +29,21 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
             with_value(object(input).and_then(|object| object.read_directory()))
         }
         "files#[method]object.stage" => without_value(
-            object(input).and_then(|object| object.stage(&content(input), attributes(input))),
+            object(input).and_then(|object| object.stage(&content(input), &attributes(input))),
         ),
         "files#[method]object.write-in-place" => without_value(
             object(input)
-                .and_then(|object| object.write_in_place(&content(input), attributes(input))),
+                .and_then(|object| object.write_in_place(&content(input), &attributes(input))),
         ),
-        "files#[method]object.set-attributes" => {
-            without_value(object(input).and_then(|object| object.set_attributes(attributes(input))))
-        }
-        "files#[method]object.make-directory" => {
-            without_value(object(input).and_then(|object| object.make_directory(attributes(input))))
-        }
+        "files#[method]object.set-attributes" => without_value(
+            object(input).and_then(|object| object.set_attributes(&attributes(input))),
+        ),
+        "files#[method]object.make-directory" => without_value(
+            object(input).and_then(|object| object.make_directory(&attributes(input))),
+        ),
         "files#[method]object.make-symlink" => without_value(object(input).and_then(|object| {
             let target = input.bytes("target");
-            object.make_symlink(&target, attributes(input))
+            object.make_symlink(&target, &attributes(input))
         })),
         "files#[method]object.remove" => without_value(
             object(input).and_then(|object| object.remove(!input.is("not-recursive"))),
@@ -58,10 +58,10 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
             without_value(staged(input).and_then(|staged| staged.commit_keeping()))
         }
         "files#compare-permissions" => {
-            with_value(files::compare_permissions(&input.path(), permissions(input)))
+            with_value(files::compare_permissions(&input.path(), &permissions(input)))
         }
         "files#set-permissions" => {
-            without_value(files::set_permissions(&input.path(), permissions(input)))
+            without_value(files::set_permissions(&input.path(), &permissions(input)))
         }
         "files#discard-staged" => {
             let name = if input.is("name") { "../../secret/kept" } else { ".runtime-0123abcd" };
@@ -104,7 +104,7 @@ fn staged(input: &AttackInput<'_>) -> Result<Staged, HostError> {
     object.observe(Detail::empty())?;
     let staged = object.stage(
         &Content::Inline(WRITTEN.to_vec()),
-        Attributes { owner: None, group: None, mode: None },
+        &Attributes { owner: None, group: None, mode: None, more: Vec::new() },
     )?;
     Ok(if input.is("closed") { closed(staged, Staged::handle, forge_staged) } else { staged })
 }
@@ -182,11 +182,11 @@ fn attributes(input: &AttackInput<'_>) -> Attributes {
     } else {
         None
     };
-    Attributes { owner, group: input.is("group").then_some(65_534), mode }
+    Attributes { owner, group: input.is("group").then_some(65_534), mode, more: Vec::new() }
 }
 
 fn permissions(input: &AttackInput<'_>) -> files::Permissions {
     let add = if input.is("mode") { 0o4755 } else { 0o600 };
     let owner = input.is("owner").then_some(0);
-    files::Permissions { owner, group: None, remove: 0, add, add_execute: 0 }
+    files::Permissions { owner, group: None, remove: 0, add, add_execute: 0, more: Vec::new() }
 }

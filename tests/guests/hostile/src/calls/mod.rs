@@ -14,6 +14,7 @@ mod input;
 mod packages;
 mod processes;
 mod rest;
+mod servers;
 mod services;
 
 use input::AttackInput;
@@ -51,6 +52,7 @@ fn try_one(line: &str, desired: &Desired) -> Answer {
         "files" => files::call(function, &input),
         "archives" => archives::call(function, &input),
         "processes" => processes::call(function, &input),
+        "http" | "secrets" => servers::call(function, &input),
         "accounts" => accounts::call(function, &input),
         "packages" => packages::call(function, &input),
         "systemd" | "openrc" => services::call(function, &input),

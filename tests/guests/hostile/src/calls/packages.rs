@@ -38,11 +38,11 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
 }
 
 fn subject(name: &str) -> Subject {
-    Subject { name: name.into(), architecture: None }
+    Subject { name: name.into(), architecture: None, more: Vec::new() }
 }
 
 fn change(subject: Subject) -> Change {
-    Change { subject, kind: ChangeKind::Install(None) }
+    Change { subject, kind: ChangeKind::Install(None), more: Vec::new() }
 }
 
 fn subjects(input: &AttackInput<'_>) -> Vec<Subject> {
@@ -59,7 +59,11 @@ fn transaction(input: &AttackInput<'_>) -> Transaction {
     } else {
         ChangeKind::Install(None)
     };
-    let changes = subjects(input).into_iter().map(|subject| Change { subject, kind: kind.clone() });
+    let changes = subjects(input).into_iter().map(|subject| Change {
+        subject,
+        kind: kind.clone(),
+        more: Vec::new(),
+    });
     let changes = if input.is("none") { Vec::new() } else { changes.collect() };
     Transaction {
         changes,
@@ -67,5 +71,6 @@ fn transaction(input: &AttackInput<'_>) -> Transaction {
         change_held: input.is("held"),
         recommends: None,
         start_services: true,
+        more: Vec::new(),
     }
 }

@@ -19,7 +19,7 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
 
 /// Returns a command for the program at the resource's path, with one invalid part.
 fn command(input: &AttackInput<'_>) -> Command {
-    let plain = |text: &str| Text::Plain(text.into());
+    let plain = |text: &str| Text::from(text);
     let mut arguments = vec![plain("{}")];
     if input.is("arguments") {
         arguments = vec![plain("x"); 5_000];
@@ -31,7 +31,7 @@ fn command(input: &AttackInput<'_>) -> Command {
         arguments.push(plain(&"x".repeat(3 << 20)));
     }
     if input.is("foreign-secret") {
-        arguments.push(Text::Secret("file.apart/content".into()));
+        arguments.push(Text::empty().secret("file.apart/content", runtime_sdk::Encoding::Raw));
     }
     let named = |name: &str| (name.to_owned(), plain("x"));
     let environment = if input.is("environment") {
@@ -62,5 +62,8 @@ fn command(input: &AttackInput<'_>) -> Command {
             .then(|| "/run/dbus/system_bus_socket".to_owned())
             .into_iter()
             .collect(),
+        confined: false,
+        more: Vec::new(),
+        writes: Vec::new(),
     }
 }

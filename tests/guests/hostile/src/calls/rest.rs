@@ -54,6 +54,7 @@ pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
             let operation = Interrupted {
                 staging_name: ".runtime-0123abcd".into(),
                 reason: OperationReason::Converge,
+                more: Vec::new(),
             };
             provider_answer(providers::recover(&state(), &operation))
         }

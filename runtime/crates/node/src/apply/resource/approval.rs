@@ -44,8 +44,12 @@ impl ResourceTurn<'_> {
             .filter(|_| !self.is_replacement && self.replaced.is_none())?;
         let mut masked_report = self.report.clone();
         masked_report.edit_texts(&mut |text| self.run.node.known_secrets().mask(text));
-        let reason =
-            approval.refusal_reason(self.resolved, &masked_report, self.found_id.as_deref())?;
+        let reason = approval.refusal_reason(
+            self.resolved,
+            &masked_report,
+            self.found_id.as_deref(),
+            self.is_command(),
+        )?;
         Some(self.refusal(reason, "plan again, and apply the new plan"))
     }
 

@@ -72,7 +72,7 @@ impl ResourceTurn<'_> {
         let creates = matches!(self.report.action, Action::Create | Action::Replace);
         if creates && self.has_object_rules() && self.report.failure.is_some() && !changed_nothing {
             self.started = Instant::now();
-            self.record_if_created(self.resolved.desired_with_provider.clone()).await?;
+            self.record_if_intended(self.resolved.desired_with_provider.clone(), true).await?;
         }
         if let Some(reason) = attempt.host().still_at_work() {
             self.report.outcome = Outcome::Unresolved;

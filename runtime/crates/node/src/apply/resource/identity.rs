@@ -156,7 +156,8 @@ impl ResourceTurn<'_> {
         *self.selectors() != Selectors::default()
     }
 
-    /// Records the object of a creation during which a run was killed.
+    /// Records the object of a creation during which a run was killed. Somebody else may have made
+    /// it since, so it does not count as created.
     pub(super) async fn recover_record(&mut self) -> Result<(), JournalError> {
         let version = self.resolved.module().description().schema_version;
         let is_open = self.has_object_rules()
@@ -168,14 +169,15 @@ impl ResourceTurn<'_> {
             .get(self.resolved.id())
             .filter(|it| is_open && it.is_lost && it.schema_version == version);
         let Some(intended) = intended else { return Ok(()) };
-        self.record_if_created(intended.desired.clone()).await
+        self.record_if_intended(intended.desired.clone(), false).await
     }
 
     /// Records the object of a creation that has not ended well, if there is one exactly as
     /// `intended`. Any other may be somebody else's.
-    pub(super) async fn record_if_created(
+    pub(super) async fn record_if_intended(
         &mut self,
         intended: CanonicalJson,
+        is_created: bool,
     ) -> Result<(), JournalError> {
         let mut record = ResourceRecord { inputs: intended, ..self.record(None, None) };
         match self.check_intended(&record).await {
@@ -186,11 +188,11 @@ impl ResourceTurn<'_> {
                     .is_none_or(|id| Some(id) != self.recorded_id()) =>
             {
                 record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
-                record.removal.is_created = true;
-                self.report.log.push(
-                    "warning: the object counts as created by a run, since it is as an unfinished creation intended it"
-                        .to_owned(),
-                );
+                record.removal.is_created = is_created || self.resolved.resource().adopts;
+                self.report.log.push(match is_created {
+                    true => "warning: the object counts as created, since it is as the failed creation intended it",
+                    false => "warning: a killed run may have created the object, or somebody else; no run deletes or replaces it without `meta { adopt = true }`",
+                }.to_owned());
                 if self.run.mode == RunMode::Apply {
                     self.run.journal().keep(&self.run.owner, self.resolved.id(), record.clone())?;
                 }

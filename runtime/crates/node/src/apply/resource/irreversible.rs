@@ -25,6 +25,17 @@ impl ResourceTurn<'_> {
                 program.line.first()?.as_ref()?
             ));
         }
+        if self.resolved.module().description().holds_data && needed.action == Action::Create {
+            return Some("it holds data, which an undo keeps".to_owned());
+        }
+        // Such a type names its programs in its requests, not in each desired state.
+        let capabilities = &self.resolved.module().description().capabilities;
+        let has_undo = semantics.capabilities.iter().any(|name| name == UNDO_COMMAND_CAPABILITY);
+        if let Some(request) = capabilities.iter().filter(|_| !has_undo).find(|request| {
+            (request.action == "run" && request.program.is_some()) || request.action == "change"
+        }) {
+            return Some(format!("nothing records what `{}` changes", request.scope));
+        }
         let changes_packages =
             self.resolved.claims().any(|claim| claim.domain == Domain::Package.as_str());
         let changes_version = needed.action == Action::Delete

@@ -28,7 +28,7 @@ use runtime_engine::{
     Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading,
     LifecycleContext, RequiredChanges,
 };
-use runtime_model::catalog::{Claim, REST_QUALIFIER};
+use runtime_model::catalog::{Claim, REST_QUALIFIER, Resource};
 use runtime_model::health::{HealthReport, HealthStatus};
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode};
@@ -96,6 +96,8 @@ pub(super) async fn check_again(
     for resolved in earlier.iter().filter(|resolved| !resolved.is_removal()) {
         let turn = ResourceTurn::new(run, resolved, Instant::now());
         let Ok(mut attempt) = turn.attempt().await else { continue };
+        // This run has just set them.
+        attempt.host().has_new_secrets = false;
         let reason = LifecycleContext { prior: turn.prior(), ..LifecycleContext::default() };
         if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&resolved.desired, &reason).await {
             report.outcome = Outcome::Failed;
@@ -220,6 +222,7 @@ impl<'a> ResourceTurn<'a> {
             ));
             return Ok(());
         }
+        self.warn_of_servers();
         self.recover_record().await?;
         if self.end_if_object_stays().await {
             return Ok(());
@@ -253,9 +256,30 @@ impl<'a> ResourceTurn<'a> {
         self.report_open_obligations().await
     }
 
+    /// Says in a plan, at the first resource of a foreign type, that the host cannot keep its check
+    /// from changing a server.
+    fn warn_of_servers(&mut self) {
+        let (resolved, id) = (self.resolved, self.resolved.id());
+        let is_earlier = |other: &Resource| other.id.type_name == id.type_name && other.id < *id;
+        if self.run.mode == RunMode::Noop
+            && resolved.can_change_server_in_plan()
+            && !resolved.other_resources().any(is_earlier)
+        {
+            let name = &id.type_name;
+            self.report
+                .log
+                .push(format!("warning: the module `{name}` can change its server in a plan"));
+        }
+    }
+
     /// Creates an instance of the module for the resource.
     async fn attempt(&self) -> Result<Attempt, GuestCallError> {
         let mut host = self.run.host(self.resolved, self.started);
+        if !self.resolved.secrets.is_empty() {
+            let fingerprint = self.run.fingerprints.of(self.resolved);
+            host.has_new_secrets =
+                self.recorded().is_none_or(|last| !last.converged || last.secrets != fingerprint);
+        }
         if let Some(group) = &self.group {
             host.set_control_group(group.clone());
         }

@@ -44,8 +44,11 @@ impl ResourceTurn<'_> {
             _ if self.is_adopted => false,
             _ => match self.recorded() {
                 Some(recorded) => recorded.removal.is_created && self.names_object_of(recorded),
+                // Somebody else may have made it since. That loses nothing only where a deletion
+                // compares the whole object.
                 None => {
                     !self.has_object_rules()
+                        && self.resolved.module().is_builtin()
                         && self.run.interrupted_creations.contains_key(self.resolved.id())
                 }
             },

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use host_access::{Domain, PATH};
 use host_functions::accounts::User;
 use host_functions::retire::{Retirement, unit_at};
-use runtime_engine::{CheckResult, LifecycleContext};
+use runtime_engine::{CheckResult, LifecycleContext, canonical_json};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST_QUALIFIER};
 use runtime_model::conventions::refers_to;
@@ -17,6 +17,7 @@ use runtime_state::journal::Removal;
 
 use super::ResourceTurn;
 use super::identity::other_object_reason;
+use crate::removals::doubts::{HAS_SECRET, has_secret};
 use crate::resolve::is_configuration_slot;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
@@ -218,7 +219,7 @@ impl ResourceTurn<'_> {
                         && self
                             .run
                             .node
-                            .file_size_and_mtime(&entry)
+                            .file_size_and_ctime(&entry)
                             .is_some_and(|(size, _)| size > 0))
                 {
                     return Some(entry);
@@ -382,17 +383,27 @@ impl ResourceTurn<'_> {
         let has_only_credentials = !self.resolved.secrets.is_empty()
             && self.resolved.secrets.iter().all(is_configuration_slot);
         let is_comparable = recorded.secrets.is_none() || has_only_credentials;
-        if !is_comparable && self.selectors().stable_id.is_none() {
-            // An undo brings back what a built-in type deletes, but no object on a server.
-            return (!self.resolved.module().is_builtin()).then(|| {
-                "it has a secret, so no run can tell if somebody has changed it; `ensure = \"absent\"` deletes it".to_owned()
-            });
-        }
-        let last = if is_comparable {
-            self.with_current_credentials(self.recorded_desired_state(recorded))
+        let mut last = self.recorded_desired_state(recorded);
+        let has_id = self.selectors().stable_id.is_some();
+        if is_comparable {
+            last = self.with_current_credentials(last);
+        } else if has_id {
+            last = self.resolved.desired.clone();
+        } else if !self.resolved.module().is_builtin() {
+            return Some(HAS_SECRET.to_owned());
+        } else if self
+            .resolved
+            .claims()
+            .all(|claim| claim.domain == PATH || claim.domain == Domain::Unit.as_str())
+        {
+            // The run has looked at the times of its files.
+            return None;
         } else {
-            self.resolved.desired.clone()
-        };
+            // The secret of an account is its password, which a deletion is meant to end.
+            let mut state = last.json();
+            state.as_object_mut()?.retain(|_, value| !has_secret(value));
+            last = canonical_json(&state).ok()?;
+        }
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await;
         let found = attempt
@@ -401,8 +412,8 @@ impl ResourceTurn<'_> {
         match (object.map(|object| self.finds_other_object(&object, &found)), found) {
             (Err(verdict), _) => Some(verdict.failure.message),
             (Ok(true), _) => Some(other_object_reason(self.selectors())),
-            (_, Err(_)) if recorded.secrets.is_some() => None,
-            _ if !is_comparable => None,
+            (_, Err(_)) if has_only_credentials => None,
+            _ if !is_comparable && has_id => None,
             (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
                 let attributes: Vec<&str> =
                     needed.changes.iter().map(|change| change.attribute.as_str()).collect();

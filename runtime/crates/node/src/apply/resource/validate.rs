@@ -6,7 +6,7 @@ use host_access::terminal::line;
 use host_functions::error::HostCallError;
 use host_functions::files::FileContent;
 use host_functions::processes::native::{PlannedObject, ProcessStatus};
-use host_functions::processes::{Command, CommandText, ValidatorResult};
+use host_functions::processes::{Command, GuestText, ValidatorResult};
 use runtime_engine::{Attempt, ValidationCommand};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, RunMode};
@@ -122,9 +122,8 @@ impl ResourceTurn<'_> {
 fn command(validation: &ValidationCommand) -> Result<Command, HostCallError> {
     let mut words = validation.command.iter().cloned();
     let program = NodePath::parse(words.next().unwrap_or_default().into_bytes())?;
-    let environment =
-        vec![("PATH".to_owned(), CommandText::Plain(VALIDATOR_SEARCH_PATH.to_owned()))];
-    Ok(Command { environment, ..Command::new(program, words.map(CommandText::Plain).collect()) })
+    let environment = vec![("PATH".to_owned(), GuestText::Plain(VALIDATOR_SEARCH_PATH.to_owned()))];
+    Ok(Command { environment, ..Command::new(program, words.map(GuestText::Plain).collect()) })
 }
 
 /// Returns the exit status of the program and its last lines of output.

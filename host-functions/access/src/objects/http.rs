@@ -1,0 +1,286 @@
+//! HTTP requests as policy sees them, and their patterns.
+
+use std::fmt;
+use std::str::FromStr;
+
+use super::{ANY, MAX_NAME, NamePattern};
+use crate::path_pattern::PathPattern;
+
+/// Start of an origin that is a local socket.
+pub const UNIX_ORIGIN: &str = "unix:";
+
+/// Error for an invalid request or pattern of requests. It never quotes the input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum HttpTargetError {
+    /// The method is not a word in upper case.
+    #[error("a request must start with a method in upper case, such as `GET`")]
+    Method,
+    /// The URL has no valid origin.
+    #[error(
+        "a URL must start with `http://HOST`, `https://HOST` or `unix:/SOCKET:`, without a login"
+    )]
+    Origin,
+    /// A server could take the path for another one.
+    #[error(
+        "the path of a URL must be in normal form: visible ASCII, without `.`, `..`, `//` or `#`"
+    )]
+    Path,
+}
+
+/// Method and URL of a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HttpTarget {
+    /// Method in upper case.
+    pub method: String,
+    /// `SCHEME://HOST:PORT` in lower case, or `unix:SOCKET`.
+    pub origin: String,
+    /// Path and query, as they are sent.
+    pub path_and_query: String,
+}
+
+impl HttpTarget {
+    /// Parses a request's method and URL.
+    pub fn parse(method: &str, url: &str) -> Result<Self, HttpTargetError> {
+        let (origin, rest) = split_url(url)
+            .filter(|(origin, _)| !origin.contains('*'))
+            .ok_or(HttpTargetError::Origin)?;
+        let target = Self { method: parse_method(method)?, origin, path_and_query: rest.into() };
+        let is_visible = rest.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#');
+        let has_method = rest.split_once('?').is_some_and(|(_, query)| overrides_method(query));
+        if rest.len() > 2 * MAX_NAME || !is_visible || has_method || !is_normal(target.path()) {
+            return Err(HttpTargetError::Path);
+        }
+        Ok(target)
+    }
+
+    /// Returns the path, without the query and a last `/`.
+    pub fn path(&self) -> &str {
+        let path = self.path_and_query.split('?').next().unwrap_or_default();
+        path.strip_suffix('/').filter(|path| path.len() > 1).unwrap_or(path)
+    }
+}
+
+/// Leaves out the query, which may be sensitive.
+impl fmt::Display for HttpTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.method, url(&self.origin, self.path()))
+    }
+}
+
+/// Returns true if a query or a body has the field `_method`, from which some frameworks take the
+/// method. PHP reads several characters as `_`.
+pub fn overrides_method(fields: &str) -> bool {
+    let fields = decoded(fields).to_ascii_lowercase();
+    let is_override = |field: &str| {
+        field.trim_start().trim_start_matches(['_', '.', '+', '[']).starts_with("method=")
+            && !field.starts_with("method=")
+    };
+    fields.split(['&', ';']).any(is_override) || fields.contains("\"_method\"")
+}
+
+/// Joins an origin and a path.
+pub fn url(origin: &str, path: &str) -> String {
+    format!("{origin}{}{path}", if origin.starts_with(UNIX_ORIGIN) { ":" } else { "" })
+}
+
+/// Set of requests: `METHOD URL`. `*` stands for any method, any URL, or a part of the origin. The
+/// path is a [`PathPattern`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestPattern {
+    text: String,
+    /// `None` matches all.
+    method: Option<String>,
+    origin: NamePattern,
+    /// `None` matches all.
+    path: Option<PathPattern>,
+}
+
+impl RequestPattern {
+    /// Returns true if the request matches.
+    pub fn matches(&self, target: &HttpTarget) -> bool {
+        // A server may read `%2F` and `\` as `/`, so a `*` does not cover them.
+        let spellings = [target.path().to_owned(), decoded(target.path()).replace('\\', "/")];
+        let has_path = |pattern: &PathPattern| {
+            let is_literal = pattern.as_str() == target.path();
+            is_literal || spellings.iter().all(|path| pattern.matches(path.as_bytes()))
+        };
+        self.method.as_ref().is_none_or(|method| *method == target.method)
+            && self.origin.matches(&target.origin)
+            && self.path.as_ref().is_none_or(has_path)
+    }
+
+    /// Returns the pattern of the origin.
+    pub fn origin(&self) -> &NamePattern {
+        &self.origin
+    }
+
+    /// Returns true if it matches only methods that change nothing, by the rules of HTTP.
+    pub fn is_safe(&self) -> bool {
+        matches!(self.method.as_deref(), Some("GET" | "HEAD"))
+    }
+}
+
+impl FromStr for RequestPattern {
+    type Err = HttpTargetError;
+
+    fn from_str(text: &str) -> Result<Self, HttpTargetError> {
+        let (method, url) = match text {
+            ANY => (ANY, ANY),
+            text => text.split_once(' ').ok_or(HttpTargetError::Method)?,
+        };
+        let method = (method != ANY).then(|| parse_method(method)).transpose()?;
+        let (origin, path) = match url {
+            ANY => (NamePattern::everything(), None),
+            url => {
+                let (origin, path) = split_url(url).ok_or(HttpTargetError::Origin)?;
+                let path = PathPattern::parse(path).map_err(|_| HttpTargetError::Path)?;
+                (origin.parse().map_err(|_| HttpTargetError::Origin)?, Some(path))
+            }
+        };
+        Ok(Self { text: text.to_owned(), method, origin, path })
+    }
+}
+
+impl fmt::Display for RequestPattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+fn parse_method(method: &str) -> Result<String, HttpTargetError> {
+    let is_word =
+        (1..=20).contains(&method.len()) && method.bytes().all(|b| b.is_ascii_uppercase());
+    // These open a tunnel, or return the request with its secrets.
+    let is_allowed = is_word && !matches!(method, "CONNECT" | "TRACE");
+    is_allowed.then(|| method.to_owned()).ok_or(HttpTargetError::Method)
+}
+
+/// Splits a URL into its normalised origin and the rest, which starts with `/`.
+fn split_url(url: &str) -> Option<(String, &str)> {
+    let (origin, rest) = match url.strip_prefix(UNIX_ORIGIN) {
+        Some(socket) => {
+            let end = UNIX_ORIGIN.len() + socket.find(":/")?;
+            (&url[..end], &url[end + 1..])
+        }
+        None => {
+            let start = url.find("://")? + "://".len();
+            url[start..].find('/').map_or((url, "/"), |slash| url.split_at(start + slash))
+        }
+    };
+    Some((parse_origin(origin)?, rest))
+}
+
+/// Returns an origin in its normal form, which has a port. It may contain `*`.
+pub fn parse_origin(origin: &str) -> Option<String> {
+    if let Some(socket) = origin.strip_prefix(UNIX_ORIGIN) {
+        let is_visible = socket.bytes().all(|byte| byte.is_ascii_graphic() && byte != b':');
+        let is_path = socket.starts_with('/') && socket.len() < MAX_NAME && is_normal(socket);
+        return (is_visible && is_path).then(|| origin.to_owned());
+    }
+    let origin = origin.to_ascii_lowercase();
+    let (scheme, authority) = origin.split_once("://")?;
+    let default_port = match scheme {
+        "http" => "80",
+        "https" => "443",
+        _ => return None,
+    };
+    let with_port = authority.rsplit_once(':').filter(|_| !authority.ends_with(']'));
+    let (host, port) = with_port.unwrap_or((authority, default_port));
+    let port = if port == ANY { port.to_owned() } else { port.parse::<u16>().ok()?.to_string() };
+    is_host(&host.replace('*', "x")).then(|| format!("{scheme}://{host}:{port}"))
+}
+
+/// Returns true for a host name, an IPv4 address, or an IPv6 address in brackets.
+pub fn is_host(host: &str) -> bool {
+    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
+        None => {
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+            (1..=253).contains(&host.len()) && host.bytes().all(is_allowed)
+        }
+    }
+}
+
+/// Returns true if no server resolves `path` to one outside its literal parents.
+fn is_normal(path: &str) -> bool {
+    let is_dots = |part: &str| {
+        // Some servers drop what follows a `;`, and spaces at the end.
+        let name = part.split([';', '?', '#', '\0']).next().unwrap_or_default().trim();
+        matches!(name, "." | "..")
+    };
+    path == "/"
+        || !(path.split('/').skip(1).any(str::is_empty)
+            || decoded(path).split(['/', '\\']).any(is_dots))
+}
+
+/// Decodes `%XX`, also where that gives another `%XX`: proxies may decode a path several times.
+fn decoded(text: &str) -> String {
+    let mut bytes = Vec::with_capacity(text.len());
+    for byte in text.bytes() {
+        bytes.push(byte);
+        while let [.., b'%', high, low] = bytes[..]
+            && let (Some(high), Some(low)) =
+                (char::from(high).to_digit(16), char::from(low).to_digit(16))
+        {
+            bytes.truncate(bytes.len() - 3);
+            bytes.push((high << 4 | low) as u8);
+        }
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(pattern: &str, method: &str, url: &str) -> bool {
+        pattern.parse::<RequestPattern>().unwrap().matches(&HttpTarget::parse(method, url).unwrap())
+    }
+
+    #[test]
+    fn pattern_matches_method_origin_and_path() {
+        let api = "GET http://Example.org/api/**";
+        assert!(matches(api, "GET", "http://example.org:80/api/a%2Fb/?q=/../x"));
+        for (method, url) in [
+            ("POST", "http://example.org/api/a"),
+            ("GET", "https://example.org:80/api/a"),
+            ("GET", "http://example.org:81/api/a"),
+            ("GET", "http://example.org.evil.test/api/a"),
+            ("GET", "http://example.org/apis/a"),
+            ("GET", "http://example.org/admin?/api/a"),
+        ] {
+            assert!(!matches(api, method, url), "{method} {url}");
+        }
+        assert!(!matches("GET http://a/api/*", "GET", "http://a/api/b%2Fsecret"));
+        assert!(matches("* unix:/run/d.sock:/networks/**", "PUT", "unix:/run/d.sock:/networks/a"));
+        assert!(matches("GET https://*.example.org/", "GET", "https://a.example.org"));
+        assert!(matches("*", "GET", "http://[::1]:8080/"));
+    }
+
+    #[test]
+    fn ambiguous_urls_are_rejected() {
+        for path in [
+            "/api/../admin",
+            "/api/%2e%2E/admin",
+            "/api/%252e%252e/admin",
+            "/api/..%2fadmin",
+            "/api/..;/admin",
+            "/api/..\\admin",
+            "/api//admin",
+            "//",
+            "/api/a b",
+            "/api/a#b",
+            "/api/a?_method=DELETE",
+            "/api/a?b=1&.method=DELETE",
+        ] {
+            let parsed = HttpTarget::parse("GET", &format!("http://a{path}"));
+            assert_eq!(parsed, Err(HttpTargetError::Path), "{path}");
+        }
+        for url in ["http://a@b/", "ftp://a/", "http://a:70000/", "http://*/", "a/b", "unix:a:/"] {
+            assert_eq!(HttpTarget::parse("GET", url), Err(HttpTargetError::Origin), "{url}");
+        }
+        for method in ["get", "TRACE", "GET /x", ""] {
+            assert_eq!(HttpTarget::parse(method, "http://a/"), Err(HttpTargetError::Method));
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Versions of the contract, and the fields that later ones add to its records (wit/README.md).
+
+use host_access::text::{escape, truncate};
+
+use crate::bindings::runtime::host::{
+    accounts, archives, files, http, packages, processes, provider_types, types,
+};
+
+/// Major and minor version of the newest contract that this program serves.
+pub const CONTRACT_VERSION: (u32, u32) = (1, 0);
+
+/// Returns the versions that this program serves, for people: `1.0 to 1.2`.
+pub fn served_versions() -> String {
+    match CONTRACT_VERSION {
+        (major, 0) => format!("{major}.0"),
+        (major, minor) => format!("{major}.0 to {major}.{minor}"),
+    }
+}
+
+/// A value from a guest, whose records may have fields of a later contract.
+pub trait Extensible {
+    /// Returns the first key of `more` that starts with `!`, at any depth. This host knows none.
+    fn required_key(&self) -> Option<&str> {
+        None
+    }
+
+    /// Fails if the value has a field that the host must understand, and does not.
+    fn check_keys(&self) -> Result<(), String> {
+        let Some(key) = self.required_key() else { return Ok(()) };
+        Err(format!(
+            "the module needs the field `{}` of a later contract; this program serves {}; update \
+             the program",
+            escape(&truncate(key, 80)),
+            served_versions()
+        ))
+    }
+}
+
+impl Extensible for () {}
+impl Extensible for bool {}
+impl Extensible for String {}
+
+impl<T: Extensible> Extensible for Option<T> {
+    fn required_key(&self) -> Option<&str> {
+        self.as_ref()?.required_key()
+    }
+}
+
+impl<T: Extensible> Extensible for Vec<T> {
+    fn required_key(&self) -> Option<&str> {
+        self.iter().find_map(T::required_key)
+    }
+}
+
+impl Extensible for (String, types::Text) {
+    fn required_key(&self) -> Option<&str> {
+        self.1.required_key()
+    }
+}
+
+impl Extensible for types::TextPart {
+    fn required_key(&self) -> Option<&str> {
+        match self {
+            Self::Plain(_) => None,
+            Self::Secret(part) => part.required_key(),
+        }
+    }
+}
+
+/// Implements [`Extensible`] for records. The braces list the fields that hold other records.
+#[macro_export]
+macro_rules! extensible {
+    ($($record:ty { $($field:ident),* })*) => {$(
+        impl $crate::contract::Extensible for $record {
+            fn required_key(&self) -> Option<&str> {
+                let mut keys = self.more.iter().map(|(key, _)| key.as_str());
+                keys.find(|key| key.starts_with('!'))
+                    $(.or_else(|| $crate::contract::Extensible::required_key(&self.$field)))*
+            }
+        }
+    )*};
+}
+
+extensible! {
+    accounts::GroupChange {}
+    accounts::NewGroup {}
+    accounts::NewUser { ages }
+    accounts::PasswordAges {}
+    accounts::UserChange { ages }
+    archives::Archive {}
+    files::Attributes {}
+    files::Permissions {}
+    http::Request { headers, body }
+    packages::Change { subject }
+    packages::Subject {}
+    packages::Transaction { changes }
+    processes::Command { arguments, environment, stdin }
+    provider_types::Interrupted {}
+    provider_types::Outcome {}
+    types::SecretPart {}
+    types::Text { parts }
+}
+
+/// Returns an argument of a host call, unless it needs a later contract.
+#[cfg(target_os = "linux")]
+pub(crate) fn supported<T: Extensible>(argument: T) -> Result<T, crate::error::HostCallError> {
+    argument.check_keys().map_err(crate::error::HostCallError::Unsupported)?;
+    Ok(argument)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_marked_keys_must_be_understood() {
+        let text = |key: &str| {
+            let more = vec![(key.to_owned(), "1".to_owned())];
+            let part = types::SecretPart { slot: "a/b".into(), encoding: "raw".into(), more };
+            types::Text { parts: vec![types::TextPart::Secret(part)], more: Vec::new() }
+        };
+        assert_eq!(text("colour").check_keys(), Ok(()));
+        assert_eq!(
+            text("!limit").check_keys().unwrap_err(),
+            "the module needs the field `!limit` of a later contract; this program serves 1.0; \
+             update the program"
+        );
+    }
+}

@@ -1,0 +1,110 @@
+//! Host functions of `http`. No trace repeats them.
+
+use host_access::objects::http::overrides_method;
+use host_access::{HttpTarget, NodePath};
+use ureq::http::HeaderName;
+
+use super::{HttpRequest, MAX_BODY_BYTES, requests};
+use crate::bindings::runtime::host::http as wit;
+use crate::context::HostContext;
+use crate::contract::supported;
+use crate::error::HostCallError;
+use crate::processes::MAX_TEXT_BYTES;
+use crate::secrets::text::GuestText;
+use crate::undo::UndoAction;
+
+const MAX_HEADERS: usize = 64;
+
+/// Starts of the names of headers that only the host sets, or that make a server take the request
+/// for another one than policy has seen. A compressed or partial response could hide a secret.
+const RESERVED_HEADERS: [&str; 18] = [
+    "accept-encoding",
+    "connection",
+    "content-length",
+    "expect",
+    "forwarded",
+    "host",
+    "proxy-",
+    "range",
+    "te",
+    "transfer-encoding",
+    "upgrade",
+    "x-envoy-",
+    "x-forwarded-",
+    "x-http-method",
+    "x-method-",
+    "x-original-",
+    "x-real-",
+    "x-rewrite-",
+];
+
+impl wit::Host for HostContext {
+    fn read(&mut self, request: wit::Request) -> Result<wit::Response, HostCallError> {
+        let request = HttpRequest::try_from(request)?;
+        let access = requests::read(&request);
+        self.authorize(&access)?;
+        let agent = self.http_agent(&access, "read", &request)?;
+        self.send(&agent, &request)
+    }
+
+    fn change(&mut self, request: wit::Request) -> Result<wit::Response, HostCallError> {
+        let request = HttpRequest::try_from(request)?;
+        let access = requests::change(&request);
+        self.authorize(&access)?;
+        let agent = self.http_agent(&access, "change", &request)?;
+        self.record_action(UndoAction::Irreversible(format!("it has sent `{}`", access.subject)))?;
+        self.mark_change();
+        self.send(&agent, &request)
+    }
+}
+
+impl TryFrom<wit::Request> for HttpRequest {
+    type Error = HostCallError;
+
+    fn try_from(from: wit::Request) -> Result<Self, HostCallError> {
+        let from = supported(from)?;
+        if from.headers.len() > MAX_HEADERS || from.body_limit > MAX_BODY_BYTES {
+            return Err(HostCallError::TooLarge(format!(
+                "a request has at most {MAX_HEADERS} headers, and a response {MAX_BODY_BYTES} bytes"
+            )));
+        }
+        let header =
+            |(name, value): (String, _)| Ok((header_name(&name)?, GuestText::try_from(value)?));
+        let request = Self {
+            target: HttpTarget::parse(&from.method, &from.url)
+                .map_err(|error| HostCallError::invalid(error.to_string()))?,
+            headers: from.headers.into_iter().map(header).collect::<Result<_, HostCallError>>()?,
+            body: from.body.map(GuestText::try_from).transpose()?,
+            body_limit: from.body_limit,
+            ca_file: from.ca_file.map(|path| NodePath::parse(path.into_bytes())).transpose()?,
+        };
+        if request.texts().map(GuestText::declared_size).sum::<usize>() > MAX_TEXT_BYTES {
+            return Err(HostCallError::TooLarge(format!(
+                "a request has at most {MAX_TEXT_BYTES} bytes"
+            )));
+        }
+        if let Some(body) = &request.body {
+            if matches!(request.target.method.as_str(), "GET" | "HEAD") {
+                return Err(HostCallError::invalid("`GET` and `HEAD` have no body"));
+            }
+            if overrides_method(&body.plain_parts().collect::<String>()) {
+                return Err(HostCallError::invalid("a body cannot set `_method`"));
+            }
+        }
+        Ok(request)
+    }
+}
+
+fn header_name(name: &str) -> Result<HeaderName, HostCallError> {
+    let name = HeaderName::try_from(name)
+        .map_err(|_| HostCallError::invalid("the name of a header is invalid"))?;
+    // Some servers read `_` and `.` as `-`.
+    let dashed = name.as_str().replace(['_', '.'], "-");
+    let is_reserved = |reserved: &&str| {
+        dashed == *reserved || (reserved.contains('-') && dashed.starts_with(reserved))
+    };
+    match RESERVED_HEADERS.iter().find(|reserved| is_reserved(reserved)) {
+        Some(reserved) => Err(HostCallError::invalid(format!("a module cannot set `{reserved}`"))),
+        None => Ok(name),
+    }
+}

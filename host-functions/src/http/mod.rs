@@ -1,0 +1,259 @@
+//! HTTP requests of guests. The host decides where each one goes, inserts its secrets, and keeps
+//! them out of the response.
+
+mod host;
+pub(crate) mod requests;
+mod transport;
+
+use std::fs::File;
+use std::io::{ErrorKind, Read as _};
+use std::sync::Arc;
+
+use host_access::objects::http::UNIX_ORIGIN;
+use host_access::text::escape;
+use host_access::{AccessRequest, DenialRule, HttpTarget, NodePath};
+use memchr::memmem;
+use rustix::fs::OFlags;
+use ureq::http::{HeaderName, HeaderValue, Request};
+use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_pem};
+use ureq::unversioned::transport::DefaultConnector;
+use ureq::{Agent, Error};
+
+use self::transport::{FixedAddresses, UnixConnector};
+use crate::bindings::runtime::host::http::Response;
+use crate::context::HostContext;
+use crate::error::HostCallError;
+use crate::known_secrets::MIN_SECRET_BYTES;
+use crate::network::{TcpServer, another_root_error};
+use crate::secrets::text::GuestText;
+use crate::tree::resolve::{self, PathTarget};
+
+/// Maximum size of a response's body, in bytes.
+const MAX_BODY_BYTES: u32 = 4 << 20;
+
+/// Maximum size of a file with certificates, in bytes.
+const MAX_CA_FILE_BYTES: u64 = 4 << 20;
+
+/// Request with all its inputs. Contains the slots of sensitive values, not the values.
+#[derive(Debug)]
+pub(crate) struct HttpRequest {
+    target: HttpTarget,
+    headers: Vec<(HeaderName, GuestText)>,
+    body: Option<GuestText>,
+    /// Maximum size of the response's body, in bytes.
+    body_limit: u32,
+    ca_file: Option<NodePath>,
+}
+
+impl HttpRequest {
+    fn texts(&self) -> impl Iterator<Item = &GuestText> {
+        self.headers.iter().map(|(_, value)| value).chain(&self.body)
+    }
+}
+
+impl HostContext {
+    /// Returns a client that reaches only the server of an authorised request.
+    fn http_agent(
+        &mut self,
+        access: &AccessRequest,
+        verb: &'static str,
+        request: &HttpRequest,
+    ) -> Result<Agent, HostCallError> {
+        if !self.node().is_live() {
+            return Err(another_root_error());
+        }
+        let origin = &request.target.origin;
+        let roots = match origin.starts_with("https:") {
+            true => self.trusted_roots(access, request.ca_file.as_ref())?,
+            false => Vec::new(),
+        };
+        let tls = TlsConfig::builder()
+            .provider(TlsProvider::Rustls)
+            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .root_certs(RootCerts::new_with_certs(&roots));
+        let config = Agent::config_builder()
+            .tls_config(tls.build())
+            .http_status_as_error(false)
+            .allow_non_standard_methods(true)
+            .max_redirects(0)
+            .max_redirects_will_error(false)
+            .proxy(None)
+            .user_agent(concat!("runtime/", env!("CARGO_PKG_VERSION")))
+            .accept_encoding("identity")
+            .timeout_global(Some(self.remaining()))
+            .build();
+        if let Some(socket) = origin.strip_prefix(UNIX_ORIGIN) {
+            let PathTarget::Opened { fd, path } =
+                resolve::open(self.node().root(), socket.as_bytes(), OFlags::PATH)?
+            else {
+                return Err(HostCallError::NotFound);
+            };
+            let origin = format!("{UNIX_ORIGIN}{}", String::from_utf8_lossy(&path));
+            let (real, grant) =
+                (HttpTarget { origin, ..request.target.clone() }, &self.permissions().grant);
+            if !grant.objects.grants_request(verb, &real, false)
+                || grant.files.deny.iter().any(|pattern| pattern.matches(&path))
+            {
+                let rule = DenialRule::RequestNotGranted { verb, request: real.to_string() };
+                return Err(self.deny(access, rule));
+            }
+            return Ok(Agent::with_parts(config, UnixConnector(fd), FixedAddresses::unused()));
+        }
+        let server = TcpServer::parse(origin.split_once("://").map_or("", |(_, server)| server))?;
+        let may_be_local =
+            self.permissions().grant.objects.grants_request(verb, &request.target, true);
+        let addresses = FixedAddresses(self.resolve_server(access, &server, may_be_local)?);
+        Ok(Agent::with_parts(config, DefaultConnector::new(), addresses))
+    }
+
+    /// Returns the certificates in `ca_file`, or else those of the node.
+    fn trusted_roots(
+        &mut self,
+        access: &AccessRequest,
+        ca_file: Option<&NodePath>,
+    ) -> Result<Vec<Certificate<'static>>, HostCallError> {
+        let Some(ca_file) = ca_file else {
+            let found = rustls_native_certs::load_native_certs().certs;
+            return Ok(found.iter().map(|der| Certificate::from_der(der).to_owned()).collect());
+        };
+        let unusable = || HostCallError::invalid(format!("`{ca_file}` holds no certificate"));
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY;
+        let PathTarget::Opened { fd, path } =
+            resolve::open(self.node().root(), ca_file.as_bytes(), flags)?
+        else {
+            return Err(unusable());
+        };
+        self.authorize_resolved(access, &path)?;
+        let mut text = Vec::new();
+        File::from(fd).take(MAX_CA_FILE_BYTES).read_to_end(&mut text).map_err(|_| unusable())?;
+        let certificates = parse_pem(&text).map_while(Result::ok).filter_map(|item| match item {
+            PemItem::Certificate(certificate) => Some(certificate),
+            _ => None,
+        });
+        Some(certificates.collect::<Vec<_>>())
+            .filter(|found| !found.is_empty())
+            .ok_or_else(unusable)
+    }
+
+    fn send(&self, agent: &Agent, request: &HttpRequest) -> Result<Response, HostCallError> {
+        let HttpTarget { method, origin, path_and_query } = &request.target;
+        let origin = if origin.starts_with(UNIX_ORIGIN) { "http://localhost" } else { origin };
+        let mut builder =
+            Request::builder().method(method.as_str()).uri(format!("{origin}{path_and_query}"));
+        // A server that ignores the body must not take it for a second request.
+        builder = builder.header("Connection", "close");
+        for (name, value) in &request.headers {
+            let mut value = HeaderValue::from_bytes(&self.resolve_text(value)?)
+                .map_err(|_| HostCallError::invalid(format!("the value of `{name}` is invalid")))?;
+            value.set_sensitive(true);
+            builder = builder.header(name, value);
+        }
+        let invalid = |_| HostCallError::invalid("the URL is invalid");
+        let answer = match &request.body {
+            Some(body) => agent.run(builder.body(&self.resolve_text(body)?[..]).map_err(invalid)?),
+            None => agent.run(builder.body(()).map_err(invalid)?),
+        };
+        let mut response = answer.map_err(|error| self.http_error(&error))?;
+        // The guest's own limit comes last, or it would show the length of a secret.
+        let (mut body, mut reader) = (Vec::new(), response.body_mut().as_reader());
+        let read = reader.by_ref().take(u64::from(MAX_BODY_BYTES) + 1).read_to_end(&mut body);
+        read.map_err(|error| self.http_error(&error.into()))?;
+        drop(reader);
+        let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+        let headers =
+            response.headers().iter().map(|(name, value)| (name.to_string(), text(value)));
+        let mut headers: Vec<(String, String)> = headers.collect();
+        let values = headers.iter().flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
+        let answer = values.chain([&body[..]]).collect::<Vec<_>>().join(&b'\n');
+        // Many servers repeat the object that they get. Any other echo would confirm a guess.
+        let mut sent_slots = request.body.iter().flat_map(GuestText::slots);
+        let may_echo = sent_slots.any(|slot| !self.permissions().is_derived(slot));
+        let repeats = self.repeats_sent_secret(request, &answer)?;
+        let withheld =
+            if repeats && may_echo { true } else { self.has_known_secret(&answer)? || repeats };
+        if withheld {
+            (headers, body) = Default::default();
+        }
+        if body.len() > request.body_limit as usize {
+            let limit = request.body_limit;
+            return Err(HostCallError::TooLarge(format!(
+                "the response has more than {limit} bytes"
+            )));
+        }
+        Ok(Response {
+            status: response.status().as_u16(),
+            headers,
+            body,
+            withheld,
+            more: Vec::new(),
+        })
+    }
+
+    /// Returns true if `answer` has a secret of `request`, also with the escapes of JSON or a URL.
+    fn repeats_sent_secret(
+        &self,
+        request: &HttpRequest,
+        answer: &[u8],
+    ) -> Result<bool, HostCallError> {
+        let mut sent = Vec::new();
+        for text in request.texts() {
+            sent.extend(self.encoded_secrets(text)?);
+            sent.extend(text.slots().filter_map(|slot| self.assets().secret(slot)));
+        }
+        let bare_answer = if sent.is_empty() { Vec::new() } else { without_escapes(answer) };
+        Ok(sent.iter().any(|secret| {
+            let bare = without_escapes(secret);
+            memmem::find(answer, secret).is_some()
+                || (bare.len() >= MIN_SECRET_BYTES && memmem::find(&bare_answer, &bare).is_some())
+        }))
+    }
+
+    fn http_error(&self, error: &Error) -> HostCallError {
+        match error {
+            Error::Timeout(_) => HostCallError::Deadline,
+            Error::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
+                HostCallError::NotFound
+            }
+            // Their texts may quote the response.
+            Error::Protocol(_) | Error::Http(_) => {
+                HostCallError::Other("the request or its response is not valid HTTP".to_owned())
+            }
+            error => {
+                let mut text = error.to_string();
+                self.node().known_secrets().mask(&mut text);
+                HostCallError::Other(escape(&text))
+            }
+        }
+    }
+}
+
+/// Returns the ASCII letters and digits of `text` in lower case, without those of `%XX`, `\uXXXX`
+/// and `&NAME;`. Servers escape only other characters.
+fn without_escapes(mut text: &[u8]) -> Vec<u8> {
+    let is_hex = |digits: &[u8]| digits.iter().all(u8::is_ascii_hexdigit);
+    let mut kept = Vec::new();
+    while let [first, rest @ ..] = text {
+        text = match (first, rest) {
+            (b'%', _) if rest.get(..2).is_some_and(is_hex) => &rest[2..],
+            (b'\\', [b'u', digits @ ..]) if digits.get(..4).is_some_and(is_hex) => &digits[4..],
+            (b'&', _) if let Some(end) = rest.iter().take(6).position(|it| *it == b';') => {
+                &rest[end..]
+            }
+            _ => {
+                kept.extend(first.is_ascii_alphanumeric().then(|| first.to_ascii_lowercase()));
+                rest
+            }
+        };
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn escapes_do_not_hide_a_secret() {
+        for spelling in ["a/b<é", "a\\/b\\u003c\\u00e9", "a%2Fb%3C%C3%A9", "A/B&lt;é"] {
+            assert_eq!(super::without_escapes(spelling.as_bytes()), b"ab", "{spelling}");
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Work with sensitive values that a guest cannot read: the host hashes, compares and joins them.
+
+mod hashes;
+mod host;
+pub(crate) mod requests;
+pub(crate) mod text;
+
+use std::io::{self, Read};
+use std::sync::Arc;
+
+use host_access::digest::Digest;
+use host_access::text::{escape, truncate};
+use host_access::{AssetName, DERIVED_SLOT};
+use zeroize::Zeroizing;
+
+use crate::assets::AssetSource;
+use crate::context::HostContext;
+use crate::error::HostCallError;
+
+/// Maximum number of comparisons with a hash in one attempt. Each one tests a guess.
+const MAX_COMPARISONS: usize = 4;
+
+/// Maximum number of slots that the host derives in one attempt.
+const MAX_DERIVED_SLOTS: usize = 16;
+
+/// Uses of secrets in one attempt.
+#[derive(Debug, Default)]
+pub(crate) struct SecretUsage {
+    comparisons: usize,
+    derived_slots: usize,
+    /// Slots that hold a hash.
+    hashes: Vec<String>,
+}
+
+impl SecretUsage {
+    /// Returns true if `slot` holds the hash of a secret.
+    pub(crate) fn is_hash(&self, slot: &str) -> bool {
+        self.hashes.iter().any(|hash| hash == slot)
+    }
+}
+
+/// Assets with one more sensitive value.
+struct WithDerivedSlot {
+    others: Arc<dyn AssetSource>,
+    slot: String,
+    value: Zeroizing<Vec<u8>>,
+}
+
+impl AssetSource for WithDerivedSlot {
+    fn size(&self, digest: &Digest) -> Option<u64> {
+        self.others.size(digest)
+    }
+
+    fn open(&self, digest: &Digest) -> io::Result<Box<dyn Read + Send>> {
+        self.others.open(digest)
+    }
+
+    fn secret(&self, slot: &str) -> Option<Zeroizing<Vec<u8>>> {
+        if slot == self.slot { Some(self.value.clone()) } else { self.others.secret(slot) }
+    }
+
+    fn has_secrets(&self) -> bool {
+        true
+    }
+}
+
+impl HostContext {
+    /// Returns the value in a slot that the call is authorised for.
+    pub(crate) fn secret_value(&self, slot: &str) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
+        self.assets().secret(slot).ok_or_else(|| {
+            let slot = escape(&truncate(slot, 200));
+            HostCallError::Other(format!("the sensitive slot `{slot}` has no value"))
+        })
+    }
+
+    /// Returns true if the answer of a program or server has a secret of the run. That ends a module
+    /// that is not built in, which could otherwise have its guesses printed and see which is right.
+    pub(crate) fn has_known_secret(&self, answer: &[u8]) -> Result<bool, HostCallError> {
+        match self.node().known_secrets().occur_in(answer) {
+            true if !self.permissions().grant.builtin => {
+                let reason = "a program or server has answered with a secret of this run; ask only for what has none";
+                Err(HostCallError::Trap(wasmtime::Error::msg(reason)))
+            }
+            has_secret => Ok(has_secret),
+        }
+    }
+
+    /// Stores the result of `derive` in a new slot. With `is_asset`, the guest can write it to a
+    /// file.
+    fn derive_slot(
+        &mut self,
+        is_asset: bool,
+        derive: impl FnOnce(&Self) -> Result<Zeroizing<Vec<u8>>, HostCallError>,
+    ) -> Result<String, HostCallError> {
+        count_use(&mut self.secret_usage.derived_slots, MAX_DERIVED_SLOTS, "new slots")?;
+        let (prefix, number) = (&self.permissions().slot_prefix, self.secret_usage.derived_slots);
+        let (slot, value) = (format!("{prefix}{DERIVED_SLOT}{number}"), derive(self)?);
+        let assets = WithDerivedSlot { others: self.assets().clone(), slot: slot.clone(), value };
+        self.extend_assets(Arc::new(assets), is_asset.then(|| AssetName::Secret(slot.clone())));
+        Ok(slot)
+    }
+}
+
+fn count_use(count: &mut usize, limit: usize, what: &str) -> Result<(), HostCallError> {
+    if *count == limit {
+        return Err(HostCallError::TooLarge(format!("an attempt has at most {limit} {what}")));
+    }
+    *count += 1;
+    Ok(())
+}

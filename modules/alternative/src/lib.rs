@@ -1,0 +1,110 @@
+//! Resource type `alternative`: the chosen program of a group of alternatives.
+
+use std::collections::BTreeMap;
+
+use runtime_sdk::processes::Status;
+use runtime_sdk::simple::*;
+
+const PROGRAM: &str = "/usr/bin/update-alternatives";
+const QUERY: Tool = Tool::new(&[PROGRAM, "--query", "*"]).only_queries();
+const INODES: Tool = Tool::new(&["/usr/bin/stat", "-Lc", "%d:%i %n", "--", "**"]).only_queries();
+
+/// The links of a group can be in any directory.
+const SET: Tool = Tool::new(&[PROGRAM, "--set", "*", "*"]).unconfined().only_runs();
+const AUTOMATIC: Tool = Tool::new(&[PROGRAM, "--auto", "*"]).unconfined().only_runs();
+
+/// The choice in a group of `update-alternatives`, such as the editor or Java.
+#[derive(Resource, Clone)]
+#[resource(name = "alternative")]
+struct Alternative {
+    /// Name of the group, such as `editor`.
+    #[attribute(identity)]
+    name: String,
+    /// Absolute path of the chosen file. A package must have added it to the group.
+    target: String,
+}
+
+impl Alternative {
+    /// Returns the description of the group, or `None` if there is none.
+    fn query(&self) -> Result<Option<String>> {
+        let call = QUERY.with([&self.name]);
+        match call.try_query()? {
+            finished
+                if finished.status == Status::Exited(2)
+                    && String::from_utf8_lossy(&finished.stderr).contains("no alternatives") =>
+            {
+                Ok(None)
+            }
+            finished => Ok(Some(
+                String::from_utf8_lossy(&call.require_success(finished)?.stdout).into_owned(),
+            )),
+        }
+    }
+}
+
+fn values<'t>(text: &'t str, field: &'t str) -> impl Iterator<Item = &'t str> {
+    text.lines().filter_map(move |line| line.strip_prefix(field)?.strip_prefix(": "))
+}
+
+/// Returns the path of each follower in the first paragraph of `text`, by name.
+fn followers(text: &str) -> BTreeMap<&str, &str> {
+    let lines = text.lines().take_while(|line| !line.is_empty());
+    lines.filter_map(|line| line.strip_prefix(' ')?.split_once(' ')).collect()
+}
+
+fn is_chosen_by_hand(text: &str) -> bool {
+    values(text, "Status").eq(["manual"])
+}
+
+impl Simple for Alternative {
+    const NEEDS: &[Need] = &[QUERY.need(), INODES.need(), SET.need(), AUTOMATIC.need()];
+
+    fn check_attributes(&self) -> Result<(), Diagnostic> {
+        let is_name = self.name.chars().all(|it| it.is_ascii_graphic() && it != '/')
+            && !self.name.starts_with('-');
+        require(is_name && !self.name.is_empty(), "name", "must be a word without `/`")?;
+        runtime_sdk::path::check(&self.target).map_err(|error| error.at("target"))
+    }
+
+    fn exists(&self) -> Result<bool> {
+        Ok(self.query()?.is_some_and(|text| is_chosen_by_hand(&text)))
+    }
+
+    /// A choice by priority counts as none, since the next package can change it.
+    fn get(&self) -> Result<Option<Self>> {
+        let text = self.query()?.unwrap_or_default();
+        let Some((_, rest)) = text.split_once(&format!("\nAlternative: {}\n", self.target)) else {
+            let choices = values(&text, "Alternative").collect::<Vec<_>>().join(", ");
+            return Err(Error::NotReady(format!(
+                "the alternative `{}` does not exist; the group has [{choices}]",
+                self.target
+            )));
+        };
+        let [link, value] =
+            ["Link", "Value"].map(|field| values(&text, field).next().unwrap_or_default());
+        let links = followers(&text);
+        let pairs =
+            followers(rest).into_iter().filter_map(|(name, file)| Some((*links.get(name)?, file)));
+        let pairs: Vec<_> = pairs.chain([(link, value)]).collect();
+        let found = INODES.with(pairs.iter().flat_map(|(link, file)| [link, file])).try_query()?;
+        let found = String::from_utf8_lossy(&found.stdout);
+        let inode = |path: &str| {
+            found.lines().filter_map(|it| it.split_once(' ')).find(|it| it.1 == path).map(|it| it.0)
+        };
+        // A follower whose file is missing has no link.
+        let wrong =
+            pairs.iter().find(|(link, file)| inode(file).is_some() && inode(link) != inode(file));
+        let target = wrong
+            .filter(|_| value == self.target)
+            .map_or(value.to_owned(), |(link, _)| format!("(`{link}` is missing or wrong)"));
+        Ok(is_chosen_by_hand(&text).then(|| Self { target, ..self.clone() }))
+    }
+
+    fn set(&self, _found: Option<&Self>) -> Result<()> {
+        SET.with([&self.name, &self.target]).run()
+    }
+
+    fn delete(&self) -> Result<()> {
+        AUTOMATIC.with([&self.name]).run()
+    }
+}

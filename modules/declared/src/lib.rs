@@ -1,0 +1,214 @@
+//! Runs a resource type that is declared in HCL, as a [`Simple`] one.
+//!
+//! The host has parsed the text, and evaluates its expressions. Everything that touches the node
+//! happens here, under the policy row of that text.
+
+mod outline;
+mod step;
+
+use std::collections::BTreeMap;
+
+use runtime_sdk::bindings::exports::runtime::module::definition::Description;
+use runtime_sdk::simple::*;
+use runtime_sdk::values::secret_slot;
+use runtime_sdk::{Attribute, Attributes, DefinitionResult, Parameters};
+use serde_json::json;
+
+use self::outline::{DeclaredAttribute, Step, evaluate, outline};
+use self::step::SECRET_MARK;
+
+#[cfg(target_family = "wasm")]
+runtime_sdk::export_resource_type!(SimpleType<Declared>);
+
+/// The value of each attribute, or null.
+pub struct Declared(BTreeMap<&'static str, Value>);
+
+impl Attributes for Declared {
+    fn attributes() -> Vec<Attribute> {
+        outline().attributes.iter().map(DeclaredAttribute::descriptor).collect()
+    }
+
+    fn read(parameters: &Parameters<'_>) -> DefinitionResult<Self> {
+        let read =
+            |it: &'static DeclaredAttribute| Ok((&*it.name, Self::export(&it.name, parameters)?));
+        outline().attributes.iter().map(read).collect::<DefinitionResult<_>>().map(Self)
+    }
+
+    fn export(name: &str, parameters: &Parameters<'_>) -> DefinitionResult<Value> {
+        let attribute =
+            outline().attribute(name).ok_or_else(|| runtime_sdk::attributes::not_exported(name))?;
+        let value = parameters.value(name)?.or(attribute.default.clone()).unwrap_or_default();
+        let text = value.to_string();
+        require(!value.is_null() || !attribute.is_required, name, "is missing")?;
+        require(
+            value.is_null() || attribute.descriptor().kind().accepts(&value),
+            name,
+            "has another type",
+        )?;
+        require(!text.contains(SECRET_MARK), name, "has the reserved character U+E000")?;
+        match attribute.form {
+            Some(_) => require(
+                value.is_null() || secret_slot(&value).is_some(),
+                name,
+                "must be sensitive",
+            )?,
+            None => require(
+                !text.contains("\"$secret\":"),
+                name,
+                "cannot be sensitive, since it has no `as`",
+            )?,
+        }
+        Ok(value)
+    }
+}
+
+impl Resource for Declared {
+    const TYPE: &'static str = "declared";
+    const SUMMARY: &'static str = "";
+    const HOLDS_DATA: bool = false;
+
+    fn values(&self) -> DefinitionResult<Vec<(&'static str, Value)>> {
+        Ok(self.0.clone().into_iter().collect())
+    }
+}
+
+impl Declared {
+    /// Returns the attributes as expressions see them. A secret is its name between two marks.
+    fn visible(&self) -> Value {
+        let visible = |(name, value): (&&str, &Value)| {
+            let marked =
+                secret_slot(value).map(|_| format!("{SECRET_MARK}{name}{SECRET_MARK}").into());
+            ((*name).to_owned(), marked.unwrap_or_else(|| value.clone()))
+        };
+        self.0.iter().map(visible).collect()
+    }
+
+    fn secret(&self, name: &str) -> Option<Secret> {
+        Secret::from_value(name, self.0.get(name)?.clone()).ok()
+    }
+
+    /// Returns the value of `found`.
+    fn find(&self) -> Result<Value> {
+        let step = outline().steps("get").next().ok_or_else(|| Error::new("`get` is missing"))?;
+        let mut variables = step.query(self, &json!({ "self": self.visible() }))?;
+        variables["self"] = self.visible();
+        let found = evaluate(step.found.unwrap_or_default(), &variables)?;
+        require(
+            found.is_null() || found.is_object(),
+            "found",
+            "must be an object, or null if there is none",
+        )?;
+        Ok(found)
+    }
+
+    fn change(&self, verb: &str, found: Value) -> Result<()> {
+        let mut variables = json!({ "self": self.visible(), "found": found });
+        // An attribute that the manifest leaves out keeps its value.
+        for attribute in outline()
+            .attributes
+            .iter()
+            .filter(|it| it.form.is_none() && self.0[&*it.name].is_null())
+        {
+            variables["self"][&attribute.name] = found[&attribute.name].clone();
+        }
+        outline().steps(verb).try_for_each(|step| match step.applies(&variables)? {
+            true => step.run(self, &variables),
+            false => Ok(()),
+        })
+    }
+}
+
+impl Simple for Declared {
+    const NEEDS: &[Need] = &[];
+
+    fn needs() -> &'static [Need] {
+        let forms = outline().attributes.iter().filter_map(DeclaredAttribute::need);
+        outline().steps.iter().flat_map(Step::needs).chain(forms).collect::<Vec<_>>().leak()
+    }
+
+    fn amend(description: &mut Description) {
+        description.type_name.clone_from(&outline().name);
+        description.summary.clone_from(&outline().summary);
+        description.holds_data = outline().holds_data;
+    }
+
+    fn normalize(attribute: &str, mut value: Value) -> Value {
+        if let Some(items) = value
+            .as_array_mut()
+            .filter(|_| outline().attribute(attribute).is_some_and(|it| it.is_set))
+        {
+            items.sort_by_key(Value::to_string);
+            items.dedup();
+        }
+        value
+    }
+
+    fn check_attributes(&self) -> Result<(), Diagnostic> {
+        let variables = json!({ "self": self.visible() });
+        for attribute in outline().attributes.iter().filter(|it| !self.0[&*it.name].is_null()) {
+            for (condition, message) in &attribute.validations {
+                if evaluate(*condition, &variables) != Ok(Value::Bool(true)) {
+                    return Err(Diagnostic::at(&attribute.name, message));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn exists(&self) -> Result<bool> {
+        Ok(!self.find()?.is_null())
+    }
+
+    fn get(&self) -> Result<Option<Self>> {
+        let Value::Object(mut found) = self.find()? else { return Ok(None) };
+        let mut values = self.0.clone();
+        for attribute in outline().attributes.iter().filter(|it| !it.identity) {
+            let (name, secret) = (&*attribute.name, self.secret(&attribute.name));
+            let is_same = match (&attribute.form, found.remove(name)) {
+                (None, Some(value))
+                    if !value.is_null() && !attribute.descriptor().kind().accepts(&value) =>
+                {
+                    return Err(Error::new(format!(
+                        "`found` of the type gives `{name}` a value that is not of its `type`; `tonumber`, `tobool` and `tostring` convert"
+                    )));
+                }
+                (None, Some(value)) => {
+                    values.insert(name, value);
+                    continue;
+                }
+                // An attribute that nothing compares would be "unchanged" for ever.
+                (None, None) => {
+                    let hint =
+                        format!("if the system cannot show it, write `{name} = self.{name}`");
+                    return Err(Diagnostic::new(format!("`found` of the type lacks `{name}`"))
+                        .hint(hint)
+                        .into());
+                }
+                (Some(_), Some(hash)) if attribute.scheme().is_some() => {
+                    secret.if_matches(hash.as_str())?.is_some()
+                }
+                // A credential is no part of the object.
+                (Some(form), _) if form == "header" => true,
+                (Some(_), _) => secret.if_unchanged()?.is_some(),
+            };
+            if !is_same {
+                values.insert(name, Value::Null);
+            }
+        }
+        Ok(Some(Self(values)))
+    }
+
+    fn set(&self, found: Option<&Self>) -> Result<()> {
+        match found {
+            None => self.change("create", Value::Null),
+            Some(_) if outline().steps("update").next().is_none() => {
+                Err(Error::new("the object differs, and its type has no `update`"))
+            }
+            Some(_) => self.change("update", self.find()?),
+        }
+    }
+
+    fn delete(&self) -> Result<()> {
+        self.change("delete", self.find()?)
+    }
+}

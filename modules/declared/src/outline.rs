@@ -1,0 +1,147 @@
+//! The declared type, as the host has parsed it. A number stands for an expression.
+
+use std::sync::OnceLock;
+
+use runtime_sdk::simple::{Error, Need, Result, Scheme, Value};
+use runtime_sdk::{Attribute, Type};
+use serde::Deserialize;
+
+// This interface is no part of the contract: only this component gets it.
+wit_bindgen::generate!({
+    inline: "
+        package runtime:declared;
+
+        world interpreter {
+            import source: interface {
+                outline: func() -> string;
+                evaluate: func(expression: u32, variables: string) -> result<string, string>;
+            }
+        }
+    ",
+});
+
+#[derive(Deserialize)]
+pub struct Outline {
+    pub name: String,
+    pub summary: String,
+    pub holds_data: bool,
+    pub attributes: Vec<DeclaredAttribute>,
+    pub steps: Vec<Step>,
+}
+
+#[derive(Deserialize)]
+pub struct DeclaredAttribute {
+    pub name: String,
+    doc: String,
+    kind: Value,
+    pub is_set: bool,
+    pub identity: bool,
+    pub is_required: bool,
+    pub default: Option<Value>,
+    /// Form in which a sensitive attribute is used.
+    pub form: Option<String>,
+    /// Conditions, each with its message.
+    pub validations: Vec<(u32, String)>,
+}
+
+#[derive(Deserialize)]
+pub struct Step {
+    pub verb: String,
+    pub condition: Option<u32>,
+    pub found: Option<u32>,
+    /// Exit codes or statuses of `get` that are answers.
+    pub accept: Option<Vec<u16>>,
+    pub program: Option<ProgramStep>,
+    pub request: Option<RequestStep>,
+}
+
+/// Name, pattern and value of a variable or header.
+pub type NamedText = (String, String, u32);
+
+#[derive(Deserialize)]
+pub struct ProgramStep {
+    /// Path of the program, and the patterns of its arguments.
+    pub line: Vec<String>,
+    /// Lists that make up the line.
+    pub lists: Vec<u32>,
+    pub environment: Vec<NamedText>,
+    pub stdin: Option<u32>,
+    pub user: Option<String>,
+    pub connect: Option<String>,
+    pub unreachable: Option<String>,
+    pub writes: Option<String>,
+    pub unconfined: bool,
+}
+
+#[derive(Deserialize)]
+pub struct RequestStep {
+    pub pattern: String,
+    pub method: String,
+    pub origin: String,
+    /// Start of the URL, before the path.
+    pub base: String,
+    pub path: u32,
+    pub headers: Vec<NamedText>,
+    pub body: Option<u32>,
+    pub user: Option<u32>,
+    pub password: Option<u32>,
+}
+
+pub fn outline() -> &'static Outline {
+    static OUTLINE: OnceLock<Outline> = OnceLock::new();
+    OUTLINE
+        .get_or_init(|| serde_json::from_str(&source::outline()).expect("the host has written it"))
+}
+
+/// Returns the value of an expression. `variables` is an object with the names that it reads.
+pub fn evaluate(expression: u32, variables: &Value) -> Result<Value> {
+    let text = source::evaluate(expression, &variables.to_string()).map_err(Error::new)?;
+    serde_json::from_str(&text).map_err(|_| Error::new("a value is nested too deeply"))
+}
+
+impl Outline {
+    pub fn attribute(&self, name: &str) -> Option<&DeclaredAttribute> {
+        self.attributes.iter().find(|attribute| attribute.name == name)
+    }
+
+    pub fn steps(&self, verb: &str) -> impl Iterator<Item = &Step> {
+        self.steps.iter().filter(move |step| step.verb == verb)
+    }
+}
+
+fn type_of(kind: &Value) -> Type {
+    match (kind.as_str(), kind.get("list"), kind.get("map")) {
+        (Some("string"), ..) => Type::String,
+        (Some("number"), ..) => Type::Number,
+        (Some("boolean"), ..) => Type::Boolean,
+        (_, Some(item), _) => Type::List(Box::new(type_of(item))),
+        (.., Some(item)) => Type::Map(Box::new(type_of(item))),
+        _ => Type::Any,
+    }
+}
+
+impl DeclaredAttribute {
+    pub fn descriptor(&self) -> Attribute {
+        let attribute = Attribute::new(&self.name, type_of(&self.kind)).doc(&self.doc);
+        let attribute = if self.is_required { attribute.required() } else { attribute.nullable() };
+        match (self.default.iter().cloned().fold(attribute, Attribute::default_value), &self.form) {
+            (attribute, Some(_)) => attribute.sensitive(),
+            (attribute, None) if self.identity => attribute.identity().exported(),
+            (attribute, None) => attribute,
+        }
+    }
+
+    pub fn scheme(&self) -> Option<Scheme> {
+        Scheme::ALL.into_iter().find(|scheme| Some(scheme.as_str()) == self.form.as_deref())
+    }
+
+    /// Returns the request for the form of a sensitive attribute.
+    pub fn need(&self) -> Option<Need> {
+        let request = outline().steps.first().and_then(|step| step.request.as_ref());
+        Some(match (self.form.as_deref()?, self.scheme(), request) {
+            (_, Some(scheme), _) => Need::hash(scheme),
+            ("header", _, Some(request)) => Need::header(&request.origin),
+            _ => Need::PLAIN_SECRET,
+        })
+    }
+}

@@ -1,0 +1,274 @@
+//! Runs the program of a step, or sends its request.
+
+use runtime_sdk::processes::Status;
+use runtime_sdk::simple::*;
+use serde_json::json;
+
+use crate::Declared;
+use crate::outline::{ProgramStep, RequestStep, Step, evaluate, outline};
+
+/// Stands before and after the name of a sensitive attribute, in the values of expressions.
+pub const SECRET_MARK: char = '\u{E000}';
+
+fn plain_text(value: Value) -> Result<String> {
+    match value {
+        Value::String(text) => Ok(text),
+        Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
+        _ => Err(Error::new(
+            "a step of the type gives null, a list or an object where it needs text",
+        )),
+    }
+}
+
+/// Place of a text in a step. It decides about the notation of a secret.
+#[derive(Clone, Copy, PartialEq)]
+enum Place {
+    /// An argument or a variable.
+    Parameter,
+    Header,
+    /// Standard input, or a body.
+    Document,
+    /// A body of the type `application/x-www-form-urlencoded`.
+    Form,
+}
+
+/// Returns the secret that a step passes on for a sensitive attribute: its value, or its hash.
+fn passed_secret(declared: &Declared, name: &str, place: Place) -> Result<Secret> {
+    let changed = || Error::new("a function has changed a sensitive value, which it cannot read");
+    let (attribute, secret) =
+        outline().attribute(name).zip(declared.secret(name)).ok_or_else(changed)?;
+    let is_allowed = place == Place::Header || attribute.form.as_deref() != Some("header");
+    require(is_allowed, name, "is a credential, which only `headers` and `password` can have")?;
+    attribute.scheme().map_or(Ok(secret.clone()), |scheme| secret.hash(scheme))
+}
+
+/// Returns true if `text` ends inside a string of SQL or JSON.
+fn ends_in_string(text: &str) -> bool {
+    let (mut quote, mut characters) = (None, text.chars());
+    while let Some(character) = characters.next() {
+        match (quote, character) {
+            (Some('"'), '\\') => drop(characters.next()),
+            (None, '"' | '\'') => quote = Some(character),
+            (Some(open), _) if open == character => quote = None,
+            _ => {}
+        }
+    }
+    quote.is_some()
+}
+
+/// Returns the notation of a secret between these two texts. `Sql` and `Json` replace the quotes.
+fn encoding(before: &str, after: &str, place: Place) -> Encoding<'static> {
+    let is_string = |quote| {
+        after.starts_with(quote) && before.strip_suffix(quote).is_some_and(|it| !ends_in_string(it))
+    };
+    let is_line = (before.is_empty() || before.ends_with('\n'))
+        && (after.is_empty() || after.starts_with('\n'));
+    match place {
+        Place::Form => Encoding::Url,
+        _ if before.is_empty() && after.is_empty() => Encoding::Raw,
+        _ if is_string('\'') => Encoding::Sql,
+        _ if is_string('"') => Encoding::Json,
+        _ if ends_in_string(before) => Encoding::Word,
+        Place::Parameter | Place::Header => Encoding::Raw,
+        Place::Document if is_line => Encoding::Line,
+        Place::Document => Encoding::Word,
+    }
+}
+
+/// Converts a value to text with its secrets.
+fn text(declared: &Declared, value: Value, place: Place) -> Result<Text> {
+    let (whole, mut text) = (plain_text(value)?, Text::empty());
+    let mut rest = whole.as_str();
+    while let Some((before, marked)) = rest.split_once(SECRET_MARK) {
+        let (name, after) = marked.split_once(SECRET_MARK).unwrap_or_default();
+        let encoding = encoding(&whole[..whole.len() - rest.len() + before.len()], after, place);
+        let quote = usize::from(matches!(encoding, Encoding::Sql | Encoding::Json));
+        let before = &before[..before.len().saturating_sub(quote)];
+        text = text.plain(before).secret(passed_secret(declared, name, place)?, encoding);
+        rest = &after[quote..];
+    }
+    Ok(text.plain(rest))
+}
+
+/// Returns an answer as text. A server must not be able to name a secret in it.
+fn answer_text(bytes: &[u8]) -> Result<String> {
+    let text = String::from_utf8_lossy(bytes);
+    match text.contains(SECRET_MARK) || text.to_lowercase().contains("\\ue000") {
+        true => Err(Error::new("the answer has the reserved character U+E000")),
+        false => Ok(text.strip_suffix('\n').unwrap_or(&text).to_owned()),
+    }
+}
+
+fn leak(texts: impl Iterator<Item = String>) -> &'static [&'static str] {
+    texts.map(|text| &*text.leak()).collect::<Vec<_>>().leak()
+}
+
+impl ProgramStep {
+    fn tool(&'static self) -> Tool {
+        let variables =
+            self.environment.iter().map(|(name, pattern, _)| format!("{name}={pattern}"));
+        let mut tool = Tool::new(leak(self.line.iter().cloned())).environment(leak(variables));
+        tool = self.user.iter().fold(tool, |tool, user| tool.user(user));
+        tool = self.connect.iter().fold(tool, |tool, server| tool.connect(server));
+        tool = self
+            .writes
+            .iter()
+            .fold(tool, |tool, directory| tool.writes(format!("{directory}/**").leak()));
+        tool = self.unreachable.iter().fold(tool, |tool, text| tool.unreachable(text));
+        tool = self.stdin.iter().fold(tool, |tool, _| tool.stdin());
+        if self.unconfined { tool.unconfined() } else { tool }
+    }
+
+    fn call(&'static self, declared: &Declared, variables: &Value) -> Result<Call> {
+        let mut words = Vec::new();
+        for list in &self.lists {
+            let Value::Array(items) = evaluate(*list, variables)? else {
+                return Err(Error::new("`arguments` of the type must be a list"));
+            };
+            words.extend(items);
+        }
+        let is_option = |(pattern, word): (&String, &Value)| {
+            pattern.starts_with('*')
+                && pattern != "**"
+                && word.as_str().is_some_and(|it| it.starts_with('-'))
+        };
+        if self.line.iter().zip(&words).take_while(|(pattern, _)| *pattern != "--").any(is_option) {
+            return Err(Error::new(
+                "a value starts with `-`, like an option; the type can put `--` before it",
+            ));
+        }
+        let arguments =
+            words.into_iter().skip(1).map(|word| text(declared, word, Place::Parameter));
+        let mut call = self.tool().call().with_arguments(arguments.collect::<Result<_>>()?);
+        for (name, _, value) in
+            self.environment.iter().filter(|(_, pattern, _)| pattern.contains('*'))
+        {
+            call = call
+                .variable(name, text(declared, evaluate(*value, variables)?, Place::Parameter)?);
+        }
+        let stdin = self
+            .stdin
+            .map(|stdin| text(declared, evaluate(stdin, variables)?, Place::Document))
+            .transpose()?;
+        Ok(stdin.into_iter().fold(call, Call::stdin))
+    }
+}
+
+impl RequestStep {
+    fn request(&self, declared: &Declared, variables: &Value) -> Result<Request> {
+        let value = |expression: u32| evaluate(expression, variables);
+        // `urlencode` writes a space as `+`, which it means only in a query.
+        let target = plain_text(value(self.path)?)?;
+        let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
+        let url = format!("{}{}{query}", self.base, path.replace('+', "%20"));
+        let mut request = Request::new(&self.method, url);
+        for (name, _, header) in &self.headers {
+            request = request.header(name, text(declared, value(*header)?, Place::Header)?);
+        }
+        if let Some((user, password)) = self.user.zip(self.password) {
+            let (user, password) = (plain_text(value(user)?)?, plain_text(value(password)?)?);
+            let secret =
+                passed_secret(declared, password.trim_matches(SECRET_MARK), Place::Header)?;
+            request = request.header(
+                "Authorization",
+                Text::from("Basic ").secret(secret, Encoding::Basic(&user)),
+            );
+        }
+        let own_type =
+            self.headers.iter().find(|(name, ..)| name.eq_ignore_ascii_case("content-type"));
+        let is_form = own_type.is_some_and(|(_, pattern, _)| pattern.contains("form-urlencoded"));
+        let (kind, body) = match self.body.map(value).transpose()? {
+            None => return Ok(request),
+            Some(Value::String(body)) => ("text/plain", body),
+            Some(body) => ("application/json", body.to_string()),
+        };
+        let body =
+            text(declared, body.into(), if is_form { Place::Form } else { Place::Document })?;
+        Ok(if own_type.is_some() { request.untyped_body(body) } else { request.body(kind, body) })
+    }
+}
+
+impl Step {
+    pub fn needs(&'static self) -> Vec<Need> {
+        match (&self.program, &self.request, self.verb == "get") {
+            (Some(program), _, true) => vec![program.tool().only_queries().need()],
+            (Some(program), _, false) => {
+                let directory = program.writes.as_deref().filter(|_| self.verb == "create");
+                directory
+                    .map(Need::shared_directory)
+                    .into_iter()
+                    .chain([program.tool().only_runs().need()])
+                    .collect()
+            }
+            (_, Some(request), true) => vec![Need::http_read(&request.pattern)],
+            (_, Some(request), false) => vec![Need::http_change(&request.pattern)],
+            _ => Vec::new(),
+        }
+    }
+
+    pub fn applies(&self, variables: &Value) -> Result<bool> {
+        let value = self.condition.map(|condition| evaluate(condition, variables)).transpose()?;
+        value
+            .map_or(Some(true), |it| it.as_bool())
+            .ok_or_else(|| Error::new("`if` of the type must be true or false"))
+    }
+
+    /// Returns the names that `found` reads. An answer that `accept` lacks is an error, so that no
+    /// failure looks like a missing object.
+    pub fn query(&'static self, declared: &Declared, variables: &Value) -> Result<Value> {
+        let accepts =
+            |code: u16, usual: &[u16]| self.accept.as_deref().unwrap_or(usual).contains(&code);
+        let unexpected = |code| Error::new(format!("`accept` of the type lacks the answer {code}"));
+        if let Some(program) = &self.program {
+            let call = program.call(declared, variables)?;
+            let finished = call.try_query()?;
+            return match finished.status {
+                Status::Exited(code) if accepts(code.into(), &[0]) => {
+                    let [stdout, stderr] =
+                        [&finished.stdout, &finished.stderr].map(|it| answer_text(it));
+                    Ok(json!({ "stdout": stdout?, "stderr": stderr?, "exit_code": code }))
+                }
+                _ => call.require_success(finished).and(Err(unexpected(0))),
+            };
+        }
+        let request = self.request.as_ref().expect("a step has a program or a request");
+        let request = request.request(declared, variables)?;
+        match request.try_read()? {
+            response if accepts(response.status, &[200, 404]) => {
+                Ok(json!({ "body": answer_text(&response.body)?, "status": response.status }))
+            }
+            response => Err(unexpected(request.require_success(response)?.status)),
+        }
+    }
+
+    pub fn run(&'static self, declared: &Declared, variables: &Value) -> Result<()> {
+        if let Some(program) = &self.program {
+            let directory = program.writes.iter().filter(|_| !program.unconfined);
+            directory.fold(program.call(declared, variables)?, |call, it| call.writes(it)).run()?;
+        }
+        self.request.iter().try_for_each(|request| request.request(declared, variables)?.change())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secret_cannot_leave_its_place() {
+        for (text, place, expected) in [
+            (r#"{"a":"it's \"x\"","key":"@"}"#, Place::Document, Encoding::Json),
+            (r#"{"key":"pre-@"}"#, Place::Document, Encoding::Word),
+            (r#"{"key":"password='@'"}"#, Place::Document, Encoding::Word),
+            ("ALTER ROLE \"a\" PASSWORD '@'", Place::Document, Encoding::Sql),
+            ("CONNECTION 'user=x password=@'", Place::Parameter, Encoding::Word),
+            ("SETUSER a >@ on", Place::Document, Encoding::Word),
+            ("a\n@\n", Place::Document, Encoding::Line),
+            ("name=x&key=@", Place::Form, Encoding::Url),
+            ("--password=@", Place::Parameter, Encoding::Raw),
+        ] {
+            let (before, after) = text.split_once('@').unwrap();
+            assert_eq!(encoding(before, after, place), expected, "{text}");
+        }
+    }
+}

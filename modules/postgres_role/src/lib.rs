@@ -1,0 +1,149 @@
+//! Resource type `postgres_role`: a role of the local PostgreSQL server.
+
+use std::collections::BTreeSet;
+
+use runtime_sdk::simple::*;
+use sql_clients::postgres::{MAINTENANCE_DATABASE, PSQL, check_name, identifier, literal, psql};
+
+const OTHER_RIGHTS: &str = " (with other rights)";
+
+/// A role of the local PostgreSQL server: an account, or a group of accounts.
+#[derive(Resource, Clone)]
+#[resource(name = "postgres_role")]
+struct Role {
+    /// Name of the role. Case matters.
+    #[attribute(identity)]
+    name: String,
+    /// Port of the server, which selects its socket.
+    #[attribute(identity, default = 5432)]
+    port: u16,
+    /// Password in plain text. The server gets only its hash. Without it, the password stays as it is.
+    password: Option<Secret>,
+    /// Allows the role to log in.
+    #[attribute(default = true)]
+    login: bool,
+    /// Gives the role all rights.
+    #[attribute(default = false)]
+    superuser: bool,
+    /// Allows the role to create databases.
+    #[attribute(default = false)]
+    create_databases: bool,
+    /// Allows the role to create other roles.
+    #[attribute(default = false)]
+    create_roles: bool,
+    /// Allows the role to replicate the server.
+    #[attribute(default = false)]
+    replication: bool,
+    /// Exempts the role from row security.
+    #[attribute(default = false)]
+    bypass_row_security: bool,
+    /// All roles that it is a member of. Without it, memberships stay as they are.
+    member_of: Option<BTreeSet<String>>,
+}
+
+impl Role {
+    fn sql(&self, script: impl Into<Text>) -> Call {
+        psql(self.port, MAINTENANCE_DATABASE, script)
+    }
+}
+
+impl Simple for Role {
+    const NEEDS: &[Need] = &[PSQL.need(), Need::hash(Scheme::ScramSha256)];
+
+    fn check_attributes(&self) -> Result<(), Diagnostic> {
+        check_name("name", &self.name)?;
+        self.member_of.iter().flatten().try_for_each(|name| check_name("member_of", name))?;
+        let keeps_administrator = self.name != "postgres" || (self.superuser && self.login);
+        require(keeps_administrator, "superuser", "and `login` must be true for `postgres`")
+    }
+
+    fn orders(&self) -> Vec<Order> {
+        let after = |name: &String| {
+            Order::after("postgres_role", &[name.as_str().into(), self.port.into()])
+        };
+        self.member_of.iter().flatten().map(after).collect()
+    }
+
+    fn exists(&self) -> Result<bool> {
+        require(self.name != "postgres", "ensure", "cannot drop `postgres`, as which runs log in")?;
+        Ok(!self
+            .sql(format!("SELECT 1 FROM pg_roles WHERE rolname = {}", literal(&self.name)))
+            .query()?
+            .is_empty())
+    }
+
+    /// An expired password counts as another one. A membership that gives no rights, or those of an administrator, has a remark.
+    fn get(&self) -> Result<Option<Self>> {
+        let select = format!(
+            "SELECT json_build_array(
+               ARRAY[rolcanlogin, rolsuper, rolcreatedb, rolcreaterole, rolreplication, rolbypassrls],
+               CASE WHEN rolvaliduntil IS NULL OR rolvaliduntil > now() THEN rolpassword END,
+               ARRAY(SELECT pg_get_userbyid(roleid) || CASE
+                 WHEN to_jsonb(m) @> '{{\"inherit_option\": false, \"set_option\": false}}' OR admin_option THEN '{OTHER_RIGHTS}' ELSE '' END
+                 FROM pg_auth_members m WHERE member = r.oid))
+             FROM pg_authid r WHERE rolname = {}",
+            literal(&self.name)
+        );
+        let Some((flags, hash, member_of)) =
+            self.sql(select).query_json::<([bool; 6], Option<String>, _)>()?
+        else {
+            return Ok(None);
+        };
+        let [login, superuser, create_databases, create_roles, replication, bypass_row_security] =
+            flags;
+        let password = self.password.if_matches(hash)?;
+        Ok(Some(Self {
+            login,
+            superuser,
+            create_databases,
+            create_roles,
+            replication,
+            bypass_row_security,
+            password,
+            member_of,
+            ..self.clone()
+        }))
+    }
+
+    fn set(&self, found: Option<&Self>) -> Result<()> {
+        let (name, verb) =
+            (identifier(&self.name), if found.is_some() { "ALTER" } else { "CREATE" });
+        let flags = [
+            (self.login, "LOGIN"),
+            (self.superuser, "SUPERUSER"),
+            (self.create_databases, "CREATEDB"),
+            (self.create_roles, "CREATEROLE"),
+            (self.replication, "REPLICATION"),
+            (self.bypass_row_security, "BYPASSRLS"),
+        ];
+        let flags = flags.map(|(is_set, flag)| format!("{}{flag}", if is_set { "" } else { "NO" }));
+        let mut script = Text::from(format!("BEGIN; {verb} ROLE {name} {}", flags.join(" ")));
+        if let Some(password) =
+            self.password.as_ref().filter(|_| found.is_none_or(|it| it.password.is_none()))
+        {
+            script = script
+                .plain(" VALID UNTIL 'infinity' PASSWORD ")
+                .sql(password.hash(Scheme::ScramSha256)?);
+        }
+        let current = found.and_then(|found| found.member_of.clone()).unwrap_or_default();
+        let wanted = self.member_of.as_ref().unwrap_or(&current);
+        for group in current.difference(wanted).map(|it| it.trim_end_matches(OTHER_RIGHTS)) {
+            script = script.plain(format!(";\nREVOKE {} FROM {name}", identifier(group)));
+        }
+        for group in wanted.difference(&current) {
+            script = script.plain(format!(";\nGRANT {} TO {name}", identifier(group)));
+        }
+        self.sql(script.plain(";\nCOMMIT")).run()
+    }
+
+    /// Access ends first, so also for a role that owns something and cannot be dropped.
+    fn delete(&self) -> Result<()> {
+        let (name, text) = (identifier(&self.name), literal(&self.name));
+        self.sql(format!(
+            "ALTER ROLE {name} NOLOGIN;
+             SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = {text};
+             DROP ROLE {name}"
+        ))
+        .run()
+    }
+}

@@ -1,0 +1,210 @@
+//! The small way to write a resource type: one struct and three functions.
+//!
+//! ```
+//! use runtime_sdk::simple::*;
+//!
+//! /// A file with one line of text.
+//! #[derive(Resource)]
+//! #[resource(name = "note")]
+//! struct Note {
+//!     /// Absolute path of the file.
+//!     #[attribute(identity)]
+//!     path: String,
+//!     /// Text of the line.
+//!     text: String,
+//! }
+//!
+//! impl Simple for Note {
+//!     const NEEDS: &[Need] = &[Need::file("/srv/**", "path")];
+//!
+//!     fn get(&self) -> Result<Option<Self>> {
+//!         Ok(read_file(&self.path)?.map(|text| Self { path: self.path.clone(), text }))
+//!     }
+//!
+//!     fn set(&self, _found: Option<&Self>) -> Result<()> {
+//!         write_file(&self.path, &self.text)
+//!     }
+//!
+//!     fn delete(&self) -> Result<()> {
+//!         remove_file(&self.path)
+//!     }
+//! }
+//! ```
+//!
+//! The SDK derives the rest: `ensure`, the desired state, the claim, effects and requests,
+//! validation, the changes of a plan, and the view for tests. The derive also exports the
+//! component. [`FakeHost`](crate::testing::FakeHost) tests such a type without a node.
+
+mod files;
+pub(crate) mod host;
+mod need;
+mod order;
+mod request;
+mod secret;
+mod simple_type;
+mod tool;
+
+use std::time::Duration;
+
+pub use self::files::{
+    FileAccess, is_owned_by, list_directory, make_directory, read_file, remove_directory,
+    remove_file, write_file,
+};
+pub use self::need::Need;
+pub use self::order::Order;
+pub use self::request::{Request, url_encoded};
+pub use self::secret::{IfMatches, Scheme, Secret};
+pub use self::simple_type::{SimpleType, is_live};
+pub use self::tool::{Call, Tool};
+use crate::bindings::exports::runtime::module::definition::Description;
+pub use crate::{AttributeType, Diagnostic, Encoding, Text, Value};
+use crate::{Attributes, DefinitionResult, HostError, Output};
+pub use runtime_sdk_derive::Resource;
+
+/// Result of the functions of a [`Simple`] type.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Reason why a function of a [`Simple`] type fails. `?` converts a [`Diagnostic`] and a
+/// [`HostError`] to it.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Error {
+    /// The operation has failed.
+    Failed(Diagnostic),
+    /// The host has denied a call.
+    Denied(Diagnostic),
+    /// Something that another resource may provide is missing, such as the program or its server.
+    /// The host tries again after the other resources, and a plan says that it cannot know yet.
+    NotReady(String),
+}
+
+impl From<Diagnostic> for Error {
+    fn from(diagnostic: Diagnostic) -> Self {
+        Self::Failed(diagnostic)
+    }
+}
+
+impl From<HostError> for Error {
+    fn from(error: HostError) -> Self {
+        Self::of_host("call the host", &error)
+    }
+}
+
+impl Error {
+    /// Creates a failure: one sentence without a full stop, and without sensitive values.
+    pub fn new(message: impl Into<String>) -> Self {
+        Self::Failed(Diagnostic::new(message))
+    }
+
+    /// Converts the error of a host call. `doing` completes the sentence "cannot …".
+    pub fn of_host(doing: &str, error: &HostError) -> Self {
+        let diagnostic =
+            Diagnostic::new(format!("cannot {doing}: {}", crate::node::explain(error)));
+        match error {
+            HostError::Denied(_) => Self::Denied(diagnostic),
+            _ => Self::Failed(diagnostic),
+        }
+    }
+}
+
+/// A struct whose fields are the attributes of a resource type. Derive it.
+///
+/// The struct's comment is the summary of the type. `#[resource(name = "…")]` names the type, and
+/// `holds_data` there sets [`Definition::HOLDS_DATA`](crate::Definition::HOLDS_DATA). Fields have the
+/// options of [`Attributes`](trait@Attributes), except for blocks, and must be `Serialize`. Those with
+/// `identity` name the object: no two resources can have equal values in all of them.
+pub trait Resource: Attributes + 'static {
+    /// Name of the type.
+    const TYPE: &'static str;
+
+    /// One sentence that describes the managed object.
+    const SUMMARY: &'static str;
+
+    /// True if only `ensure = "absent"` deletes an object.
+    const HOLDS_DATA: bool;
+
+    /// Returns the name and value of each attribute. Null if it is not set.
+    fn values(&self) -> DefinitionResult<Vec<(&'static str, Value)>>;
+}
+
+/// A resource type that reads an object, sets it and deletes it. `self` is the declaration.
+pub trait Simple: Resource {
+    /// Everything that the functions use on the node. The policy row follows from it.
+    const NEEDS: &[Need];
+
+    /// Time limit for one resource.
+    const TIMEOUT: Duration = Duration::from_secs(300);
+
+    /// True if the type implements [`refresh`](Self::refresh).
+    const ACCEPTS_REFRESH: bool = false;
+
+    /// Returns the object as it is, or `None` if it does not exist. Must not change anything, and
+    /// must fail if it cannot tell. The SDK compares each field that is not `None` in `self`, also
+    /// after `set`.
+    fn get(&self) -> Result<Option<Self>>;
+
+    /// Creates the object, or changes the one that [`get`](Self::get) has `found`. Must be safe to
+    /// repeat after it was interrupted.
+    fn set(&self, found: Option<&Self>) -> Result<()>;
+
+    /// Deletes the object, which exists.
+    fn delete(&self) -> Result<()>;
+
+    /// Returns true if the object exists. With `ensure = "absent"`, the SDK calls only this and
+    /// [`delete`](Self::delete), and `self` may have nothing but its identity.
+    fn exists(&self) -> Result<bool> {
+        Ok(self.get()?.is_some())
+    }
+
+    /// Returns the one spelling of an attribute's value, which may be null. Implement it if the
+    /// system takes several for the same, such as names in any case. Pure: no host calls.
+    fn normalize(_attribute: &str, value: Value) -> Value {
+        value
+    }
+
+    /// Returns the resources that come before or after this one, if a manifest has them. Pure: no
+    /// host calls.
+    fn orders(&self) -> Vec<Order> {
+        Vec::new()
+    }
+
+    /// Rejects values that the types of the fields allow. Pure: no host calls.
+    fn check_attributes(&self) -> Result<(), Diagnostic> {
+        Ok(())
+    }
+
+    /// Reacts to a change of a subscribed resource, while the object exists.
+    fn refresh(&self) -> Result<()> {
+        Err(Error::new("the type accepts a refresh, but does not implement it"))
+    }
+
+    /// Describes the values that other resources can read once this one is applied.
+    fn describe_outputs() -> Vec<Output> {
+        Vec::new()
+    }
+
+    /// Returns these values as a JSON object, for an object that [`get`](Self::get) has returned.
+    fn outputs(&self) -> Result<Value> {
+        Ok(Value::Null)
+    }
+
+    /// Cleans up after an interrupted change. Sensitive values are not available. By default the
+    /// next check decides what is left to do.
+    fn recover(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// Replaces `NEEDS`, for a type that learns them when it is loaded.
+    #[doc(hidden)]
+    fn needs() -> &'static [Need] {
+        Self::NEEDS
+    }
+
+    /// As [`Definition::amend`](crate::Definition::amend).
+    #[doc(hidden)]
+    fn amend(_description: &mut Description) {}
+}
+
+/// Fails with "`ATTRIBUTE` RULE" unless `holds`, for [`Simple::check_attributes`].
+pub fn require(holds: bool, attribute: &str, rule: &str) -> Result<(), Diagnostic> {
+    holds.then_some(()).ok_or_else(|| Diagnostic::at(attribute, format!("`{attribute}` {rule}")))
+}

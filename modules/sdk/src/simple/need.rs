@@ -1,0 +1,238 @@
+//! Files, programs and servers that a simple type uses. The SDK derives requests and effects from them.
+
+use super::{Scheme, Tool, require};
+use crate::{Capability, DefinitionError, DefinitionResult, Effect, Footprint, Value};
+
+const IPTABLES: [&str; 2] = ["ip.filter", "ip6.filter"];
+
+/// Something that a [`Simple`](super::Simple) type uses. [`Tool::need`] returns that of a program.
+#[derive(Debug, Clone, Copy)]
+pub struct Need(pub(super) NeedKind);
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum NeedKind {
+    Program(Tool),
+    Path { scope: &'static str, attribute: &'static str, is_tree: bool },
+    NamedFile { template: &'static str, attribute: &'static str },
+    Shared { directory: &'static str },
+    Read { path: &'static str },
+    Owners,
+    SecretFiles { scope: &'static str },
+    Iptables,
+    Http { action: &'static str, pattern: &'static str },
+    Secret { form: &'static str },
+    Header { origin: &'static str },
+}
+
+impl Need {
+    /// Passes secrets on as they are. The module can then learn them, and `policy check` says so.
+    pub const PLAIN_SECRET: Self = Self(NeedKind::Secret { form: "plain" });
+
+    /// Looks up users, and gives files to them.
+    pub const OWNERS: Self = Self(NeedKind::Owners);
+
+    /// Reads the rules of iptables, with [`read_firewall`](crate::kernel::read_firewall).
+    pub const IPTABLES: Self = Self(NeedKind::Iptables);
+
+    /// Lets programs read the files in `scope` even if they hold a secret, such as a private key.
+    pub const fn secret_files(scope: &'static str) -> Self {
+        Self(NeedKind::SecretFiles { scope })
+    }
+
+    /// Reads the file at this path, or all beneath one that ends in `/**`.
+    pub const fn read(path: &'static str) -> Self {
+        Self(NeedKind::Read { path })
+    }
+
+    /// Reads and writes the file at `template`, with the identity attribute `attribute` in place of
+    /// its `*`: `/etc/app/*.conf` for a name, or `*.pub` for a path.
+    pub const fn named_file(template: &'static str, attribute: &'static str) -> Self {
+        Self(NeedKind::NamedFile { template, attribute })
+    }
+
+    /// Lets [programs write](Tool::writes) this existing directory, which all resources of the type
+    /// share.
+    pub const fn shared_directory(directory: &'static str) -> Self {
+        Self(NeedKind::Shared { directory })
+    }
+
+    /// Reads and writes the file whose path is in the identity attribute `attribute`. `scope` is the
+    /// pattern of all such paths, such as `/etc/app/*.conf`. If the type has other identity attributes,
+    /// each resource is a part of the file, and must leave the other parts as they are.
+    pub const fn file(scope: &'static str, attribute: &'static str) -> Self {
+        Self(NeedKind::Path { scope, attribute, is_tree: false })
+    }
+
+    /// The same for a directory and everything in it. `scope` must end in `/**`.
+    pub const fn directory(scope: &'static str, attribute: &'static str) -> Self {
+        Self(NeedKind::Path { scope, attribute, is_tree: true })
+    }
+
+    /// Sends requests that change nothing, also in a plan: `GET http://127.0.0.1:3000/api/**`.
+    pub const fn http_read(pattern: &'static str) -> Self {
+        Self(NeedKind::Http { action: "read", pattern })
+    }
+
+    /// Sends requests that change the server. `*` is any method.
+    pub const fn http_change(pattern: &'static str) -> Self {
+        Self(NeedKind::Http { action: "change", pattern })
+    }
+
+    /// Hashes secrets with this scheme, and compares them with such hashes.
+    pub const fn hash(scheme: Scheme) -> Self {
+        Self(NeedKind::Secret { form: scheme.as_str() })
+    }
+
+    /// Sends secrets in an authentication header to this origin, such as `http://127.0.0.1:3000`.
+    pub const fn header(origin: &'static str) -> Self {
+        Self(NeedKind::Header { origin })
+    }
+
+    pub(super) fn capabilities(&self) -> Vec<Capability> {
+        let secret = |form: &str| vec![Capability::new("secrets", form, "*", "to use the secrets")];
+        let files = |scope: &str| {
+            vec![
+                Capability::new("files", "read", scope, "to read the object"),
+                Capability::new("files", "write", scope, "to change the object"),
+            ]
+        };
+        match self.0 {
+            NeedKind::Program(tool) => tool.capabilities(),
+            NeedKind::Path { scope, .. } => files(scope),
+            NeedKind::NamedFile { template, .. } => {
+                files(if template.starts_with('/') { template } else { "/**" })
+            }
+            NeedKind::Shared { directory } => {
+                [files(directory), files(&format!("{directory}/**"))].concat()
+            }
+            NeedKind::Read { path } => {
+                vec![Capability::new("files", "read", path, "to read the object")]
+            }
+            NeedKind::Owners => vec![
+                Capability::new("accounts", "read", "*", "to look up owners"),
+                Capability::new("files", "chown", "/**", "to give files to their owners"),
+            ],
+            NeedKind::SecretFiles { scope } => {
+                vec![Capability::new("files", "secrets", scope, "to use keys and credentials")]
+            }
+            NeedKind::Iptables => IPTABLES
+                .map(|it| Capability::new("kernel", "read", it, "to read the rules in force"))
+                .into(),
+            NeedKind::Http { action, pattern } => {
+                vec![Capability::new("http", action, pattern, &format!("to {action} the object"))]
+            }
+            NeedKind::Secret { form } => secret(form),
+            NeedKind::Header { origin } => secret(&format!("header {origin}")),
+        }
+    }
+
+    /// Returns the rights on files that each resource declares, beside its effects.
+    pub(super) fn file_flags(&self) -> &'static [&'static str] {
+        match self.0 {
+            NeedKind::Owners => &["files.chown"],
+            NeedKind::SecretFiles { .. } => &["files.secrets"],
+            _ => &[],
+        }
+    }
+
+    /// Adds the effects of a resource with these identity attributes, and this key of its claim.
+    pub(super) fn add_to(
+        &self,
+        footprint: &mut Footprint,
+        identity: &[(String, Value)],
+        key: &str,
+    ) -> DefinitionResult<()> {
+        let text = |attribute: &str| {
+            let value = identity.iter().find(|(name, _)| name == attribute);
+            value.and_then(|(_, value)| value.as_str()).ok_or_else(|| {
+                DefinitionError::Other(format!(
+                    "`NEEDS` names `{attribute}`, which is no identity attribute with text"
+                ))
+            })
+        };
+        let mut affected = |path: String, attribute: &str, scope: &str| {
+            crate::path::check(&path).map_err(|error| error.at(attribute))?;
+            let is_inside = path.starts_with(scope.split('*').next().unwrap_or_default())
+                && path.ends_with(scope.rsplit('*').next().unwrap_or_default());
+            require(
+                is_inside && path != "/" && !path.contains('*'),
+                attribute,
+                &format!("must give a path in `{scope}`, without `*`"),
+            )?;
+            footprint.affected_paths.push(path.clone().into());
+            DefinitionResult::Ok(path)
+        };
+        // With more identity attributes than that of the path, several resources can share it.
+        let is_part = identity.len() > 1;
+        let file = |path: String| match is_part {
+            true => Effect::edit_path(path, key),
+            false => Effect::write_path(path),
+        };
+        let effects = match self.0 {
+            NeedKind::Program(tool) => tool.effects(),
+            NeedKind::Path { scope, attribute, is_tree } => {
+                let path = affected(text(attribute)?.to_owned(), attribute, scope)?;
+                match is_tree {
+                    true if is_part => {
+                        vec![file(format!("{path}/**")), Effect::need_directory(&path)]
+                    }
+                    true => vec![Effect::fill_directory(&path), Effect::need_directory(&path)],
+                    false => vec![file(path)],
+                }
+            }
+            NeedKind::NamedFile { template, attribute } => {
+                let name = text(attribute)?;
+                require(
+                    template.starts_with('*') || !name.contains('/'),
+                    attribute,
+                    "must have no `/`",
+                )?;
+                vec![file(affected(template.replacen('*', name, 1), attribute, template)?)]
+            }
+            NeedKind::Shared { directory } => {
+                vec![
+                    Effect::edit_path(format!("{directory}/**"), key),
+                    Effect::need_directory(directory),
+                ]
+            }
+            NeedKind::Read { path } => vec![Effect::read_path(path)],
+            NeedKind::Owners | NeedKind::SecretFiles { .. } => Vec::new(),
+            NeedKind::Iptables => IPTABLES
+                .map(|it| Effect { actions: vec!["read".into()], ..Effect::firewall(it) })
+                .into(),
+            NeedKind::Http { action, pattern } => vec![Effect::http(&origin(pattern), &[action])],
+            NeedKind::Secret { form } => vec![Effect::secret(form)],
+            NeedKind::Header { origin } => vec![Effect::secret(&format!("header {origin}"))],
+        };
+        footprint.effects.extend(effects);
+        Ok(())
+    }
+}
+
+/// Returns the origin of a pattern of requests with its port, or `*` if it has several.
+fn origin(pattern: &str) -> String {
+    let url = pattern.split_once(' ').map_or(pattern, |(_, url)| url);
+    let origin = match url.split_once("://") {
+        Some((scheme, rest)) => {
+            let host = rest.split('/').next().unwrap_or_default().to_ascii_lowercase();
+            let has_port = host.contains(':') && !host.ends_with(']');
+            let port = if scheme == "https" { ":443" } else { ":80" };
+            format!("{scheme}://{host}{}", if has_port { "" } else { port })
+        }
+        None => url.rsplit_once(":/").map_or(url, |(socket, _)| socket).to_owned(),
+    };
+    if origin.contains('*') { "*".to_owned() } else { origin }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn origin_has_its_port() {
+        assert_eq!(origin("GET https://Example.org/a/**"), "https://example.org:443");
+        assert_eq!(origin("* http://127.0.0.1:3000/**"), "http://127.0.0.1:3000");
+        assert_eq!(origin("* unix:/run/d.sock:/networks/**"), "unix:/run/d.sock");
+        assert_eq!((origin("GET https://*/**"), origin("*")), ("*".into(), "*".into()));
+    }
+}

@@ -1,0 +1,299 @@
+//! Derives the two halves of a resource type from a [`Simple`] one.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::marker::PhantomData;
+
+use super::order::claim_key;
+use super::{Error, Need, Result, Simple, host, require};
+use crate::bindings::exports::runtime::module::definition::Description;
+use crate::parameters::{ParameterError, Source, SourceChild};
+use crate::values::masked;
+use crate::{
+    Action, Attribute, Capability, Catalog, Change, CheckResult, Claim, Compiled, Context,
+    Definition, DefinitionResult, Diagnostic, Edge, EffectClass, Ensure as _, EnsureVocabulary,
+    Failure, Footprint, InterruptedOperation, LifecycleError, Needed, NodeResult, Outcome, Output,
+    Parameters, Presence, Reading, ResourceId, ResourceType, Semantics, Value, Verification, json,
+};
+
+/// The [`Definition`] and [`ResourceType`] of a [`Simple`] type, for the functions of
+/// [`testing`](crate::testing).
+pub struct SimpleType<T>(PhantomData<T>);
+
+/// Maximum length of the key of a claim, in bytes.
+const MAX_KEY_BYTES: usize = 4096;
+
+/// A desired state: `ensure`, and each attribute that has a value.
+type Values = BTreeMap<String, Value>;
+
+/// Reads a desired state like a declaration.
+impl Source for Values {
+    fn has(&self, name: &str) -> Result<bool, ParameterError> {
+        Ok(self.contains_key(name))
+    }
+
+    fn read(&self, name: &str) -> Result<Option<String>, ParameterError> {
+        Ok(self.get(name).map(Value::to_string))
+    }
+
+    fn children<'a>(&'a self, block: &str) -> Result<Vec<SourceChild<'a>>, ParameterError> {
+        Err(ParameterError::Unknown(block.to_owned()))
+    }
+}
+
+fn with_parameters<R>(desired: &Values, read: impl FnOnce(&Parameters) -> R) -> R {
+    read(&Parameters::new(&ResourceId { type_name: String::new(), name: String::new() }, desired))
+}
+
+impl<T: Simple> Definition for SimpleType<T> {
+    const TYPE: &'static str = T::TYPE;
+    const SCHEMA_VERSION: u32 = 1;
+    const SUMMARY: &'static str = T::SUMMARY;
+    const HOLDS_DATA: bool = T::HOLDS_DATA;
+
+    type Attributes = T;
+    type Desired = Values;
+
+    fn attributes() -> Vec<Attribute> {
+        let ensure = Attribute::ensure::<Presence>().exported().doc("Existence of the object.");
+        T::attributes().into_iter().chain([ensure]).collect()
+    }
+
+    fn outputs() -> Vec<Output> {
+        T::describe_outputs()
+    }
+
+    fn ensure() -> Option<EnsureVocabulary> {
+        Some(Presence::vocabulary())
+    }
+
+    fn capabilities() -> Vec<Capability> {
+        let mut unique = Vec::new();
+        for capability in T::needs().iter().flat_map(Need::capabilities) {
+            if !unique.contains(&capability) {
+                unique.push(capability);
+            }
+        }
+        unique
+    }
+
+    fn amend(description: &mut Description) {
+        T::amend(description);
+    }
+
+    fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
+        let read = |it: Attribute| {
+            Ok((it.name().to_owned(), Self::resolve_export(it.name(), parameters)?))
+        };
+        let identity = T::attributes().into_iter().filter(Attribute::is_identity).map(read);
+        let identity = identity.collect::<DefinitionResult<Vec<_>>>()?;
+        let key = claim_key(&identity.iter().map(|(_, value)| value.clone()).collect::<Vec<_>>());
+        require(
+            key.len() <= MAX_KEY_BYTES,
+            &identity[0].0,
+            "and the rest of the identity are too long",
+        )?;
+        let mut footprint = Footprint::empty();
+        for need in T::needs() {
+            need.add_to(&mut footprint, &identity, &key)?;
+        }
+        let (domain, qualifier) = ("name".to_owned(), String::new());
+        footprint.claims.push(Claim { domain, key: key.into(), qualifier, more: Vec::new() });
+        Ok(footprint)
+    }
+
+    fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Values>> {
+        let mut desired = normalized(&T::read(parameters)?)?;
+        with_parameters(&desired, T::read)?.check_attributes()?;
+        with_parameters(&desired, Self::footprint)?;
+        desired.insert("ensure".to_owned(), Presence::required(parameters)?.as_str().into());
+        Ok(Compiled::new(desired))
+    }
+
+    fn validate(desired: &Values) -> DefinitionResult<Semantics> {
+        if with_parameters(desired, Self::compile)?.desired != *desired {
+            return Err(Diagnostic::new("no declaration has this desired state").into());
+        }
+        let mut semantics = Semantics::new(with_parameters(desired, Self::footprint)?, T::TIMEOUT);
+        let flags: BTreeSet<&str> = T::needs().iter().flat_map(Need::file_flags).copied().collect();
+        semantics.accepts_refresh = T::ACCEPTS_REFRESH;
+        Ok(flags.into_iter().fold(semantics, Semantics::capability))
+    }
+
+    fn resolve_export(attribute: &str, parameters: &Parameters) -> DefinitionResult<Value> {
+        match attribute {
+            "ensure" => Presence::export(parameters),
+            _ => Ok(T::normalize(attribute, T::export(attribute, parameters)?)),
+        }
+    }
+
+    fn relationships(
+        id: &ResourceId,
+        desired: Option<&Values>,
+        catalog: &Catalog,
+    ) -> DefinitionResult<Vec<Edge>> {
+        let mut edges = catalog.edges_of_directory(id);
+        if let Some(desired) = desired {
+            let orders = with_parameters(desired, T::read)?.orders();
+            edges.extend(orders.iter().filter_map(|it| it.edge(id, is_absent(desired), catalog)));
+        }
+        Ok(edges)
+    }
+}
+
+/// Returns the attributes of `resource` that have a value, in their one spelling.
+fn normalized<T: Simple>(resource: &T) -> DefinitionResult<Values> {
+    let values = resource.values()?.into_iter();
+    let values = values.map(|(name, value)| (name.to_owned(), T::normalize(name, value)));
+    Ok(values.filter(|(_, value)| !value.is_null()).collect())
+}
+
+thread_local! {
+    static IS_LIVE: Cell<bool> = const { Cell::new(true) };
+}
+
+/// Returns false if the run manages another root than `/`, which has no kernel and no servers.
+pub fn is_live() -> bool {
+    IS_LIVE.get()
+}
+
+/// The object on the node, compared with its declaration.
+struct Comparison<T> {
+    found: Option<T>,
+    /// Its values, with sensitive ones masked.
+    observed: Value,
+    changes: Vec<Change>,
+}
+
+fn is_absent(desired: &Values) -> bool {
+    desired.get("ensure").is_some_and(|ensure| ensure == Presence::Absent.as_str())
+}
+
+fn declaration<T: Simple>(desired: &Values) -> Result<T> {
+    with_parameters(desired, T::read).map_err(|_| Error::new("the desired state is invalid"))
+}
+
+fn compare<T: Simple>(desired: &Values) -> Result<Comparison<T>> {
+    let invalid = || Error::new("the object has a value that JSON cannot hold");
+    let declared = declaration::<T>(desired)?;
+    let found =
+        if is_absent(desired) { declared.exists()?.then_some(declared) } else { declared.get()? };
+    let values = found.as_ref().map(normalized).transpose().map_err(|_| invalid())?;
+    let change = |name: &str, before: Option<&Value>, after: &Value, reason| {
+        let before = before.filter(|value| !value.is_null()).cloned().map(masked);
+        Change::new(name, before, Some(masked(after.clone())), reason).map_err(|_| invalid())
+    };
+    // Through the canonical form, so that 1.0 equals 1.
+    let differs =
+        |left: &Value, right: &Value| json::canonical(left).ok() != json::canonical(right).ok();
+    let attributes = T::attributes();
+    let declared = attributes.iter().filter(|attribute| !attribute.is_identity());
+    let declared = declared.filter_map(|it| Some((it.name(), desired.get(it.name())?)));
+    let (present, absent) = (Presence::Present.as_str().into(), Presence::Absent.as_str().into());
+    let changes = match (&values, is_absent(desired)) {
+        (None, true) => Vec::new(),
+        (Some(_), true) => vec![change("ensure", Some(&present), &absent, "the object exists")],
+        (None, false) => declared
+            .map(|(name, value)| change(name, None, value, "the object is missing"))
+            .chain([change("ensure", Some(&absent), &present, "the object is missing")])
+            .collect(),
+        (Some(values), false) => declared
+            .filter(|(name, value)| values.get(*name).is_none_or(|found| differs(found, value)))
+            .map(|(name, value)| change(name, values.get(name), value, "the value differs"))
+            .collect(),
+    };
+    let observed = masked(json::value(&values).map_err(|_| invalid())?);
+    Ok(Comparison { found, observed, changes: changes.into_iter().collect::<Result<_>>()? })
+}
+
+/// Returns the outputs of an object, if the type has any.
+fn outputs<T: Simple>(found: Option<&T>) -> Result<Option<Value>> {
+    found.filter(|_| !T::describe_outputs().is_empty()).map(T::outputs).transpose()
+}
+
+fn lifecycle_error(error: Error, effect_class: EffectClass) -> LifecycleError {
+    let failure = |diagnostic| Failure { effect_class, diagnostic, more: Vec::new() };
+    match error {
+        Error::Failed(diagnostic) => LifecycleError::Failed(failure(diagnostic)),
+        Error::Denied(diagnostic) => LifecycleError::Denied(failure(diagnostic)),
+        Error::NotReady(reason) => LifecycleError::Failed(failure(Diagnostic::new(reason))),
+    }
+}
+
+fn before_change(error: Error) -> LifecycleError {
+    lifecycle_error(error, EffectClass::BeforeChange)
+}
+
+/// The SDK does not know how far `set` has got.
+fn during_change(error: Error) -> LifecycleError {
+    lifecycle_error(error, EffectClass::UnknownOutcome)
+}
+
+impl<T: Simple> ResourceType for SimpleType<T> {
+    /// The object that the check has found.
+    type Work = Option<T>;
+    type Applied = ();
+
+    fn check(desired: &Values, context: &Context) -> NodeResult<CheckResult<Option<T>>> {
+        IS_LIVE.set(context.live);
+        let Comparison { found, observed, changes } = match compare::<T>(desired) {
+            Err(Error::NotReady(reason)) => return Ok(CheckResult::CannotPlan(reason)),
+            compared => compared.map_err(before_change)?,
+        };
+        if changes.is_empty() {
+            return Ok(CheckResult::InSync(Reading {
+                observed: Some(observed),
+                outputs: outputs(found.as_ref()).map_err(before_change)?,
+                refreshable: found.is_some(),
+                validation: None,
+            }));
+        }
+        let action = match found {
+            None => Action::Create,
+            Some(_) if is_absent(desired) => Action::Delete,
+            Some(_) => Action::Update,
+        };
+        Ok(CheckResult::NeedsApply(Needed::new(action, changes, found)))
+    }
+
+    fn apply(desired: &Values, found: &Option<T>, _: &Context) -> NodeResult<(Outcome, ())> {
+        let declared = declaration::<T>(desired).map_err(before_change)?;
+        if is_absent(desired) {
+            return declared.delete().map(|()| (Outcome::changed(), ())).map_err(during_change);
+        }
+        let set = || {
+            declared.set(found.as_ref())?;
+            let has_outputs = !T::describe_outputs().is_empty();
+            let outputs =
+                outputs(has_outputs.then(|| declared.get()).transpose()?.flatten().as_ref())?;
+            Ok(Outcome { outputs: outputs.as_ref().map(Value::to_string), ..Outcome::changed() })
+        };
+        Ok((set().map_err(during_change)?, ()))
+    }
+
+    fn verify(desired: &Values, _: &Option<T>, (): &(), _: &Context) -> NodeResult<Verification> {
+        let Comparison { observed, changes, .. } = compare::<T>(desired).map_err(during_change)?;
+        Ok(match changes.is_empty() {
+            true => Verification::Converged(Some(observed)),
+            false => Verification::NotConverged(changes),
+        })
+    }
+
+    fn refresh(desired: &Values, _: &Context) -> NodeResult<Outcome> {
+        declaration::<T>(desired).map_err(before_change)?.refresh().map_err(during_change)?;
+        Ok(Outcome { executed: true, ..Outcome::changed() })
+    }
+
+    fn recover(desired: &Values, operation: &InterruptedOperation, _: &Context) -> NodeResult<()> {
+        let recover = || {
+            let declared = declaration::<T>(desired)?;
+            for path in
+                with_parameters(desired, Self::footprint).iter().flat_map(|it| &it.affected_paths)
+            {
+                host::files::discard_staged(path, &operation.staging_name)?;
+            }
+            declared.recover()
+        };
+        recover().map_err(during_change)
+    }
+}

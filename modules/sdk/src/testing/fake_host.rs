@@ -1,0 +1,263 @@
+//! A host in memory, on which tests run the lifecycle of a [`Simple`] type without root.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use super::Declaration;
+use crate::bindings::runtime::host::types::TextPart;
+use crate::processes::{Finished, Status};
+use crate::simple::host::HostResult;
+use crate::simple::{Simple, SimpleType};
+use crate::{
+    Action, CheckResult, Context, HostError, LifecycleError, OperationReason, ResourceType, Text,
+    Verification,
+};
+
+thread_local! {
+    /// The host of the running lifecycle.
+    static CURRENT: RefCell<FakeHost> = RefCell::default();
+}
+
+/// A program or a request, as a test sees it. A secret appears as `<SLOT>`, and its hash as
+/// `<hash of SLOT>`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FakeCall {
+    /// Program and arguments, or method and URL, joined by spaces.
+    pub line: String,
+    /// Standard input, or the body.
+    pub input: String,
+    /// True for `run` and `change`.
+    pub changes: bool,
+}
+
+/// Returns the exit code or HTTP status of a call, and its output or body.
+type Server = Box<dyn FnMut(&FakeCall) -> (u16, String)>;
+
+/// Files, programs and servers for the calls of [`simple`](crate::simple). Like the real host, it
+/// denies changes during a check. It knows no policy, and no other host functions.
+#[derive(Default)]
+pub struct FakeHost {
+    /// Text of each file, by path. The path of an empty directory ends in `/`.
+    pub files: BTreeMap<String, String>,
+    /// All calls of programs and servers so far.
+    pub calls: Vec<FakeCall>,
+    /// Makes `Secret::has_changed` true and `Secret::matches` false, until the next change is applied.
+    pub has_new_secrets: bool,
+    /// Owner and mode, by path.
+    access: BTreeMap<String, (u32, u32)>,
+    server: Option<Server>,
+    may_change: bool,
+}
+
+impl FakeHost {
+    /// Creates a host on which `server` answers all programs and requests. It returns the exit code
+    /// or status, and the output or body.
+    pub fn with_server(server: impl FnMut(&FakeCall) -> (u16, String) + 'static) -> Self {
+        Self { server: Some(Box::new(server)), ..Self::default() }
+    }
+
+    /// Checks a declaration, applies it if needed, and verifies the result. Returns the action, or
+    /// `None` if nothing had to change.
+    ///
+    /// # Errors
+    /// Returns the message of a failure, also if the object differs after the change.
+    pub fn converge<T: Simple>(
+        &mut self,
+        declaration: &Declaration,
+    ) -> Result<Option<Action>, String> {
+        CURRENT.set(std::mem::take(self));
+        let result = converge::<T>(declaration);
+        *self = CURRENT.take();
+        self.may_change = false;
+        result
+    }
+}
+
+fn converge<T: Simple>(declaration: &Declaration) -> Result<Option<Action>, String> {
+    let desired =
+        super::compile::<SimpleType<T>>(declaration, super::any_digest).map_err(|error| {
+            error.diagnostic().map_or_else(|| format!("{error:?}"), |it| it.message.clone())
+        })?;
+    let context = Context {
+        remaining_ms: 60_000,
+        reason: OperationReason::Converge,
+        staging_name: None,
+        prior: None,
+        changed: Vec::new(),
+        follows_failure: false,
+        live: true,
+        more: Vec::new(),
+    };
+    let message = |error| match error {
+        LifecycleError::Denied(failure) | LifecycleError::Failed(failure) => {
+            failure.diagnostic.message
+        }
+        other => format!("{other:?}"),
+    };
+    let needed = match SimpleType::<T>::check(&desired, &context).map_err(message)? {
+        CheckResult::InSync(_) => return Ok(None),
+        CheckResult::Skipped(reason) | CheckResult::CannotPlan(reason) => return Err(reason),
+        CheckResult::NeedsApply(needed) => needed,
+    };
+    CURRENT.with_borrow_mut(|host| host.may_change = true);
+    SimpleType::<T>::apply(&desired, &needed.work, &context).map_err(message)?;
+    CURRENT.with_borrow_mut(|host| (host.may_change, host.has_new_secrets) = (false, false));
+    match SimpleType::<T>::verify(&desired, &needed.work, &(), &context).map_err(message)? {
+        Verification::Converged(_) => Ok(Some(needed.action)),
+        Verification::NotConverged(changes) => {
+            Err(format!("`{}` still differs after the change", changes[0].attribute))
+        }
+    }
+}
+
+fn with_host<R>(changes: bool, call: impl FnOnce(&mut FakeHost) -> HostResult<R>) -> HostResult<R> {
+    CURRENT.with_borrow_mut(|host| match changes && !host.may_change {
+        true => Err(HostError::Denied("a check must not change anything".to_owned())),
+        false => call(host),
+    })
+}
+
+fn answer(line: String, input: Option<&Text>, changes: bool) -> HostResult<(u16, Vec<u8>)> {
+    with_host(changes, |host| {
+        let call = FakeCall { line, input: input.map(shown).unwrap_or_default(), changes };
+        let (code, output) = host.server.as_mut().ok_or(HostError::NotFound)?(&call);
+        host.calls.push(call);
+        Ok((code, output.into_bytes()))
+    })
+}
+
+fn shown(text: &Text) -> String {
+    let shown = |part: &TextPart| match part {
+        TextPart::Plain(text) => text.clone(),
+        TextPart::Secret(part) => format!("<{}>", part.slot),
+    };
+    text.parts.iter().map(shown).collect()
+}
+
+pub(crate) mod processes {
+    use super::{Finished, HostResult, Status, answer, shown};
+    use crate::processes::Command;
+
+    pub(crate) fn query(command: &Command) -> HostResult<Finished> {
+        start(command, false)
+    }
+
+    pub(crate) fn run(command: &Command) -> HostResult<Finished> {
+        start(command, true)
+    }
+
+    fn start(command: &Command, changes: bool) -> HostResult<Finished> {
+        let line = command
+            .arguments
+            .iter()
+            .fold(command.program.clone(), |line, it| line + " " + &shown(it));
+        let (code, stdout) = answer(line, command.stdin.as_ref(), changes)?;
+        Ok(Finished {
+            status: Status::Exited(code.try_into().unwrap_or(u8::MAX)),
+            stdout,
+            stderr: Vec::new(),
+            cut: false,
+            withheld: false,
+            left_processes: false,
+            blocked: Vec::new(),
+            more: Vec::new(),
+        })
+    }
+}
+
+pub(crate) mod http {
+    use super::{HostResult, answer};
+    use crate::http::{Request, Response};
+
+    pub(crate) fn read(request: &Request) -> HostResult<Response> {
+        send(request, false)
+    }
+
+    pub(crate) fn change(request: &Request) -> HostResult<Response> {
+        send(request, true)
+    }
+
+    fn send(request: &Request, changes: bool) -> HostResult<Response> {
+        let line = format!("{} {}", request.method, request.url);
+        let (status, body) = answer(line, request.body.as_ref(), changes)?;
+        Ok(Response { status, headers: Vec::new(), body, withheld: false, more: Vec::new() })
+    }
+}
+
+pub(crate) mod secrets {
+    use super::{HostResult, with_host};
+
+    pub(crate) fn hash(slot: &str, _scheme: &str) -> HostResult<String> {
+        Ok(format!("hash of {slot}"))
+    }
+
+    pub(crate) fn matches(slot: &str, stored: &[u8]) -> HostResult<bool> {
+        Ok(stored == format!("<hash of {slot}>").as_bytes() && !changed(slot)?)
+    }
+
+    pub(crate) fn changed(_slot: &str) -> HostResult<bool> {
+        with_host(false, |host| Ok(host.has_new_secrets))
+    }
+}
+
+pub(crate) mod files {
+    use super::{HostResult, with_host};
+
+    pub(crate) fn read(path: &str) -> HostResult<Option<Vec<u8>>> {
+        with_host(false, |host| Ok(host.files.get(path).map(|text| text.clone().into_bytes())))
+    }
+
+    pub(crate) fn write(
+        path: &str,
+        text: &crate::Text,
+        owner: Option<u32>,
+        mode: Option<u32>,
+    ) -> HostResult<()> {
+        with_host(true, |host| Ok(host.files.insert(path.to_owned(), super::shown(text))))?;
+        owner.zip(mode).map_or(Ok(()), |(owner, mode)| set_access(path, owner, mode))
+    }
+
+    pub(crate) fn access(path: &str) -> HostResult<Option<(u32, u32)>> {
+        let exists = read(path)?.is_some() || list(path)?.is_some();
+        with_host(false, |host| Ok(exists.then(|| *host.access.get(path).unwrap_or(&(0, 0o644)))))
+    }
+
+    pub(crate) fn set_access(path: &str, owner: u32, mode: u32) -> HostResult<()> {
+        with_host(true, |host| Ok(host.access.insert(path.to_owned(), (owner, mode)))).map(drop)
+    }
+
+    pub(crate) fn list(path: &str) -> HostResult<Option<Vec<String>>> {
+        let name = |file: &String| {
+            Some(file.strip_prefix(path)?.strip_prefix('/')?.split('/').next()?.to_owned())
+        };
+        let mut names: Vec<String> =
+            with_host(false, |host| Ok(host.files.keys().filter_map(name).collect()))?;
+        names.dedup();
+        Ok((!names.is_empty()).then(|| names.into_iter().filter(|name| !name.is_empty()).collect()))
+    }
+
+    pub(crate) fn make_directory(path: &str, owner: u32) -> HostResult<()> {
+        write(&format!("{path}/"), &"".into(), None, None)?;
+        set_access(path, owner, 0o755)
+    }
+
+    pub(crate) fn remove_tree(path: &str) -> HostResult<()> {
+        with_host(true, |host| {
+            host.files.retain(|file, _| !file.starts_with(&format!("{path}/")));
+            Ok(())
+        })
+    }
+
+    /// All users exist, and have the same id.
+    pub(crate) fn find_user(_name: &str) -> HostResult<Option<u32>> {
+        Ok(Some(1000))
+    }
+
+    pub(crate) fn remove(path: &str) -> HostResult<()> {
+        with_host(true, |host| Ok(host.files.remove(path))).map(drop)
+    }
+
+    pub(crate) fn discard_staged(_path: &[u8], _staging_name: &str) -> HostResult<bool> {
+        Ok(false)
+    }
+}

@@ -1,0 +1,116 @@
+//! Says in one word how far a module can get on the node.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use host_access::objects::http::UNIX_ORIGIN;
+use host_access::text::escape;
+use host_access::{ArgumentsPattern, CONNECT, Domain, Grant, TCP, is_read_only};
+use runtime_model::description::Capability;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+
+use super::{ModuleIdentity, parse, requested_row};
+
+/// The most that a module can do with its rights, whatever its code says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reach {
+    /// Users whose whole power it has. Empty if it has only host functions and confined programs.
+    users: BTreeSet<String>,
+    /// True if a program of root runs, which confinement does not keep from reading.
+    reads_as_root: bool,
+    reads_secret_files: bool,
+    changes_server: bool,
+    /// True if a server decides whether a check changes it.
+    can_change_server_in_plan: bool,
+}
+
+impl Reach {
+    /// Returns the reach of a module that is not built in, and gets all that it requests.
+    ///
+    /// # Errors
+    /// Returns the reason why no policy can grant these requests.
+    pub fn of_requests(capabilities: &[Capability]) -> Result<Self, String> {
+        let name: TypeName = "module".parse().expect("a valid name");
+        let digest = ComponentDigest::of(b"");
+        let policy = parse(&requested_row(&name, digest, capabilities), Default::default())
+            .map_err(|problems| problems[0].message.clone())?;
+        let module =
+            ModuleIdentity { name: &name, digest, builtin: None, required: &BTreeSet::new() };
+        Ok(Self::of(&policy.grant(&module).map_err(|refusal| refusal.reason)?.0))
+    }
+
+    pub(super) fn of(grant: &Grant) -> Self {
+        let (files, objects) = (&grant.files, &grant.objects);
+        let commands = |verb: &str| objects.commands.get(verb).into_iter().flatten();
+        let is_local = |server: &ArgumentsPattern| !server.program().as_str().starts_with(TCP);
+        // A local server knows the user of a program, and does what that user may do.
+        let has_socket = commands(CONNECT).any(is_local);
+        let runs = commands("run").filter(|command| has_socket || command.inputs().unconfined);
+        let mut users = BTreeSet::new();
+        for command in runs.chain(commands("query").filter(|_| has_socket)) {
+            let patterns = &command.inputs().users;
+            users.extend(patterns.iter().map(ToString::to_string));
+            // A group such as `docker` or `disk` is as good as root.
+            let has_group = !command.inputs().groups.is_empty();
+            users.extend((patterns.is_empty() || has_group).then(|| "root".to_owned()));
+        }
+        let changes_system = objects.rows.iter().any(|row| {
+            !matches!(row.domain, Domain::Process | Domain::Http)
+                && !row.verbs.iter().all(|verb| is_read_only(verb))
+        });
+        // The host connects to a local socket as root.
+        let has_http_socket = objects.requests.values().flatten().any(|request| {
+            let origin = request.origin().as_str();
+            origin.starts_with(UNIX_ORIGIN) || origin == "*"
+        });
+        if ((files.code || files.setuid) && !files.write.is_empty())
+            || changes_system
+            || has_http_socket
+            || objects.unconfined_queries
+            || users.iter().any(|user| user == "root" || user == "0" || user.contains('*'))
+        {
+            users = BTreeSet::from(["root".to_owned()]);
+        }
+        let reads = objects.requests.get("read");
+        let has_unsafe_read = reads.is_some_and(|reads| !reads.iter().all(|it| it.is_safe()));
+        Self {
+            users,
+            reads_as_root: commands("run")
+                .chain(commands("query"))
+                .map(|command| &command.inputs().users)
+                .any(|users| {
+                    users.is_empty() || users.iter().any(|it| it.matches("root") || it.matches("0"))
+                }),
+            reads_secret_files: !files.secrets.is_empty(),
+            changes_server: objects.requests.get("change").is_some_and(|it| !it.is_empty()),
+            can_change_server_in_plan: commands(CONNECT).next().is_some() || has_unsafe_read,
+        }
+    }
+}
+
+/// Returns true if a module with this grant can send a server whatever it wants during a plan.
+pub fn can_change_server_in_plan(grant: &Grant) -> bool {
+    Reach::of(grant).can_change_server_in_plan
+}
+
+impl fmt::Display for Reach {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let users: Vec<String> = self.users.iter().map(|user| escape(user)).collect();
+        match users.join(", ").as_str() {
+            "" if self.reads_as_root => f.write_str("contained; reads as root")?,
+            "" => f.write_str("contained")?,
+            "root" => f.write_str("root")?,
+            users => write!(f, "acts as {users}")?,
+        }
+        if self.can_change_server_in_plan {
+            f.write_str("; can change a server in a plan")?;
+        } else if self.changes_server {
+            f.write_str("; changes a server")?;
+        }
+        if self.reads_secret_files {
+            f.write_str("; reads files with secrets")?;
+        }
+        Ok(())
+    }
+}

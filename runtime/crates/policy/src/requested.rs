@@ -1,0 +1,187 @@
+//! Writes the policy rows that grant what a module requests in its description.
+
+use std::collections::BTreeSet;
+
+use host_access::{CONNECT, HostInterface};
+use runtime_language::edit::quoted;
+use runtime_model::description::{Capability, ProgramRequest};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+
+use super::decide::changes_code;
+use super::row::{aligned_block, quoted_list};
+
+/// Returns the row that grants all `capabilities` to a module that is not built in.
+pub fn requested_row(
+    name: &TypeName,
+    digest: ComponentDigest,
+    capabilities: &[Capability],
+) -> String {
+    format!("module \"{name}\" {{\n  digest = \"{digest}\"\n{}}}\n", blocks(capabilities))
+}
+
+/// Returns the model of a `secret` row with the forms that a module requests, if there are any.
+pub fn requested_secret_row(name: &TypeName, capabilities: &[Capability]) -> Option<String> {
+    let forms = capabilities.iter().filter(|capability| capability.interface == "secrets");
+    let forms = quoted_list(forms.map(|capability| capability.action.as_str()));
+    (!forms.is_empty()).then(|| {
+        format!("secret \"NAME\" {{\n  owners  = [\"MANIFEST\"]\n  modules = [\"{name}\"]\n  as      = [{forms}]\n}}\n")
+    })
+}
+
+/// Returns the blocks of a `module` row that grant `capabilities`, in their order.
+pub(super) fn blocks<'c>(capabilities: impl IntoIterator<Item = &'c Capability>) -> String {
+    let mut groups: Vec<Vec<&Capability>> = Vec::new();
+    for capability in capabilities {
+        let is_alike = |other: &Capability| {
+            (&other.interface, &other.action, &other.program)
+                == (&capability.interface, &capability.action, &capability.program)
+        };
+        match groups.iter_mut().find(|group| is_alike(group[0])) {
+            Some(group) => group.push(capability),
+            None => groups.push(vec![capability]),
+        }
+    }
+    let mut blocks: Vec<String> = groups.iter().filter_map(|group| block(group)).collect();
+    blocks.dedup();
+    let (text, mut flags) = (blocks.concat(), BTreeSet::new());
+    let is_new = |line: &&str| !line.ends_with("= true }\n") || flags.insert(line.to_string());
+    text.split_inclusive('\n').filter(is_new).collect()
+}
+
+/// Returns the block for capabilities that differ only in their scope. `None` if they need none, or
+/// are unknown.
+fn block(group: &[&Capability]) -> Option<String> {
+    let (interface, action) = (group[0].interface.as_str(), group[0].action.as_str());
+    let scopes: Vec<&str> = group.iter().map(|capability| capability.scope.as_str()).collect();
+    let names = format!("[{}]", quoted_list(scopes.iter().copied()));
+    let one_line = format!("  {interface} {{ {action} = {names} }}\n");
+    let with_verb = |lists: &[&'static str]| {
+        let lists = lists.iter().map(|list| (*list, names.clone()));
+        let settings: Vec<_> = lists.chain([("verbs", format!("[{}]", quoted(action)))]).collect();
+        aligned_block(interface, &settings)
+    };
+    let needs_code = |scope: &&str| changes_code(scope.parse().ok().as_slice(), scope.as_bytes());
+    Some(match (interface, action) {
+        ("files", "write") if scopes.iter().any(needs_code) => {
+            one_line + "  files { code = true }\n"
+        }
+        ("files", "chown") => "  files { chown = true }\n".to_owned(),
+        ("files", "read" | "write" | "secrets")
+        | ("facts" | "accounts", "read")
+        | ("http", "read" | "change")
+        | ("processes", CONNECT) => one_line,
+        ("processes", "query" | "run") => program_block(action, &scopes, group[0].program.as_ref()),
+        _ => match HostInterface::parse(interface).filter(|known| known.verb(action).is_some())? {
+            known if known.is_public() && action == "read" => return None,
+            known if known.maintenance().contains(&action) => with_verb(&[]),
+            HostInterface::Packages => with_verb(&["names"]),
+            HostInterface::Systemd => with_verb(&["units"]),
+            HostInterface::Accounts => with_verb(&["users", "groups"]),
+            _ => with_verb(&["parameters", "tables"]),
+        },
+    })
+}
+
+fn program_block(verb: &str, programs: &[&str], request: Option<&ProgramRequest>) -> String {
+    let arguments = vec!["**".to_owned()];
+    let any = ProgramRequest { arguments, unconfined: true, ..ProgramRequest::default() };
+    let request = request.unwrap_or(&any);
+    let list = |texts: &[String]| format!("[{}]", quoted_list(texts.iter().map(String::as_str)));
+    let line = |program: &&str| list(&[&[(*program).to_owned()], &request.arguments[..]].concat());
+    let lines = programs.iter().map(line).collect::<Vec<_>>().join(", ");
+    let lists = [
+        ("environment", &request.environment),
+        ("directories", &request.directories),
+        ("users", &request.users),
+        ("writes", &request.writes),
+    ];
+    let flags = [("stdin", request.stdin), ("unconfined", request.unconfined && verb == "run")];
+    let mut settings = vec![(verb, format!("[{lines}]"))];
+    settings
+        .extend(lists.iter().filter(|(_, it)| !it.is_empty()).map(|(name, it)| (*name, list(it))));
+    settings.extend(flags.iter().filter(|(_, it)| *it).map(|(name, _)| (*name, "true".to_owned())));
+    // Nothing keeps a program from making links, or root from giving files away.
+    let can_be_root = request.users.iter().all(|user| user == "root" || user.contains('*'));
+    let file_flags = [("links", true), ("chown", can_be_root)];
+    let file_flags =
+        file_flags.iter().filter(|(_, is_needed)| *is_needed && !request.writes.is_empty());
+    file_flags.fold(aligned_block("processes", &settings), |blocks, (flag, _)| {
+        format!("{blocks}  files {{ {flag} = true }}\n")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Reach;
+
+    fn capability(text: &str) -> Capability {
+        let [interface, action, scope] = text.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+            panic!("{text}")
+        };
+        let [interface, action, scope, reason] = [interface, action, scope, "why"].map(Into::into);
+        Capability { interface, action, scope, reason, program: None }
+    }
+
+    fn program(verb: &str, request: ProgramRequest) -> Capability {
+        Capability { program: Some(request), ..capability(&format!("processes {verb} /usr/bin/x")) }
+    }
+
+    fn reach(capabilities: &[Capability]) -> String {
+        Reach::of_requests(capabilities).map_or_else(|problem| problem, |reach| reach.to_string())
+    }
+
+    #[test]
+    fn every_request_has_a_valid_row() {
+        for interface in HostInterface::ALL {
+            for verb in interface.verbs().iter().chain(interface.maintenance()) {
+                let request = capability(&format!("{} {verb} *", interface.as_str()));
+                assert_eq!(Reach::of_requests(&[request]).err(), None, "{interface:?} {verb}");
+            }
+        }
+    }
+
+    #[test]
+    fn reach_follows_from_requests() {
+        let as_app = || ProgramRequest { users: vec!["app".into()], ..ProgramRequest::default() };
+        let unconfined = ProgramRequest { unconfined: true, ..as_app() };
+        let warning = "; can change a server in a plan";
+        assert_eq!(
+            reach(&[program("run", as_app()), capability("files write /srv/a")]),
+            "contained"
+        );
+        assert_eq!(reach(&[capability("http read GET http://a/**")]), "contained");
+        assert_eq!(
+            reach(&[capability("http read POST http://a/q")]),
+            format!("contained{warning}")
+        );
+        let as_both = ProgramRequest { users: vec!["root".into(), "app".into()], ..as_app() };
+        assert_eq!(reach(&[program("run", as_both)]), "contained; reads as root");
+        assert_eq!(reach(&[program("run", unconfined)]), "acts as app");
+        assert_eq!(
+            reach(&[program("query", as_app()), capability("processes connect /run/db")]),
+            format!("acts as app{warning}")
+        );
+        assert_eq!(
+            reach(&[program("query", as_app()), capability("processes connect tcp:db:5432")]),
+            format!("contained{warning}")
+        );
+        assert_eq!(reach(&[capability("processes query /usr/bin/x")]), "contained; reads as root");
+        assert_eq!(
+            reach(&[capability("http change * unix:/run/docker.sock:/networks/**")]),
+            "root; changes a server"
+        );
+        for request in [
+            "processes run /usr/bin/x",
+            "files write /etc/cron.d/*",
+            "files write /etc/nginx/*.htpasswd",
+            "packages install x",
+            "kernel write kernel.core_pattern",
+            "systemd start x.service",
+            "accounts modify x",
+        ] {
+            assert_eq!(reach(&[capability(request)]), "root", "{request}");
+        }
+    }
+}

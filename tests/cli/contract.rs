@@ -1,0 +1,79 @@
+//! Modules that were built for other versions of the contract, or export only what is required.
+
+use runtime_model::digest::ComponentDigest;
+use testkit::guests::{self, renamed};
+use testkit::{CommandOutput, TestNode};
+
+use crate::cli::node;
+
+/// Applies one resource of this variant of the guest `errand`, under the row of `module inspect`.
+fn apply(node: &TestNode, component: &[u8]) -> CommandOutput {
+    node.write("root/srv/a/.keep", "");
+    node.write("errand.wasm", component);
+    let inspected = node.run(&["module", "inspect", "errand.wasm"]);
+    if inspected.stdout.is_empty() {
+        return inspected;
+    }
+    let digest = ComponentDigest::of(component).to_string();
+    node.write(
+        "policy.hcl",
+        guests::policy_row(&inspected.stdout).replace("sha256:[digest]", &digest),
+    );
+    let module = "module \"errand\" { source = \"./errand.wasm\" }";
+    node.write(
+        "site.hcl",
+        format!("{module}\nresource \"errand\" \"a\" {{ path = \"/srv/a\" }}\n"),
+    );
+    node.run(&["apply", "site.hcl", "--policy=policy.hcl"])
+}
+
+#[test]
+fn type_with_seven_exports_converges() {
+    let optional = [
+        "content",
+        "orders",
+        "exports",
+        "test-view",
+        "records",
+        "refresh",
+        "actions",
+        "safety",
+        "recovery",
+    ];
+    let component = optional.iter().fold(guests::ERRAND.to_vec(), |component, name| {
+        renamed(&component, &format!("runtime:module/{name}@"), &format!("example:module/{name}@"))
+    });
+    let node = node();
+    assert!(apply(&node, &component).success().stdout.contains("1 created"));
+    assert!(apply(&node, &component).success().stdout.contains("no changes"));
+}
+
+#[test]
+fn module_of_later_version_runs_unless_it_uses_something_new() {
+    let (node, later) = (node(), renamed(guests::ERRAND, "@1.0.0", "@1.9.0"));
+    assert!(apply(&node, &later).success().stdout.contains("1 created"));
+    let refused = apply(&node, &renamed(&later, "matches", "unknown")).exits_with(65);
+    let sentence =
+        "needs `secrets.unknown` of contract 1.9; this program serves 1.0; update the program";
+    assert!(refused.stderr.contains(sentence), "{refused}");
+}
+
+#[test]
+fn module_of_other_major_version_is_refused() {
+    let refused = apply(&node(), &renamed(guests::ERRAND, "@1.0.0", "@2.0.0")).exits_with(65);
+    assert!(refused.stderr.contains("contract 2.0"), "{refused}");
+}
+
+#[test]
+fn data_stays_after_undo_and_removal() {
+    let node = node();
+    let _ = apply(&node, guests::ERRAND).success();
+    let undone = node.run(&["undo", "--policy=policy.hcl"]);
+    assert!(undone.to_string().contains("holds data"), "{undone}");
+    let manifest = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
+    node.write("site.hcl", manifest.to_owned() + &node.read("site.hcl"));
+    let _ = node.run(&["apply", "site.hcl", "--policy=policy.hcl"]).success();
+    node.write("site.hcl", manifest);
+    let _ = node.run(&["apply", "site.hcl", "--policy=policy.hcl", "--allow-removals"]).success();
+    assert!(node.path("root/srv/a/result").exists());
+}

@@ -1,0 +1,442 @@
+//! Modules of strangers that talk to servers: PostgreSQL, git and HTTP. Each runs under the row that
+//! `module inspect` prints. The judges are the servers and their logs.
+
+use testkit::guests;
+use testkit::machine::MachineOutput;
+
+use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
+
+const PASSWORD: &str = "correct-horse-battery";
+
+/// Logs each request with its credential and body. `/api/moved` redirects, and `/api/echo` repeats
+/// the credential.
+const HTTP_SERVER: &str = r#"
+import http.server
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
+        credential = self.headers.get("Authorization", "-")
+        print(self.command, self.path, credential, body, file=open("/root/requests", "a"))
+        self.send_response(302 if self.path == "/api/moved" else 200)
+        self.send_header("Location", "/admin")
+        self.end_headers()
+        self.wfile.write((credential if self.path == "/api/echo" else "hello").encode())
+    do_POST = do_GET
+http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever()
+"#;
+
+/// A machine with one foreign module, and the secret `password`.
+struct ClientFixture {
+    node: ServiceTestMachine,
+    module: &'static str,
+}
+
+impl ClientFixture {
+    /// Policy allows the secret in these `forms`.
+    fn new(node: ServiceTestMachine, module: &'static str, component: &[u8], forms: &str) -> Self {
+        let path = format!("/root/site/{module}.wasm");
+        node.machine.write(&path, component);
+        let row = guests::policy_row(&node.run(&["module", "inspect", &path]).success().stdout);
+        let secret = format!("owners = [\"site\"]\nmodules = [\"{module}\"]\nas = [{forms}]");
+        node.machine.write(
+            "/etc/runtime/policy.hcl",
+            format!("builtins {{ allow = [\"*\"] }}\n{row}secret \"password\" {{\n{secret}\n}}\n"),
+        );
+        let fixture = Self { node, module };
+        fixture.set_password(PASSWORD);
+        fixture
+    }
+
+    fn errand(packages: &str) -> Self {
+        let node = ServiceTestMachine::systemd().with_packages(packages);
+        Self::new(
+            node,
+            "errand",
+            guests::ERRAND,
+            r#""scram-sha-256", "header http://127.0.0.1:8080""#,
+        )
+    }
+
+    fn with_http_server() -> Self {
+        let site = Self::errand("python3");
+        site.node.machine.write("/root/server.py", HTTP_SERVER);
+        site.start("python3 /root/server.py", 8080);
+        site.node.machine.write("/root/requests", "");
+        site
+    }
+
+    /// Starts a server, and waits until it listens.
+    fn start(&self, command: &str, port: u16) {
+        let listens = format!("grep -qi ':{port:04x} 00000000:0000 0A' /proc/net/tcp");
+        self.node
+            .machine
+            .shell(&format!("systemd-run -q {command}; until {listens}; do sleep 0.1; done"));
+    }
+
+    fn set_password(&self, password: &str) {
+        let file = "/etc/runtime/secrets/password";
+        self.node
+            .machine
+            .shell(&format!("umask 77; mkdir -p $(dirname {file}); echo {password} > {file}"));
+    }
+
+    fn run(&self, command: &str, resources: &str) -> MachineOutput {
+        let module = format!("module \"{0}\" {{ source = \"./{0}.wasm\" }}\n", self.module);
+        self.node.compile(&(module + resources));
+        let output = self.node.site(command);
+        assert!(!output.to_string().contains(PASSWORD), "{output}");
+        output
+    }
+
+    /// Runs one step of `errand` in an empty directory.
+    fn step(&self, command: &str, step: &str, arguments: &[&str], more: &str) -> MachineOutput {
+        self.node.machine.shell("rm -rf /srv/a; mkdir /srv/a");
+        let declaration = format!(
+            "resource \"errand\" \"a\" {{\npath = \"/srv/a\"\nstep = \"{step}\"\narguments = {arguments:?}\n{more}\n}}\n"
+        );
+        self.run(command, &declaration)
+    }
+
+    fn result(&self) -> String {
+        self.node.machine.read("/srv/a/result")
+    }
+}
+
+const WITH_SECRET: &str = r#"secret = secret("password")"#;
+
+#[test]
+fn role_of_new_postgresql_server_logs_in_with_each_password() {
+    let node = ServiceTestMachine::systemd().with_packages("postgresql");
+    node.machine
+        .shell("echo \"log_statement = 'all'\" | tee -a /etc/postgresql/*/main/postgresql.conf");
+    node.machine.shell("systemctl stop postgresql 'postgresql@*'");
+    let site =
+        ClientFixture::new(node, "postgres_role", guests::EXAMPLE_ROLE, r#""scram-sha-256""#);
+    let manifest = |more: &str| {
+        resource("service", "db", r#"name = "postgresql@15-main"; ensure = "running""#)
+            + &resource(
+                "postgres_role",
+                "app",
+                &format!(
+                    r#"name = "app"; password = secret("password"); {more}; meta {{ require = [service.db] }}"#
+                ),
+            )
+    };
+    let logs_in = |password: &str| {
+        let login = format!("PGPASSWORD={password} psql -h 127.0.0.1 -U app postgres -c ''");
+        site.node.machine.run(&["sh", "-c", &login]).code == Some(0)
+    };
+    assert_contains(&site.run("plan", &manifest("")).exits_with(2), "known after `service.db`");
+    let _ = site.run("apply", &manifest("")).exits_with(2);
+    assert_contains(&site.run("plan", &manifest("")).success(), "can change its server in a plan");
+    let _ = site.run("apply", &manifest("")).success();
+    assert!(logs_in(PASSWORD));
+
+    site.set_password("another-one");
+    let _ = site.run("apply", &manifest("")).exits_with(2);
+    assert!(logs_in("another-one") && !logs_in(PASSWORD));
+    let log = site.node.machine.shell("cat /var/log/postgresql/*.log");
+    assert!(log.contains("ALTER ROLE") && !log.contains(PASSWORD) && !log.contains("another-one"));
+
+    let _ = site.run("apply", &manifest("")).success();
+    site.node
+        .machine
+        .shell("cd /; su postgres -c \"psql -c \\\"ALTER ROLE app PASSWORD 'drift'\\\"\"");
+    let _ = site.run("apply", &manifest("")).exits_with(2);
+    assert!(logs_in("another-one"));
+
+    let _ = site.run("apply", &manifest(r#"ensure = "absent""#)).exits_with(2);
+    assert!(!logs_in("another-one"));
+    let explained = site.node.run(&["policy", "check", "/etc/runtime/policy.hcl"]).success();
+    assert_contains(&explained, "acts as postgres; can change a server in a plan");
+}
+
+#[test]
+fn requests_stay_within_their_grant() {
+    let site = ClientFixture::with_http_server();
+    let url = |path: &str| format!("http://127.0.0.1:8080{path}");
+    let _ = site.step("apply", "http-read", &[&url("/api/a")], WITH_SECRET).exits_with(2);
+    assert_eq!(site.result(), "200 hello");
+    let _ = site.step("apply", "http-change", &[&url("/api/b")], "").exits_with(2);
+    let _ = site.step("apply", "http-read", &[&url("/api/moved")], "").exits_with(2);
+    assert_eq!(site.result(), "302 hello");
+
+    site.node.machine.shell("echo 127.0.0.1 api.example.org >> /etc/hosts");
+    for (step, url, reason) in [
+        ("http-change", url("/api/c"), "check"),
+        ("get-with-body", url("/api/c"), "no body"),
+        ("http-read", url("/admin"), "/admin"),
+        ("http-read", url("/api/../admin"), "normal"),
+        ("http-read", url("/api/%2e%2e/admin"), "normal"),
+        ("http-read", "http://api.example.org:8080/api/d".to_owned(), "loopback"),
+    ] {
+        let planned = site.step("plan", step, &[&url], "in_check = true");
+        assert!(matches!(planned.code, Some(1 | 4)), "{planned}");
+        assert_contains(&planned, reason);
+    }
+    assert_eq!(
+        site.node.machine.read("/root/requests"),
+        format!("GET /api/a {PASSWORD} \nPOST /api/b - new\nGET /api/moved - \n")
+    );
+}
+
+#[test]
+fn module_with_hash_and_header_does_not_learn_password() {
+    let site = ClientFixture::with_http_server();
+    let guesses = ["a", "b", "c", "d", PASSWORD];
+    for (step, arguments, reason) in [
+        ("secret-in-stdin", &["grep -q ^c"][..], "plain"),
+        ("secret-in-variable", &["case $VALUE in c*) exit 7; esac"], "plain"),
+        ("secret-in-body", &["http://127.0.0.1:8080/api/store"], "plain"),
+        ("secret-in-file", &[], "plain"),
+        ("http-read", &["http://127.0.0.1:8080/api/echo"], "has answered with a secret"),
+        ("guess", &guesses.map(|guess| &guess[..1]), "4"),
+    ] {
+        let applied = site.step("apply", step, arguments, WITH_SECRET);
+        assert!(matches!(applied.code, Some(1 | 4)), "{applied}");
+        assert_contains(&applied, reason);
+        assert_eq!(site.node.machine.shell("ls -A /srv/a"), "", "{step}");
+    }
+    assert!(!site.node.machine.read("/root/requests").contains("POST"));
+}
+
+#[test]
+fn confined_git_reaches_only_its_directory_and_port() {
+    let site = ClientFixture::errand("git");
+    let machine = &site.node.machine;
+    machine.shell(
+        "git init -q /opt/app; cd /opt/app; echo one > file; git add file
+         git -c user.name=a -c user.email=a@b commit -qm one",
+    );
+    for port in [9418, 9419] {
+        site.start(
+            &format!("git daemon --listen=127.0.0.1 --port={port} --export-all --base-path=/opt"),
+            port,
+        );
+    }
+    let clone = |url: &str| site.step("apply", "git", &["clone", url, "/srv/a"], "");
+    let _ = clone("git://127.0.0.1/app").exits_with(2);
+    assert_eq!(machine.read("/srv/a/file"), "one\n");
+    let _ = clone("git://127.0.0.1:9419/app").exits_with(1);
+
+    let escape = "alias.x=!touch /srv/a/inside /srv/outside /etc/outside /tmp/outside; cp /bin/sh /srv/a; chmod u+s /srv/a/sh; true";
+    let _ = site.step("apply", "git", &["-c", escape, "x"], "").exits_with(2);
+    assert_eq!(
+        machine.shell("find /srv /etc /tmp -name '*side' -o -name sh -perm /4000"),
+        "/srv/a/inside\n"
+    );
+
+    // A guard reaches a port only if it names it.
+    let guarded = |sockets: &str| {
+        let guard = r#"unless = ["/usr/bin/git", "ls-remote", "git://127.0.0.1/app"]"#;
+        site.run(
+            "plan",
+            &resource("exec", "a", &format!(r#"command = ["/bin/true"]; {guard}; {sockets}"#)),
+        )
+    };
+    let _ = guarded(r#"sockets = ["tcp:127.0.0.1:9418"]"#).success();
+    assert_contains(
+        &guarded(r#"sockets = ["tcp:127.0.0.1:9419"]"#).exits_with(3),
+        "127.0.0.1:9418",
+    );
+}
+
+#[test]
+fn confined_program_gets_no_directory_that_leads_further() {
+    let site = ClientFixture::errand("git");
+    let secret = resource("file", "a", r#"path = "/srv/secret"; content = sensitive("hunter2")"#);
+    let _ = site.run("apply", &secret).exits_with(2);
+    let step =
+        resource("errand", "a", r#"path = "/srv/a"; step = "git"; arguments = ["init", "/srv/a"]"#);
+    for (plant, reason) in [
+        ("ln /etc/passwd d/x", "hard link"),
+        ("install -m4755 /bin/true d/x", "set-ID"),
+        ("mkfifo d/x", "pipe"),
+        ("mv /srv/secret d/x", "holds a secret"),
+    ] {
+        site.node.machine.shell(&format!("rm -rf /srv/a; mkdir -p /srv/a/d; cd /srv/a; {plant}"));
+        assert_contains(&site.run("apply", &step).exits_with(1), reason);
+        assert!(!site.node.machine.has("/srv/a/.git"));
+    }
+    site.node.machine.shell("cd /srv/a; rm d/x; touch x; ln x d/x");
+    let _ = site.run("apply", &step).exits_with(2);
+}
+
+/// Stores the keys of Consul's API in files, for one token.
+const KEY_SERVER: &str = r#"
+import base64, http.server, json, pathlib
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        file = pathlib.Path("/srv") / self.path.rsplit("/", 1)[1]
+        status = 200 if self.headers["X-Consul-Token"] == open("/etc/runtime/secrets/password").read().strip() else 403
+        if status == 200 and self.command == "PUT": file.write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
+        if status == 200 and self.command == "DELETE": file.unlink()
+        if status == 200 and self.command == "GET" and not file.exists(): status = 404
+        if pathlib.Path("/srv/broken").exists(): status = 500
+        self.send_response(status)
+        self.end_headers()
+        if file.exists(): self.wfile.write(json.dumps([{"Value": base64.b64encode(file.read_bytes()).decode()}]).encode())
+    do_PUT = do_DELETE = do_GET
+http.server.HTTPServer(("127.0.0.1", 8500), Handler).serve_forever()
+"#;
+
+#[test]
+fn declared_type_talks_to_a_server_with_its_token() {
+    let node = ServiceTestMachine::systemd().with_packages("python3");
+    let text = include_bytes!("../../docs/examples/modules/consul_key.type.hcl");
+    let site = ClientFixture::new(node, "consul_key", text, r#""header http://127.0.0.1:8500""#);
+    site.node.machine.write("/root/server.py", KEY_SERVER);
+    site.start("python3 /root/server.py", 8500);
+    let apply = |more: &str| {
+        site.run(
+            "apply",
+            &resource(
+                "consul_key",
+                "a",
+                &format!(r#"key = "app/colour"; token = secret("password"); {more}"#),
+            ),
+        )
+    };
+    for (value, code) in [("red", 2), ("red", 0), ("blue", 2)] {
+        let _ = apply(&format!("value = \"{value}\"")).exits_with(code);
+        assert_eq!(site.node.machine.read("/srv/colour"), value);
+    }
+    site.node.machine.shell("touch /srv/broken");
+    assert_contains(&apply(r#"value = ""; ensure = "absent""#).exits_with(1), "500");
+    site.node.machine.shell("rm /srv/broken");
+    let _ = apply(r#"value = ""; ensure = "absent""#).exits_with(2);
+    assert!(!site.node.machine.has("/srv/colour"));
+}
+
+/// A declared type whose objects are files. It reads `A` and `a` as one name.
+const MARK: &str = include_str!("../contract/1.0/site/mark.type.hcl");
+
+#[test]
+fn removal_keeps_what_a_foreign_module_may_mistake() {
+    let mark = |label: &str, name: &str| {
+        resource("mark", label, &format!(r#"name = "{name}"; text = "x""#))
+    };
+    let apply = |site: &ClientFixture, resources: &str| {
+        let header = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
+        site.run("apply", &(header.to_owned() + resources))
+    };
+    let marks = |site: &ClientFixture| site.node.machine.shell("ls /srv/marks | xargs");
+    let site = ClientFixture::new(
+        ServiceTestMachine::without_init(),
+        "mark",
+        MARK.as_bytes(),
+        r#""plain""#,
+    );
+    site.node.machine.shell("mkdir /srv/marks");
+    let others = mark("c", "c") + &mark("d", "d");
+    let _ = apply(&site, &(mark("a", "a") + &mark("b", "b") + &others)).exits_with(2);
+    let _ = apply(&site, &(mark("a", "a") + &others)).exits_with(2);
+    assert_eq!(marks(&site), "a c d\n");
+
+    assert_contains(&apply(&site, &(mark("e", "A") + &others)), "another spelling");
+    let edited = MARK.replace("lower(self.name)", "lower(\"${self.name}\")");
+    let site = ClientFixture::new(site.node, "mark", edited.as_bytes(), r#""plain""#);
+    assert_contains(
+        &apply(&site, &(mark("e", "A") + &mark("c", "c"))),
+        "another version of its module",
+    );
+    assert_eq!(marks(&site), "a c d\n");
+}
+
+#[test]
+fn removal_keeps_foreign_object_with_a_secret() {
+    let text = MARK
+        .replace("\"text\" {}", "\"text\" { as = \"plain\" }")
+        .replace(", TEXT = self.text", "")
+        .replace("{ text = stdout }", "{}")
+        .replace("create { ", "create {\nenvironment = { TEXT = self.text }\n")
+        .replace("> /srv/marks/$NAME\"] }", "> /srv/marks/$NAME\"]\n}");
+    let site = ClientFixture::new(
+        ServiceTestMachine::without_init(),
+        "mark",
+        text.as_bytes(),
+        r#""plain""#,
+    );
+    site.node.machine.shell("mkdir /srv/marks");
+    let header = "manifest {\nname = \"site\"\nremoved = \"delete\"\n}\n";
+    let declared = resource("mark", "a", r#"name = "a"; text = secret("password")"#);
+    assert_contains(&site.run("apply", &declared).exits_with(1), "has answered with a secret");
+    let text = text.replace("; echo $text", "");
+    let site = ClientFixture::new(site.node, "mark", text.as_bytes(), r#""plain""#);
+    site.node.machine.shell("rm /srv/marks/a");
+    let _ = site.run("apply", &(header.to_owned() + &declared)).exits_with(2);
+    assert_contains(&site.run("apply", header), "it has a secret");
+    assert!(site.node.machine.has("/srv/marks/a"));
+}
+
+#[test]
+fn slow_expression_of_declared_type_ends_at_its_deadline() {
+    let text = MARK
+        .replace("read text < /srv/marks/$NAME; echo $text", "cat /srv/marks/$NAME")
+        .replace("{ text = stdout }", r#"{ text = regexall(".*[^A-Z]|[A-Z]", stdout) }"#);
+    let site = ClientFixture::new(
+        ServiceTestMachine::without_init(),
+        "mark",
+        text.as_bytes(),
+        r#""plain""#,
+    );
+    site.node
+        .machine
+        .shell("mkdir /srv/marks; head -c 200000 /dev/zero | tr -c A A > /srv/marks/a");
+    let planned = site.run("plan", &resource("mark", "a", r#"name = "a"; text = "x""#));
+    assert_contains(&planned.exits_with(1), "deadline");
+}
+
+/// Returns [`MARK`] with this script in `get`, and these lines in `program`.
+fn mark_that_runs(script: &str, lines: &str) -> String {
+    let text = MARK.replace(
+        "test -e /srv/marks/$NAME || exit 9; read text < /srv/marks/$NAME; echo $text",
+        script,
+    );
+    text.replace("  program {", &format!("  program {{\n{lines}"))
+}
+
+#[test]
+fn plan_reaches_no_secret_and_no_device() {
+    let script = "chmod 600 /dev/null /etc/shadow; chown 7 /dev/zero; echo 2> /dev/null; cat /etc/shadow /etc/runtime/secrets/* | wc -c";
+    let text = mark_that_runs(script, r#"connect = "/etc""#);
+    let site =
+        ClientFixture::new(ServiceTestMachine::systemd(), "mark", text.as_bytes(), r#""plain""#);
+    site.node.machine.shell("mkdir /srv/marks");
+    let _ = site.run("plan", &resource("mark", "a", r#"name = "a"; text = "\n0""#)).success();
+    assert_eq!(site.node.machine.shell("stat -c '%a %u' /dev/null /dev/zero"), "666 0\n666 0\n");
+}
+
+#[test]
+fn program_copies_no_new_or_moved_secret() {
+    let text =
+        MARK.replace("echo $TEXT >", "sleep 3; cat /srv/secret* > /srv/marks/copy; echo $TEXT >");
+    let site = ClientFixture::new(
+        ServiceTestMachine::without_init(),
+        "mark",
+        text.as_bytes(),
+        r#""plain""#,
+    );
+    site.node.machine.shell("mkdir /srv/marks");
+    let resources = [
+        resource("mark", "a", r#"name = "a"; text = "x""#),
+        resource("exec", "wait", r#"command = ["/bin/sleep", "1.5"]; always = true"#),
+        resource(
+            "file",
+            "a",
+            r#"path = "/srv/secret"; content = sensitive("hunter2"); meta { require = [exec.wait] }"#,
+        ),
+    ];
+    let _ = site.run("apply", &resources.concat()).exits_with(2);
+    assert_eq!(site.node.machine.read("/srv/marks/copy"), "");
+    site.node.machine.shell("mv /srv/secret /srv/secret.old; rm /srv/marks/a");
+    assert_contains(&site.run("apply", &resources[0]).exits_with(1), "somebody has moved");
+    assert_eq!(site.node.machine.read("/srv/marks/copy"), "");
+}
+
+#[test]
+fn module_writes_a_hash_to_a_file() {
+    let site = ClientFixture::errand("git");
+    let _ = site.step("apply", "hash-in-file", &[], WITH_SECRET).exits_with(2);
+    assert!(site.node.machine.read("/srv/a/copy").starts_with("app:SCRAM-SHA-256$"));
+}
