@@ -80,6 +80,7 @@ fn examples(command: &clap::Command) -> Vec<(String, i32)> {
 fn prepared() -> TestNode {
     let node = node();
     node.write("site.hcl", SITE);
+    node.write("hosts.hcl", "host \"web1\" { labels = [\"web\"] }\n");
     node.write("db1-facts.json", node.run(&["facts"]).success().stdout);
     node.write("image/etc/os-release", "ID=image\n");
     node.write("image-policy.hcl", testkit::ALLOW_BUILTINS);

@@ -49,7 +49,7 @@ fn type_reference_matches_descriptors() {
 
 #[test]
 fn short_help_names_every_command() {
-    assert_snapshot!(node().run(&["-h"]), @"
+    assert_snapshot!(node().run(&["-h"]), @r"
     exit 0
     --- stdout
     Manage machines declaratively, with resource types that run in a sandbox
@@ -65,6 +65,7 @@ fn short_help_names_every_command() {
       lsp       Serve an editor that uses the language server protocol
       inspect   Show the contents of a bundle
       graph     Draw the dependency graph of a bundle
+      hosts     List the hosts that `--on` can name
       plan      Show the changes that `apply` would make
       apply     Apply a manifest or a bundle to this node
       undo      Take back the changes of a run
@@ -96,7 +97,7 @@ fn short_help_names_every_command() {
 
 #[test]
 fn missing_command_is_usage_error() {
-    assert_snapshot!(node().run(&[]), @"
+    assert_snapshot!(node().run(&[]), @r"
     exit 64
     --- stderr
     Manage machines declaratively, with resource types that run in a sandbox
@@ -112,6 +113,7 @@ fn missing_command_is_usage_error() {
       lsp       Serve an editor that uses the language server protocol
       inspect   Show the contents of a bundle
       graph     Draw the dependency graph of a bundle
+      hosts     List the hosts that `--on` can name
       plan      Show the changes that `apply` would make
       apply     Apply a manifest or a bundle to this node
       undo      Take back the changes of a run

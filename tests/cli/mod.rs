@@ -19,6 +19,7 @@ mod graph;
 mod help;
 mod history;
 mod hostile_roles;
+mod hosts;
 mod language_server;
 mod low_memory;
 mod lying_hosts;

@@ -189,13 +189,14 @@ fn hostile_answer_fails_only_its_host() {
     let hostile_ssh = format!("bash {}", hosts.path("hostile-ssh").display());
     let mut plan = hosts.command("plan", &["wide", "flood", "endless", "web1"]);
     let (code, output) = text_of(plan.args(["--batch", "1"]).env("RUNTIME_SSH", &hostile_ssh));
-    let table: Vec<&str> = output.lines().rev().take(4).collect();
+    let table: Vec<&str> = output.lines().rev().take(5).collect();
     let too_large = "the answer of the host is too large";
     let expected = [
-        "web1     plan: 1 to create",
-        &format!("endless  {too_large}"),
-        &format!("flood    {too_large}"),
-        "wide     plan: 1 to create",
+        "4 hosts: 2 failed, 2 with changes",
+        "web1   plan: 1 to create",
+        "  the same on endless",
+        &format!("flood  {too_large}"),
+        "wide   plan: 1 to create",
     ];
     assert_eq!((code, table), (Some(1), expected.to_vec()));
     let (_, output) =

@@ -120,7 +120,7 @@ fn hosts_are_configured_over_ssh() {
     let names = ["web1", "web2", "db1"];
     let hosts = Hosts::new(&names);
     let (code, plan) = hosts.run("plan", &names);
-    assert!(code == Some(0) && plan.contains("db1   plan: 2 to create"), "{plan}");
+    assert!(code == Some(0) && plan.contains("3 hosts: 3 with changes"), "{plan}");
     assert!(hosts.machines.iter().all(|(_, machine)| !machine.has("/srv/role")), "{plan}");
     let (code, applied) = hosts.run("apply", &["web", "db1"]);
     assert_eq!(code, Some(0), "{applied}");
@@ -136,7 +136,8 @@ fn hosts_are_configured_over_ssh() {
     let (code, again) = hosts.run("apply", &names);
     assert!(
         code == Some(0)
-            && again.matches("apply: no changes, 2 unchanged").count() == 2 * names.len(),
+            && again.matches("apply: no changes, 2 unchanged").count() == 2
+            && again.ends_with("  the same on web2, db1\n3 hosts: 3 unchanged\n"),
         "{again}"
     );
 
@@ -157,7 +158,7 @@ fn hosts_are_configured_over_ssh() {
     let (code, lost) = hosts.run("apply", &["web1", "nowhere.invalid", "web2"]);
     assert!(code == Some(1) && lost.contains("cannot connect") && lost.contains("web1"), "{lost}");
     let (code, plan) = hosts.run("plan", &["nowhere.invalid", "web1", "web2"]);
-    assert!(code == Some(1) && plan.contains("web2             plan: no changes"), "{plan}");
+    assert!(code == Some(1) && plan.contains("3 hosts: 1 unreachable, 2 unchanged"), "{plan}");
     std::fs::write(
         hosts.path("site.hcl"),
         "resource \"file\" \"a\" {\n  path = facts.hostname\n}\n",
@@ -197,10 +198,7 @@ fn guide_configures_three_machines() {
     assert_eq!(page(web2, "new.example.org"), "Soon\n");
     assert_eq!(page(docs1, "docs.example.org"), "Manuals\n");
     let (code, again) = hosts.run("apply", &names);
-    assert!(
-        code == Some(0) && again.matches("apply: no changes").count() == 2 * names.len(),
-        "{again}"
-    );
+    assert!(code == Some(0) && again.ends_with("3 hosts: 3 unchanged\n"), "{again}");
 }
 
 #[test]
@@ -264,6 +262,51 @@ fn failed_first_host_stops_others() {
         "{stopped}"
     );
     assert!(!hosts.machines[1].1.has("/srv/role"));
+}
+
+#[test]
+fn broken_change_reaches_one_host_of_a_mixed_estate() {
+    let hosts = Hosts::new(&["lb1", "web1", "web2"]);
+    let known = r#"
+group "web" { variables = { txet = "broken", text = "broken" } }
+host "lb1" { variables = { txet = "mine" } }
+host "down" {
+  address = "nowhere.invalid"
+  labels  = ["web"]
+}
+host "web1" { labels = ["web"] }
+host "web2" { labels = ["web"] }
+"#;
+    let site = r#"
+variable "text" { default = "" }
+resource "file" "site" {
+  path    = "/srv/site"
+  content = var.text
+  meta {
+    control { if = contains(host.labels, "web") }
+    health { command = ["/bin/grep", "-qv", "broken", "/srv/site"] }
+  }
+}
+"#;
+    std::fs::write(hosts.path("hosts.hcl"), known).unwrap();
+    std::fs::write(hosts.path("site.hcl"), site).unwrap();
+    let mut apply = hosts.command("apply", &["all"]);
+    let output = apply.args(["--undo-on-failure", "--max-failed=9"]).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        text.ends_with("4 hosts: 1 failed, 1 unreachable, 1 not run, 1 unchanged\n"),
+        "{output:?}"
+    );
+    assert!(
+        text.contains("web2  not run") && text.matches("no variable `txet`").count() == 1,
+        "{text}"
+    );
+    assert!(hosts.machines.iter().all(|(_, machine)| !machine.has("/srv/site")), "{text}");
+
+    std::fs::write(hosts.path("hosts.hcl"), known.replace("broken", "mended")).unwrap();
+    let (code, text) = hosts.run("apply", &["all,!lb*"]);
+    assert!(code == Some(1) && text.contains("3 hosts: 1 unreachable, 2 with changes"), "{text}");
+    assert_eq!(hosts.machines[2].1.read("/srv/site"), "mended");
 }
 
 #[test]

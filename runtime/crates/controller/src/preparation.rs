@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use runtime_bundle::{AssetContent, AssetFile, BundleAsset, SALT_BYTES, SecretLayer};
 use runtime_engine::{Engine, EngineOptions, on_large_stack};
-use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics};
 use runtime_language::source::without_byte_order_mark;
 use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, CatalogState};
@@ -205,7 +205,21 @@ impl Preparation {
             path: self.request.scratch.clone(),
             source,
         })?;
-        Ok((file, packed.compiled.warnings))
+        Ok((file, self.mistyped_variables(host).chain(packed.compiled.warnings).collect()))
+    }
+
+    /// Returns a warning for each variable of `host` that the manifest ignores, if the manifest has a
+    /// similar one that the host does not set.
+    fn mistyped_variables(&self, host: &Host) -> impl Iterator<Item = Diagnostic> {
+        let declared = &self.manifest.variables;
+        host.variables.keys().filter(|name| !declared.contains_key(*name)).filter_map(|name| {
+            let unset = declared.keys().filter(|it| !host.variables.contains_key(*it));
+            let hint = suggest::mistyping(name, unset.map(String::as_str))?;
+            let warning = Diagnostic::general(format!(
+                "the manifest has no variable `{name}`, which the host sets"
+            ));
+            Some(Diagnostic { severity: DiagnosticSeverity::Warning, ..warning.hint(hint) })
+        })
     }
 
     fn distrust_facts(&self, inputs: &mut VariableInputs) {

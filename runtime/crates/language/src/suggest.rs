@@ -18,6 +18,15 @@ pub fn did_you_mean<'c>(
     closest(name, candidates).map(suggestion_hint)
 }
 
+/// Returns a hint with a candidate that differs from `name` by one slip of the fingers.
+pub fn mistyping<'c>(name: &str, candidates: impl IntoIterator<Item = &'c str>) -> Option<String> {
+    let is_near = |candidate: &&str| {
+        name.len().max(candidate.len()) <= MAX_COMPARED_BYTES
+            && strsim::osa_distance(name, candidate) == 1
+    };
+    candidates.into_iter().find(is_near).map(suggestion_hint)
+}
+
 /// Returns the most similar candidate, if one is similar enough.
 pub fn closest<'c>(name: &str, candidates: impl IntoIterator<Item = &'c str>) -> Option<&'c str> {
     most_similar(candidates, |candidate| similarity(name, candidate))

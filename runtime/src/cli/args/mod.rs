@@ -17,7 +17,7 @@ pub use module::{
 };
 pub use node::{
     AcceptArgs, ApplyArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions,
-    NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RunArgs, StateOptions, UndoArgs,
+    HostsArgs, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RunArgs, StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
@@ -125,6 +125,7 @@ pub enum CliCommand {
     LanguageServer(LanguageServerArgs),
     Inspect(InspectArgs),
     Graph(GraphArgs),
+    Hosts(HostsArgs),
     #[command(flatten)]
     Node(NodeCommand),
     /// Create, build, inspect and check modules
@@ -271,6 +272,7 @@ impl CliCommand {
             Self::Fetch(_) => "fetch",
             Self::Inspect(_) => "inspect",
             Self::Graph(_) => "graph",
+            Self::Hosts(_) => "hosts",
             Self::Node(command) => command.name(),
             Self::Module(ModuleCommand::New(_)) => "module new",
             Self::Module(ModuleCommand::Build(_)) => "module build",

@@ -224,30 +224,53 @@ pub struct RunArgs {
     pub node: NodeOptions,
 }
 
+/// List the hosts that `--on` can name
+///
+/// Reads only the file of hosts, and connects to none. Values of variables are not shown, because
+/// they may be sensitive.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime hosts
+  runtime hosts web --variables")]
+pub struct HostsArgs {
+    /// Hosts to list, as for `--on`
+    #[arg(value_name = "HOST", default_value = "all")]
+    pub selectors: Vec<String>,
+    /// Also list the variables of each host, with the groups that set them
+    #[arg(long)]
+    pub variables: bool,
+    /// File of hosts [default: hosts.hcl in the working directory]
+    #[arg(long, value_name = "FILE")]
+    pub hosts: Option<PathBuf>,
+}
+
 /// Options for running on other machines.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Hosts")]
 pub struct HostOptions {
     /// Run on these hosts over `ssh` instead of on this machine; can be repeated
     ///
-    /// A name or a label from the file of hosts, or a destination for `ssh`. Saved plans do not
-    /// work with this option.
+    /// A name or a label from the file of hosts, `all`, a pattern with `*`, or a destination for
+    /// `ssh`. Commas separate several, and `!` excludes: `web,!web3`. Saved plans do not work with
+    /// this option.
     ///
     /// Nothing has to be installed there. This program is copied once, to /var/cache/runtime. It
     /// runs as root, or with `sudo`. Policy, secrets and state are those of the host.
     ///
-    /// The first host runs alone. The others follow only if it succeeds. $RUNTIME_SSH can have
-    /// another program than `ssh`, and options for it.
+    /// The first host of each distinct change runs alone. The others follow only if it succeeds. A
+    /// host that is unreachable before its change stops no other. $RUNTIME_SSH can have another
+    /// program than `ssh`, and options for it.
     ///
     /// A host that has started completes its run, even after Ctrl-C or a broken connection.
     #[arg(long, value_name = "HOST", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir", "host"])]
     pub on: Vec<String>,
-    /// Number of hosts that run at the same time, after the first one
+    /// Number of hosts that run at the same time
     #[arg(long, value_name = "N", requires = "on", default_value_t = 10, value_parser = parse::batch)]
     pub batch: usize,
     /// Number of hosts that may fail before no others start
     ///
-    /// If the first host fails, the run always stops.
+    /// If the first host of a change fails, the run always stops.
     #[arg(long, value_name = "N", requires = "on", default_value_t = 0)]
     pub max_failed: usize,
     #[command(flatten)]

@@ -34,6 +34,7 @@ pub fn run(
         CliCommand::Fetch(args) => fetch::run(args, environment, output),
         CliCommand::Inspect(args) => inspect::run(args),
         CliCommand::Graph(args) => graph::run(args),
+        CliCommand::Hosts(args) => hosts::list::run(args),
         CliCommand::Node(command) => run_on_node(command, environment, output),
         CliCommand::Module(ModuleCommand::New(args)) => module::new::run(args),
         CliCommand::Module(ModuleCommand::Build(args)) => module::build::run(args, environment),

@@ -45,12 +45,15 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
         let is_raw = |value: &Json| {
             ["{{", "__ansible_vault"].iter().any(|mark| value.to_string().contains(mark))
         };
-        variables.retain(|name, value| !name.starts_with("ansible_") && !is_raw(value));
-        let variables = variables
+        variables.retain(|name, _| !name.starts_with("ansible_"));
+        let names: Vec<String> = variables.keys().cloned().collect();
+        variables.retain(|_, value| !is_raw(value));
+        let variables: BTreeMap<_, _> = variables
             .into_iter()
             .filter_map(|(name, json)| Some((name, Value::from_json(&json).ok()?)))
             .collect();
-        Host { name: name.to_owned(), address, labels, variables }
+        let unreadable = names.into_iter().filter(|name| !variables.contains_key(name)).collect();
+        Host { address, labels, variables, unreadable, ..Host::new(name) }
     };
     Ok(labels.into_iter().map(host).collect())
 }
@@ -118,6 +121,7 @@ mod tests {
                 "web1 admin@web1 all,site,web"
             ]
         );
+        assert_eq!(Vec::from_iter(&hosts[2].unreadable), ["url"]);
         assert_eq!(hosts[0].network_address(), "fd00::5");
         assert_eq!(
             Value::object(hosts[2].variables.clone()).unwrap().json().unwrap(),

@@ -133,11 +133,14 @@ impl VariableInputs {
         self.host = Some(Arc::new(host.clone()));
         let declared =
             host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
-        let origin = format!("the host `{}`", host.name);
+        let origin = |name: &String| match host.inherited.get(name) {
+            Some(group) => format!("the group `{group}`"),
+            None => format!("the host `{}`", host.name),
+        };
         let entry = |(name, value): (&String, &Value)| {
             (
                 name.clone(),
-                origin.clone(),
+                origin(name),
                 VariableInput::Value { value: Ok(value.clone()), span: None },
             )
         };
@@ -228,6 +231,25 @@ impl VariableInputs {
             }
         }
         if let Some(host) = &self.host {
+            let is_passed = |name: &String| {
+                self.entries.iter().any(|(other, _, input)| {
+                    other == name && matches!(input, VariableInput::Text(_))
+                })
+            };
+            for name in host
+                .unreadable
+                .iter()
+                .filter(|name| manifest.variables.contains_key(*name) && !is_passed(name))
+            {
+                let summary = format!(
+                    "only Ansible can evaluate the variable `{name}` of the host `{}`",
+                    host.name
+                );
+                errors
+                    .push(Diagnostic::general(summary).hint(
+                        "give it a plain value in the inventory, or pass `--var`".to_owned(),
+                    ));
+            }
             match host_values(host, manifest) {
                 Ok(values) => {
                     marked.extend(values.map(|(member, value)| (host_member(member), value)))

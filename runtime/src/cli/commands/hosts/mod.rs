@@ -1,30 +1,35 @@
 //! Commands on other machines: `--on web1`.
-//!
-//! For `plan` and `apply`, the first host runs alone. The others follow only if it succeeds.
 
-use std::collections::{BTreeSet, VecDeque};
+pub(super) mod list;
+mod overview;
+mod rollout;
+
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fs::File;
 use std::io::{Seek as _, SeekFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::process::Output as ProcessOutput;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use host_access::terminal::{line, paragraph};
 use runtime_bundle::Bundle;
-use runtime_controller::manifest::{Host, select};
+use runtime_controller::manifest::{Host, SelectorError, select};
 use runtime_controller::remote::{OwnProgram, RemoteError, RemoteHost, RemoteRun};
 use runtime_controller::{ControllerError, Preparation};
 use runtime_language::evaluate::may_drop_secret;
 use runtime_model::catalog::{CatalogState, Resource};
 use runtime_model::ids::SecretSlot;
-use runtime_model::report::{Note, RunMode, Severity};
+use runtime_model::report::{Note, Outcome, Report, RunMode, Severity};
 use runtime_report::ReportStyle;
 use serde_json::{Value as Json, json};
 use zeroize::Zeroizing;
 
+use self::overview::{HostOutcome, HostResult, Overview};
+use self::rollout::{HostChange, Rollout};
 use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, QueryOptions, RunArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
@@ -33,13 +38,19 @@ use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
-/// Result of one host.
-struct HostResult {
-    host: String,
-    exit: Exit,
-    /// True if the next hosts may run.
-    may_continue: bool,
-    summary: String,
+impl From<SelectorError> for CliError {
+    fn from(SelectorError { message, hint }: SelectorError) -> Self {
+        Self::Usage { message, hint }
+    }
+}
+
+/// A host that has its program and its bundle, and has not changed yet.
+struct PreparedHost<'h> {
+    remote: RemoteHost<'h>,
+    bundle: File,
+    /// Warnings of the compilation.
+    notes: Vec<Note>,
+    change: HostChange,
 }
 
 /// Settings that all hosts share.
@@ -50,6 +61,8 @@ struct HostRunner<'a> {
     confirm_within: Option<Duration>,
     /// True to ask before a host deletes or replaces something.
     asks: bool,
+    /// True if each host plans first, so that the rollout knows its change.
+    is_rollout: bool,
     output: &'a CommandOutput,
     connection: Connection,
     subject: HostPayload,
@@ -153,7 +166,16 @@ pub(super) fn run(
     } else {
         HostPayload::of_bundle(&args.subject)?
     };
+    let directory = args.subject.parent().unwrap_or(Path::new(""));
+    let hosts = select(
+        &runtime_controller::hosts(args.inputs.hosts.as_deref(), directory)?,
+        &args.hosts.on,
+    )?;
+    let changes_hosts = apply.is_some_and(|apply| !apply.noop);
     let runner = HostRunner {
+        is_rollout: changes_hosts
+            && hosts.len() > 1
+            && apply.is_some_and(|apply| !apply.health_only),
         args,
         command,
         options: apply
@@ -168,38 +190,27 @@ pub(super) fn run(
         connection: Connection::open(&args.hosts.connection, environment)?,
         subject,
     };
-    let known = runtime_controller::hosts(
-        args.inputs.hosts.as_deref(),
-        args.subject.parent().unwrap_or(Path::new("")),
-    )?;
-    let hosts = select(&known, &args.hosts.on);
-    let mut remaining: VecDeque<&Host> = hosts.iter().collect();
-    let first = remaining.pop_front().map(|host| runner.run(host));
-    let mut results: Vec<HostResult> = first.into_iter().collect();
     // A plan changes nothing, so it shows all hosts.
-    let is_plan = command == "plan";
-    if is_plan || results.iter().all(|result| result.may_continue) {
-        let (remaining, done) = (Mutex::new(&mut remaining), Mutex::new(&mut results));
-        let next = || {
-            let failed = lock(&done).iter().filter(|result| !result.may_continue).count();
-            if failed > args.hosts.max_failed && !is_plan {
-                None
-            } else {
-                lock(&remaining).pop_front()
-            }
-        };
-        std::thread::scope(|scope| {
-            for _ in 0..args.hosts.batch {
-                scope.spawn(|| {
-                    while let Some(host) = next() {
-                        let run = runner.run(host);
-                        lock(&done).push(run);
-                    }
-                });
-            }
-        });
-    }
-    Ok(summary_table(&results, &remaining))
+    let rollout = Rollout::new(if changes_hosts { args.hosts.max_failed } else { usize::MAX });
+    let (next, overview) = (AtomicUsize::new(0), Mutex::<Overview>::default());
+    let work = || loop {
+        let index = next.fetch_add(1, Ordering::Relaxed);
+        let Some(host) = hosts.get(index) else { return };
+        let result = runner.run(&rollout, index, host);
+        let (mut overview, strong) = (lock(&overview), output.palette().strong);
+        for (name, text) in overview.add(index, result) {
+            output.text(&format!("{strong}{}:{strong:#}\n{text}\n", line(&name)));
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..args.hosts.batch.min(hosts.len()) {
+            scope.spawn(work);
+        }
+    });
+    let overview = lock(&overview);
+    let exits = Vec::from_iter(overview.results.iter().map(|result| (&result.host, result.exit)));
+    let (exit, data) = conclusion(&exits);
+    Ok(CommandResult { exit, ..CommandResult::data(overview.table(), data) })
 }
 
 /// Runs a command on the hosts in `options`, and prints its output.
@@ -215,7 +226,7 @@ pub(super) fn query(
     }
     let connection = Connection::open(&options.connection, environment)?;
     let hosts =
-        select(&runtime_controller::hosts(options.hosts.as_deref(), Path::new(""))?, &options.on);
+        select(&runtime_controller::hosts(options.hosts.as_deref(), Path::new(""))?, &options.on)?;
     let text = |output: &[u8]| {
         host_access::terminal::block(&String::from_utf8_lossy(output))
             .iter()
@@ -255,9 +266,9 @@ pub(super) fn query(
         if !remark.is_empty() {
             remarks += &of_host(&remark);
         }
-        exits.push((&host.name, exit));
+        exits.push((&host.name, Some(exit)));
     }
-    let (exit, data) = conclusion(&exits, &VecDeque::new());
+    let (exit, data) = conclusion(&exits);
     Ok(CommandResult { exit, ..CommandResult::remark(remarks, data) })
 }
 
@@ -301,38 +312,56 @@ fn forwarded_apply_options(args: &ApplyArgs) -> Vec<String> {
 
 impl HostRunner<'_> {
     /// Plans on the host, and asks if that plan deletes or replaces something.
-    fn confirm_destructive_plan(
+    fn plan_and_ask(
         &self,
         host: &RemoteHost<'_>,
         name: &str,
         mut bundle: &File,
-    ) -> Result<(), CliError> {
+    ) -> Result<HostChange, CliError> {
         let failed = |source| CliError::Read { path: self.args.subject.clone(), source };
         let start = bundle.stream_position().map_err(failed)?;
         let plan =
             host.run("plan", bundle.try_clone().map_err(failed)?, &forwarded_options(self.args))?;
         bundle.seek(SeekFrom::Start(start)).map_err(failed)?;
-        let Some(plan) = plan.report.ok().filter(question::destroys) else { return Ok(()) };
-        let report_style = ReportStyle { palette: self.output.palette(), details: false };
-        question::ask(
-            &runtime_report::render(&plan, &report_style),
-            &format!("This deletes or replaces something on {}. Apply it?", line(name)),
-        )
+        let Ok(plan) = plan.report else { return Ok(HostChange::unknown(name)) };
+        if self.asks && question::destroys(&plan) {
+            let report_style = ReportStyle { palette: self.output.palette(), details: false };
+            question::ask(
+                &runtime_report::render(&plan, &report_style),
+                &format!("This deletes or replaces something on {}. Apply it?", line(name)),
+            )?;
+        }
+        Ok(HostChange::of_plan(&plan))
     }
 
-    /// Runs the command on one host, and prints its report. If its answer causes a panic, only this
-    /// host fails.
-    fn run(&self, host: &Host) -> HostResult {
-        catch_unwind(AssertUnwindSafe(|| self.run_and_print(host))).unwrap_or_else(|_| HostResult {
-            host: host.name.clone(),
-            exit: Exit::Failed,
-            may_continue: false,
-            summary: "cannot show the answer of the host".to_owned(),
-        })
+    /// Runs the command on the host at `index`, once the rollout allows that. If its answer causes a
+    /// panic, only this host fails.
+    fn run(&self, rollout: &Rollout, index: usize, host: &Host) -> HostResult {
+        const PANIC: &str = "cannot show the answer of the host";
+        if rollout.is_stopped() {
+            return HostResult::not_run(&host.name);
+        }
+        let prepared = catch_unwind(AssertUnwindSafe(|| self.prepare(host)))
+            .unwrap_or_else(|_| Err(RemoteError::Failed(PANIC.to_owned()).into()));
+        let change = prepared.as_ref().map(|it| it.change.clone()).unwrap_or_default();
+        if !rollout.start(index, change) {
+            return HostResult::not_run(&host.name);
+        }
+        let is_unreachable = matches!(prepared, Err(CliError::Remote(RemoteError::Connection(_))));
+        let run = || self.result(host, prepared.and_then(|prepared| self.run_prepared(prepared)));
+        let mut result = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
+            self.result(host, Err(RemoteError::Failed(PANIC.to_owned()).into()))
+        });
+        if is_unreachable {
+            result.outcome = HostOutcome::Unreachable;
+        }
+        rollout.end(result.outcome == HostOutcome::Failed);
+        result
     }
 
-    fn run_and_print(&self, host: &Host) -> HostResult {
-        let (exit, report) = match self.try_run(host) {
+    /// Converts the answer of a host, and writes its record.
+    fn result(&self, host: &Host, run: Result<RemoteRun, CliError>) -> HostResult {
+        let (exit, report) = match run {
             Ok(RemoteRun { report: Ok(report), .. }) => {
                 (Exit::of_report(&report, self.args.detailed_exitcode), Ok(report))
             }
@@ -349,15 +378,12 @@ impl HostRunner<'_> {
             palette: self.output.palette(),
             details: self.output.options().verbosity > 0,
         };
-        let text = match &report {
-            Ok(report) => runtime_report::render(report, &report_style),
-            Err(why) => error_text(why),
+        let (text, summary) = match &report {
+            Ok(report) => {
+                (runtime_report::render(report, &report_style), runtime_report::summary(report))
+            }
+            Err(why) => (error_text(why), why.lines().next().unwrap_or_default().to_owned()),
         };
-        let name = line(&host.name);
-        self.output.text(&format!(
-            "{}{name}:{:#}\n{text}\n",
-            report_style.palette.strong, report_style.palette.strong
-        ));
         self.output.record("host", || {
             let (report, error) = match &report {
                 Ok(report) => (json!(report), Json::Null),
@@ -370,19 +396,13 @@ impl HostRunner<'_> {
                 ("error", error),
             ]
         });
-        // A plan for a new host often depends on values that only an apply knows.
-        let may_wait = report.as_ref().is_ok_and(|report| report.mode == RunMode::Noop)
-            && exit == Exit::NotConverged;
-        let may_continue = matches!(exit, Exit::Done | Exit::Changed) || may_wait;
-        let summary = match &report {
-            Ok(report) => runtime_report::summary(report),
-            Err(why) => why.lines().next().unwrap_or_default().to_owned(),
-        };
-        HostResult { host: host.name.clone(), exit, may_continue, summary }
+        let outcome = report.as_ref().map_or(HostOutcome::Failed, |report| outcome(report, exit));
+        let has_drift = report.is_ok_and(|report| report.resources.iter().any(|it| it.drift));
+        HostResult { host: host.name.clone(), outcome, exit: Some(exit), has_drift, text, summary }
     }
 
     #[expect(clippy::disallowed_methods, reason = "reads the bundle that the user named")]
-    fn try_run(&self, target: &Host) -> Result<RemoteRun, CliError> {
+    fn prepare<'h>(&'h self, target: &'h Host) -> Result<PreparedHost<'h>, CliError> {
         let audience = match &self.subject {
             HostPayload::Manifest(manifest) => manifest.audience(),
             HostPayload::Bundle { host: Some(host), .. } if *host != target.name => {
@@ -422,9 +442,14 @@ impl HostRunner<'_> {
                 hint: warning.hint,
             }
         });
-        if self.asks {
-            self.confirm_destructive_plan(&host, &target.name, &bundle)?;
-        }
+        let planned =
+            (self.asks || self.is_rollout).then(|| self.plan_and_ask(&host, &target.name, &bundle));
+        let change = planned.transpose()?.unwrap_or_default();
+        Ok(PreparedHost { remote: host, bundle, notes: notes.collect(), change })
+    }
+
+    fn run_prepared(&self, prepared: PreparedHost<'_>) -> Result<RemoteRun, CliError> {
+        let PreparedHost { remote: host, bundle, notes, .. } = prepared;
         let run = host.run(self.command, bundle, &self.options);
         // A resource may ask for a confirmation too. The node then knows the time, and refuses one
         // that is late.
@@ -435,7 +460,7 @@ impl HostRunner<'_> {
             Some(within) => host.confirm_apply(run, within),
             None => run,
         };
-        if notes.len() == 0 {
+        if notes.is_empty() {
             return Ok(run?);
         }
         // The host has the bundle in any case, and must not be able to hide a warning about it.
@@ -448,36 +473,38 @@ impl HostRunner<'_> {
                 Ok(RemoteRun { status, report: Ok(report) })
             }
             Ok(RemoteRun { status, report: Err(error) }) => {
-                Ok(RemoteRun { status, report: Err(warned(error, notes.collect())) })
+                Ok(RemoteRun { status, report: Err(warned(error, notes)) })
             }
             Err(error) => {
-                Err(RemoteError::Failed(warned(message(&CliError::from(error)), notes.collect()))
-                    .into())
+                Err(RemoteError::Failed(warned(message(&CliError::from(error)), notes)).into())
             }
         }
     }
 }
 
-/// Returns the table of all hosts.
-fn summary_table(results: &[HostResult], remaining: &VecDeque<&Host>) -> CommandResult {
-    let names =
-        results.iter().map(|result| &result.host).chain(remaining.iter().map(|host| &host.name));
-    let width = names.map(String::len).max().unwrap_or_default();
-    let row = |host: &str, words: &str| format!("{:width$}  {}\n", line(host), line(words));
-    let done = results.iter().map(|result| row(&result.host, &result.summary));
-    let not_run =
-        remaining.iter().map(|host| row(&host.name, "not run, because another host failed"));
-    let exits: Vec<(&String, Exit)> =
-        results.iter().map(|result| (&result.host, result.exit)).collect();
-    let (exit, data) = conclusion(&exits, remaining);
-    CommandResult { exit, ..CommandResult::data(done.chain(not_run).collect(), data) }
+fn outcome(report: &Report, exit: Exit) -> HostOutcome {
+    let has_changes = report
+        .resources
+        .iter()
+        .any(|it| matches!(it.outcome, Outcome::Changed | Outcome::WouldChange));
+    match exit {
+        Exit::Done | Exit::Changed if !has_changes => HostOutcome::Unchanged,
+        Exit::Done | Exit::Changed => HostOutcome::WithChanges,
+        // A plan for a new host often depends on values that only an apply knows.
+        Exit::NotConverged if report.mode == RunMode::Noop => HostOutcome::WithChanges,
+        _ => HostOutcome::Failed,
+    }
 }
 
-/// Returns the worst exit code, and the data of the `result` record.
-fn conclusion(exits: &[(&String, Exit)], remaining: &VecDeque<&Host>) -> (Exit, Json) {
-    let worst = Exit::ALL.into_iter().find(|exit| exits.iter().any(|(_, other)| other == exit));
-    let hosts: Vec<Json> =
-        exits.iter().map(|(host, exit)| json!({ "host": host, "exit": exit.code() })).collect();
-    let not_run: Vec<&String> = remaining.iter().map(|host| &host.name).collect();
+/// Returns the worst exit code, and the data of the `result` record. A host without a code has not run.
+fn conclusion(exits: &[(&String, Option<Exit>)]) -> (Exit, Json) {
+    let worst =
+        Exit::ALL.into_iter().find(|exit| exits.iter().any(|(_, other)| *other == Some(*exit)));
+    let record = |(host, exit): &(&String, Option<Exit>)| {
+        Some(json!({ "host": host, "exit": (*exit)?.code() }))
+    };
+    let hosts = Vec::from_iter(exits.iter().filter_map(record));
+    let not_run =
+        Vec::from_iter(exits.iter().filter(|(_, exit)| exit.is_none()).map(|(host, _)| host));
     (worst.unwrap_or(Exit::Done), json!({ "hosts": hosts, "not_run": not_run }))
 }
