@@ -306,6 +306,12 @@ fn declared_type_talks_to_a_server_with_its_token() {
     site.node.machine.shell("rm /srv/broken");
     let _ = apply(r#"value = ""; ensure = "absent""#).exits_with(2);
     assert!(!site.node.machine.has("/srv/colour"));
+
+    let text = String::from_utf8_lossy(text).replace("= self.value", "= self.token");
+    let site = ClientFixture::new(site.node, "consul_key", text.as_bytes(), r#""plain""#);
+    let declared = r#"key = "app/colour"; token = secret("password"); value = "red""#;
+    let applied = site.run("apply", &resource("consul_key", "a", declared));
+    assert_contains(&applied.exits_with(1), "is a credential");
 }
 
 /// A declared type whose objects are files. It reads `A` and `a` as one name.

@@ -143,6 +143,7 @@ impl HostContext {
             }
             false => PrivateCopy {
                 hidden: secret_files,
+                requires_open_watch: known_secret_files.is_some() && self.has_movable_secret(),
                 known_secret_files,
                 denies_moved_secrets: true,
                 ..PrivateCopy::default()

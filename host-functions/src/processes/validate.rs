@@ -129,6 +129,7 @@ impl HostContext {
                 watched,
                 known_secret_files,
                 denies_moved_secrets: !is_builtin,
+                requires_open_watch: !is_builtin && self.has_movable_secret(),
                 ..PrivateCopy::default()
             },
         )?;

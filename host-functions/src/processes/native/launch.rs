@@ -204,7 +204,10 @@ fn run_confined_init(
     };
     let (confinement, processes) =
         (Confinement { view, enclosure, users, offer }, confine::ProcessListWatch::new());
-    opens.iter().for_each(confine::OpenWatch::start);
+    if !opens.as_ref().is_some_and(confine::OpenWatch::start) && view.requires_open_watch {
+        let doing = "watching for a secret that another user may have moved out of their directory";
+        return report_failure(ends.failures, &HelperError::confine(doing, Errno::NOTSUP));
+    }
     match fork_and_run(|| exec_program(spec, ends, StartLocation::Copy(confinement))) {
         Ok(child) => {
             drop(failures);

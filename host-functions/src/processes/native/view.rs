@@ -34,6 +34,8 @@ pub struct PrivateCopy {
     pub known_secret_files: Option<Vec<PathBuf>>,
     /// True if such an opening fails too, so that the program cannot pass the secret on.
     pub denies_moved_secrets: bool,
+    /// True if the program must not start where the kernel cannot watch its openings.
+    pub requires_open_watch: bool,
 }
 
 /// TCP server outside the network of a confined program.

@@ -102,8 +102,8 @@ impl<'a> OpenWatch<'a> {
     }
 
     /// Watches the mounts. This process must open no file on them before it calls
-    /// [`answer`](Self::answer).
-    pub(in super::super) fn start(&self) {
+    /// [`answer`](Self::answer). Returns true if all are watched.
+    pub(in super::super) fn start(&self) -> bool {
         let flags = MarkFlags::FAN_MARK_ADD | MarkFlags::FAN_MARK_MOUNT;
         let event = if self.denies { MaskFlags::FAN_OPEN_PERM } else { MaskFlags::FAN_OPEN };
         for path in self.mounts.take() {
@@ -113,6 +113,7 @@ impl<'a> OpenWatch<'a> {
                 Err(_) => self.is_complete.set(false),
             }
         }
+        self.is_complete.get()
     }
 
     /// Allows or denies each opening on a new thread, if the view asks for that.
