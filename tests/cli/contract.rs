@@ -49,7 +49,7 @@ fn type_with_seven_exports_converges() {
 }
 
 #[test]
-fn module_of_later_version_runs_unless_it_uses_something_new() {
+fn later_module_needs_only_its_imports() {
     let (node, later) = (node(), renamed(guests::ERRAND, "@1.0.0", "@1.9.0"));
     assert!(apply(&node, &later).success().stdout.contains("1 created"));
     let refused = apply(&node, &renamed(&later, "matches", "unknown")).exits_with(65);

@@ -111,7 +111,7 @@ fn foreign_type_gets_no_builtin_providers() {
 }
 
 #[test]
-fn module_with_builtin_name_shares_no_rights_and_no_records() {
+fn builtin_name_shares_no_records() {
     let node = node();
     node.write("root/srv/.keep", "");
     node.write("root/etc/sysctl.d/.keep", "");
@@ -139,7 +139,7 @@ fn module_with_builtin_name_shares_no_rights_and_no_records() {
 }
 
 #[test]
-fn resources_of_simple_type_share_a_file_and_leave_it() {
+fn simple_resources_share_a_file() {
     let node = node();
     node.write("root/srv/.keep", "");
     node.write("it.wasm", guests::LISTED_NAME);

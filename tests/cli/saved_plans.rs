@@ -177,7 +177,7 @@ fn plan_of_manifest_with_secret_is_applied() {
 }
 
 #[test]
-fn resource_that_the_plan_could_not_compare_overwrites_nothing() {
+fn uncompared_resource_overwrites_nothing() {
     let site = r#"
 resource "exec" "copy" {
   command = ["/bin/sh", "-c", "echo old > /srv/a"]

@@ -202,7 +202,7 @@ fn fetch_pins_download_without_checksum() {
 }
 
 #[test]
-fn module_gets_no_file_that_its_declaration_does_not_name() {
+fn module_gets_only_declared_files() {
     let (node, server) = stage("/pub/a");
     node.write("private", "words");
     node.write(

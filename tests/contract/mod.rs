@@ -111,7 +111,7 @@ fn contract_only_grows() {
 }
 
 #[test]
-fn comparison_notices_a_new_field_and_allows_a_new_function() {
+fn comparison_allows_only_additions() {
     let (stored, copy) = (versions().remove(0).join("wit"), tempfile::tempdir().unwrap());
     let is_kept = |old: &str, new: &str| {
         let copied =

@@ -105,7 +105,7 @@ impl ClientFixture {
 const WITH_SECRET: &str = r#"secret = secret("password")"#;
 
 #[test]
-fn role_of_new_postgresql_server_logs_in_with_each_password() {
+fn role_logs_in_with_each_password() {
     let node = ServiceTestMachine::systemd().with_packages("postgresql");
     node.machine
         .shell("echo \"log_statement = 'all'\" | tee -a /etc/postgresql/*/main/postgresql.conf");

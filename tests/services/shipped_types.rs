@@ -305,6 +305,11 @@ fn debian_tools_show_the_declared_choices() {
         site.shell("apt-get install -qqy postfix > /dev/null 2>&1; cat /etc/mailname"),
         "mail.example.org\n"
     );
+    site.shell("echo SET slapd/password1 other | debconf-communicate");
+    site.converges(&resources);
+    assert_eq!(site.shell("echo GET slapd/password1 | debconf-communicate"), "0 hunter2\n");
+    site.shell("echo SET slapd/password1 | debconf-communicate");
+    let _ = site.node.site("plan").success();
     site.shell("update-alternatives --set pager /bin/more");
     site.converges(&resources);
     assert_eq!(site.shell("realpath /usr/bin/pager"), "/usr/bin/less\n");

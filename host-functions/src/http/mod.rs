@@ -231,7 +231,7 @@ impl HostContext {
 /// and `&NAME;`. Servers escape only other characters.
 fn without_escapes(mut text: &[u8]) -> Vec<u8> {
     let is_hex = |digits: &[u8]| digits.iter().all(u8::is_ascii_hexdigit);
-    let mut kept = Vec::new();
+    let mut alphanumerics = Vec::new();
     while let [first, rest @ ..] = text {
         text = match (first, rest) {
             (b'%', _) if rest.get(..2).is_some_and(is_hex) => &rest[2..],
@@ -240,12 +240,13 @@ fn without_escapes(mut text: &[u8]) -> Vec<u8> {
                 &rest[end..]
             }
             _ => {
-                kept.extend(first.is_ascii_alphanumeric().then(|| first.to_ascii_lowercase()));
+                alphanumerics
+                    .extend(first.is_ascii_alphanumeric().then(|| first.to_ascii_lowercase()));
                 rest
             }
         };
     }
-    kept
+    alphanumerics
 }
 
 #[cfg(test)]

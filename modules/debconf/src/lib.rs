@@ -15,6 +15,17 @@ const SET_SELECTIONS: Tool = Tool::new(&["/usr/bin/debconf-set-selections"])
     .writes("/var/cache/debconf/**")
     .only_runs();
 
+/// Exits with 0 if the question has no password, or the one on standard input.
+const COMPARE_PASSWORD: Tool = Tool::new(&[
+    "/bin/sh",
+    "-c",
+    r#"IFS= read -r wanted; reply=$(echo "GET $0" | debconf-communicate); test "${reply% }" = 0 || test "$reply" = "0 $wanted""#,
+    "*",
+])
+.environment(ENVIRONMENT)
+.stdin()
+.only_queries();
+
 /// The answer to a question that a Debian package asks when it is installed.
 #[derive(Resource, Clone)]
 #[resource(name = "debconf")]
@@ -65,6 +76,7 @@ impl Simple for Answer {
     const NEEDS: &[Need] = &[
         COMMUNICATE.need(),
         SET_SELECTIONS.need(),
+        COMPARE_PASSWORD.need(),
         Need::shared_directory(DATABASE),
         Need::secret_files("/var/cache/debconf/passwords.dat"),
         Need::PLAIN_SECRET,
@@ -125,7 +137,13 @@ impl Simple for Answer {
             "must be true or false",
         )?;
         // Packages wipe a password and its mark once they have used it.
-        let password = self.password.if_unchanged()?;
+        let mut password = self.password.if_unchanged()?;
+        if let Some(secret) = password.as_ref().filter(|_| is_password == Some(true)) {
+            let line = Text::empty().secret(secret, Encoding::Line).plain("\n");
+            if COMPARE_PASSWORD.with([&self.question]).stdin(line).exit_code()? != 0 {
+                password = None;
+            }
+        }
         if password.is_none() && !self.exists()? {
             return Ok(None);
         }

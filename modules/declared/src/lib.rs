@@ -14,7 +14,7 @@ use runtime_sdk::values::secret_slot;
 use runtime_sdk::{Attribute, Attributes, DefinitionResult, Parameters};
 use serde_json::json;
 
-use self::outline::{DeclaredAttribute, Step, evaluate, outline};
+use self::outline::{DeclaredAttribute, DeclaredStep, evaluate, outline};
 use self::step::SECRET_MARK;
 
 #[cfg(target_family = "wasm")]
@@ -123,7 +123,7 @@ impl Simple for Declared {
 
     fn needs() -> &'static [Need] {
         let forms = outline().attributes.iter().filter_map(DeclaredAttribute::need);
-        outline().steps.iter().flat_map(Step::needs).chain(forms).collect::<Vec<_>>().leak()
+        outline().steps.iter().flat_map(DeclaredStep::needs).chain(forms).collect::<Vec<_>>().leak()
     }
 
     fn amend(description: &mut Description) {

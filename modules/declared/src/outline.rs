@@ -26,7 +26,7 @@ pub struct Outline {
     pub summary: String,
     pub holds_data: bool,
     pub attributes: Vec<DeclaredAttribute>,
-    pub steps: Vec<Step>,
+    pub steps: Vec<DeclaredStep>,
 }
 
 #[derive(Deserialize)]
@@ -45,7 +45,7 @@ pub struct DeclaredAttribute {
 }
 
 #[derive(Deserialize)]
-pub struct Step {
+pub struct DeclaredStep {
     pub verb: String,
     pub condition: Option<u32>,
     pub found: Option<u32>,
@@ -104,7 +104,7 @@ impl Outline {
         self.attributes.iter().find(|attribute| attribute.name == name)
     }
 
-    pub fn steps(&self, verb: &str) -> impl Iterator<Item = &Step> {
+    pub fn steps(&self, verb: &str) -> impl Iterator<Item = &DeclaredStep> {
         self.steps.iter().filter(move |step| step.verb == verb)
     }
 }

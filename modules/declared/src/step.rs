@@ -5,7 +5,7 @@ use runtime_sdk::simple::*;
 use serde_json::json;
 
 use crate::Declared;
-use crate::outline::{ProgramStep, RequestStep, Step, evaluate, outline};
+use crate::outline::{DeclaredStep, ProgramStep, RequestStep, evaluate, outline};
 
 /// Stands before and after the name of a sensitive attribute, in the values of expressions.
 pub const SECRET_MARK: char = '\u{E000}';
@@ -20,9 +20,9 @@ fn plain_text(value: Value) -> Result<String> {
     }
 }
 
-/// Place of a text in a step. It decides about the notation of a secret.
+/// The part of a step that a text fills. It selects the notation of a secret.
 #[derive(Clone, Copy, PartialEq)]
-enum Place {
+enum TextPosition {
     /// An argument or a variable.
     Parameter,
     Header,
@@ -33,11 +33,11 @@ enum Place {
 }
 
 /// Returns the secret that a step passes on for a sensitive attribute: its value, or its hash.
-fn passed_secret(declared: &Declared, name: &str, place: Place) -> Result<Secret> {
+fn passed_secret(declared: &Declared, name: &str, place: TextPosition) -> Result<Secret> {
     let changed = || Error::new("a function has changed a sensitive value, which it cannot read");
     let (attribute, secret) =
         outline().attribute(name).zip(declared.secret(name)).ok_or_else(changed)?;
-    let is_allowed = place == Place::Header || attribute.form.as_deref() != Some("header");
+    let is_allowed = place == TextPosition::Header || attribute.form.as_deref() != Some("header");
     require(is_allowed, name, "is a credential, which only `headers` and `password` can have")?;
     attribute.scheme().map_or(Ok(secret.clone()), |scheme| secret.hash(scheme))
 }
@@ -57,26 +57,26 @@ fn ends_in_string(text: &str) -> bool {
 }
 
 /// Returns the notation of a secret between these two texts. `Sql` and `Json` replace the quotes.
-fn encoding(before: &str, after: &str, place: Place) -> Encoding<'static> {
+fn encoding(before: &str, after: &str, place: TextPosition) -> Encoding<'static> {
     let is_string = |quote| {
         after.starts_with(quote) && before.strip_suffix(quote).is_some_and(|it| !ends_in_string(it))
     };
     let is_line = (before.is_empty() || before.ends_with('\n'))
         && (after.is_empty() || after.starts_with('\n'));
     match place {
-        Place::Form => Encoding::Url,
+        TextPosition::Form => Encoding::Url,
         _ if before.is_empty() && after.is_empty() => Encoding::Raw,
         _ if is_string('\'') => Encoding::Sql,
         _ if is_string('"') => Encoding::Json,
         _ if ends_in_string(before) => Encoding::Word,
-        Place::Parameter | Place::Header => Encoding::Raw,
-        Place::Document if is_line => Encoding::Line,
-        Place::Document => Encoding::Word,
+        TextPosition::Parameter | TextPosition::Header => Encoding::Raw,
+        TextPosition::Document if is_line => Encoding::Line,
+        TextPosition::Document => Encoding::Word,
     }
 }
 
 /// Converts a value to text with its secrets.
-fn text(declared: &Declared, value: Value, place: Place) -> Result<Text> {
+fn text(declared: &Declared, value: Value, place: TextPosition) -> Result<Text> {
     let (whole, mut text) = (plain_text(value)?, Text::empty());
     let mut rest = whole.as_str();
     while let Some((before, marked)) = rest.split_once(SECRET_MARK) {
@@ -138,17 +138,19 @@ impl ProgramStep {
             ));
         }
         let arguments =
-            words.into_iter().skip(1).map(|word| text(declared, word, Place::Parameter));
+            words.into_iter().skip(1).map(|word| text(declared, word, TextPosition::Parameter));
         let mut call = self.tool().call().with_arguments(arguments.collect::<Result<_>>()?);
         for (name, _, value) in
             self.environment.iter().filter(|(_, pattern, _)| pattern.contains('*'))
         {
-            call = call
-                .variable(name, text(declared, evaluate(*value, variables)?, Place::Parameter)?);
+            call = call.variable(
+                name,
+                text(declared, evaluate(*value, variables)?, TextPosition::Parameter)?,
+            );
         }
         let stdin = self
             .stdin
-            .map(|stdin| text(declared, evaluate(stdin, variables)?, Place::Document))
+            .map(|stdin| text(declared, evaluate(stdin, variables)?, TextPosition::Document))
             .transpose()?;
         Ok(stdin.into_iter().fold(call, Call::stdin))
     }
@@ -163,12 +165,12 @@ impl RequestStep {
         let url = format!("{}{}{query}", self.base, path.replace('+', "%20"));
         let mut request = Request::new(&self.method, url);
         for (name, _, header) in &self.headers {
-            request = request.header(name, text(declared, value(*header)?, Place::Header)?);
+            request = request.header(name, text(declared, value(*header)?, TextPosition::Header)?);
         }
         if let Some((user, password)) = self.user.zip(self.password) {
             let (user, password) = (plain_text(value(user)?)?, plain_text(value(password)?)?);
             let secret =
-                passed_secret(declared, password.trim_matches(SECRET_MARK), Place::Header)?;
+                passed_secret(declared, password.trim_matches(SECRET_MARK), TextPosition::Header)?;
             request = request.header(
                 "Authorization",
                 Text::from("Basic ").secret(secret, Encoding::Basic(&user)),
@@ -182,13 +184,16 @@ impl RequestStep {
             Some(Value::String(body)) => ("text/plain", body),
             Some(body) => ("application/json", body.to_string()),
         };
-        let body =
-            text(declared, body.into(), if is_form { Place::Form } else { Place::Document })?;
+        let body = text(
+            declared,
+            body.into(),
+            if is_form { TextPosition::Form } else { TextPosition::Document },
+        )?;
         Ok(if own_type.is_some() { request.untyped_body(body) } else { request.body(kind, body) })
     }
 }
 
-impl Step {
+impl DeclaredStep {
     pub fn needs(&'static self) -> Vec<Need> {
         match (&self.program, &self.request, self.verb == "get") {
             (Some(program), _, true) => vec![program.tool().only_queries().need()],
@@ -257,15 +262,15 @@ mod tests {
     #[test]
     fn secret_cannot_leave_its_place() {
         for (text, place, expected) in [
-            (r#"{"a":"it's \"x\"","key":"@"}"#, Place::Document, Encoding::Json),
-            (r#"{"key":"pre-@"}"#, Place::Document, Encoding::Word),
-            (r#"{"key":"password='@'"}"#, Place::Document, Encoding::Word),
-            ("ALTER ROLE \"a\" PASSWORD '@'", Place::Document, Encoding::Sql),
-            ("CONNECTION 'user=x password=@'", Place::Parameter, Encoding::Word),
-            ("SETUSER a >@ on", Place::Document, Encoding::Word),
-            ("a\n@\n", Place::Document, Encoding::Line),
-            ("name=x&key=@", Place::Form, Encoding::Url),
-            ("--password=@", Place::Parameter, Encoding::Raw),
+            (r#"{"a":"it's \"x\"","key":"@"}"#, TextPosition::Document, Encoding::Json),
+            (r#"{"key":"pre-@"}"#, TextPosition::Document, Encoding::Word),
+            (r#"{"key":"password='@'"}"#, TextPosition::Document, Encoding::Word),
+            ("ALTER ROLE \"a\" PASSWORD '@'", TextPosition::Document, Encoding::Sql),
+            ("CONNECTION 'user=x password=@'", TextPosition::Parameter, Encoding::Word),
+            ("SETUSER a >@ on", TextPosition::Document, Encoding::Word),
+            ("a\n@\n", TextPosition::Document, Encoding::Line),
+            ("name=x&key=@", TextPosition::Form, Encoding::Url),
+            ("--password=@", TextPosition::Parameter, Encoding::Raw),
         ] {
             let (before, after) = text.split_once('@').unwrap();
             assert_eq!(encoding(before, after, place), expected, "{text}");

@@ -49,9 +49,9 @@ fn target(key: &str, has_wildcards: bool) -> Option<String> {
 }
 
 /// Parses the output of `SHOW GRANTS`. The keys are targets.
-fn parse_grants(shown: &str) -> Grants {
+fn parse_grants(stdout: &str) -> Grants {
     let mut grants = Grants::new();
-    for row in rows(shown) {
+    for row in rows(stdout) {
         let granted = row.strip_prefix("GRANT ").and_then(|it| split_at_keyword(it, " TO "));
         let Some((granted, rest)) = granted.filter(|(_, rest)| rest.starts_with('`')) else {
             continue;
@@ -114,13 +114,13 @@ impl User {
 
     /// Returns the grants of the account, in the words of `wanted` where they mean the same.
     fn found_grants(&self, server: &Server, wanted: &Grants) -> Result<Grants> {
-        let shown = server.call(format!("SHOW GRANTS FOR {}", self.account())).query()?;
+        let stdout = server.call(format!("SHOW GRANTS FOR {}", self.account())).query()?;
         require(
-            !shown.contains("\nREVOKE "),
+            !stdout.contains("\nREVOKE "),
             "grants",
             "cannot express the partial revoke that the account has",
         )?;
-        let mut grants = parse_grants(&shown);
+        let mut grants = parse_grants(&stdout);
         // MySQL spells `all` on `*.*` out, as for root.
         let wants_all =
             !server.is_mariadb && wanted.get("*.*").is_some_and(|it| it.contains("all"));
@@ -158,8 +158,8 @@ impl User {
 
     /// Returns what follows the name in `SHOW CREATE USER`.
     fn definition(&self, server: &Server) -> Result<String> {
-        let shown = server.call(format!("SHOW CREATE USER {}", self.account())).query()?;
-        Ok(shown
+        let stdout = server.call(format!("SHOW CREATE USER {}", self.account())).query()?;
+        Ok(stdout
             .lines()
             .map(|row| row.rsplit('`').next().unwrap_or_default().to_owned() + ";")
             .collect())
@@ -304,12 +304,12 @@ mod tests {
 
     #[test]
     fn every_kind_of_grant_is_parsed() {
-        let shown = "GRANT `staff` TO `a`@`%`\n\
+        let stdout = "GRANT `staff` TO `a`@`%`\n\
             GRANT USAGE ON *.* TO `a`@`%` IDENTIFIED BY PASSWORD '*00'\n\
             GRANT ALL PRIVILEGES ON `my\\\\_db`.* TO `a`@`%` WITH GRANT OPTION\n\
             GRANT SELECT (`x`, `y`) ON `b`.`t` TO `a`@`%`";
         assert_eq!(
-            format!("{:?}", parse_grants(shown)),
+            format!("{:?}", parse_grants(stdout)),
             r#"{"(roles)": {"`staff`"}, "`b`.`t`": {"SELECT (`x`, `y`)"}, "`my\\_db`.*": {"all", "grant option"}}"#
         );
         assert_eq!(target("my_db.*", true).unwrap(), r"`my\_db`.*");

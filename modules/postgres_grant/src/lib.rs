@@ -67,7 +67,7 @@ impl Grant {
         format!("WITH grantee AS ({grantee}), objects (prefix, target, acl, kind) AS ({objects})")
     }
 
-    /// Returns the end of a query for each default privilege of the role, whoever creates the object.
+    /// Returns the `FROM` and `WHERE` clauses that select the default privileges of the role, for all creators.
     fn defaults(&self) -> Option<String> {
         let letter = match self.on {
             ObjectKind::Tables => 'r',

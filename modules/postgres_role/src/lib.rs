@@ -126,11 +126,11 @@ impl Simple for Role {
                 .sql(password.hash(Scheme::ScramSha256)?);
         }
         let current = found.and_then(|found| found.member_of.clone()).unwrap_or_default();
-        let wanted = self.member_of.as_ref().unwrap_or(&current);
-        for group in current.difference(wanted).map(|it| it.trim_end_matches(OTHER_RIGHTS)) {
+        let declared = self.member_of.as_ref().unwrap_or(&current);
+        for group in current.difference(declared).map(|it| it.trim_end_matches(OTHER_RIGHTS)) {
             script = script.plain(format!(";\nREVOKE {} FROM {name}", identifier(group)));
         }
-        for group in wanted.difference(&current) {
+        for group in declared.difference(&current) {
             script = script.plain(format!(";\nGRANT {} TO {name}", identifier(group)));
         }
         self.sql(script.plain(";\nCOMMIT")).run()

@@ -107,7 +107,7 @@ fn unshare_pid_namespace() -> nix::Result<()> {
 /// Runs `child` in a new process, which ends afterwards.
 #[allow(unsafe_code, reason = "fork: this process has one thread, so its child may do anything")]
 fn fork_and_run(child: impl FnOnce()) -> Result<Pid, HelperError> {
-    // SAFETY: the helper never starts a thread.
+    // SAFETY: a process of the helper starts threads only after its last fork.
     match unsafe { nix::unistd::fork() }
         .map_err(|errno| HelperError::other("creating a process", errno))?
     {

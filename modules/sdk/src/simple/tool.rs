@@ -286,6 +286,15 @@ impl Call {
         Err(Error::new(format!("`{program}` {problem}")))
     }
 
+    /// Runs the program on a private copy of the node, and returns its exit code. This also works for
+    /// a call with a secret, whose output the host withholds.
+    pub fn exit_code(&self) -> Result<u8> {
+        match self.start(host::processes::query)?.status {
+            Status::Exited(code) => Ok(code),
+            status => Err(Error::new(format!("`{}` {}", self.command.program, status.words()))),
+        }
+    }
+
     /// Returns the standard output of [`try_query`](Self::try_query), without its last line break.
     ///
     /// # Errors

@@ -119,23 +119,24 @@ fn with_host<R>(changes: bool, call: impl FnOnce(&mut FakeHost) -> HostResult<R>
 
 fn answer(line: String, input: Option<&Text>, changes: bool) -> HostResult<(u16, Vec<u8>)> {
     with_host(changes, |host| {
-        let call = FakeCall { line, input: input.map(shown).unwrap_or_default(), changes };
+        let call =
+            FakeCall { line, input: input.map(with_placeholders).unwrap_or_default(), changes };
         let (code, output) = host.server.as_mut().ok_or(HostError::NotFound)?(&call);
         host.calls.push(call);
         Ok((code, output.into_bytes()))
     })
 }
 
-fn shown(text: &Text) -> String {
-    let shown = |part: &TextPart| match part {
+fn with_placeholders(text: &Text) -> String {
+    let with_placeholders = |part: &TextPart| match part {
         TextPart::Plain(text) => text.clone(),
         TextPart::Secret(part) => format!("<{}>", part.slot),
     };
-    text.parts.iter().map(shown).collect()
+    text.parts.iter().map(with_placeholders).collect()
 }
 
 pub(crate) mod processes {
-    use super::{Finished, HostResult, Status, answer, shown};
+    use super::{Finished, HostResult, Status, answer, with_placeholders};
     use crate::processes::Command;
 
     pub(crate) fn query(command: &Command) -> HostResult<Finished> {
@@ -150,7 +151,7 @@ pub(crate) mod processes {
         let line = command
             .arguments
             .iter()
-            .fold(command.program.clone(), |line, it| line + " " + &shown(it));
+            .fold(command.program.clone(), |line, it| line + " " + &with_placeholders(it));
         let (code, stdout) = answer(line, command.stdin.as_ref(), changes)?;
         Ok(Finished {
             status: Status::Exited(code.try_into().unwrap_or(u8::MAX)),
@@ -213,7 +214,9 @@ pub(crate) mod files {
         owner: Option<u32>,
         mode: Option<u32>,
     ) -> HostResult<()> {
-        with_host(true, |host| Ok(host.files.insert(path.to_owned(), super::shown(text))))?;
+        with_host(true, |host| {
+            Ok(host.files.insert(path.to_owned(), super::with_placeholders(text)))
+        })?;
         owner.zip(mode).map_or(Ok(()), |(owner, mode)| set_access(path, owner, mode))
     }
 

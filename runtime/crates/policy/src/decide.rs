@@ -186,7 +186,7 @@ pub struct ModuleIdentity<'a> {
     /// Resource type that the component serves.
     pub name: &'a TypeName,
     pub digest: ComponentDigest,
-    /// `None` for a module that is not built in, whatever its name.
+    /// `None` for a module that is not built in, even if it has the name of one.
     pub builtin: Option<BuiltinVersion>,
     /// Access that its resources declare.
     pub required: &'a BTreeSet<RequiredAccess>,

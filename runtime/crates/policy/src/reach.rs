@@ -12,7 +12,7 @@ use runtime_model::ids::TypeName;
 
 use super::{ModuleIdentity, parse, requested_row};
 
-/// The most that a module can do with its rights, whatever its code says.
+/// The most that the rights of a module allow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reach {
     /// Users whose whole power it has. Empty if it has only host functions and confined programs.
@@ -89,7 +89,7 @@ impl Reach {
     }
 }
 
-/// Returns true if a module with this grant can send a server whatever it wants during a plan.
+/// Returns true if a module with this grant can send any request to a server during a plan.
 pub fn can_change_server_in_plan(grant: &Grant) -> bool {
     Reach::of(grant).can_change_server_in_plan
 }

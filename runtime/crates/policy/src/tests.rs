@@ -176,7 +176,7 @@ fn rows_restrict_allowed_builtin() {
 }
 
 #[test]
-fn module_with_builtin_name_gets_only_its_own_row() {
+fn builtin_name_grants_nothing() {
     let of_builtin =
         "builtins { allow = [\"*\"] }\nmodule \"file\" {\n files { write = [\"/**\"] }\n}\n";
     let decide_with = |rows: &str| {
