@@ -60,6 +60,8 @@ pub mod processes;
 #[cfg(target_os = "linux")]
 pub mod providers;
 #[cfg(target_os = "linux")]
+pub mod reboot;
+#[cfg(target_os = "linux")]
 pub mod retire;
 #[cfg(target_os = "linux")]
 mod secrets;

@@ -37,7 +37,10 @@ exec PROGRAM "$@"
 /// Examples that other tests run: the language server, those that compile a crate (module.rs), the
 /// apply of a plan that no other run may follow (saved_plans.rs), those for other machines
 /// (tests/services/hosts.rs), and exports (tests/services/export.rs).
-const TESTED_ELSEWHERE: [&str; 20] = [
+const TESTED_ELSEWHERE: [&str; 23] = [
+    "runtime run --on web -- uptime",
+    "runtime run --on all -- sh -c 'df -h / | tail -n 1'",
+    "runtime validate site.hcl --on all --since HEAD",
     "runtime undo --noop",
     "runtime undo",
     "runtime undo 3fa9 --packages",

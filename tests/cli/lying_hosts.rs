@@ -1,5 +1,4 @@
-//! Limits on the values that the facts of a host select under `--on`. A script stands in for `ssh`:
-//! it reports the facts, and keeps the bundle. `services::hostile_hosts` has the real one.
+//! Limits on the values that the facts of a host select. `services::hostile_hosts` has a real one.
 
 use testkit::TestNode;
 
@@ -24,7 +23,6 @@ const FILE: &str = "a fact of the host selects a file";
 fn with_host() -> TestNode {
     let node = node();
     node.write("facts.json", FACTS);
-    node.write("ssh", "case \"$*\" in *--json*) cat > sent ;; *) cat facts.json ;; esac");
     node.write("hosts.hcl", "host \"web1\" {}");
     node.write("vars.json", "{}");
     node.write("conf/db1", "hunter2");
@@ -47,23 +45,14 @@ fn with_host() -> TestNode {
     node
 }
 
-/// Returns the output of a plan, and what the host got.
-fn plan(node: &TestNode, manifest: &str) -> (String, String) {
+/// Returns the output of a compilation for the host, and its bundle.
+fn compile(node: &TestNode, manifest: &str) -> (String, String) {
     node.write("site.hcl", format!("{HEAD}{manifest}"));
     node.write("sent", "");
-    // The first argument keeps the test node from adding `--root`.
-    let mut command = node.command(&[
-        "--color=never",
-        "plan",
-        "site.hcl",
-        "--on=web1",
-        "--var-file=vars.json",
-        "--program=ssh",
-    ]);
-    let output =
-        command.env("RUNTIME_SSH", "/bin/sh ssh").env("PATH", "/usr/bin:/bin").output().unwrap();
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (text(&output.stdout) + &text(&output.stderr), text(&std::fs::read(node.path("sent")).unwrap()))
+    let options = ["--host=web1", "--target=facts.json", "--var-file=vars.json"];
+    let output = node.run(&[&["compile", "site.hcl", "-o", "sent"], &options[..]].concat());
+    let sent = std::fs::read(node.path("sent")).unwrap();
+    (output.to_string(), String::from_utf8_lossy(&sent).into_owned())
 }
 
 fn file(attributes: &str) -> String {
@@ -151,7 +140,7 @@ fn facts_select_no_secret_and_no_file() {
     ];
     let contents = contents.map(|(content, error)| (file(&format!("content = {content}")), error));
     for (manifest, error) in contents.into_iter().chain(others) {
-        let (output, sent) = plan(&node, &manifest);
+        let (output, sent) = compile(&node, &manifest);
         assert!(output.contains(error) && sent.is_empty(), "{manifest}{output}");
     }
 }
@@ -189,7 +178,7 @@ fn facts_can_be_part_of_any_value() {
         ("source = \"conf/${facts.os.family}\"", "for-debian"),
         ("content = facts.os.family == \"debian\" ? file(\"conf/debian\") : \"\"", "for-debian"),
     ] {
-        let (output, sent) = plan(&node, &file(attributes));
+        let (output, sent) = compile(&node, &file(attributes));
         assert!(sent.contains(expected) && !sent.contains("hunter2"), "{attributes}: {output}");
     }
 }
@@ -208,7 +197,7 @@ fn secret_that_only_facts_guard_has_warning() {
     ] {
         let manifest = file(&format!("content = var.keys.db1; {guard}"))
             + "locals { is_own = host.name == \"web1\" }\n";
-        let (output, sent) = plan(&node, &manifest);
+        let (output, sent) = compile(&node, &manifest);
         assert!(
             sent.contains("hunter2") && output.contains("on facts keeps the secret") == warns,
             "{guard}: {output}"
@@ -228,10 +217,9 @@ fn bundle_with_secrets_of_others_is_not_sent() {
     ] {
         node.write("site.hcl", HEAD.to_owned() + &file(&format!("content = {content}")));
         let _ = node.run(&[&["compile", "site.hcl", "-o", "site.tar"], options].concat()).success();
-        let mut command =
-            node.command(&["--color=never", "plan", "site.tar", "--on=web1", "--program=ssh"]);
+        let mut command = node.command(&["--color=never", "plan", "site.tar", "--on=web1"]);
         let output = command
-            .env("RUNTIME_SSH", "/bin/sh ssh")
+            .env("RUNTIME_SSH", "/usr/bin/touch sent --")
             .env("PATH", "/usr/bin:/bin")
             .output()
             .unwrap();
@@ -261,7 +249,7 @@ fn large_facts_exhaust_only_the_budget() {
         "facts.json",
         serde_json::json!({ "hostname": "a".repeat(2 << 20), "names": names }).to_string(),
     );
-    let (output, sent) = plan(
+    let (output, sent) = compile(
         &node,
         &file("for_each = facts.names; content = facts.hostname")
             .replace("/srv/a", "/srv/${each.key}"),

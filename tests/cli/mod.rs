@@ -29,6 +29,7 @@ mod module;
 mod module_blocks;
 mod node_queries;
 mod orders;
+mod partial_runs;
 mod permissions;
 pub(crate) mod programs;
 mod progress;

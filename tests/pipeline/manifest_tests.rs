@@ -72,6 +72,7 @@ fn site() -> CompiledManifest {
         Acquirer::new(directory.path(), SourceSettings::default(), places, Arc::new(NoProgress))
             .unwrap();
     let sources = CompileInputs {
+        rollouts: &[],
         inputs: &inputs,
         facts: None,
         files: Arc::new(NoFiles),

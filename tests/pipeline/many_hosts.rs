@@ -28,7 +28,9 @@ fn hosts_share_instance_slots() {
         for _ in 0..HOSTS {
             scope.spawn(|| {
                 start.wait();
-                prepared.compile_for(&Host::new("web"), json!({}), Arc::new(NoProgress)).unwrap();
+                prepared
+                    .compile_for(&Host::new("web"), Some(&json!({})), Arc::new(NoProgress))
+                    .unwrap();
             });
         }
     });

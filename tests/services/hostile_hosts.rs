@@ -24,11 +24,6 @@ variable "keys" {
 }
 "#;
 
-fn write(hosts: &Hosts, name: &str, text: impl AsRef<[u8]>) {
-    std::fs::create_dir_all(hosts.path(name).parent().unwrap()).unwrap();
-    std::fs::write(hosts.path(name), text).unwrap();
-}
-
 fn text_of(command: &mut Command) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } = command.output().unwrap();
     (
@@ -70,16 +65,15 @@ fn host_gets_only_its_own_secrets() {
             only_db.replace("; ", "\n")
         ),
     ];
-    write(&hosts, "site.hcl", site.concat());
-    write(&hosts, "hosts.hcl", HOSTS);
-    write(&hosts, "files/db1", "MARK-db1-file");
-    write(
-        &hosts,
+    hosts.write("site.hcl", site.concat());
+    hosts.write("hosts.hcl", HOSTS);
+    hosts.write("files/db1", "MARK-db1-file");
+    hosts.write(
         "db/main.hcl",
         resource("file", "a", r#"path = "/srv/role"; content = "MARK-db1-role""#),
     );
     let spy = resource("file", "a", r#"path = "/srv/spy"; content = jsonencode(hosts)"#);
-    write(&hosts, "spy/main.hcl", spy + "variable \"password\" { default = \"\" }\n");
+    hosts.write("spy/main.hcl", spy + "variable \"password\" { default = \"\" }\n");
     let sent = hosts.record_input();
     let run = |command, names| {
         text_of(hosts.command(command, names).env("RUNTIME_SSH", hosts.path("recording-ssh")))
@@ -114,22 +108,14 @@ fn host_gets_only_its_own_secrets() {
 
     // The host calls itself by the name of another.
     hosts.machines[0].1.shell("hostname db1; echo db1 > /etc/hostname");
-    write(
-        &hosts,
-        "site.hcl",
-        format!("manifest {{ audience = [\"db1\"] }}\n{VARIABLES}{}", site[4]),
-    );
+    hosts.write("site.hcl", format!("manifest {{ audience = [\"db1\"] }}\n{VARIABLES}{}", site[4]));
     let (code, output) = run("plan", &["web1"]);
     assert!(code == Some(4) && output.contains("the manifest is for `db1`"), "{output}");
-    write(
-        &hosts,
-        "site.hcl",
-        VARIABLES.to_owned() + &site[1].replace("host.name", "facts.hostname"),
-    );
+    hosts.write("site.hcl", VARIABLES.to_owned() + &site[1].replace("host.name", "facts.hostname"));
     let (code, output) = run("plan", &["web1"]);
     assert!(code == Some(65) && output.contains("`var.keys[host.name]`"), "{output}");
 
-    write(&hosts, "site.hcl", VARIABLES.to_owned() + &site[6]);
+    hosts.write("site.hcl", VARIABLES.to_owned() + &site[6]);
     let mut compile = Command::new(env!("CARGO_BIN_EXE_runtime"));
     compile.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).current_dir(hosts.path(""));
     assert_eq!(
@@ -159,7 +145,7 @@ fn copied_program_is_verified() {
     let machine = &hosts.machines[0].1;
     let facts = || text_of(&mut hosts.query(&["facts", "hostname"], &["web1"]));
     assert_eq!(facts(), (Some(0), "web1\n".into()));
-    machine.shell("for f in /var/cache/runtime/programs/*; do printf '#!/bin/sh\\ntouch /root/owned\\n' > $f; done");
+    machine.shell("for f in /var/cache/runtime/programs/*; do rm $f; printf '#!/bin/sh\\ntouch /root/owned\\n' > $f; chmod 700 $f; done");
     assert_eq!(facts(), (Some(0), "web1\n".into()));
     machine.shell("chown admin /var/cache/runtime/programs");
     let (code, output) = facts();
@@ -170,33 +156,31 @@ fn copied_program_is_verified() {
 #[test]
 fn hostile_answer_fails_only_its_host() {
     let hosts = Hosts::new(&["web1"]);
-    write(&hosts, "site.hcl", resource("file", "a", r#"path = "/srv/a"; mode = "0644""#));
+    hosts.write("site.hcl", resource("file", "a", r#"path = "/srv/a"; mode = "0644""#));
     let long_name = "\"$(head -c 70000 /dev/zero | tr '\\0' a)\"";
     let ssh = format!("ssh -F {}", hosts.path("config").display());
     // Each host answers as `web1` does, and then changes the answer.
     let script = format!(
         r#"host=${{@: -2:1}}
         honest() {{ {ssh} "${{@:1:$#-2}}" web1 "${{@: -1}}"; }}
-        case "$host $*" in
-          wide*--json*) honest "$@" | sed s/ensure/{long_name}/ ;;
-          flood*--json*) yes '{{"record":"resource","resource":[{{"":0}},{{"":0}},{{"":0}},{{"":0}}]}}' ;;
-          endless*) yes ;;
-          forger*history*) printf 'fine\nweb1:\nforged\n' ;;
+        case $host in
+          wide) honest "$@" | sed -u s/ensure/{long_name}/ ;;
+          flood) exec 3<&0; sed -u '/begun/q' < <(honest "$@" <&3); yes '>{{"record":"other","data":{{"a":[{{"":0}},{{"":0}},{{"":0}}]}}}}' ;;
+          endless) yes ;;
+          forger) honest "$@" | sed -u 's/^"done"$/&\n>fine\n>web1:\n>forged/' ;;
           *) honest "$@" ;;
         esac"#
     );
-    write(&hosts, "hostile-ssh", script);
+    hosts.write("hostile-ssh", script);
     let hostile_ssh = format!("bash {}", hosts.path("hostile-ssh").display());
     let mut plan = hosts.command("plan", &["wide", "flood", "endless", "web1"]);
-    let (code, output) = text_of(plan.args(["--batch", "1"]).env("RUNTIME_SSH", &hostile_ssh));
-    let table: Vec<&str> = output.lines().rev().take(5).collect();
-    let too_large = "the answer of the host is too large";
+    let (code, output) = text_of(plan.env("RUNTIME_SSH", &hostile_ssh));
+    let table =
+        Vec::from_iter(output.lines().filter(|line| !line.contains(" hosts done")).rev().take(3));
     let expected = [
-        "4 hosts: 2 failed, 2 with changes",
-        "web1   plan: 1 to create",
-        "  the same on endless",
-        &format!("flood  {too_large}"),
-        "wide   plan: 1 to create",
+        "4 hosts: 2 unreachable, 2 with changes",
+        "flood, endless: the answer of the host is too large",
+        "wide, web1: plan: 1 to create",
     ];
     assert_eq!((code, table), (Some(1), expected.to_vec()));
     let (_, output) =

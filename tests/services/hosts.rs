@@ -3,10 +3,11 @@
 
 #![allow(clippy::disallowed_methods, reason = "tests write files and run programs")]
 
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use sha2::{Digest as _, Sha256};
 use testkit::machine::{Machine, Setup, ssh};
 use testkit::markdown::blocks;
 
@@ -28,6 +29,8 @@ const GUIDE: &str = include_str!("../../docs/guide.md");
 pub(super) struct Hosts {
     pub(super) machines: Vec<(&'static str, Machine)>,
     directory: tempfile::TempDir,
+    /// Value of `RUNTIME_SSH`.
+    pub(super) ssh: String,
 }
 
 impl Hosts {
@@ -36,31 +39,43 @@ impl Hosts {
     }
 
     /// Starts machines with `start`.
-    fn with(names: &[&'static str], start: impl Fn(Setup) -> Machine) -> Self {
+    pub(super) fn with(names: &[&'static str], start: impl Fn(Setup) -> Machine) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let at = |name: &str| directory.path().join(name);
         let run =
             |command: &mut Command| assert!(command.status().unwrap().success(), "{command:?}");
         run(Command::new("strip").arg("-o").arg(at("program")).arg(env!("CARGO_BIN_EXE_runtime")));
-        let machines: Vec<_> = names
-            .iter()
-            .copied()
-            .zip(ssh::hosts(directory.path(), names, |setup| {
-                start(testkit::code_cache::share_with(setup))
-            }))
-            .collect();
-        for (_, machine) in &machines {
-            // The program of the tests is large, and takes longer to compress than to copy.
-            machine.write("/etc/ssh/sshd_config.d/compression.conf", "Compression no\n");
-        }
+        // The program of the tests is large, so the machines have it already.
+        let digest = hex::encode(Sha256::digest(std::fs::read(at("program")).unwrap()));
+        let programs = at("layer/var/cache/runtime/programs");
+        std::fs::create_dir_all(&programs).unwrap();
+        std::fs::hard_link(at("program"), programs.join(format!("program-{digest}"))).unwrap();
+        let start = |setup| start(testkit::code_cache::share_with(setup).with_layer(at("layer")));
+        let machines =
+            Vec::from_iter(names.iter().copied().zip(ssh::hosts(directory.path(), names, start)));
+        let ssh = format!("ssh -F {}", at("config").display());
         std::fs::write(at("site.hcl"), SITE).unwrap();
         let web = "host \"web1\" { labels = [\"web\"] }\nhost \"web2\" {\n  labels    = [\"web\"]\n  variables = { greeting = \"You are at\" }\n}\n";
         std::fs::write(at("hosts.hcl"), web).unwrap();
-        Self { machines, directory }
+        Self { machines, directory, ssh }
     }
 
     pub(super) fn path(&self, name: &str) -> std::path::PathBuf {
         self.directory.path().join(name)
+    }
+
+    pub(super) fn write(&self, name: &str, text: impl AsRef<[u8]>) {
+        std::fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        std::fs::write(self.path(name), text).unwrap();
+    }
+
+    /// Runs the words of a command line. Returns the exit code, and both outputs without progress.
+    pub(super) fn typed(&self, line: &str) -> (Option<i32>, String) {
+        let words = Vec::from_iter(line.split(' '));
+        let Output { status, stdout, stderr } = self.query(&words, &[]).output().unwrap();
+        let text = String::from_utf8([stdout, stderr].concat()).unwrap();
+        let lines = text.split_inclusive('\n').filter(|line| !line.contains(" hosts done"));
+        (status.code(), lines.collect())
     }
 
     pub(super) fn command(&self, command: &str, hosts: &[&str]) -> Command {
@@ -72,8 +87,12 @@ impl Hosts {
     pub(super) fn query(&self, arguments: &[&str], hosts: &[&str]) -> Command {
         let node = hosts.iter().flat_map(|host| ["--on", host]);
         let mut runtime = Command::new(env!("CARGO_BIN_EXE_runtime"));
-        runtime.args(arguments).arg("--program").arg(self.path("program")).args(node);
-        runtime.env("RUNTIME_SSH", format!("ssh -F {}", self.path("config").display()));
+        let has_hosts =
+            !hosts.is_empty() || arguments.iter().any(|it| ["--on", "--plan"].contains(it));
+        let program = format!("--program={}", self.path("program").display());
+        let program = (has_hosts && arguments[0] != "validate").then_some(program);
+        runtime.arg(arguments[0]).args(program).args(node).args(&arguments[1..]);
+        runtime.env("RUNTIME_SSH", &self.ssh);
         runtime
             .env("RUNTIME_CACHE_DIR", testkit::code_cache::directory())
             .current_dir(self.directory.path());
@@ -85,7 +104,7 @@ impl Hosts {
     pub(super) fn record_input(&self) -> impl Fn(&str, &str) -> bool {
         let directory = self.directory.path().display();
         let script = format!(
-            "#!/bin/bash\nlog={directory}/sent-${{@: -2:1}}\necho \"$@\" >> $log\ntee -a $log | ssh -F {directory}/config \"$@\"\n"
+            "#!/bin/bash\nlog={directory}/sent-${{@: -2:1}}\necho \"$@\" >> $log\nexec ssh -F {directory}/config \"$@\" < <(tee -a $log)\n"
         );
         std::fs::write(self.path("recording-ssh"), script).unwrap();
         assert!(
@@ -97,12 +116,13 @@ impl Hosts {
                 .success()
         );
         |host, text| {
-            Command::new("grep")
-                .args(["-qaF", text])
-                .arg(self.path(&format!("sent-{host}")))
-                .status()
-                .unwrap()
-                .success()
+            let sent = std::fs::read(self.path(&format!("sent-{host}"))).unwrap();
+            let mut plain = sent.clone();
+            for start in (0..sent.len()).filter(|start| sent[*start..].starts_with(b"\x1f\x8b\x08"))
+            {
+                let _ = flate2::read::GzDecoder::new(&sent[start..]).read_to_end(&mut plain);
+            }
+            String::from_utf8_lossy(&plain).contains(text)
         }
     }
 
@@ -136,8 +156,9 @@ fn hosts_are_configured_over_ssh() {
     let (code, again) = hosts.run("apply", &names);
     assert!(
         code == Some(0)
-            && again.matches("apply: no changes, 2 unchanged").count() == 2
-            && again.ends_with("  the same on web2, db1\n3 hosts: 3 unchanged\n"),
+            && again.starts_with(
+                "web1, web2, db1: apply: no changes, 2 unchanged\n3 hosts: 3 unchanged\n"
+            ),
         "{again}"
     );
 
@@ -198,7 +219,7 @@ fn guide_configures_three_machines() {
     assert_eq!(page(web2, "new.example.org"), "Soon\n");
     assert_eq!(page(docs1, "docs.example.org"), "Manuals\n");
     let (code, again) = hosts.run("apply", &names);
-    assert!(code == Some(0) && again.ends_with("3 hosts: 3 unchanged\n"), "{again}");
+    assert!(code == Some(0) && again.contains("3 hosts: 3 unchanged\n"), "{again}");
 }
 
 #[test]
@@ -258,7 +279,7 @@ fn failed_first_host_stops_others() {
     hosts.machines[0].1.shell("mkdir -p /srv/role/full");
     let (code, stopped) = hosts.run("apply", &["web1", "web2"]);
     assert!(
-        code == Some(1) && stopped.contains("web2  not run, because another host failed"),
+        code == Some(1) && stopped.contains("web2: not run, because another host failed"),
         "{stopped}"
     );
     assert!(!hosts.machines[1].1.has("/srv/role"));
@@ -298,7 +319,7 @@ resource "file" "site" {
         "{output:?}"
     );
     assert!(
-        text.contains("web2  not run") && text.matches("no variable `txet`").count() == 1,
+        text.contains("web2: not run") && text.matches("no variable `txet`").count() == 1,
         "{text}"
     );
     assert!(hosts.machines.iter().all(|(_, machine)| !machine.has("/srv/site")), "{text}");

@@ -48,6 +48,8 @@ fn request() -> NodeRequest {
         again: false,
         undo_on_failure: false,
         confirm_within: None,
+        selection: Default::default(),
+        author: None,
         without_policy: false,
         interrupt: Arc::default(),
     }

@@ -9,7 +9,7 @@ use crate::{Failure, package};
 pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     require_root("the benches create containers", "bench")?;
     install(&[FOR_BENCHES])?;
-    let (program, _) = package::program()?;
+    let program = package::program(package::own_target()?)?;
     command::run(&["cargo", "build", "--release", "--package", "bench"])?;
     let release_directory = built_directory()?.with_file_name("release");
     let path = |name: &str| release_directory.join(name).display().to_string();

@@ -22,13 +22,14 @@ BOOLEAN WINAPI SystemFunction036(PVOID, ULONG);
 __declspec(dllexport) BOOL WINAPI ProcessPrng(PBYTE data, SIZE_T size) { return SystemFunction036(data, (ULONG)size); }
 ";
 
-/// Compiler for the C code of dependencies. `zig` does not know some options for Apple's compiler.
-const MACOS_COMPILER: &str = r#"#!/bin/sh
+/// Compiler for the C code of dependencies. `zig` has other names of targets, and does not know some
+/// options for Apple's compiler.
+const ZIG_COMPILER: &str = r#"#!/bin/sh
 for option; do
     shift
     case "$option" in --target=* | -mmacosx-version-min=* | -isysroot | /no-sdk) ;; *) set -- "$@" "$option" ;; esac
 done
-exec "${0%/*}/bin/python" -m ziglang cc -target aarch64-macos "$@"
+exec "${0%/*}/bin/python" -m ziglang cc -target TARGET "$@"
 "#;
 
 /// Checks that the controller compiles without the code for nodes. Runs in `cargo xtask check`.
@@ -54,7 +55,7 @@ pub(crate) fn all() -> Result<(), Failure> {
     let directory = built_directory()?.with_file_name("cross");
     make_directory(&directory)?;
     compare_bundles(&directory)?;
-    check_macos(&directory)
+    check_macos()
 }
 
 fn compare_bundles(directory: &Path) -> Result<(), Failure> {
@@ -132,14 +133,19 @@ fn manifests() -> Result<Vec<PathBuf>, Failure> {
     Ok(manifests)
 }
 
-fn check_macos(directory: &Path) -> Result<(), Failure> {
-    run(&["rustup", "target", "add", MACOS])?;
-    let environment = directory.join("zig");
+/// Installs a C compiler for a target of `zig`, and returns its path.
+pub(crate) fn c_compiler(target: &str) -> Result<PathBuf, Failure> {
+    let environment = built_directory()?.with_file_name("zig");
     run(&["python3", "-m", "venv", &text(&environment)])?;
-    run(&[&text(&environment.join("bin/pip")), "install", "--quiet", "ziglang"])?;
-    let compiler = environment.join("cc");
-    write(&compiler, MACOS_COMPILER)?;
-    run(&["chmod", "755", &text(&compiler)])?;
+    run(&[&text(&environment.join("bin/pip")), "install", "--quiet", "ziglang==0.13.0.post1"])?;
+    let compiler = environment.join(format!("cc-{target}"));
+    write(&compiler, &ZIG_COMPILER.replace("TARGET", target))?;
+    run(&["chmod", "755", &text(&compiler)]).map(|()| compiler)
+}
+
+fn check_macos() -> Result<(), Failure> {
+    run(&["rustup", "target", "add", MACOS])?;
+    let compiler = c_compiler("aarch64-macos")?;
     // `ar` of Linux cannot write these archives, and a check does not need them.
     let variables = [
         ("SDKROOT", "/no-sdk"),

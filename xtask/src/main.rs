@@ -34,9 +34,10 @@ Commands:
               further arguments go to `cargo nextest run`: `cargo xtask test cli::plan`
   check       check format, lints, dependencies and documentation
   docs        build the documentation site, in target/docs
-  package     build a static program and a Debian package, in target/package
+  package     build a static program, a .deb and an .rpm, in target/package
+              amd64, arm64: for these processors instead of this computer's
   prerelease  run the long checks (as root), or only the named parts:
-              package, slow-tests, properties, fuzz, soak-times, soak-steps, cross
+              package, slow-tests, properties, fuzz, soak-times, soak-steps, cross, arm64
   fuzz        fuzz the code that reads untrusted input, each target for a minute
               TARGET: only this target; --seconds N: duration of each target;
               --seed N: repeat the same inputs; TARGET --replay FILE: run one input
@@ -65,7 +66,7 @@ fn main() -> ExitCode {
         ["docs"] => docs::run(),
         ["fuzz", rest @ ..] => fuzz::run(rest),
         ["bench", rest @ ..] => bench::run(rest),
-        ["package"] => package::build().map(drop),
+        ["package", architectures @ ..] => package::build(architectures).map(drop),
         ["prerelease", parts @ ..] => prerelease::run(parts),
         ["help" | "-h" | "--help"] => {
             println!("{USAGE}");

@@ -1,16 +1,23 @@
-//! Builds what people install: a static program, a Debian package of it, and their checksums.
+//! Builds what people install: a static program, a Debian and an RPM package of it, and their checksums.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::command::{self, built_directory, output, run_with, workspace};
 use crate::files::{copy, failed, make_directory, recreate, text, write};
-use crate::tools::{FOR_PACKAGES, install};
-use crate::{Failure, setup};
+use crate::tools::{FOR_OTHER_PROCESSOR, FOR_PACKAGES, install};
+use crate::{Failure, cross, setup};
 
-/// Platforms of the program, with their names in Rust and in Debian.
-const TARGETS: [(&str, &str); 2] =
-    [("x86_64-unknown-linux-musl", "amd64"), ("aarch64-unknown-linux-musl", "arm64")];
+/// A processor, with its names in Rust and RPM, and in Debian.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Target {
+    processor: &'static str,
+    debian_name: &'static str,
+}
+
+pub(crate) const ARM64: Target = Target { processor: "aarch64", debian_name: "arm64" };
+
+const TARGETS: [Target; 2] = [Target { processor: "x86_64", debian_name: "amd64" }, ARM64];
 
 /// First argument that makes the program write a copy of itself with compiled components.
 const ATTACH: &str = "\u{1}attach-code";
@@ -32,28 +39,51 @@ pub(crate) fn build_for_tests() -> Result<PathBuf, Failure> {
     recreate(&directory)?;
     let program = directory.join("runtime");
     command::run(&["strip", "-o", &text(&program), &text(&built_directory()?.join("runtime"))])?;
-    debian_package(&directory, &program, own_target()?.1, &["-Znone"])
+    let tree = installed_tree(&directory, &program, own_target()?)?;
+    debian_package(&tree, own_target()?, &["-Znone"])
 }
 
-/// Writes the program and the package for this computer's processor to `target/package`. Returns
-/// the path of the package.
-pub(crate) fn build() -> Result<PathBuf, Failure> {
-    let (program, architecture) = program()?;
-    let directory = built_directory()?.with_file_name("package");
-    let package = debian_package(&directory, &program, architecture, &["-Zxz", "-z1"])?;
-    checksums(&directory, &[&program, &package])?;
+fn package_directory() -> Result<PathBuf, Failure> {
+    Ok(built_directory()?.with_file_name("package"))
+}
+
+/// Writes the programs and packages for these processors, or for that of this computer, to
+/// `target/package`. Returns the path of the last Debian package.
+pub(crate) fn build(names: &[&str]) -> Result<PathBuf, Failure> {
+    let named = |name: &&str| {
+        let target = TARGETS.into_iter().find(|target| target.debian_name == *name);
+        target.ok_or(format!("`package` builds for amd64 and arm64, not for `{name}`"))
+    };
+    let mut targets = names.iter().map(named).collect::<Result<Vec<_>, _>>()?;
+    if targets.is_empty() {
+        targets.push(own_target()?);
+    }
+    let (directory, mut files) = (package_directory()?, Vec::new());
+    recreate(&directory)?;
+    for target in targets {
+        let program = program(target)?;
+        let tree = installed_tree(&directory, &program, target)?;
+        let rpm = rpm_package(&tree, target)?;
+        files.extend([program, rpm, debian_package(&tree, target, &["-Zxz", "-z1"])?]);
+    }
+    checksums(&directory, &files)?;
     eprintln!("\nxtask: wrote the packages to {}", directory.display());
-    Ok(package)
+    Ok(files.pop().expect("there is a target"))
 }
 
-/// Writes the program that people install to `target/package`. Returns its path, and Debian's name
-/// of the processor.
-pub(crate) fn program() -> Result<(PathBuf, &'static str), Failure> {
-    install(&[FOR_PACKAGES])?;
+/// Writes the program that people install to `target/package`, and returns its path.
+pub(crate) fn program(target: Target) -> Result<PathBuf, Failure> {
+    let is_own = target == own_target()?;
+    install(&[FOR_PACKAGES, if is_own { &[] } else { FOR_OTHER_PROCESSOR }])?;
     setup::wasm()?;
-    let (target, architecture) = own_target()?;
-    command::run(&["rustup", "target", "add", target])?;
-    let compiler = format!("CC_{}", target.replace('-', "_"));
+    let triple = format!("{}-unknown-linux-musl", target.processor);
+    command::run(&["rustup", "target", "add", &triple])?;
+    let suffix = triple.replace('-', "_");
+    let names = [
+        format!("CC_{suffix}"),
+        format!("AR_{suffix}"),
+        format!("CARGO_TARGET_{}_LINKER", suffix.to_uppercase()),
+    ];
     let build = [
         "cargo",
         "rustc",
@@ -62,37 +92,38 @@ pub(crate) fn program() -> Result<(PathBuf, &'static str), Failure> {
         "--package=runtime",
         "--bin=runtime",
         "--target",
-        target,
+        &triple,
     ];
-    // Packed relocations save a megabyte, which each start would read.
-    run_with(
-        &[&build[..], &["--", "-Clink-arg=-Wl,-z,pack-relative-relocs"]].concat(),
-        &[(&compiler, "musl-gcc")],
-    )?;
-    let directory = built_directory()?.with_file_name("package");
-    let built = built_directory()?.with_file_name(target).join("dist/runtime");
-    recreate(&directory)?;
-    let program = directory.join(format!("runtime-{architecture}"));
-    command::run(&[&text(&built), ATTACH, &text(&program)])?;
+    if is_own {
+        // Packed relocations save a megabyte, which each start would read.
+        let options = ["--", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
+        run_with(&[&build[..], &options].concat(), &[(&names[0], "musl-gcc")])?;
+    } else {
+        let compiler = text(&cross::c_compiler(&format!("{}-linux-musl", target.processor))?);
+        run_with(&build, &[(&names[0], &compiler), (&names[1], "ar"), (&names[2], "rust-lld")])?;
+    }
+    let built = built_directory()?.with_file_name(triple).join("dist/runtime");
+    let program = package_directory()?.join(format!("runtime-{}", target.debian_name));
+    make_directory(&package_directory()?)?;
+    command::run(&invocation(&built, target, &[ATTACH, &text(&program)])?)?;
     command::run(&["chmod", "755", &text(&program)])?;
-    Ok((program, architecture))
+    Ok(program)
 }
 
-/// Returns the row of [`TARGETS`] for this computer's processor.
-fn own_target() -> Result<(&'static str, &'static str), Failure> {
-    let own = TARGETS.into_iter().find(|(target, _)| target.starts_with(std::env::consts::ARCH));
+/// Returns the command that runs a program on this computer, emulated if necessary.
+fn invocation(program: &Path, target: Target, arguments: &[&str]) -> Result<Vec<String>, Failure> {
+    let emulator = (target != own_target()?).then(|| format!("qemu-{}-static", target.processor));
+    let arguments = arguments.iter().map(|&argument| argument.to_owned());
+    Ok(emulator.into_iter().chain([text(program)]).chain(arguments).collect())
+}
+
+pub(crate) fn own_target() -> Result<Target, Failure> {
+    let own = TARGETS.into_iter().find(|target| target.processor == std::env::consts::ARCH);
     own.ok_or_else(|| "packages are built on x86_64 and aarch64 only".to_owned())
 }
 
-/// Builds `runtime_VERSION_ARCHITECTURE.deb` and returns its path. `compression` has options of
-/// `dpkg-deb`.
-fn debian_package(
-    directory: &Path,
-    program: &Path,
-    architecture: &str,
-    compression: &[&str],
-) -> Result<PathBuf, Failure> {
-    let version = env!("CARGO_PKG_VERSION");
+/// Writes the files that a package installs to a new directory in `directory`, and returns that.
+fn installed_tree(directory: &Path, program: &Path, target: Target) -> Result<PathBuf, Failure> {
     let tree = directory.join("tree");
     let at = |path: &str| tree.join(path);
     copy(program, &at("usr/bin/runtime"))?;
@@ -103,11 +134,11 @@ fn debian_package(
         )?;
     }
     for (shell, path) in COMPLETIONS {
-        let script = output(&[&text(program), "completions", shell])
+        let script = output(&invocation(program, target, &["completions", shell])?)
             .ok_or(format!("no completions for {shell}"))?;
         write(&at(path), &script)?;
     }
-    command::run(&[&text(program), "man", &text(&at("usr/share/man/man1"))])?;
+    command::run(&invocation(program, target, &["man", &text(&at("usr/share/man/man1"))])?)?;
     copy(&workspace().join("LICENSE"), &at("usr/share/doc/runtime/copyright"))?;
     for guide in ["guide.md", "declared-types.md", "module-authoring.md"] {
         copy(
@@ -120,24 +151,63 @@ fn debian_package(
     compress(&at("usr/share/doc/runtime/changelog"))?;
     // The policy and secrets of the node.
     make_directory(&at("etc/runtime"))?;
-    let size = fs::metadata(program).map_err(failed(program))?.len().div_ceil(1024);
+    Ok(tree)
+}
+
+const SUMMARY: &str = "manages machines declaratively, with sandboxed resource types";
+
+/// Builds `runtime-VERSION-1.PROCESSOR.rpm` beside the tree, and returns its path.
+fn rpm_package(tree: &Path, Target { processor, .. }: Target) -> Result<PathBuf, Failure> {
+    let (version, work) = (env!("CARGO_PKG_VERSION"), tree.with_file_name("rpm"));
+    let completions = COMPLETIONS.map(|(_, path)| format!("/{path}\n")).concat();
+    // The usual scripts would strip the attached code off the program.
+    let specification = format!(
+        "%define __os_install_post %{{nil}}\n%define _build_id_links none\n%define _binary_payload w6.gzdio\n\
+         Name: runtime\nVersion: {version}\nRelease: 1\nSummary: {SUMMARY}\nLicense: Apache-2.0\nAutoReqProv: no\n\
+         %description\n{SUMMARY}\n%install\ncp -a '{}/.' %{{buildroot}}\n%files\n/usr/bin/runtime\n\
+         /usr/lib/systemd/system/*\n/usr/share/man/man1/*\n/usr/share/doc/runtime\n%dir /etc/runtime\n{completions}",
+        tree.display()
+    );
+    write(&work.join("runtime.spec"), &specification)?;
+    let top = format!("--define=_topdir {}", work.display());
+    command::run(&[
+        "rpmbuild",
+        "--quiet",
+        "-bb",
+        &top,
+        "--target",
+        processor,
+        &text(&work.join("runtime.spec")),
+    ])?;
+    let name = format!("runtime-{version}-1.{processor}.rpm");
+    copy(&work.join("RPMS").join(processor).join(&name), &tree.with_file_name(&name))?;
+    fs::remove_dir_all(&work).map_err(failed(&work))?;
+    Ok(tree.with_file_name(name))
+}
+
+/// Turns the tree into `runtime_VERSION_ARCHITECTURE.deb`, and returns its path. `compression` has
+/// options of `dpkg-deb`.
+fn debian_package(tree: &Path, target: Target, compression: &[&str]) -> Result<PathBuf, Failure> {
+    let (version, architecture) = (env!("CARGO_PKG_VERSION"), target.debian_name);
+    let program = tree.join("usr/bin/runtime");
+    let size = fs::metadata(&program).map_err(failed(&program))?.len().div_ceil(1024);
     let control = format!(
         "Package: runtime\nVersion: {version}\nArchitecture: {architecture}\nSection: admin\nPriority: optional\n\
          Maintainer: The runtime authors <runtime@localhost>\nInstalled-Size: {size}\n\
-         Description: manages machines declaratively, with sandboxed resource types\n \
+         Description: {SUMMARY}\n \
          Brings a machine to the state that a manifest declares: files, packages,\n services, users and commands. A plan shows the changes first.\n"
     );
-    write(&at("DEBIAN/control"), &control)?;
-    let package = directory.join(format!("runtime_{version}_{architecture}.deb"));
+    write(&tree.join("DEBIAN/control"), &control)?;
+    let package = tree.with_file_name(format!("runtime_{version}_{architecture}.deb"));
     command::run(
         &[
             &["dpkg-deb", "--root-owner-group"],
             compression,
-            &["--build", &text(&tree), &text(&package)],
+            &["--build", &text(tree), &text(&package)],
         ]
         .concat(),
     )?;
-    fs::remove_dir_all(&tree).map_err(failed(&tree))?;
+    fs::remove_dir_all(tree).map_err(failed(tree))?;
     Ok(package)
 }
 
@@ -147,7 +217,7 @@ fn compress(path: &Path) -> Result<(), Failure> {
 }
 
 /// Writes `SHA256SUMS` next to `files`.
-fn checksums(directory: &Path, files: &[&PathBuf]) -> Result<(), Failure> {
+fn checksums(directory: &Path, files: &[PathBuf]) -> Result<(), Failure> {
     let mut sums = String::new();
     for file in files {
         let line = output(&["sha256sum", &text(file)]).ok_or("cannot run `sha256sum`")?;

@@ -7,7 +7,7 @@ use crate::{Failure, cross, fuzz, package, test};
 
 type Part = (&'static str, fn() -> Result<(), Failure>);
 
-const PARTS: [Part; 7] = [
+const PARTS: [Part; 8] = [
     ("package", static_package),
     ("slow-tests", slow_tests),
     ("properties", properties),
@@ -15,10 +15,13 @@ const PARTS: [Part; 7] = [
     ("soak-times", || soak("recovery::soak::killed_runs_recover_without_loss")),
     ("soak-steps", || soak("recovery::killed_at_steps::killed_recoveries_end_converged")),
     ("cross", cross::all),
+    ("arm64", arm64),
 ];
 
 /// Selects the ignored tests that other tests start, inside machines.
 const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tests::/))";
+
+const ARM64_FILTER: &str = "test(=services::troubled_hosts::one_run_has_two_architectures)";
 
 /// Selects the modules with property tests.
 const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk) | package(runtime-model) \
@@ -50,15 +53,24 @@ fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
 
 /// Builds the package that people install, and follows the guide with it on a new Debian.
 fn static_package() -> Result<(), Failure> {
-    let package = package::build()?;
+    let package = package::build(&[])?;
     test::build()?;
     test::follow_guide(&package)
+}
+
+/// Builds the program for arm64, and manages an emulated host with it beside a native one.
+fn arm64() -> Result<(), Failure> {
+    let program = package::program(package::ARM64)?;
+    test::build()?;
+    let arguments = ["--run-ignored", "only", "--filterset", ARM64_FILTER];
+    test::run_long(&arguments, &[("RUNTIME_ARM64", &program.display().to_string())])
 }
 
 fn slow_tests() -> Result<(), Failure> {
     install(&[FOR_SLOW_TESTS])?;
     test::build()?;
-    let filter = format!("not {IN_MACHINE_FILTER} & not {}", test::GUIDE_FILTER);
+    let filter =
+        format!("not {IN_MACHINE_FILTER} & not {ARM64_FILTER} & not {}", test::GUIDE_FILTER);
     test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
 }
 

@@ -48,8 +48,11 @@ const DPKG: Tool = tool!(Debian("dpkg"), "the Debian package", ["dpkg-deb", "--v
 
 pub(crate) const FOR_BENCHES: &[Tool] = &[MMDEBSTRAP];
 
-pub(crate) const FOR_PACKAGES: &[Tool] =
-    &[DPKG, tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"])];
+pub(crate) const FOR_PACKAGES: &[Tool] = &[
+    DPKG,
+    tool!(Debian("rpm"), "the RPM package", ["rpmbuild", "--version"]),
+    tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"]),
+];
 
 /// Every user can install these.
 pub(crate) const FOR_UNPRIVILEGED_TESTS: &[Tool] = &[
@@ -75,6 +78,7 @@ pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
     tool!(Debian("bindfs"), "tests on a FUSE file system", ["bindfs", "--version"]),
     tool!(Debian("git"), "tests of roles from repositories", ["git", "--version"]),
     tool!(Debian("openssh-client"), "tests of several machines", ["ssh", "-V"]),
+    tool!(Debian("iproute2"), "tests of a network of machines", ["ip", "-Version"]),
     tool!(Debian("procps"), "tests of processes", ["ps", "--version"]),
     tool!(Debian("python3-pip"), "machines with Alpine", ["python3", "-m", "pip", "--version"]),
     tool!(Debian("qemu-utils"), "machines with Alpine", ["qemu-img", "--version"]),
@@ -119,10 +123,21 @@ pub(crate) const FOR_WINDOWS: &[Tool] = &[tool!(
 
 pub(crate) const FOR_CROSS: &[Tool] = &[
     tool!(Debian("wine wine64"), "running the controller for Windows", ["wine", "--version"]),
+    VENV,
+];
+
+const VENV: Tool = tool!(
+    Debian("python3-venv"),
+    "the C compiler for other systems",
+    ["python3", "-c", "import ensurepip"]
+);
+
+pub(crate) const FOR_OTHER_PROCESSOR: &[Tool] = &[
+    VENV,
     tool!(
-        Debian("python3-venv"),
-        "the C compiler for macOS",
-        ["python3", "-c", "import ensurepip"]
+        Debian("qemu-user-static"),
+        "running the program for another processor",
+        ["qemu-aarch64-static", "--version"]
     ),
 ];
 

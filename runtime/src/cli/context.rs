@@ -11,13 +11,18 @@
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anstream::{AutoStream, ColorChoice};
 use host_access::terminal::line;
-use runtime_controller::{CompileRequest, TargetFacts, UnsavedFiles};
+use runtime_bundle::BundleFile;
+use runtime_controller::git::Checkout;
+use runtime_controller::{CompileRequest, TargetFacts, UnsavedFiles, manifest_directory};
+use runtime_model::author::RunAuthor;
 
 use super::args::{Color, CompileArgs, CompileOptions, GlobalOptions, InputOptions, RunArgs};
 use super::error::CliError;
+use super::stdin::{self, PipedSubject};
 
 mod sources;
 
@@ -209,7 +214,38 @@ pub fn run_inputs_request(
 /// Returns true if `path` names a manifest: an `.hcl` file, or a directory of them. Anything else
 /// is a bundle.
 pub fn is_manifest(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "hcl") || path.is_dir()
+    match stdin::subject(path) {
+        Ok(None) => path.extension().is_some_and(|extension| extension == "hcl") || path.is_dir(),
+        // The request for the manifest reports an error.
+        piped => !matches!(piped, Ok(Some(PipedSubject::Bundle(_)))),
+    }
+}
+
+/// Returns the bundle that `path` names.
+pub fn bundle_file(path: &Path) -> Result<BundleFile, CliError> {
+    Ok(match stdin::subject(path)? {
+        Some(PipedSubject::Bundle(file)) => BundleFile::Temporary(file),
+        _ => path.to_owned().into(),
+    })
+}
+
+/// Returns the user of this process, and the commit of the repository around `subject`.
+pub fn author(subject: &Path, environment: &Environment) -> RunAuthor {
+    let user = environment.variable(&["sudo_user", "user", "logname", "username"]);
+    let user =
+        user.unwrap_or_else(|| if environment.is_root { "root" } else { "unknown" }.to_owned());
+    #[cfg(unix)]
+    let computer = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    #[cfg(not(unix))]
+    let computer = environment.variable(&["computername"]).unwrap_or_default();
+    let commit = checkout(subject).and_then(|checkout| checkout.head());
+    RunAuthor { user: format!("{user}@{computer}"), commit }
+}
+
+/// Returns the repository around a manifest. A bundle may be older than the repository around it.
+pub fn checkout(subject: &Path) -> Option<Checkout> {
+    let has_files = is_manifest(subject) && subject != Path::new("-");
+    has_files.then(|| Checkout::around(&manifest_directory(subject))).flatten()
 }
 
 /// Returns the error for a bundle with options that apply only to manifests.
@@ -231,6 +267,13 @@ fn inputs_request(
     inputs: &InputOptions,
     environment: &Environment,
 ) -> Result<CompileRequest, CliError> {
+    let (manifest, unsaved) = match stdin::subject(manifest)? {
+        Some(PipedSubject::Manifest(text)) => (
+            Path::new(stdin::MANIFEST_NAME),
+            Arc::new([(stdin::MANIFEST_NAME.into(), text)].into()),
+        ),
+        _ => (manifest, UnsavedFiles::default()),
+    };
     Ok(CompileRequest {
         builtins: crate::builtins::ALL,
         manifest: manifest.to_owned(),
@@ -245,7 +288,7 @@ fn inputs_request(
         sources: sources::settings(&inputs.sources, environment)?,
         cache: environment.cache(),
         scratch: environment.scratch.clone(),
-        unsaved: UnsavedFiles::default(),
+        unsaved,
     })
 }
 

@@ -55,6 +55,11 @@ pub enum CliError {
         /// The most similar names, or all names that exist.
         hint: String,
     },
+    #[error("`{}` is not a plan for hosts of this version", path.display())]
+    InvalidPlan { path: PathBuf, source: serde_json::Error },
+    /// A check of the controller keeps a host from changing.
+    #[error("{0}")]
+    Refused(String),
     #[error("cannot ask for a password")]
     Password(#[source] io::Error),
     #[error("nothing was changed, because the answer was not yes")]
@@ -109,16 +114,22 @@ impl CliError {
             Self::Node(error) => error.kind().into(),
             Self::Bundle { source, .. } => source.exit(),
             Self::Usage { .. } | Self::UnknownFact { .. } => Exit::Usage,
-            Self::Remote(RemoteError::OtherAudience { .. } | RemoteError::SecretOfOthers(_)) => {
-                Exit::Refused
-            }
+            Self::Remote(RemoteError::NotForLinux(_)) => Exit::Usage,
+            Self::Remote(
+                RemoteError::OtherAudience { .. }
+                | RemoteError::OtherHost(_)
+                | RemoteError::SecretOfOthers(_),
+            )
+            | Self::Refused(_) => Exit::Refused,
             Self::Read { .. }
             | Self::Write { .. }
             | Self::Output(_)
             | Self::Password(_)
-            | Self::Remote(_) => Exit::Io,
+            | Self::Remote(RemoteError::Read { .. }) => Exit::Io,
+            Self::Remote(RemoteError::Interrupted) => Exit::Interrupted,
+            Self::Remote(_) => Exit::Failed,
             Self::Declined => Exit::Refused,
-            Self::TooLarge { .. } => Exit::BadData,
+            Self::TooLarge { .. } | Self::InvalidPlan { .. } => Exit::BadData,
             Self::Scaffold(error) => error.exit(),
             Self::Toolchain(_) | Self::Build(_) => Exit::Failed,
         }
@@ -141,6 +152,8 @@ impl CliError {
             | Self::Write { .. }
             | Self::Output(_)
             | Self::TooLarge { .. }
+            | Self::InvalidPlan { .. }
+            | Self::Refused(_)
             | Self::Remote(_) => None,
         }
     }

@@ -1,6 +1,6 @@
 //! Exit codes and their precedence.
 
-use std::process::{ExitCode, ExitStatus};
+use std::process::ExitCode;
 
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::Report;
@@ -61,10 +61,10 @@ impl Exit {
     }
 
     /// Returns the exit code of another run of this program.
-    pub fn of_status(status: ExitStatus) -> Self {
+    pub fn of_code(code: Option<i32>) -> Self {
         Self::ALL
             .into_iter()
-            .find(|exit| Some(i32::from(exit.code())) == status.code())
+            .find(|exit| Some(i32::from(exit.code())) == code)
             .unwrap_or(Self::Failed)
     }
 

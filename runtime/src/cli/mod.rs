@@ -18,13 +18,16 @@ pub mod output;
 
 pub mod reference;
 
+mod interrupts;
 #[cfg(target_os = "linux")]
 mod node;
 mod observe;
 mod printer;
+mod program;
 mod question;
 mod render;
 mod scaffold;
+mod stdin;
 mod trace;
 
 use std::ffi::OsString;

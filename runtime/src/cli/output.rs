@@ -93,6 +93,11 @@ impl CommandOutput {
         }
     }
 
+    /// Writes a message for the user to stderr, before the answer.
+    pub fn remark(&self, text: &str) {
+        self.with_streams(|streams| streams.stderr_text(text));
+    }
+
     /// Writes a record before the final one. In text mode, does nothing and does not call `fields`.
     pub fn record<F: AsRef<[(&'static str, Json)]>>(&self, kind: &str, fields: impl FnOnce() -> F) {
         if self.options.json {

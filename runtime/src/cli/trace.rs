@@ -43,10 +43,8 @@ pub(super) fn start(options: OutputOptions, environment: &Environment) -> Result
         Some("json") => {
             log.with(lines.json().flatten_event(true).with_current_span(false)).try_init()
         }
-        Some(_) => log.with(lines.with_ansi(options.stderr_colour)).try_init(),
-        None => log
-            .with(lines.with_ansi(options.stderr_colour).with_timer(uptime()).with_target(false))
-            .try_init(),
+        Some(_) => log.with(lines.with_ansi(false)).try_init(),
+        None => log.with(lines.with_ansi(false).with_timer(uptime()).with_target(false)).try_init(),
     };
     Ok(())
 }

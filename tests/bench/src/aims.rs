@@ -23,7 +23,8 @@ enum Metric {
     PeakMib,
 }
 
-const AIMS: [Aim; 9] = [
+const AIMS: [Aim; 10] = [
+    aim("40 hosts, nothing to do", ("hosts", "apply --on", "`ssh HOST"), Metric::Ratio, 1.5),
     aim("10,000 files, nothing to do", ("files-10k", "plan", "stat"), Metric::Ratio, 1.0),
     aim("the same, all files read", ("files-10k", "plan --full", "stat"), Metric::Ratio, 2.0),
     aim(

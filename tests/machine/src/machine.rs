@@ -4,6 +4,8 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -31,12 +33,13 @@ pub struct Setup {
     system: System,
     programs: Vec<PathBuf>,
     layers: Vec<PathBuf>,
+    reboots: bool,
 }
 
 impl Setup {
     /// Configures a machine with this system.
     pub fn new(system: System) -> Self {
-        Self { system, programs: Vec::new(), layers: Vec::new() }
+        Self { system, programs: Vec::new(), layers: Vec::new(), reboots: false }
     }
 
     /// Adds a program of this computer, such as `env!("CARGO_BIN_EXE_runtime")`. The machine has
@@ -52,6 +55,13 @@ impl Setup {
     #[must_use]
     pub fn with_layer(mut self, directory: PathBuf) -> Self {
         self.layers.push(directory);
+        self
+    }
+
+    /// Lets a reboot start the machine again after a second, instead of ending it.
+    #[must_use]
+    pub fn with_reboots(mut self) -> Self {
+        self.reboots = true;
         self
     }
 
@@ -84,7 +94,8 @@ pub struct Machine {
     outer: Child,
     /// Pipe whose end terminates the machine. It also closes when this process ends.
     life: Option<ChildStdin>,
-    first: u32,
+    /// Process 1, which each reboot replaces.
+    first: Arc<AtomicU32>,
 }
 
 impl Machine {
@@ -114,6 +125,7 @@ impl Machine {
             .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
             .envs([("STAGE", START), ("STEP", ""), ("INIT", init), ("NAME", group.name())])
             .env("LOWER", lower)
+            .env("REBOOTS", if setup.reboots { "yes" } else { "" })
             .envs([("MOUNT", &mount_point()), ("CGROUP", &group.path().to_owned())])
             .env("BINDS", binds(&setup.programs))
             .stdin(Stdio::piped())
@@ -122,11 +134,14 @@ impl Machine {
             .spawn()
             .expect("`sh` can be run");
         let life = outer.stdin.take();
-        let mut line = String::new();
-        let stdout = outer.stdout.take().expect("standard output is a pipe");
-        BufReader::new(stdout).read_line(&mut line).expect("a pipe can be read");
-        let first = line.trim().parse().ok();
-        let machine = Self { group, outer, life, first: first.unwrap_or(0) };
+        let stdout = BufReader::new(outer.stdout.take().expect("standard output is a pipe"));
+        let mut boots = stdout.lines().map_while(|line| line.ok()?.parse().ok());
+        let first = boots.next();
+        let machine = Self { group, outer, life, first: Arc::new(first.unwrap_or(0).into()) };
+        if setup.reboots {
+            let current = Arc::clone(&machine.first);
+            std::thread::spawn(move || boots.for_each(|pid| current.store(pid, Ordering::SeqCst)));
+        }
         if first.is_none() {
             machine.panic_with_stderr();
         }
@@ -166,14 +181,19 @@ impl Machine {
     /// Returns true while process 1 of the machine exists. A restart or power-off ends the
     /// machine.
     pub fn is_running(&self) -> bool {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.first)).unwrap_or_default();
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap_or_default();
         status.lines().any(|line| line.starts_with("NSpid:"))
             && !status.lines().any(|line| line.starts_with("State:\tZ"))
     }
 
     /// Returns the ID that process 1 of the machine has on this computer.
     pub fn pid(&self) -> u32 {
-        self.first
+        self.first.load(Ordering::SeqCst)
+    }
+
+    /// Returns the path of its network namespace, which outlasts a reboot.
+    pub fn network(&self) -> String {
+        format!("/proc/{}/ns/net", self.outer.id())
     }
 
     pub fn control_group(&self) -> &ControlGroup {
@@ -183,7 +203,7 @@ impl Machine {
     /// Returns the path of the machine's `/` on this computer. An absolute symbolic link on the
     /// way would lead out of the machine.
     pub fn root(&self) -> PathBuf {
-        PathBuf::from(format!("/proc/{}/root", self.first))
+        PathBuf::from(format!("/proc/{}/root", self.pid()))
     }
 
     /// Returns the path on this computer for a path of the machine, with the same limit as
@@ -202,7 +222,7 @@ impl Machine {
     pub fn command(&self, command: &[&str]) -> Command {
         let mut entered = Command::new("sh");
         let join = "echo $$ > \"$0\" && exec nsenter --all --target \"$@\"";
-        entered.args(["-c", join]).arg(self.group.commands()).arg(self.first.to_string());
+        entered.args(["-c", join]).arg(self.group.commands()).arg(self.pid().to_string());
         entered.args(["env", "-i"]).args(ENVIRONMENT).args(command);
         entered
     }

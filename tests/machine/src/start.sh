@@ -6,6 +6,7 @@
 #   NAME     its host name
 #   BINDS    pairs of a file here and its name under /run/machine/bin, a line each
 #   INIT     what becomes process 1, in the machine
+#   REBOOTS  not empty if the machine starts again after its end, with its files and its network
 # Whoever started it holds the other end of standard input: when that closes, in whatever way, everything ends.
 set -e
 
@@ -26,6 +27,9 @@ if [ "$STEP" = mount ]; then
     # The upper layer stays readable from outside, through this descriptor of the process that waits here.
     exec 9< "$MOUNT/upper"
     export STEP=enter
+    while [ -n "$REBOOTS" ]; do
+        setpriv --pdeathsig KILL unshare --mount --pid --fork --kill-child=KILL sh -c "$STAGE" || sleep 1
+    done 2> /dev/null
     exec unshare --pid --fork --kill-child=KILL sh -c "$STAGE"
 fi
 

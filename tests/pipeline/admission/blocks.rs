@@ -44,6 +44,9 @@ fn waiting() -> Catalog {
             state,
             providers: None,
             removed: Default::default(),
+            needs_reboot: false,
+            tags: Default::default(),
+            duplicates: Default::default(),
             is_removal: false,
         }],
         ..sample()

@@ -80,6 +80,9 @@ fn directory(name: &str, path: &str) -> Resource {
         },
         providers: None,
         removed: Default::default(),
+        needs_reboot: false,
+        tags: Default::default(),
+        duplicates: Default::default(),
         is_removal: false,
     }
 }

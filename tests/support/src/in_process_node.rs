@@ -261,6 +261,8 @@ impl InProcessNode {
             again: false,
             undo_on_failure: false,
             confirm_within: None,
+            selection: Default::default(),
+            author: None,
             without_policy: false,
             interrupt: Arc::default(),
         }

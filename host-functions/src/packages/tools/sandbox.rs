@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use rustix::process::Signal;
 
 use super::{ToolInvocation, ToolMode};
-use crate::processes::native::own_root;
+use crate::processes::native::{mount_flags, own_root};
 use crate::tree::identity::FileIdentity;
 use crate::tree::root::Root;
 
@@ -78,30 +78,11 @@ fn remount_read_only() -> Result<(), Errno> {
     let private =
         rustix::mount::MountPropagationFlags::PRIVATE | rustix::mount::MountPropagationFlags::REC;
     rustix::mount::mount_change(c"/", private)?;
-    let attributes = libc::mount_attr {
-        attr_set: libc::MOUNT_ATTR_RDONLY,
-        attr_clr: 0,
-        propagation: 0,
-        userns_fd: 0,
-    };
-    #[allow(unsafe_code, reason = "no dependency has this system call")]
-    // SAFETY: the pointers refer to a NUL-terminated string and to a structure that outlives the
-    // call. The size is that of the structure.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_mount_setattr,
-            libc::AT_FDCWD,
-            c"/".as_ptr(),
-            libc::AT_RECURSIVE,
-            std::ptr::from_ref(&attributes),
-            size_of::<libc::mount_attr>(),
-        )
-    };
-    if result == 0 {
-        Ok(())
-    } else {
-        Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO))
+    let (base, flags) = (rustix::fs::CWD, rustix::mount::MountFlags::RDONLY);
+    if mount_flags::set_on_tree(base, c"/", flags)? {
+        return Ok(());
     }
+    mount_flags::remount_tree((base, c"/proc/self/mountinfo"), b"/", flags)
 }
 
 /// Mounts temporary file systems on directories that programs must write to. They disappear with

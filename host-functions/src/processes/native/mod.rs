@@ -13,6 +13,7 @@ mod confine;
 mod control_group;
 mod helper;
 mod launch;
+pub(crate) mod mount_flags;
 pub(crate) mod own_root;
 mod runner;
 mod spec;

@@ -20,7 +20,7 @@ const INDEX_NAME: &str = "index.json";
 const LAYOUT_NAME: &str = "oci-layout";
 
 /// Type parameter for digests of blobs of unknown kind.
-pub(super) enum Blob {}
+pub enum Blob {}
 
 pub(super) type BlobDigest = TypedDigest<Blob>;
 

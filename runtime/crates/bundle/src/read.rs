@@ -19,6 +19,7 @@ use super::limits::{
     MAX_BUNDLE_BYTES, MAX_CATALOG_BYTES, MAX_COMPONENT_BYTES, MAX_MANIFEST_BYTES, MAX_SECRETS_BYTES,
 };
 use super::oci::{self, BlobReference, LAYOUT_CONTENT, OciManifest};
+use super::parts::{OpenPart, PartSource};
 use super::source::{FileSource, ReadAhead, ReadAt};
 use super::{catalog, secrets};
 
@@ -183,14 +184,29 @@ impl Bundle {
     /// If the file changed since it was opened, the last read fails with
     /// [`io::ErrorKind::InvalidData`]. The caller must then discard everything that it read.
     pub fn asset_reader(&self, digest: AssetDigest) -> Result<AssetReader, BundleError> {
-        let span = self.asset_range(digest)?;
-        Ok(AssetReader {
-            bundle: self.clone(),
-            digest,
-            offset: span.offset,
-            left: span.size,
-            hasher: Sha256::new(),
+        Ok(self.range_reader(digest, self.asset_range(digest)?))
+    }
+
+    /// Returns the parts, for sending them. Each is checked again while it is read.
+    pub fn parts(&self) -> Result<PartSource, BundleError> {
+        let part = |member: BundleMember| {
+            let MemberName::Blob(digest) = member.name else { return None };
+            let (bundle, span) = (self.clone(), member.span);
+            let open: OpenPart = Arc::new(move || {
+                Ok(Box::new(bundle.range_reader(AssetDigest::from_bytes(*digest.bytes()), span)))
+            });
+            Some((digest, (span.size, open)))
+        };
+        let members = scan(&ReadAhead::new(&*self.inner.source))?;
+        Ok(PartSource {
+            digest: self.digest(),
+            parts: members.into_iter().filter_map(part).collect(),
         })
+    }
+
+    fn range_reader(&self, digest: AssetDigest, span: ByteRange) -> AssetReader {
+        let (offset, left) = (span.offset, span.size);
+        AssetReader { bundle: self.clone(), digest, offset, left, hasher: Sha256::new() }
     }
 
     fn asset_range(&self, digest: AssetDigest) -> Result<ByteRange, BundleError> {

@@ -71,6 +71,9 @@ pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
         },
         providers: None,
         removed: Removed::Keep,
+        needs_reboot: false,
+        tags: Default::default(),
+        duplicates: Default::default(),
         is_removal: false,
     }
 }

@@ -208,12 +208,12 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
 
 /// Checked parts of a bundle, in the order of the archive.
 pub(super) struct BundleParts<'a> {
-    blobs: BTreeMap<BlobDigest, BlobSource<'a>>,
+    pub(super) blobs: BTreeMap<BlobDigest, BlobSource<'a>>,
     index: Vec<u8>,
     digest: BundleDigest,
 }
 
-enum BlobSource<'a> {
+pub(super) enum BlobSource<'a> {
     Bytes(&'a [u8]),
     Manifest(Vec<u8>),
     Asset(&'a BundleAsset),
@@ -299,7 +299,7 @@ impl<'a> BundleParts<'a> {
 }
 
 impl BlobSource<'_> {
-    fn size(&self) -> u64 {
+    pub(super) fn size(&self) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes.len() as u64,
             Self::Manifest(bytes) => bytes.len() as u64,

@@ -6,27 +6,54 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use serde_json::Value as Json;
+use runtime_language::notation::decode_yaml;
 
 use crate::error::ControllerError;
+use crate::manifest::{VariableFile, read_variables};
 use crate::preparation::read_text;
 
-/// Decrypts a file. Returns its content and the name by which its format is known, or `None` if it
-/// is not encrypted.
-///
-/// `identity` is the file with the keys for `age`.
+fn extension(path: &Path) -> Option<&str> {
+    path.extension()?.to_str().filter(|it| ["age", "yaml", "yml", "json", "hcl"].contains(it))
+}
+
+pub(super) fn is_encrypted(path: &Path) -> Result<bool, ControllerError> {
+    Ok(extension(path) == Some("age") || is_of_sops(&read_text(path)?))
+}
+
+fn is_of_sops(text: &str) -> bool {
+    let document = text.contains("ENC[").then(|| decode_yaml(text).ok()?.json()).flatten();
+    document.is_some_and(|json| json.pointer("/sops/mac").is_some())
+}
+
+/// Reads a file of variables, and decrypts it if necessary. `default_format` is the extension for a
+/// file without a known one. `identity` is the file with the keys for `age`.
+pub(super) fn read_variable_file(
+    path: &Path,
+    default_format: &str,
+    identity: Option<&Path>,
+) -> Result<VariableFile, ControllerError> {
+    let read = |format: Option<&str>, text| {
+        read_variables(&path.to_string_lossy(), format.unwrap_or(default_format), text)
+            .map_err(ControllerError::Manifest)
+    };
+    if extension(path) == Some("age") {
+        let text = decrypt("age", path, identity)?;
+        return Ok(read(extension(&path.with_extension("")), text)?.into_sensitive());
+    }
+    match read_text(path)? {
+        text if is_of_sops(&text) => {
+            Ok(read(Some("json"), decrypt("sops", path, identity)?)?.into_sensitive())
+        }
+        text => read(extension(path), text),
+    }
+}
+
 #[expect(clippy::disallowed_methods, reason = "runs the programs that hold the user's keys")]
-pub(super) fn decrypt(
+fn decrypt(
+    program: &'static str,
     path: &Path,
     identity: Option<&Path>,
-) -> Result<Option<(String, String)>, ControllerError> {
-    let extension = path.extension().unwrap_or_default();
-    let (program, name) = match extension.to_str() {
-        Some("age") => ("age", path.with_extension("")),
-        Some("yaml" | "yml") => ("sops", path.with_extension("json")),
-        Some("json") if is_sops(path)? => ("sops", path.to_owned()),
-        _ => return Ok(None),
-    };
+) -> Result<String, ControllerError> {
     let failed =
         |reason: String| ControllerError::Decrypt { path: path.to_owned(), program, reason };
     let run = |options: &[&OsStr]| -> Result<_, ControllerError> {
@@ -50,9 +77,7 @@ pub(super) fn decrypt(
         _ => run(&[])?,
     };
     let output = output.map_err(failed)?;
-    let text = String::from_utf8(output.stdout)
-        .map_err(|_| failed("the content is not text".to_owned()))?;
-    Ok(Some((name.to_string_lossy().into_owned(), text)))
+    String::from_utf8(output.stdout).map_err(|_| failed("the content is not text".to_owned()))
 }
 
 /// Returns the reason why a program of the user did not start.
@@ -62,9 +87,4 @@ pub(super) fn spawn_error_message(error: &io::Error) -> String {
     } else {
         error.to_string()
     }
-}
-
-fn is_sops(path: &Path) -> Result<bool, ControllerError> {
-    let json: Option<Json> = serde_json::from_str(&read_text(path)?).ok();
-    Ok(json.is_some_and(|json| json.pointer("/sops/mac").is_some()))
 }

@@ -133,9 +133,6 @@ impl ControllerError {
             Self::Inventory { .. } => {
                 Some("name a file that ends in `.hcl`, or an inventory of Ansible".into())
             }
-            Self::Decrypt { program: "sops", .. } => Some(
-                "`--var-file` reads YAML only from `sops`: other files must be HCL or JSON".into(),
-            ),
             Self::Decrypt { .. } => {
                 Some("set $SOPS_AGE_KEY_FILE to the file with your keys for `age`".into())
             }

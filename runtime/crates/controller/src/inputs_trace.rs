@@ -15,7 +15,7 @@ use serde_json::Value as Json;
 use sha2::{Digest as _, Sha256};
 
 use crate::manifest::{FileError, Files, ManifestDirectory};
-use crate::preparation::{HOSTS_FILE, directory_name, manifest_directory, read};
+use crate::preparation::{directory_name, manifest_directory, read};
 use crate::request::CompileRequest;
 use crate::sources::{Acquire, AcquireError, AcquiredSource, LocalSources};
 
@@ -32,6 +32,8 @@ pub(crate) enum InputQuery {
     Source(String),
     PackedSource(String),
     Fact(Vec<String>),
+    /// Facts of another host. Their age is never the same.
+    HostFacts,
 }
 
 type AnswerDigest = [u8; 32];
@@ -95,23 +97,11 @@ pub fn request_digest(request: &CompileRequest) -> Option<[u8; 32]> {
         cache: _,
         scratch: _,
     } = request;
-    if hosts
-        .as_ref()
-        .is_some_and(|path| path.extension().is_none_or(|extension| extension != "hcl"))
-    {
-        return None;
-    }
+    let of_hosts = request.hosts_file().inputs()?;
     let directory = std::path::absolute(manifest_directory(manifest)).ok()?;
-    let usual_hosts = Some(directory.join(HOSTS_FILE))
-        .filter(|path| hosts.is_none() && path.symlink_metadata().is_ok());
     let name = directory_name(manifest);
-    let paths = name
-        .is_none()
-        .then_some(manifest)
-        .into_iter()
-        .chain(variable_files)
-        .chain(hosts)
-        .chain(&usual_hosts);
+    let paths =
+        name.is_none().then_some(manifest).into_iter().chain(variable_files).chain(&of_hosts);
     let paths = paths.chain(modules.iter().map(|(_, path)| path));
     let digest_of = |path: &PathBuf| {
         Some((path.clone(), AssetDigest::of(&path.is_file().then(|| read(path).ok())??)))
@@ -120,7 +110,7 @@ pub fn request_digest(request: &CompileRequest) -> Option<[u8; 32]> {
     Some(
         Sha256::digest(format!(
             "{:?}",
-            (directory, name, variables, host, facts, modules, sources, unsaved, files)
+            (directory, name, variables, hosts, host, facts, modules, sources, unsaved, files)
         ))
         .into(),
     )
@@ -157,6 +147,7 @@ pub fn answers_digest(
             InputQuery::Listing(path) => digest_of_result(&files.list(path), digest_of_debug),
             InputQuery::Source(path) => *sources.acquire(path).ok()?.digest.bytes(),
             InputQuery::PackedSource(path) => *sources.pack(path).ok()?.digest.bytes(),
+            InputQuery::HostFacts => return None,
             InputQuery::Fact(path) => digest_of_fact(fact(path).as_ref()),
         });
     }

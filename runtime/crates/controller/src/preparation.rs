@@ -2,26 +2,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{self, Read, Seek as _};
+use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 
-use runtime_bundle::{AssetContent, AssetFile, BundleAsset, SALT_BYTES, SecretLayer};
+use runtime_bundle::{AssetContent, AssetFile, BundleAsset, PartSource, SALT_BYTES, SecretLayer};
 use runtime_engine::{Engine, EngineOptions, on_large_stack};
 use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics};
 use runtime_language::source::without_byte_order_mark;
 use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
+use runtime_model::expression::SourceSpan;
 use serde_json::Value as Json;
 
+use crate::compile::ExplainedValue;
 use crate::compile::{AssetLocation, CompileInputs, CompiledAsset, CompiledManifest};
-use crate::encrypted::{decrypt, spawn_error_message};
+use crate::encrypted::read_variable_file;
 use crate::error::ControllerError;
+use crate::host_bundle::HostBundle;
 use crate::inputs_trace::{InputQuery, InputRecorder, RecordedFiles, RecordedSources};
+use crate::inventory::HOSTS_FILE;
+use crate::known_facts::KnownFacts;
 use crate::manifest;
-use crate::manifest::{Files, Host, Manifest, VariableInputs};
+use crate::manifest::{
+    Files, Host, Inventory, Manifest, OtherFacts, OtherHosts, RolloutBlock, VariableInputs,
+};
 use crate::manifest_tests::TestRun;
 use crate::modules::LoadedModules;
 use crate::request::{CompileRequest, CompileSummary, TargetFacts};
@@ -36,7 +42,7 @@ pub(super) struct BundleContents {
     directory: PathBuf,
     pub(super) recorder: Arc<InputRecorder>,
     /// Keeps the directory with fetched sources, which may be temporary.
-    _acquire: Arc<dyn Acquire>,
+    acquire: Arc<dyn Acquire>,
 }
 
 /// Digest of a bundle, and its size in bytes.
@@ -51,6 +57,8 @@ pub(super) struct ParsedManifest {
     pub(super) directory: PathBuf,
     /// True if the manifest may read facts. Templates cannot read them.
     reads_facts: bool,
+    /// Without encrypted variables. Empty if the manifest cannot read it.
+    inventory: Inventory,
     /// They include the directories of roles beside the manifest's own.
     files: Arc<RecordedFiles>,
     recorder: Arc<InputRecorder>,
@@ -82,23 +90,23 @@ impl ParsedManifest {
                 None => vec![(name.clone(), read_text(&request.manifest)?)],
             },
         };
-        // A role can read both, too.
         let has = |word: &str| texts.iter().any(|(_, text)| text.contains(word));
+        // A role can read both, too.
         let (has_roles, reads_facts) = (has("role"), has("facts") || has("role"));
         // Many manifests mention `/etc/hosts`.
         let mentions = |text: &str| {
             text.match_indices("hosts").any(|(index, _)| !text[..index].ends_with('/'))
         };
-        let reads_hosts = has_roles || texts.iter().any(|(_, text)| mentions(text));
-        let hosts = if request.hosts.is_some() || (reads_hosts && name != HOSTS_FILE) {
-            hosts(request.hosts.as_deref(), &directory)?
-        } else {
-            Vec::new()
+        let reads_hosts =
+            has_roles || has("host_facts") || texts.iter().any(|(_, text)| mentions(text));
+        let inventory = match request.hosts.is_some() || request.host.is_some() {
+            false if !reads_hosts || name == HOSTS_FILE => Inventory::from(Vec::new()),
+            _ => request.hosts_file().read(&[], None)?,
         };
-        let mut manifest =
-            manifest::read_texts(&name, texts, &hosts).map_err(ControllerError::Manifest)?;
+        let mut manifest = manifest::read_texts(&name, texts, &inventory.hosts)
+            .map_err(ControllerError::Manifest)?;
         manifest::add_roles(&mut manifest, &*files);
-        Ok(Self { manifest, directory, reads_facts, files, recorder })
+        Ok(Self { manifest, directory, reads_facts, inventory, files, recorder })
     }
 }
 
@@ -111,13 +119,30 @@ pub struct Preparation {
     /// Values from variable files.
     inputs: VariableInputs,
     /// True if the manifest may read facts. Templates cannot read them.
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only a node has own facts"))]
     reads_facts: bool,
+    /// Hosts that `rollout` blocks and their steps can name.
+    inventory: Inventory,
     /// They include the directories of roles beside the manifest's own.
     files: Arc<RecordedFiles>,
     recorder: Arc<InputRecorder>,
     /// The engine has instance slots for one compilation at a time.
     compiling: Mutex<()>,
+    /// They keep the directories with the downloads of [`HostBundle`]s, which may be temporary.
+    acquirers: Mutex<Vec<Arc<dyn Acquire>>>,
+}
+
+/// Facts of other hosts for a command that connects to none.
+#[derive(Debug)]
+struct SavedFacts {
+    saved: KnownFacts,
+    recorder: Arc<InputRecorder>,
+}
+
+impl OtherHosts for SavedFacts {
+    fn facts(&self, name: &str) -> Result<OtherFacts, String> {
+        self.recorder.record(InputQuery::HostFacts, [0; 32]);
+        self.saved.facts(name)
+    }
 }
 
 impl Preparation {
@@ -140,21 +165,17 @@ impl Preparation {
         request: &CompileRequest,
         engine: &Engine,
     ) -> Result<Self, ControllerError> {
-        let ParsedManifest { manifest, directory, reads_facts, files, recorder } =
+        let ParsedManifest { manifest, directory, reads_facts, inventory, files, recorder } =
             ParsedManifest::new(request)?;
         let modules = LoadedModules::from_paths(engine, &request.modules)?
             .with_blocks(engine, &manifest, &files)?
             .with_builtins(engine, &manifest.types())?;
         let mut inputs = VariableInputs::default();
         for path in &request.variable_files {
-            match decrypt(path, request.age_identity.as_deref())? {
-                Some((name, text)) => inputs.sensitive_file(&name, text),
-                None => inputs.file(&path.to_string_lossy(), read_text(path)?),
-            }
-            .map_err(ControllerError::Manifest)?;
+            inputs.file(read_variable_file(path, "hcl", request.age_identity.as_deref())?);
         }
         if let Some(name) = &request.host {
-            let known = hosts(request.hosts.as_deref(), &directory)?;
+            let known = &inventory.hosts;
             let host = known.iter().find(|host| host.name == *name).ok_or_else(|| {
                 let hint = suggest::one_of(name, known.iter().map(|host| host.name.as_str()));
                 let hint = hint.unwrap_or_else(|| {
@@ -164,8 +185,16 @@ impl Preparation {
                     Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint),
                 ))
             })?;
-            inputs.host(host, &manifest);
+            let identity = request.age_identity.as_deref();
+            let decrypted = request.hosts_file().read(std::slice::from_ref(host), identity)?;
+            inputs.host(
+                decrypted.hosts.iter().find(|it| it.name == *name).unwrap_or(host),
+                &manifest,
+            );
         }
+        let saved =
+            KnownFacts::new(&request.hosts_file(), &inventory.hosts, request.cache.as_deref());
+        inputs.other_hosts = Some(Arc::new(SavedFacts { saved, recorder: Arc::clone(&recorder) }));
         let compiling = Mutex::default();
         Ok(Self {
             request: request.clone(),
@@ -174,9 +203,11 @@ impl Preparation {
             directory,
             inputs,
             reads_facts,
+            inventory,
             files,
             recorder,
             compiling,
+            acquirers: Mutex::default(),
         })
     }
 
@@ -185,27 +216,93 @@ impl Preparation {
         &self.manifest.audience
     }
 
-    /// Compiles the bundle for a host that has reported these facts. Returns it as a temporary file
-    /// without a name, and the warnings.
+    /// Returns true if the manifest may read the facts of its host.
+    pub fn reads_facts(&self) -> bool {
+        self.reads_facts
+    }
+
+    /// Adds the `rollout` blocks of the file of hosts, and sets the source of `host_facts`.
+    ///
+    /// # Errors
+    /// If a `rollout` block names no host.
+    pub fn for_hosts(
+        mut self,
+        inventory: &Inventory,
+        facts: Arc<dyn OtherHosts>,
+    ) -> Result<Self, ControllerError> {
+        let manifest = Arc::make_mut(&mut self.manifest);
+        manifest.rollouts.splice(..0, inventory.rollouts.iter().cloned());
+        manifest.sources = manifest.sources.joined(&inventory.sources);
+        (self.inventory, self.inputs.other_hosts) = (inventory.clone(), Some(facts));
+        for rollout in &self.manifest.rollouts {
+            if rollout.selector != "all" {
+                self.select(&rollout.selector, &rollout.span)?;
+            }
+        }
+        Ok(self)
+    }
+
+    fn select(&self, selector: &str, span: &SourceSpan) -> Result<Vec<Host>, ControllerError> {
+        self.inventory.select_known(selector).map_err(|error| {
+            let list = vec![Diagnostic::error(span, error.message).hint(error.hint)];
+            ControllerError::Manifest(Diagnostics { list, sources: self.manifest.sources.clone() })
+        })
+    }
+
+    /// Compiles the bundle for a host. Without `facts`, the node evaluates what reads them.
     ///
     /// # Errors
     /// See [`ControllerError`].
     pub fn compile_for(
         &self,
         host: &Host,
-        facts: Json,
+        facts: Option<&Json>,
         progress: Arc<dyn DownloadProgress>,
-    ) -> Result<(File, Vec<Diagnostic>), ControllerError> {
+    ) -> Result<HostBundle, ControllerError> {
         let mut inputs = self.inputs.clone();
         inputs.host(host, &self.manifest);
         self.distrust_facts(&mut inputs);
-        let packed = self.pack(inputs, Some(&facts), progress)?;
-        let mut file = packed.write_temporary(&self.request.scratch)?;
-        file.rewind().map_err(|source| ControllerError::Input {
-            path: self.request.scratch.clone(),
-            source,
-        })?;
-        Ok((file, self.mistyped_variables(host).chain(packed.compiled.warnings).collect()))
+        let holds = |rollout: &&RolloutBlock| {
+            let hosts = self.inventory.select_known(&rollout.selector).unwrap_or_default();
+            rollout.selector == "all" || hosts.iter().any(|it| it.name == host.name)
+        };
+        let rollouts = Vec::from_iter(self.manifest.rollouts.iter().filter(holds));
+        let packed = self.pack(inputs, facts, &rollouts, progress)?;
+        let components = Vec::from_iter(packed.components.clone());
+        let (catalog, assets) = (packed.encode_catalog()?, packed.asset_list());
+        let parts = PartSource::new(&catalog, &components, &assets, packed.secrets.as_ref())?;
+        let CompiledManifest { catalog, warnings, steps, secrets, .. } = packed.compiled;
+        for step in &steps {
+            step.on.iter().try_for_each(|on| self.select(on, &step.span).map(drop))?;
+        }
+        self.acquirers.lock().unwrap_or_else(PoisonError::into_inner).push(packed.acquire);
+        Ok(HostBundle {
+            parts: Arc::new(parts),
+            catalog,
+            warnings: self.mistyped_variables(host).chain(warnings).collect(),
+            steps,
+            batch: rollouts.iter().map(|rollout| rollout.batch).min(),
+            secrets,
+        })
+    }
+
+    /// Evaluates an expression, with the facts of `--target` or else the saved ones of `--host`.
+    ///
+    /// # Errors
+    /// If the manifest or the expression is invalid.
+    pub fn explain(&self, text: &str) -> Result<ExplainedValue, ControllerError> {
+        let facts = match (
+            &self.request.facts,
+            self.inputs.target_host().zip(self.inputs.other_hosts.as_ref()),
+        ) {
+            (TargetFacts::File(path), _) => Some(read_facts(path)?),
+            (_, Some((host, others))) => others.facts(&host.name).ok().map(|it| it.facts),
+            (_, None) => None,
+        };
+        let acquire = self.acquirer(Arc::new(NoProgress))?;
+        self.with_sources(self.inputs.clone(), facts.as_ref(), &acquire, |sources| {
+            crate::compile::explain(&self.manifest, sources, text)
+        })
     }
 
     /// Returns a warning for each variable of `host` that the manifest ignores, if the manifest has a
@@ -224,9 +321,11 @@ impl Preparation {
 
     fn distrust_facts(&self, inputs: &mut VariableInputs) {
         let CompileRequest { variable_files, hosts, age_identity, .. } = &self.request;
+        let of_hosts = self.request.hosts_file().inputs().unwrap_or_default();
         let private_files = variable_files
             .iter()
             .chain(hosts)
+            .chain(&of_hosts)
             .chain(age_identity)
             .filter_map(|path| path.file_name());
         inputs.distrust_facts(
@@ -243,7 +342,7 @@ impl Preparation {
         let mut inputs = self.inputs.clone();
         inputs.add_values(&format!("the test `{}`", run.name), run.variables.clone());
         run.node.clone().into_iter().for_each(|state| inputs.node_state(state));
-        let packed = self.pack(inputs, run.facts.as_ref(), progress)?;
+        let packed = self.pack(inputs, run.facts.as_ref(), &[], progress)?;
         packed.encode_catalog()?;
         Ok(packed)
     }
@@ -325,6 +424,7 @@ impl Preparation {
         }
         let sources = CompileInputs {
             inputs: &inputs,
+            rollouts: &[],
             facts,
             files: Arc::clone(&self.files) as Arc<dyn Files>,
             acquire: Arc::new(RecordedSources {
@@ -342,11 +442,14 @@ impl Preparation {
         &self,
         inputs: VariableInputs,
         facts: Option<&Json>,
+        rollouts: &[&RolloutBlock],
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<BundleContents, ControllerError> {
         let acquire = self.acquirer(progress)?;
         let compile = |sources: &CompileInputs<'_>| {
-            crate::compile::compile(Arc::clone(&self.manifest), sources)
+            let (files, acquire) = (Arc::clone(&sources.files), Arc::clone(&sources.acquire));
+            let sources = CompileInputs { rollouts, files, acquire, ..*sources };
+            crate::compile::compile(Arc::clone(&self.manifest), &sources)
         };
         let mut compiled = self.with_sources(inputs, facts, &acquire, compile)?;
         if let TargetFacts::Own(_) = self.request.facts {
@@ -369,7 +472,7 @@ impl Preparation {
             secrets,
             directory: self.directory.clone(),
             recorder: Arc::clone(&self.recorder),
-            _acquire: acquire,
+            acquire,
         })
     }
 }
@@ -395,7 +498,7 @@ pub(super) fn compile_request(
         if request.host.is_some() && matches!(request.facts, TargetFacts::File(_)) {
             prepared.distrust_facts(&mut inputs);
         }
-        prepared.pack(inputs, facts.as_ref(), progress)
+        prepared.pack(inputs, facts.as_ref(), &[], progress)
     })
 }
 
@@ -407,45 +510,11 @@ pub(super) fn directory_name(path: &Path) -> Option<String> {
 }
 
 /// Returns the directory at which the paths in a manifest start.
-pub(super) fn manifest_directory(manifest: &Path) -> PathBuf {
+pub fn manifest_directory(manifest: &Path) -> PathBuf {
     match manifest.parent() {
         _ if directory_name(manifest).is_some() => manifest.to_owned(),
         Some(directory) if !directory.as_os_str().is_empty() => directory.to_owned(),
         _ => PathBuf::from("."),
-    }
-}
-
-/// Name of the file of hosts, beside a manifest.
-pub(super) const HOSTS_FILE: &str = "hosts.hcl";
-
-/// Reads a file of hosts: `explicit_path`, or `hosts.hcl` in `directory`, if it exists. Ansible's
-/// own program reads files with other endings.
-#[expect(clippy::disallowed_methods, reason = "runs `ansible-inventory`")]
-pub fn hosts(explicit_path: Option<&Path>, directory: &Path) -> Result<Vec<Host>, ControllerError> {
-    let usual = directory.join(HOSTS_FILE);
-    let path = explicit_path.unwrap_or(&usual);
-    if path.extension().is_none_or(|extension| extension != "hcl") {
-        let failed = |reason: String| ControllerError::Inventory { path: path.to_owned(), reason };
-        let list = Command::new("ansible-inventory")
-            .args(["--list", "--inventory"])
-            .arg(path)
-            .env("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")
-            .output();
-        let list = list.map_err(|error| failed(spawn_error_message(&error)))?;
-        let words = || failed(String::from_utf8_lossy(&list.stderr).trim().to_owned());
-        return manifest::hosts_of_inventory(&list.stdout)
-            .ok()
-            .filter(|_| list.status.success())
-            .ok_or_else(words);
-    }
-    match read_text(path) {
-        Err(ControllerError::Input { source, .. })
-            if explicit_path.is_none() && source.kind() == io::ErrorKind::NotFound =>
-        {
-            Ok(Vec::new())
-        }
-        text => manifest::read_hosts(&path.display().to_string(), text?)
-            .map_err(ControllerError::Manifest),
     }
 }
 
@@ -468,7 +537,7 @@ fn random_salt() -> [u8; SALT_BYTES] {
     salt
 }
 
-fn single_diagnostic(diagnostic: Diagnostic) -> Diagnostics {
+pub(super) fn single_diagnostic(diagnostic: Diagnostic) -> Diagnostics {
     Diagnostics { list: vec![diagnostic], ..Diagnostics::default() }
 }
 
@@ -582,6 +651,7 @@ impl BundleContents {
             bundle: measured.digest,
             size: measured.size,
             owner: catalog.owner.clone(),
+            warnings: self.compiled.warnings.clone(),
             resources: catalog.resources.len(),
             deferred: deferred.count(),
             assets: catalog.assets.len(),

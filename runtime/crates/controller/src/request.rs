@@ -5,10 +5,12 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use runtime_language::diagnostic::Diagnostic;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::ids::{OwnerName, TypeName};
 
+use crate::inventory::HostsFile;
 use crate::sources;
 
 /// Texts of files that are open in an editor, by path.
@@ -44,6 +46,12 @@ pub struct CompileRequest {
     pub unsaved: UnsavedFiles,
 }
 
+impl CompileRequest {
+    pub fn hosts_file(&self) -> HostsFile {
+        HostsFile::find(self.hosts.as_deref(), Some(&self.manifest))
+    }
+}
+
 impl fmt::Debug for CompileRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let variables: Vec<&String> = self.variables.iter().map(|(name, _)| name).collect();
@@ -74,6 +82,7 @@ pub struct CompileSummary {
     pub size: u64,
     /// Name of the manifest.
     pub owner: OwnerName,
+    pub warnings: Vec<Diagnostic>,
     /// Number of resources.
     pub resources: usize,
     /// Number of resources with values that only the node knows.

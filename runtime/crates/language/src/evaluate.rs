@@ -195,6 +195,12 @@ pub trait EvaluationScope {
         Err(EvaluationError::catchable(span, "`each` is not available here"))
     }
 
+    /// Returns the facts of a host in the file of hosts.
+    fn host_facts(&self, name: &str, span: &SourceSpan) -> Result<Json, EvaluationError> {
+        let _ = name;
+        Err(EvaluationError::catchable(span, "only the controller knows other hosts"))
+    }
+
     /// Returns the text of a file below the manifest's directory.
     fn file(&self, path: &str, span: &SourceSpan) -> Result<Arc<str>, EvaluationError> {
         let _ = path;

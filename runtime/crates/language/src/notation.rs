@@ -186,3 +186,15 @@ impl<'de> Visitor<'de> for DocumentVisitor {
         Ok(members.and_then(Value::ordered_object))
     }
 }
+
+/// Parses a YAML document. The error quotes nothing of it.
+pub fn decode_yaml(text: &str) -> Result<Value, String> {
+    let DecodedValue(value) =
+        serde_saphyr::from_str(text).map_err(|error| match error.location() {
+            Some(location) => {
+                format!("invalid YAML at line {}, column {}", location.line(), location.column())
+            }
+            None => "invalid YAML".to_owned(),
+        })?;
+    Ok(value?)
+}

@@ -2,7 +2,7 @@
 //!
 //! Its JSON is canonical (RFC 8785). Exactly one version is supported, and unknown fields are
 //! rejected. See docs/formats/catalog.md.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use host_access::text::escape;
@@ -150,6 +150,15 @@ pub struct Resource {
     /// True if the object counts as one that a run has created, whoever made it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub adopts: bool,
+    /// True if a change takes effect only after a reboot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_reboot: bool,
+    /// Names for `--only` and `--skip`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub tags: BTreeSet<String>,
+    /// Addresses of equal declarations, for which this one stands.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub duplicates: BTreeSet<ResourceId>,
     /// True if the resource is no longer declared, and the run deletes its object. Never in a
     /// bundle.
     #[serde(skip)]

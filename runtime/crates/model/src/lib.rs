@@ -5,6 +5,7 @@
 
 pub mod asset;
 pub mod attribute_path;
+pub mod author;
 pub mod builtins;
 pub mod canonical;
 pub mod catalog;
@@ -25,6 +26,7 @@ pub mod provider;
 pub mod report;
 pub mod saved_plan;
 pub mod secret;
+pub mod selection;
 pub mod source_trace;
 pub mod undo_limits;
 pub mod units;

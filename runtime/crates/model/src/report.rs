@@ -10,9 +10,13 @@ use serde_json::Value as Json;
 use super::digest::{BundleDigest, ComponentDigest};
 use super::health::HealthReport;
 use super::ids::{OwnerName, ProviderName, ResourceId, RunId};
+use super::selection::Selection;
 
 /// The only report version that this program writes and reads.
 pub const REPORT_VERSION: u32 = 2;
+
+/// Start of the note about [`Report::needs_reboot`].
+pub const REBOOT_NOTE: &str = "the node needs a reboot";
 
 /// Mode of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +43,12 @@ pub struct Report {
     /// True if the node takes the run back unless it is confirmed. The last note says how.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_confirmation: bool,
+    /// True if the node needs a reboot, or would need one after this plan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_reboot: bool,
+    /// Part of the catalog to which the run was limited.
+    #[serde(default, skip_serializing_if = "Selection::is_everything")]
+    pub selection: Selection,
     /// Name of the manifest.
     pub owner: OwnerName,
     /// Serial of the manifest.
@@ -293,6 +303,8 @@ pub enum Outcome {
     NotReached,
     /// An object should have gone or returned to its earlier state, and stays as it is.
     Kept,
+    /// `--only` or `--skip` excludes it.
+    LeftOut,
 }
 
 impl Outcome {
@@ -300,7 +312,12 @@ impl Outcome {
     pub fn meets_requirement(self) -> bool {
         matches!(
             self,
-            Self::Unchanged | Self::Changed | Self::WouldChange | Self::Skipped | Self::Kept
+            Self::Unchanged
+                | Self::Changed
+                | Self::WouldChange
+                | Self::Skipped
+                | Self::Kept
+                | Self::LeftOut
         )
     }
 
@@ -319,6 +336,7 @@ impl Outcome {
             Self::Unresolved => "unresolved",
             Self::NotReached => "not-reached",
             Self::Kept => "kept",
+            Self::LeftOut => "left-out",
         }
     }
 }
@@ -445,6 +463,8 @@ pub struct Summary {
     pub not_reached: usize,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub kept: usize,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub left_out: usize,
     /// Number of resources that drifted, regardless of their outcome.
     pub drifted: usize,
 }
@@ -469,6 +489,7 @@ impl Summary {
             Outcome::Unresolved => &mut self.unresolved,
             Outcome::NotReached => &mut self.not_reached,
             Outcome::Kept => &mut self.kept,
+            Outcome::LeftOut => &mut self.left_out,
         }
     }
 }

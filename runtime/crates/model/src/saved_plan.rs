@@ -30,6 +30,14 @@ pub struct SavedPlan {
     pub premises: BTreeMap<ResourceId, Premises>,
 }
 
+impl SavedPlan {
+    pub fn is_for_release(&self, release: &str) -> bool {
+        // A node that has never had a secret has no key for their fingerprint, which comes last.
+        self.release == release
+            || (self.release.ends_with(' ') && release.starts_with(&self.release))
+    }
+}
+
 /// Inputs on which a planned change depends, besides the values that the plan shows.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -9,12 +9,14 @@ use host_functions::Node;
 use host_functions::assets::AssetSource;
 use host_functions::files::KnownContent;
 use host_functions::systemd::is_read_at_reload;
+use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, Claim, Removed};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
-    Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
+    Action, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
 };
 use runtime_model::saved_plan::Premises;
+use runtime_model::selection::selectors;
 use runtime_model::source_trace::SourceTrace;
 use runtime_state::journal::{IntendedState, Journal, JournalHandle, OpenObligation};
 use runtime_state::undo_logs::LogHeader;
@@ -34,7 +36,7 @@ use crate::error::NodeError;
 use crate::migration::MigratedRecords;
 use crate::removals::{KeptObjects, stored_modules, undeclared};
 use crate::request::NodeRequest;
-use crate::resolve::{ResolvedCatalog, RunSecrets, resolve};
+use crate::resolve::{NodeResource, ResolvedCatalog, RunSecrets, resolve};
 use crate::run::{Work, run_ending};
 use crate::session::Session;
 use crate::time::{now, now_unix_ms};
@@ -101,6 +103,7 @@ impl Work for Convergence<'_> {
             session.context.node.protect(&request.state_dir)?;
         }
         self.check_release(&session.context, session.state.view())?;
+        self.check_selection()?;
         self.check_origin(session.state.view())?;
         // A killed undo has left a mixture of two states, which only an apply can end.
         let completed_undo = match id {
@@ -154,10 +157,15 @@ impl Work for Convergence<'_> {
         }
         let view = session.state.view();
         let earlier_notes = self.admitted.notes.len();
-        let limits_removals = id.is_some() && !request.allow_removals && request.approved.is_none();
+        let limits_removals = id.is_some()
+            && !request.allow_removals
+            && request.approved.is_none()
+            && request.selection.is_everything();
         let mut kept =
             removals::add(&mut self.admitted, view, context, &settled.unresolved, limits_removals)?;
-        self.undeletable.clone_from(&kept.undeletable);
+        if request.selection.is_everything() {
+            self.undeletable.clone_from(&kept.undeletable);
+        }
         let notes = undeclared::notes(view, &self.admitted, &settled.unresolved, &kept.noted)?;
         self.admitted.notes.extend(notes);
 
@@ -188,6 +196,7 @@ impl Work for Convergence<'_> {
                 self.run_trace =
                     RunTrace::new(&self.admitted, &resolved, claims.directories, &inputs)
                         .filter(|_| self.admitted.notes.len() == earlier_notes)
+                        .filter(|_| request.selection.is_everything())
                         .map(|trace| {
                             trace.with_admission(
                                 take(&mut self.admission_notes),
@@ -347,6 +356,15 @@ impl<'r> Convergence<'r> {
             });
         }
         Ok(())
+    }
+
+    fn check_selection(&self) -> Result<(), NodeError> {
+        let catalog = &self.admitted.catalog;
+        let Some(&selector) = self.request.selection.unmatched(catalog).first() else {
+            return Ok(());
+        };
+        let hint = suggest::one_of(selector, selectors(catalog).iter().map(String::as_str));
+        Err(NodeError::UnknownSelector { selector: selector.clone(), hint })
     }
 
     /// Fails if the policy file of earlier runs is missing. Adds notes about the state and the
@@ -563,12 +581,13 @@ impl<'r> Convergence<'r> {
     fn walk(
         &self,
         context: &RunContext,
-        PreparedWalk { resolved, earlier, settled, claims_of_others, fingerprints }: PreparedWalk,
+        PreparedWalk { mut resolved, earlier, settled, claims_of_others, fingerprints }: PreparedWalk,
         journal: Option<JournalHandle>,
     ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
         let confirmation = Arc::clone(&self.confirmation);
         let (request, catalog, runtime) =
             (self.request, &self.admitted.catalog, context.runtime.handle());
+        leave_out(&request.selection.left_out(catalog), catalog, &mut resolved);
         let mut run = WalkState {
             mode: request.mode,
             health_only: request.health_only,
@@ -591,6 +610,12 @@ impl<'r> Convergence<'r> {
             preview: PlannedFiles::default(),
             subscriptions: Subscriptions::new(&catalog.edges, &earlier.obligations),
             requirements: requirements(catalog),
+            rebooting: catalog
+                .resources
+                .iter()
+                .filter(|it| it.needs_reboot && request.is_for_system())
+                .map(|it| it.id.clone())
+                .collect(),
             approval: request
                 .approved
                 .as_ref()
@@ -642,6 +667,12 @@ impl<'r> Convergence<'r> {
             mode: self.request.mode,
             is_undo: false,
             awaits_confirmation: false,
+            needs_reboot: self.request.is_for_system()
+                && catalog.resources.iter().zip(&resources).any(|(resource, report)| {
+                    resource.needs_reboot
+                        && matches!(report.outcome, Outcome::Changed | Outcome::WouldChange)
+                }),
+            selection: self.request.selection.clone(),
             owner: catalog.owner.clone(),
             serial: catalog.serial,
             bundle: bundle.digest(),
@@ -655,6 +686,25 @@ impl<'r> Convergence<'r> {
             files_read: context.node.files_read(),
             notes: notes.clone(),
             resources,
+        }
+    }
+}
+
+/// Ends the resources that a partial run leaves out. They are resolved all the same, so that their
+/// claims hold: a `tree` must not purge their files.
+fn leave_out(
+    reasons: &BTreeMap<&ResourceId, &str>,
+    catalog: &Catalog,
+    resolved: &mut ResolvedCatalog,
+) {
+    for (resource, planned) in catalog.resources.iter().zip(&mut resolved.resources) {
+        if let Some(&reason) = reasons.get(&resource.id) {
+            *planned = NodeResource::Ended(Box::new(ResourceReport {
+                outcome: Outcome::LeftOut,
+                action: Action::Skip,
+                reason: Some(reason.to_owned()),
+                ..ResourceReport::untouched(resource.id.clone())
+            }));
         }
     }
 }

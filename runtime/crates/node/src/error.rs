@@ -28,6 +28,8 @@ pub enum NodeError {
     NoLog { run: String, known: Vec<RunId> },
     #[error("the undo of run {run} was interrupted, so the node is partly in its earlier state")]
     UndoInterrupted { run: RunId },
+    #[error("`{selector}` is neither the address of a resource or role, nor a tag")]
+    UnknownSelector { selector: String, hint: Option<String> },
     #[error("the policy keeps no runs for an undo")]
     UndoDisabled,
     #[error("this release of `{owner}` is held back, because an undo has taken it back")]
@@ -228,6 +230,7 @@ impl NodeError {
             | Self::CannotAwaitConfirmation(_) => ErrorKind::Refused,
             Self::NoBundle
             | Self::NothingToUndo
+            | Self::UnknownSelector { .. }
             | Self::NoLog { .. }
             | Self::NoRun { .. }
             | Self::SeveralRuns { .. }
@@ -306,6 +309,7 @@ impl NodeError {
             Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),
             Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", quoted_list(known))),
             Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also takes back an undo".into()),
+            Self::UnknownSelector { hint, .. } => hint.clone(),
             Self::UndoInterrupted { .. } => Some("run `runtime undo` to complete it".into()),
             Self::UndoDisabled => Some("raise `runs` in the row `undo` of the policy".into()),
             Self::HeldBack { notes, .. } => {

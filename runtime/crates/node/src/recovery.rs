@@ -44,6 +44,7 @@ pub(crate) fn recover(
     let admitted = bundle.map(|bundle| context.admit(bundle)).transpose()?;
     let id = random_run_id();
     store.begin_run(&RunStart {
+        author: None,
         run: id.clone(),
         kind: RunKind::Recover,
         owner: None,

@@ -70,7 +70,11 @@ impl<'r> Replay<'r> {
     ) -> Option<(Self, StateSnapshot)> {
         let started = now();
         let uses_saved_plan = request.approved.is_some() || request.save_plan.is_some();
-        if request.health_only || uses_saved_plan || confirm::refuse_pending(request).is_err() {
+        if request.health_only
+            || !request.selection.is_everything()
+            || uses_saved_plan
+            || confirm::refuse_pending(request).is_err()
+        {
             return None;
         }
         let snapshot = StateSnapshot::open_unchecked(&request.location(), &request.scratch)?;
@@ -167,6 +171,8 @@ impl Work for Replay<'_> {
             mode: session.request.mode,
             is_undo: false,
             awaits_confirmation: false,
+            needs_reboot: false,
+            selection: Default::default(),
             owner: self.receipt.owner.clone(),
             serial: self.receipt.serial,
             bundle: self.receipt.bundle,

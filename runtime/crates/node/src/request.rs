@@ -7,9 +7,11 @@ use std::sync::Arc;
 
 use host_functions::Interrupt;
 use runtime_bundle::{Bundle, BundleFile};
+use runtime_model::author::RunAuthor;
 use runtime_model::builtins::Builtins;
 use runtime_model::report::RunMode;
 use runtime_model::saved_plan::SavedPlan;
+use runtime_model::selection::Selection;
 use runtime_model::source_trace::SourceTrace;
 use runtime_state::{StateLocation, StateView};
 
@@ -74,6 +76,9 @@ pub struct NodeRequest {
     pub undo_on_failure: bool,
     /// Time after the run in which somebody must confirm it, or the node takes it back.
     pub confirm_within: Option<std::time::Duration>,
+    /// Part of the catalog that the run processes.
+    pub selection: Selection,
+    pub author: Option<RunAuthor>,
     /// Requests to end the run early.
     pub interrupt: Arc<Interrupt>,
 }

@@ -1,13 +1,14 @@
 //! The steps of a run. A plan, an apply, an undo and a run with nothing to do all take them.
 
 use runtime_model::ids::{OwnerName, RunId};
-use runtime_model::report::Report;
+use runtime_model::report::{Note, REBOOT_NOTE, Report, Severity};
 use runtime_state::journal::random_run_id;
 use runtime_state::{RunEnding, RunKind, RunStart};
 
 use crate::admission::AdmittedBundle;
 use crate::apply::SettledIntents;
 use crate::error::NodeError;
+use crate::request::NodeRequest;
 use crate::session::Session;
 use crate::time::now_unix_ms;
 use crate::{last_run, recovery, stored_report};
@@ -34,6 +35,7 @@ pub(crate) fn run<W: Work>(session: &mut Session<'_>, mut work: W) -> Result<Rep
 
     // This step makes the run's own changes. From here on, a failure is an outcome in the report.
     let mut report = work.execute(session, id.as_ref(), prepared)?;
+    note_reboot(session.request, &mut report);
 
     // The run ends on disk before an undo may take it back.
     record_end::<W>(session, start.as_ref(), &report)?;
@@ -87,6 +89,20 @@ pub(crate) trait Work {
     }
 }
 
+/// Adds a note if the system needs a reboot, or would need one after this plan.
+fn note_reboot(request: &NodeRequest, report: &mut Report) {
+    let of_system = request.is_for_system().then(host_functions::reboot::reason).flatten();
+    let of_run = || "a resource with `reboot = true` changes".to_owned();
+    if let Some(reason) = of_system.or_else(|| report.needs_reboot.then(of_run)) {
+        report.needs_reboot = true;
+        report.notes.push(Note {
+            severity: Severity::Info,
+            message: format!("{REBOOT_NOTE}: {reason}"),
+            hint: None,
+        });
+    }
+}
+
 fn record_start<W: Work>(
     session: &mut Session<'_>,
     work: &W,
@@ -97,6 +113,7 @@ fn record_start<W: Work>(
         run: id.clone(),
         kind: W::KIND,
         owner: Some(work.owner().clone()),
+        author: session.request.author.clone(),
         at: now_unix_ms(),
     };
     if W::MAY_CHANGE {
@@ -139,6 +156,7 @@ pub(crate) fn run_ending(report: &Report) -> RunEnding {
         + summary.cannot_plan
         + summary.not_reached
         + summary.kept
+        + summary.left_out
         > 0
     {
         RunEnding::Incomplete

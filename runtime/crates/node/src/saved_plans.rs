@@ -115,10 +115,7 @@ pub(crate) fn check(
 ) -> Result<(), NodeError> {
     let Some(plan) = &request.approved else { return Ok(()) };
     let stale = |reason: &str| Err(NodeError::StalePlan { reason: reason.to_owned() });
-    // A node that has never had a secret has no key for their fingerprint, which comes last.
-    if plan.release != release
-        && !(plan.release.ends_with(' ') && release.starts_with(&plan.release))
-    {
+    if !plan.is_for_release(release) {
         return stale("it was made for another manifest, or for another version of it");
     }
     if plan.machine != machine(&request.root)? {

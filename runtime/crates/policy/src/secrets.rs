@@ -272,6 +272,9 @@ mod tests {
             state: CatalogState::Skipped,
             providers: None,
             removed: Removed::Keep,
+            needs_reboot: false,
+            tags: Default::default(),
+            duplicates: Default::default(),
             is_removal: false,
         }
     }

@@ -39,7 +39,11 @@ fn severity_rank(outcome: Outcome) -> Option<u8> {
         Outcome::Failed | Outcome::Refused => Some(1),
         Outcome::NoProvider | Outcome::CannotPlan | Outcome::Kept => Some(2),
         Outcome::Unmet | Outcome::NotReached => Some(3),
-        Outcome::Unchanged | Outcome::Changed | Outcome::WouldChange | Outcome::Skipped => None,
+        Outcome::Unchanged
+        | Outcome::Changed
+        | Outcome::WouldChange
+        | Outcome::Skipped
+        | Outcome::LeftOut => None,
     }
 }
 

@@ -14,6 +14,8 @@ pub fn conclusion(report: &Report) -> Json {
     let rest = Report {
         is_undo: report.is_undo,
         awaits_confirmation: report.awaits_confirmation,
+        needs_reboot: report.needs_reboot,
+        selection: report.selection.clone(),
         report_version: report.report_version,
         run: report.run.clone(),
         mode: report.mode,

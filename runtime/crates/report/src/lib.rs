@@ -10,7 +10,7 @@ pub use amounts::{duration, size};
 pub use cause::{FailureCause, cause};
 pub use json::{conclusion, resource_record};
 pub use palette::Palette;
-pub use text::{ReportStyle, body, counts, render, summary};
+pub use text::{ReportStyle, blocks, body, counts, note_lines, render, summary};
 pub use values::value;
 
 mod amounts;

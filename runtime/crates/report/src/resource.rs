@@ -43,7 +43,7 @@ pub(super) fn render(
     lines
         .extend(resource.irreversible.iter().map(|why| labelled(palette.warning, "no undo:", why)));
     for action in &resource.prerequisites {
-        lines.push(labelled(palette.strong, "first:", action));
+        lines.push(labelled(palette.strong, "first:", &describe_action(action)));
     }
     lines.extend(
         resource
@@ -78,6 +78,14 @@ fn resource_usage(resource: &ResourceReport) -> Option<String> {
     let deadline = duration(Duration::from_millis(limits.deadline_ms));
     let memory = format!("{} of {}", size(limits.memory_used_bytes), size(limits.memory_bytes));
     Some(format!("{took} of {deadline}, {memory}"))
+}
+
+/// Returns the key of a shared action in words, without its version.
+fn describe_action(key: &str) -> String {
+    match key {
+        "package.refresh_index.v1" => "update the package index".to_owned(),
+        _ => key.to_owned(),
+    }
 }
 
 fn labelled(style: Style, label: &str, text: &str) -> String {
@@ -137,7 +145,7 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
         },
         Outcome::Unchanged => ("=", palette.dim),
         Outcome::Failed | Outcome::Refused | Outcome::Unresolved => ("!", palette.error),
-        Outcome::Skipped => (">", palette.dim),
+        Outcome::Skipped | Outcome::LeftOut => (">", palette.dim),
         Outcome::Unmet
         | Outcome::NoProvider
         | Outcome::CannotPlan
@@ -184,6 +192,7 @@ pub(super) fn words(resource: &ResourceReport) -> String {
         Outcome::Unresolved => "is unresolved",
         Outcome::NotReached => "was not reached",
         Outcome::Kept => "is kept",
+        Outcome::LeftOut => "is left out",
     };
     fixed.to_owned()
 }
@@ -246,6 +255,7 @@ fn describe_change(change: &Change, action: Action) -> String {
         side.as_ref().map_or_else(|| "(none)".to_owned(), |json| value(&short_digest(json)))
     };
     match (&change.before, &change.after) {
+        (None, None) if action == Action::Create => "(as declared)".to_owned(),
         (None, None) => "(changed)".to_owned(),
         (None, _) => format_side(&change.after),
         _ if action == Action::Create => format_side(&change.after),

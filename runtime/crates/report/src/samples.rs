@@ -14,6 +14,8 @@ pub fn report(resources: Vec<ResourceReport>) -> Report {
         report_version: REPORT_VERSION,
         is_undo: false,
         awaits_confirmation: false,
+        needs_reboot: false,
+        selection: Default::default(),
         run: None,
         mode: RunMode::Noop,
         owner: "site".parse().unwrap(),

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use host_access::terminal::{line, paragraph};
 use runtime_model::report::{Note, Outcome, Report, ResourceReport, RunMode, Severity, Summary};
 
+use runtime_model::selection::NOT_SELECTED;
+
 use super::palette::{Palette, paint};
 use super::resource;
 
@@ -23,49 +25,62 @@ pub fn render(report: &Report, view: &ReportStyle) -> String {
 
 /// Returns the report without its heading.
 pub fn body(report: &Report, view: &ReportStyle) -> String {
-    let mut lines = Vec::new();
-    for note in &report.notes {
-        lines.extend(note_lines(note, &view.palette));
-    }
-    let is_visible = |resource: &&ResourceReport| {
-        resource.outcome != Outcome::Unchanged
-            || resource.drift
-            || resource.has_warning()
-            || view.details
-    };
+    let mut lines =
+        Vec::from_iter(report.notes.iter().flat_map(|it| note_lines(it, &view.palette)));
     let mut was_long = true;
-    let skipped_group = |each: &ResourceReport| {
-        let (group, _) =
-            each.id.split_key().filter(|_| each.outcome == Outcome::Skipped && !view.details)?;
-        Some((group, each.reason.clone()))
-    };
-    let mut skipped = BTreeMap::<_, usize>::new();
-    report
-        .resources
-        .iter()
-        .filter_map(skipped_group)
-        .for_each(|group| *skipped.entry(group).or_default() += 1);
-    for each in report.resources.iter().filter(is_visible) {
-        // The first skipped instance of a `for_each` stands for the others.
-        let Some(count) = skipped_group(each).map_or(Some(1), |group| skipped.remove(&group))
-        else {
-            continue;
-        };
-        let digest = report.modules.get(each.id.type_name.as_str());
-        let mut resource = resource::render(each, digest, report.mode, view);
-        if count > 1 {
-            resource[0] += &format!(" (and {} more of its `for_each`)", count - 1);
-        }
-        let is_long = resource.len() > 1;
+    for block in resource_blocks(report, view, true) {
+        let is_long = block.len() > 1;
         if is_long || was_long {
             lines.push(String::new());
         }
         was_long = is_long;
-        lines.extend(resource);
+        lines.extend(block);
     }
     lines.push(String::new());
     lines.push(paint(view.palette.strong, &summary(report)));
     lines.join("\n") + "\n"
+}
+
+/// Returns the lines of each note and resource, for an overview of several reports. It has no room for
+/// the resources that `control` skips.
+pub fn blocks(report: &Report, view: &ReportStyle) -> Vec<Vec<String>> {
+    let notes = report.notes.iter().map(|note| note_lines(note, &view.palette));
+    notes.chain(resource_blocks(report, view, false)).collect()
+}
+
+fn resource_blocks(report: &Report, view: &ReportStyle, with_gated: bool) -> Vec<Vec<String>> {
+    let is_visible = |resource: &&ResourceReport| match resource.outcome {
+        _ if view.details => true,
+        Outcome::Unchanged => resource.drift || resource.has_warning(),
+        Outcome::Skipped if !with_gated => {
+            !resource.reason.as_ref().is_some_and(|it| it.starts_with("`control"))
+        }
+        Outcome::LeftOut => {
+            resource.reason.as_deref() != Some(NOT_SELECTED) || resource.refresh.is_some()
+        }
+        _ => true,
+    };
+    // Resources that are skipped for one reason share a line.
+    let shared_reason = |resource: &ResourceReport| {
+        let is_skipped = matches!(resource.outcome, Outcome::Skipped | Outcome::LeftOut);
+        resource
+            .reason
+            .clone()
+            .filter(|_| is_skipped && resource.refresh.is_none() && !view.details)
+    };
+    let visible = report.resources.iter().filter(is_visible);
+    let mut counts = BTreeMap::<_, usize>::new();
+    visible.clone().filter_map(shared_reason).for_each(|it| *counts.entry(it).or_default() += 1);
+    let block = |resource: &ResourceReport| {
+        let count = shared_reason(resource).map_or(Some(1), |reason| counts.remove(&reason))?;
+        let digest = report.modules.get(resource.id.type_name.as_str());
+        let mut lines = resource::render(resource, digest, report.mode, view);
+        if count > 1 {
+            lines[0] += &format!(" (and {} more, shown with -v)", count - 1);
+        }
+        Some(lines)
+    };
+    visible.filter_map(block).collect()
 }
 
 fn heading(report: &Report, view: &ReportStyle) -> String {
@@ -92,7 +107,7 @@ fn command(report: &Report) -> &'static str {
     }
 }
 
-fn note_lines(note: &Note, palette: &Palette) -> Vec<String> {
+pub fn note_lines(note: &Note, palette: &Palette) -> Vec<String> {
     let (word, style) = match note.severity {
         Severity::Info => ("note:", palette.strong),
         Severity::Warning => ("warning:", palette.warning),
@@ -128,7 +143,11 @@ pub fn summary(report: &Report) -> String {
 
 /// Returns the number of resources by outcome, after `changes` in the caller's words.
 pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
-    let mut parts = if changes.is_empty() { vec!["no changes".to_owned()] } else { changes };
+    let mut parts = changes;
+    // A resource may have changed something before it failed.
+    if parts.is_empty() && counts.failed == 0 {
+        parts.push("no changes".to_owned());
+    }
     let others = [
         (counts.failed, "failed"),
         (counts.refused, "refused"),
@@ -138,6 +157,7 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
         (counts.cannot_plan, "cannot be planned"),
         (counts.not_reached, "not reached"),
         (counts.kept, "kept"),
+        (counts.left_out, "left out"),
         (counts.skipped, "skipped"),
         (counts.unchanged, "unchanged"),
     ];

@@ -179,7 +179,7 @@ pub(super) fn failed(doing: &'static str, path: &Path, error: impl Into<io::Erro
 }
 
 fn holder_note(pid: Option<u32>) -> String {
-    pid.map_or_else(String::new, |pid| format!(" (process {pid})"))
+    pid.map_or_else(String::new, |pid| format!(" ({})", super::lock::describe_holder(pid)))
 }
 
 fn open_work_note(open: Option<&(u64, u64)>) -> String {

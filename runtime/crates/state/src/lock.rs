@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use private_directory::own_file;
+use runtime_model::author::RunAuthor;
 use rustix::fs::{FlockOperation, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
@@ -86,6 +87,18 @@ fn is_same_file(path: &PathBuf, locked: &Stat) -> bool {
 /// Returns the process that holds a lock on the file, if the kernel lists it.
 fn holder(stat: &Stat) -> Option<u32> {
     parse_holder(&std::fs::read_to_string("/proc/locks").ok()?, stat.st_dev, stat.st_ino)
+}
+
+/// Returns the process, and who has started it over `ssh` and when, if it is such a run.
+pub(super) fn describe_holder(pid: u32) -> String {
+    let started_by = || {
+        let arguments = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
+        let author = arguments.split('\0').find_map(|it| it.strip_prefix("--author="))?;
+        let author: RunAuthor = serde_json::from_str(author).ok()?;
+        let seconds = host_functions::reboot::process_age(pid)?.as_secs();
+        Some(format!(", started {seconds} s ago by {author}"))
+    };
+    format!("process {pid}{}", started_by().unwrap_or_default())
 }
 
 /// Finds the process in the text of `/proc/locks`. The fields of a line are the process, then the

@@ -165,6 +165,7 @@ impl Store {
         }
         let mut batch = self.batch()?;
         let start = RunStart {
+            author: None,
             run: run.clone(),
             kind: RunKind::Release,
             owner: Some(owner.clone()),

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use runtime_model::author::RunAuthor;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::ids::{OwnerName, RunId, TypeName};
 use runtime_model::report::Summary;
@@ -57,6 +58,7 @@ pub struct RunStart {
     pub kind: RunKind,
     /// Owner of the bundle, or of the released claims. `None` for a recovery of all owners.
     pub owner: Option<OwnerName>,
+    pub author: Option<RunAuthor>,
     /// Unix time in milliseconds, for display only.
     pub at: i64,
 }
@@ -93,10 +95,12 @@ pub struct RunRecord {
     pub ending: Option<RunEnding>,
     /// Number of resources by outcome, if the run has a report.
     pub summary: Option<Summary>,
+    pub author: Option<RunAuthor>,
 }
 
 /// Query for a [`RunRecord`]. The caller adds a condition and an order.
-const SELECT_RUN_RECORDS: &str = "SELECT run, kind, runs.owner AS owner, bundle, began_at, ended_at, ending, summary \
+const SELECT_RUN_RECORDS: &str = "SELECT run, kind, runs.owner AS owner, bundle, began_at, ended_at, ending, summary, \
+     (SELECT detail FROM events WHERE events.run = runs.run AND event = 'run_began') AS author \
      FROM runs LEFT JOIN receipts USING (receipt) LEFT JOIN reports USING (run)";
 
 impl StateView {
@@ -248,7 +252,7 @@ impl Store {
 
 /// Records the start of a run, within a transaction.
 pub(super) fn begin(batch: &mut Batch<'_>, start: &RunStart) -> Result<(), StoreError> {
-    let RunStart { run, kind, owner, at } = start;
+    let RunStart { run, kind, owner, author, at } = start;
     batch
         .connection()
         .execute(
@@ -256,7 +260,8 @@ pub(super) fn begin(batch: &mut Batch<'_>, start: &RunStart) -> Result<(), Store
             params![run.as_str(), kind.as_str(), owner.as_ref().map(OwnerName::as_str), at],
         )
         .map_err(batch.failed("begin a run"))?;
-    batch.log(run, None, JournalEvent::RunBegan, None)
+    let author = author.as_ref().map(|it| serde_json::to_string(it).expect("plain data"));
+    batch.log(run, None, JournalEvent::RunBegan, author.as_deref())
 }
 
 fn put_report(
@@ -333,6 +338,7 @@ fn run_record(row: &Row<'_>) -> rusqlite::Result<RunRecord> {
         ended_at,
         ending: ended_at.map(|_| word(row, "ending", RunEnding::parse)).transpose()?,
         summary: read_or_null(row, "summary")?,
+        author: read_or_null(row, "author")?,
     })
 }
 

@@ -30,6 +30,7 @@ pub(super) fn begin(store: &mut Store, owner: &str) -> RunId {
     let run = random_run_id();
     store
         .begin_run(&RunStart {
+            author: None,
             run: run.clone(),
             kind: RunKind::Apply,
             owner: Some(name(owner)),

@@ -45,14 +45,14 @@ pub struct InputOptions {
     /// Can be repeated. The last value of a variable wins, and takes precedence over `--var-file`.
     #[arg(long = "var", value_name = "KEY=VALUE", value_parser = parse::variable)]
     pub variables: Vec<(String, String)>,
-    /// Read variables from an HCL or JSON file, or from one that `sops` or `age` has encrypted
+    /// Read variables from an HCL, JSON or YAML file, or from one that `sops` or `age` has encrypted
     ///
     /// Can be repeated. The last value of a variable wins, but `--var` takes precedence. Values
     /// from encrypted files are sensitive. The program that encrypted the file must be installed.
     #[arg(long = "var-file", value_name = "FILE")]
     pub variable_files: Vec<PathBuf>,
     /// File of hosts, for `--on` and for `hosts` in the manifest [default: hosts.hcl beside the
-    /// manifest, if it exists]
+    /// manifest, or else in the working directory]
     ///
     /// Can be an inventory of Ansible, if `ansible-inventory` is installed.
     #[arg(long, value_name = "FILE")]
@@ -151,11 +151,41 @@ pub struct SourceOptions {
 #[command(after_long_help = "\
 Examples:
   runtime validate site.hcl --var role=db
+  runtime validate site.hcl --on all
+  runtime validate site.hcl --on all --since HEAD   # which hosts the edits reach
   runtime validate site.wasm.tar")]
 pub struct ValidateArgs {
     /// Manifest (`.hcl`) or bundle to check
     #[arg(value_name = "SITE.hcl|BUNDLE")]
     pub subject: PathBuf,
+    /// Compile the manifest for each of these hosts, without connecting to them; can be repeated
+    ///
+    /// Each has the facts that the last command with `--on` has saved, if there are any.
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["host", "target"], help_heading = "Hosts")]
+    pub on: Vec<String>,
+    /// Name the hosts and resources that differ from this revision of the git repository
+    #[arg(long, value_name = "REVISION", requires = "on", help_heading = "Hosts")]
+    pub since: Option<String>,
+    #[command(flatten)]
+    pub options: CompileOptions,
+}
+
+/// Evaluate expressions in a manifest, and show where their values come from
+///
+/// Connects to no host. With `--host`, the facts are those that the last command with `--on` has
+/// saved. Sensitive values are not shown, unless `nonsensitive` reveals them.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime console site.hcl var.role
+  runtime console site.hcl --host web1 host.labels file.motd.content")]
+pub struct ConsoleArgs {
+    /// Manifest
+    #[arg(value_name = "SITE.hcl")]
+    pub manifest: PathBuf,
+    /// Expressions, or attributes of resources [default: each line of standard input]
+    #[arg(value_name = "EXPRESSION")]
+    pub expressions: Vec<String>,
     #[command(flatten)]
     pub options: CompileOptions,
 }

@@ -8,16 +8,17 @@ use std::path::PathBuf;
 use clap::{ArgAction, Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 pub use inputs::{
-    CompileArgs, CompileOptions, FetchArgs, FormatArgs, GraphArgs, GraphFormat, InputOptions,
-    InspectArgs, LanguageServerArgs, SourceOptions, TestArgs, ValidateArgs,
+    CompileArgs, CompileOptions, ConsoleArgs, FetchArgs, FormatArgs, GraphArgs, GraphFormat,
+    InputOptions, InspectArgs, LanguageServerArgs, SourceOptions, TestArgs, ValidateArgs,
 };
 pub use module::{
     ModuleBuildArgs, ModuleCheckArgs, ModuleCommand, ModuleInspectArgs, ModuleListArgs,
     ModuleNewArgs, ModuleSchemaArgs,
 };
 pub use node::{
-    AcceptArgs, ApplyArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions,
-    HostsArgs, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RunArgs, StateOptions, UndoArgs,
+    AcceptArgs, ApplyArgs, CommandArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs,
+    HostOptions, HostsArgs, NodeOptions, PlanArgs, QueryOptions, RecoverArgs, RunArgs,
+    StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
@@ -44,8 +45,8 @@ static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
 /// `apply` corrects them. Everything that is not declared stays unchanged. Each resource type is a
 /// WebAssembly component, and the policy of the node limits what it can do.
 ///
-/// Commands for any computer: compile, validate, test, inspect, graph. Commands for the node: plan,
-/// apply, accept, recover, history, show, why, release, facts, export, policy. For authors of
+/// Commands for any computer: compile, validate, test, console, inspect, graph, hosts. Commands for the node: plan,
+/// apply, run, accept, recover, history, show, why, release, facts, export, policy. For authors of
 /// resource types: module.
 #[derive(Debug, Parser)]
 #[command(
@@ -126,6 +127,7 @@ pub enum CliCommand {
     Inspect(InspectArgs),
     Graph(GraphArgs),
     Hosts(HostsArgs),
+    Console(ConsoleArgs),
     #[command(flatten)]
     Node(NodeCommand),
     /// Create, build, inspect and check modules
@@ -154,11 +156,20 @@ pub enum NodeCommand {
     Release(ReleaseArgs),
     Facts(FactsArgs),
     Export(ExportArgs),
+    Run(CommandArgs),
+    /// Answer the requests of a controller on standard input
+    #[command(hide = true)]
+    Serve,
     /// Suggest a policy for this node, or explain one
     ///
     /// The policy says which modules may run on the node, and what they may do.
     #[command(subcommand)]
     Policy(PolicyCommand),
+}
+
+/// Returns the flags that are set.
+pub fn set_flags<const N: usize>(flags: [(&str, bool); N]) -> impl Iterator<Item = String> {
+    flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned())
 }
 
 impl NodeCommand {
@@ -199,10 +210,7 @@ impl NodeCommand {
                     ("--packages", args.packages),
                     ("--forget", args.forget),
                 ];
-                let flags = flags
-                    .into_iter()
-                    .filter(|(_, is_set)| *is_set)
-                    .map(|(flag, _)| flag.to_owned());
+                let flags = set_flags(flags);
                 (
                     &args.hosts,
                     args.node.arguments().chain(flags).collect(),
@@ -221,11 +229,14 @@ impl NodeCommand {
                     ("--manual-packages", args.manual_packages),
                     ("--enabled-services", args.enabled_services),
                 ];
-                let flags = flags
-                    .into_iter()
-                    .filter(|(_, is_set)| *is_set)
-                    .map(|(flag, _)| flag.to_owned());
+                let flags = set_flags(flags);
                 (&args.hosts, args.node.arguments().chain(flags).collect(), args.objects.clone())
+            }
+            Self::Run(args) => {
+                let flags = [("--stdin", args.stdin), ("--sensitive", args.sensitive)];
+                let timeout = format!("--timeout={}ms", args.timeout.as_millis());
+                let options = args.node.arguments().chain(set_flags(flags)).chain([timeout]);
+                (&args.hosts, options.collect(), args.command.clone())
             }
             _ => return None,
         };
@@ -254,6 +265,8 @@ impl NodeCommand {
             Self::Release(_) => "release",
             Self::Facts(_) => "facts",
             Self::Export(_) => "export",
+            Self::Run(_) => "run",
+            Self::Serve => "serve",
             Self::Policy(PolicyCommand::Suggest(_)) => "policy suggest",
             Self::Policy(PolicyCommand::Check(_)) => "policy check",
         }
@@ -273,6 +286,7 @@ impl CliCommand {
             Self::Inspect(_) => "inspect",
             Self::Graph(_) => "graph",
             Self::Hosts(_) => "hosts",
+            Self::Console(_) => "console",
             Self::Node(command) => command.name(),
             Self::Module(ModuleCommand::New(_)) => "module new",
             Self::Module(ModuleCommand::Build(_)) => "module build",

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use clap::Args;
 use runtime_engine::MAX_ATTEMPTS;
+use runtime_model::author::RunAuthor;
 use runtime_model::ids::ResourceId;
+use runtime_model::selection::Selection;
 
 use super::{InputOptions, parse};
 
@@ -25,8 +27,11 @@ pub struct PlanArgs {
     #[command(flatten)]
     pub run: RunArgs,
     /// Save the plan to this file, for `apply --plan`
-    #[arg(long, value_name = "FILE", help_heading = "Run", conflicts_with = "on")]
+    #[arg(long, value_name = "FILE", help_heading = "Run")]
     pub out: Option<PathBuf>,
+    /// Print the plan as Markdown, for a pull request
+    #[arg(long, help_heading = "Run", conflicts_with = "json")]
+    pub markdown: bool,
 }
 
 /// Apply a manifest or a bundle to this node
@@ -59,7 +64,10 @@ pub struct ApplyArgs {
     ///
     /// The plan must be for the same manifest and node. It is refused if a later run has changed
     /// one of its resources. Any other change that turns out to be necessary is refused, too.
-    #[arg(long, value_name = "FILE", help_heading = "Run", conflicts_with_all = ["noop", "on"])]
+    ///
+    /// The plan has its own hosts, `--only`, `--skip` and `--reboot`. `--on` selects some of its
+    /// hosts.
+    #[arg(long, value_name = "FILE", help_heading = "Run", conflicts_with_all = ["noop", "only", "skip", "reboot"])]
     pub plan: Option<PathBuf>,
     /// Run only the health checks of all resources
     ///
@@ -181,15 +189,32 @@ pub struct AcceptArgs {
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Run")]
 pub struct RunArgs {
-    /// Manifest (`.hcl`) or bundle
+    /// Manifest (`.hcl`) or bundle, or `-` for either on standard input
     #[arg(value_name = "SITE.hcl|BUNDLE")]
     pub subject: PathBuf,
+    /// Process only these resources, and those that they require; can be repeated
+    ///
+    /// The address of a resource or a role, such as `file.motd` or `role.web`, or a tag. Commas
+    /// separate several. Such a run deletes nothing that is no longer declared.
+    #[arg(long, value_name = "ADDRESS|TAG", aliases = ["tags", "target"])]
+    pub only: Vec<String>,
+    /// Leave out these resources, and those that require them; can be repeated
+    #[arg(long, value_name = "ADDRESS|TAG", alias = "skip-tags")]
+    pub skip: Vec<String>,
+    /// Wait up to this time for another run to end, such as `5m`
+    #[arg(long, value_name = "TIME", value_parser = parse::time)]
+    pub wait: Option<Duration>,
+    /// User and commit of the controller, as JSON
+    #[arg(long, hide = true, value_parser = parse::author)]
+    pub author: Option<RunAuthor>,
     /// Exit with 2 instead of 0 if something changed or would change
     ///
     /// Runs with failures or other problems keep their exit code.
     #[arg(long)]
     pub detailed_exitcode: bool,
     /// Accept a manifest with a lower `serial` than the last one
+    ///
+    /// With `--on`, also accept a checkout that lacks the commit of the last apply.
     #[arg(long)]
     pub allow_older: bool,
     /// Accept a release that `runtime undo` has taken back
@@ -224,6 +249,46 @@ pub struct RunArgs {
     pub node: NodeOptions,
 }
 
+impl RunArgs {
+    pub fn selection(&self) -> Selection {
+        let [only, skip] = [&self.only, &self.skip]
+            .map(|lists| lists.iter().flat_map(|list| parse::selectors(list)).collect());
+        Selection { only, skip }
+    }
+}
+
+/// Run a command as root, here or on other machines
+///
+/// Prints its standard output and standard error together. Hosts with the same output share one
+/// heading. The exit code is 1 if the command fails anywhere.
+///
+/// On a node with a policy, the command is an `exec` resource of the manifest `runtime-run`, so the
+/// policy must allow it.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime run -- id -u
+  runtime run --on web -- uptime
+  runtime run --on all -- sh -c 'df -h / | tail -n 1'")]
+pub struct CommandArgs {
+    /// Program and arguments. No shell is involved
+    #[arg(value_name = "COMMAND", required = true, last = true)]
+    pub command: Vec<String>,
+    /// Time after which the command is killed
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse::time)]
+    pub timeout: Duration,
+    /// Pass the text on standard input to the command
+    #[arg(long)]
+    pub stdin: bool,
+    /// Show nothing of the output, and record nothing of the input
+    #[arg(long)]
+    pub sensitive: bool,
+    #[command(flatten)]
+    pub node: NodeOptions,
+    #[command(flatten)]
+    pub hosts: QueryOptions,
+}
+
 /// List the hosts that `--on` can name
 ///
 /// Reads only the file of hosts, and connects to none. Values of variables are not shown, because
@@ -237,7 +302,7 @@ pub struct HostsArgs {
     /// Hosts to list, as for `--on`
     #[arg(value_name = "HOST", default_value = "all")]
     pub selectors: Vec<String>,
-    /// Also list the variables of each host, with the groups that set them
+    /// Also list the variables of each host, with the places that set them
     #[arg(long)]
     pub variables: bool,
     /// File of hosts [default: hosts.hcl in the working directory]
@@ -246,14 +311,13 @@ pub struct HostsArgs {
 }
 
 /// Options for running on other machines.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "Hosts")]
 pub struct HostOptions {
     /// Run on these hosts over `ssh` instead of on this machine; can be repeated
     ///
     /// A name or a label from the file of hosts, `all`, a pattern with `*`, or a destination for
-    /// `ssh`. Commas separate several, and `!` excludes: `web,!web3`. Saved plans do not work with
-    /// this option.
+    /// `ssh`. Commas separate several, and `!` excludes: `web,!web3`.
     ///
     /// Nothing has to be installed there. This program is copied once, to /var/cache/runtime. It
     /// runs as root, or with `sudo`. Policy, secrets and state are those of the host.
@@ -262,39 +326,48 @@ pub struct HostOptions {
     /// host that is unreachable before its change stops no other. $RUNTIME_SSH can have another
     /// program than `ssh`, and options for it.
     ///
-    /// A host that has started completes its run, even after Ctrl-C or a broken connection.
-    #[arg(long, value_name = "HOST", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir", "host"])]
+    /// After Ctrl-C, each host finishes its resources in progress. A host whose connection breaks
+    /// completes its run.
+    #[arg(long, value_name = "HOST", alias = "limit", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir", "host"])]
     pub on: Vec<String>,
-    /// Number of hosts that run at the same time
-    #[arg(long, value_name = "N", requires = "on", default_value_t = 10, value_parser = parse::batch)]
-    pub batch: usize,
+    /// Number of hosts that change at the same time [default: 10, or 1 with `--reboot`]
+    ///
+    /// It cannot raise the `batch` of a `rollout` block.
+    #[arg(long, value_name = "N", value_parser = parse::batch)]
+    pub batch: Option<usize>,
+    /// Reboot each host that needs it, wait for it, and run its health checks
+    ///
+    /// A resource asks for that with `meta { reboot = true }`. So do a new kernel in /boot and the
+    /// file /run/reboot-required.
+    #[arg(long)]
+    pub reboot: bool,
+    /// Limit for the plan, the apply and the reboot of a host [default: 1h, 24h and 15m]
+    #[arg(long, value_name = "TIME", value_parser = parse::time)]
+    pub host_timeout: Option<Duration>,
     /// Number of hosts that may fail before no others start
     ///
     /// If the first host of a change fails, the run always stops.
-    #[arg(long, value_name = "N", requires = "on", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0)]
     pub max_failed: usize,
     #[command(flatten)]
     pub connection: ConnectionOptions,
 }
 
-impl Default for HostOptions {
-    fn default() -> Self {
-        Self { on: Vec::new(), batch: 1, max_failed: 0, connection: ConnectionOptions::default() }
-    }
-}
-
 /// Options for the connection to other machines.
-#[derive(Debug, Clone, Default, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "Hosts")]
 pub struct ConnectionOptions {
-    /// Program to copy to the hosts [default: this one]
+    /// Program for hosts of its processor; can be repeated
     ///
-    /// Required if the hosts have another system than this machine.
-    #[arg(long, value_name = "FILE", requires = "on")]
-    pub program: Option<PathBuf>,
+    /// Default: this program, or else `runtime-amd64` or `runtime-arm64` beside it.
+    #[arg(long = "program", value_name = "FILE")]
+    pub programs: Vec<PathBuf>,
     /// Ask for the password that `sudo` needs on the hosts
-    #[arg(long, requires = "on")]
+    #[arg(long)]
     pub ask_sudo_password: bool,
+    /// Limit for a login, with its `sudo` [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = parse::time)]
+    pub login_timeout: Option<Duration>,
 }
 
 /// Options for commands that only read from other machines.
@@ -309,6 +382,9 @@ pub struct QueryOptions {
     /// File of hosts [default: hosts.hcl in the working directory, if it exists]
     #[arg(long, value_name = "FILE", requires = "on")]
     pub hosts: Option<PathBuf>,
+    /// Number of hosts that run at the same time [default: 32]
+    #[arg(long, value_name = "N", requires = "on", value_parser = parse::batch)]
+    pub batch: Option<usize>,
     #[command(flatten)]
     pub connection: ConnectionOptions,
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use runtime_language::suggest;
+use runtime_model::author::RunAuthor;
 use runtime_model::catalog::ClaimedObject;
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
@@ -87,6 +88,20 @@ const MAX_TIME_MS: u64 = 86_400_000;
 pub fn batch(text: &str) -> Result<usize, String> {
     let count = text.parse().ok().filter(|count| (1..=1_000).contains(count));
     count.ok_or_else(|| "expected a number from 1 to 1000".to_owned())
+}
+
+pub(super) fn author(json: &str) -> Result<RunAuthor, String> {
+    serde_json::from_str(json).map_err(|error| error.to_string())
+}
+
+/// Splits a list at the commas outside the keys of addresses.
+pub(super) fn selectors(list: &str) -> Vec<String> {
+    let mut is_in_key = false;
+    let is_separator = move |c: char| {
+        is_in_key ^= c == '"';
+        c == ',' && !is_in_key
+    };
+    list.split(is_separator).map(|selector| selector.trim().to_owned()).collect()
 }
 
 /// Parses the time in which a run must be confirmed.

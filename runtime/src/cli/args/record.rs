@@ -51,6 +51,9 @@ pub struct ShowArgs {
     /// Id of the run, a unique prefix, or the file of a saved plan [default: the newest run]
     #[arg(value_name = "RUN")]
     pub run: Option<String>,
+    /// Print a saved plan as Markdown, for a pull request
+    #[arg(long, requires = "run", conflicts_with_all = ["json", "on"])]
+    pub markdown: bool,
     #[command(flatten)]
     pub state: StateOptions,
     #[command(flatten)]

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use host_access::terminal::line;
 use runtime_controller::CompileSummary;
+use runtime_language::diagnostic::Diagnostic;
+use runtime_model::report::{Note, Severity};
 use runtime_report::size;
 use serde_json::{Value as Json, json};
 
@@ -27,7 +29,7 @@ pub(super) fn run(
         "compiled `{}` to `{output}`: {}\n{}",
         summary.owner,
         contents_summary(&summary),
-        empty_manifest_warning(&summary)
+        warnings(&summary)
     );
     let mut data = fields(&summary);
     data["output"] = json!(args.output.display().to_string());
@@ -49,15 +51,27 @@ pub(super) fn contents_summary(summary: &CompileSummary) -> String {
     parts.join(", ")
 }
 
-/// Returns a warning if the manifest declares no resources. This is rarely intended, but it is the
-/// way to retire a manifest.
-pub(super) fn empty_manifest_warning(summary: &CompileSummary) -> String {
-    let owner = &summary.owner;
-    match summary.resources {
-        0 => format!(
-            "  the manifest has no resources: applying it releases all claims of `{owner}`\n"
-        ),
-        _ => String::new(),
+/// Returns the warnings of the compilation, and one if the manifest declares no resources. This is rarely
+/// intended, but it is the way to retire a manifest.
+pub(super) fn warnings(summary: &CompileSummary) -> String {
+    let notes = summary.warnings.iter().map(warning_note);
+    let lines =
+        notes.flat_map(|note| runtime_report::note_lines(&note, &runtime_report::Palette::plain()));
+    let empty = (summary.resources == 0).then(|| {
+        format!(
+            "  the manifest has no resources: applying it releases all claims of `{}`",
+            summary.owner
+        )
+    });
+    lines.chain(empty).map(|line| line + "\n").collect()
+}
+
+pub(super) fn warning_note(warning: &Diagnostic) -> Note {
+    let position = warning.span.as_ref().map(|span| format!(" ({span})")).unwrap_or_default();
+    Note {
+        severity: Severity::Warning,
+        message: format!("{}{position}", warning.summary),
+        hint: warning.hint.clone(),
     }
 }
 
@@ -89,6 +103,7 @@ mod tests {
             bundle: BundleDigest::from_bytes([1; 32]),
             size: 204_800,
             owner: "site".parse().unwrap(),
+            warnings: Vec::new(),
             resources: 1,
             deferred: 0,
             assets: 2,

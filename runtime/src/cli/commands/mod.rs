@@ -1,12 +1,15 @@
 //! The commands. Each has a file that turns its arguments into an answer.
 
-use super::args::{CliCommand, ModuleCommand, NodeCommand};
+use self::hosts::RunPurpose;
+use self::hosts::saved_plans::HostPlans;
+use super::args::{ApplyArgs, CliCommand, HostOptions, ModuleCommand, NodeCommand, PlanArgs};
 use super::context::Environment;
 use super::error::CliError;
 use super::output::{CommandOutput, CommandResult};
 
 mod compile;
 mod completions;
+mod console;
 mod fetch;
 pub(super) mod files;
 mod format;
@@ -27,6 +30,10 @@ pub fn run(
 ) -> Result<CommandResult, CliError> {
     match command {
         CliCommand::Compile(args) => compile::run(args, environment, output),
+        CliCommand::Validate(args) if !args.on.is_empty() => {
+            hosts::validate::run(args, environment, output)
+        }
+        CliCommand::Console(args) => console::run(args, environment, output),
         CliCommand::Validate(args) => validate::run(args, environment, output),
         CliCommand::Test(args) => test::run(args, environment, output),
         CliCommand::Format(args) => format::run(args),
@@ -34,7 +41,7 @@ pub fn run(
         CliCommand::Fetch(args) => fetch::run(args, environment, output),
         CliCommand::Inspect(args) => inspect::run(args),
         CliCommand::Graph(args) => graph::run(args),
-        CliCommand::Hosts(args) => hosts::list::run(args),
+        CliCommand::Hosts(args) => hosts::list::run(args, environment),
         CliCommand::Node(command) => run_on_node(command, environment, output),
         CliCommand::Module(ModuleCommand::New(args)) => module::new::run(args),
         CliCommand::Module(ModuleCommand::Build(args)) => module::build::run(args, environment),
@@ -55,24 +62,45 @@ fn run_on_node(
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     if let Some((hosts, arguments)) = command.query() {
-        if let NodeCommand::Undo(args) = command
-            && !(args.noop || args.yes || args.forget)
-            && super::question::can_ask(environment, output)
-        {
-            let plan = [&["undo".to_owned(), "--noop".to_owned()], &arguments[1..]].concat();
-            super::question::ask(
-                &hosts::query(hosts, plan, environment, output)?.remark,
-                "Take these runs back?",
-            )?;
-        }
-        return hosts::query(hosts, arguments, environment, output);
+        return hosts::query::run(command, hosts, &arguments, environment, output);
     }
-    match command {
-        NodeCommand::Plan(args) if !args.run.hosts.on.is_empty() => {
-            hosts::run(&args.run, "plan", None, environment, output)
+    let plan_file = match command {
+        NodeCommand::Apply(args) => args.plan.as_deref(),
+        NodeCommand::Show(args) => args.plan(),
+        _ => None,
+    };
+    let usage = |message: &str, hint: &str| {
+        Err(CliError::Usage { message: message.to_owned(), hint: hint.to_owned() })
+    };
+    match (command, plan_file.map(HostPlans::read).transpose()?.flatten()) {
+        (NodeCommand::Show(args), Some(plans)) => Ok(plans.show(args.markdown, output)),
+        (NodeCommand::Plan(args), _) if !args.run.hosts.on.is_empty() => {
+            let purpose = RunPurpose::Plan { out: args.out.as_deref(), as_markdown: args.markdown };
+            hosts::run(&args.run, &purpose, environment, output)
         }
-        NodeCommand::Apply(args) if !args.run.hosts.on.is_empty() => {
-            hosts::run(&args.run, "apply", Some(args), environment, output)
+        (NodeCommand::Apply(args), None)
+            if !args.run.hosts.on.is_empty() && args.plan.is_some() =>
+        {
+            usage(
+                "`--plan` names no plan for hosts",
+                "save one with `runtime plan --on HOST --out FILE`",
+            )
+        }
+        (NodeCommand::Apply(args), approved)
+            if approved.is_some() || !args.run.hosts.on.is_empty() =>
+        {
+            let purpose = match args {
+                _ if args.noop => RunPurpose::Plan { out: None, as_markdown: false },
+                _ if args.health_only => RunPurpose::Health,
+                args => RunPurpose::Apply { args, approved },
+            };
+            hosts::run(&args.run, &purpose, environment, output)
+        }
+        (
+            NodeCommand::Plan(PlanArgs { run, .. }) | NodeCommand::Apply(ApplyArgs { run, .. }),
+            _,
+        ) if run.hosts != HostOptions::default() => {
+            usage("an option for hosts has no effect on this machine", "add `--on HOST`")
         }
         #[cfg(target_os = "linux")]
         _ => super::node::run(command, environment, output),

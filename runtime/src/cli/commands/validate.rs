@@ -39,7 +39,7 @@ fn validate_manifest(
         "`{}` is valid: {}\n",
         line(&path.display().to_string()),
         compile::contents_summary(&summary)
-    ) + &compile::empty_manifest_warning(&summary);
+    ) + &compile::warnings(&summary);
     Ok(CommandResult::remark(text, json!({ "manifest": compile::fields(&summary) })))
 }
 
@@ -65,7 +65,8 @@ mod tests {
     fn bundle_with_variables_is_rejected() {
         let options =
             CompileOptions { target: Some("facts.json".into()), ..CompileOptions::default() };
-        let args = ValidateArgs { subject: "site.wasm.tar".into(), options };
+        let args =
+            ValidateArgs { subject: "site.wasm.tar".into(), on: Vec::new(), since: None, options };
         let output = CommandOutput::of_process(OutputOptions::default());
         let error = run(&args, &Environment::default(), &output).unwrap_err();
         assert_eq!(error.exit().code(), 64);

@@ -56,7 +56,7 @@ impl Environment {
     }
 
     /// Returns the file with the user's keys for `age`: that of `sops`, if it exists.
-    pub(super) fn age_identity(&self) -> Option<PathBuf> {
+    pub fn age_identity(&self) -> Option<PathBuf> {
         let configuration = || {
             Some(self.home.as_ref()?.join(".config/sops/age/keys.txt")).filter(|path| path.exists())
         };

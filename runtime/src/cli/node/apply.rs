@@ -1,7 +1,9 @@
 //! `runtime apply`.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::RunMode;
 use runtime_node::{NodeError, NodeRequest};
 use runtime_report::ReportStyle;
@@ -16,6 +18,9 @@ use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
+use crate::cli::render::markdown;
+
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) fn run(
     args: &ApplyArgs,
@@ -27,6 +32,9 @@ pub(super) fn run(
     request.fail_fast = args.fail_fast;
     request.health_only = args.health_only;
     request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
+    if let Some(plan) = &request.approved {
+        request.selection = plan.report.selection.clone();
+    }
     (request.undo_on_failure, request.confirm_within) = (args.undo_on_failure, args.confirm);
     if mode == RunMode::Apply
         && !args.yes
@@ -50,7 +58,7 @@ pub(super) fn run(
             )?;
         }
     }
-    report(&args.run, &request, "apply", output)
+    report(&args.run, &request, "apply", false, output)
 }
 
 /// Returns the request for a run with the manifest or the bundle that `args` names.
@@ -76,6 +84,7 @@ pub(super) fn report(
     args: &RunArgs,
     request: &NodeRequest,
     command: &str,
+    as_markdown: bool,
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     let signals = match request.mode {
@@ -84,15 +93,31 @@ pub(super) fn report(
         }
         RunMode::Noop => None,
     };
-    let report = runtime_node::apply(request, &RunProgress::new(output, command), None)
-        .map_err(CliError::with_bundle(&args.subject))?;
+    let deadline = Instant::now() + args.wait.unwrap_or_default();
+    let report = loop {
+        let progress = RunProgress::new(output, command).with_starts(args.author.is_some());
+        match runtime_node::apply(request, &progress, None) {
+            Err(error)
+                if error.kind() == ErrorKind::Locked
+                    && Instant::now() < deadline
+                    && !request.interrupt.is_requested() =>
+            {
+                std::thread::sleep(LOCK_RETRY_INTERVAL)
+            }
+            result => break result.map_err(CliError::with_bundle(&args.subject))?,
+        }
+    };
     let view = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
     Ok(CommandResult {
         exit,
         ..CommandResult::data(
-            runtime_report::render(&report, &view),
+            if as_markdown {
+                markdown::of_report(&report)
+            } else {
+                runtime_report::render(&report, &view)
+            },
             runtime_report::conclusion(&report),
         )
     })

@@ -46,6 +46,10 @@ pub fn run_request(
         allow_removals: run.allow_removals,
         full: run.full,
         again: run.again,
+        selection: run.selection(),
+        author: (mode == RunMode::Apply).then(|| {
+            run.author.clone().unwrap_or_else(|| context::author(&run.subject, environment))
+        }),
         secrets_dir: run.secrets_dir.clone().unwrap_or(request.secrets_dir),
         ..request
     })
@@ -64,7 +68,7 @@ pub fn node_request(
     Ok(NodeRequest {
         builtins: crate::builtins::ALL,
         manifest: None,
-        bundle: bundle.map(|path| path.to_owned().into()),
+        bundle: bundle.map(context::bundle_file).transpose()?,
         root: root(node.state.root.as_deref()),
         state_dir: state_dir(&node.state, environment)?,
         // The policy of this machine also applies to another root. Files below that root must not
@@ -91,6 +95,8 @@ pub fn node_request(
         again: false,
         undo_on_failure: false,
         confirm_within: None,
+        selection: Default::default(),
+        author: None,
         interrupt: Arc::default(),
     })
 }

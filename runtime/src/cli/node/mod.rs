@@ -17,6 +17,8 @@ mod policy;
 mod progress;
 mod recover;
 mod release;
+mod run;
+mod serve;
 mod show;
 mod signals;
 mod undo;
@@ -40,6 +42,8 @@ pub(super) fn run(
         NodeCommand::Why(args) => why::run(args, environment, output),
         NodeCommand::Release(args) => release::run(args, environment),
         NodeCommand::Export(args) => export::run(args, environment),
+        NodeCommand::Run(args) => run::run(args, environment),
+        NodeCommand::Serve => serve::run(),
         NodeCommand::Facts(args) => facts::run(args),
         NodeCommand::Policy(PolicyCommand::Suggest(args)) => {
             policy::suggest(args, environment, output)

@@ -15,5 +15,5 @@ pub(super) fn run(
 ) -> Result<CommandResult, CliError> {
     let mut request = apply::request(&args.run, RunMode::Noop, environment, output)?;
     request.save_plan.clone_from(&args.out);
-    apply::report(&args.run, &request, "plan", output)
+    apply::report(&args.run, &request, "plan", args.markdown, output)
 }

@@ -24,13 +24,26 @@ pub struct RunProgress<'a> {
     output: &'a CommandOutput,
     command: &'a str,
     bar: ProgressBar,
+    /// True to write a record when a resource starts, for the progress of a controller.
+    records_starts: bool,
     /// Active resources, in the order in which they started.
     active: Mutex<Vec<ResourceId>>,
 }
 
 impl<'a> RunProgress<'a> {
     pub fn new(output: &'a CommandOutput, command: &'a str) -> Self {
-        Self { output, command, bar: bar(output.options()), active: Mutex::default() }
+        Self {
+            output,
+            command,
+            bar: bar(output.options()),
+            records_starts: false,
+            active: Mutex::default(),
+        }
+    }
+
+    pub fn with_starts(mut self, records_starts: bool) -> Self {
+        self.records_starts = records_starts;
+        self
     }
 
     /// Applies `change` to the list of active resources, and shows the new list.
@@ -80,6 +93,9 @@ impl RunObserver for RunProgress<'_> {
 
     fn started(&self, id: &ResourceId) {
         tracing::debug!(resource = %id, "started");
+        if self.records_starts {
+            self.output.record("started", || [("id", json!(id))]);
+        }
         self.update_active(|active| active.push(id.clone()));
     }
 

@@ -12,7 +12,7 @@ use crate::cli::args::ShowArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::run as render;
+use crate::cli::render::{markdown, run as render};
 
 pub(super) fn run(
     args: &ShowArgs,
@@ -38,7 +38,10 @@ pub(super) fn run(
         record_resources(&plan.report);
         let report_style = ReportStyle { details: output.options().verbosity > 0, ..report_style };
         return Ok(CommandResult::data(
-            runtime_report::render(&plan.report, &report_style),
+            match args.markdown {
+                true => markdown::of_report(&plan.report),
+                false => runtime_report::render(&plan.report, &report_style),
+            },
             json!({ "run": null, "plan": runtime_report::conclusion(&plan.report) }),
         ));
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use host_access::terminal::line;
 use runtime_model::report::Summary;
 use runtime_node::unix_ms_to_rfc3339;
 use runtime_report::{Palette, counts, duration};
@@ -19,7 +20,7 @@ const LOST_OUTCOME: &str = "lost";
 
 /// Returns the runs as a table.
 pub(in crate::cli) fn render(runs: &[RunRecord], palette: &Palette) -> String {
-    let head = ["run", "began", "took", "mode", "owner", "outcome", "resources"]
+    let head = ["run", "began", "took", "mode", "owner", "outcome", "by", "commit", "resources"]
         .map(str::to_owned)
         .to_vec();
     let rows: Vec<Vec<String>> = std::iter::once(head).chain(runs.iter().map(row)).collect();
@@ -36,6 +37,12 @@ fn row(record: &RunRecord) -> Vec<String> {
         record.kind.to_string(),
         record.owner.as_ref().map_or_else(|| "-".to_owned(), ToString::to_string),
         outcome(record).to_owned(),
+        record.author.as_ref().map_or_else(|| "-".to_owned(), |author| line(&author.user)),
+        record
+            .author
+            .iter()
+            .find_map(|it| it.commit.as_ref())
+            .map_or_else(|| "-".to_owned(), ToString::to_string),
         record.summary.as_ref().map_or_else(|| "-".to_owned(), summary),
     ]
 }
@@ -59,7 +66,10 @@ pub(super) fn run_duration(record: &RunRecord) -> Option<Duration> {
 
 /// Returns the outcome of a run in one word.
 pub(super) fn outcome(record: &RunRecord) -> &'static str {
-    record.ending.map_or(LOST_OUTCOME, RunEnding::as_str)
+    match (record.ending, record.summary) {
+        (Some(RunEnding::Incomplete), Some(summary)) if summary.left_out > 0 => "partial",
+        (ending, _) => ending.map_or(LOST_OUTCOME, RunEnding::as_str),
+    }
 }
 
 /// Returns a run as JSON.
@@ -74,6 +84,7 @@ pub(in crate::cli) fn fields(record: &RunRecord) -> Json {
         "ended": record.ended_at.and_then(unix_ms_to_rfc3339),
         "took_ms": run_duration(record).map(|took| u64::try_from(took.as_millis()).unwrap_or(u64::MAX)),
         "counts": record.summary,
+        "author": record.author,
     })
 }
 
@@ -95,6 +106,7 @@ pub(super) mod tests {
             ended_at: ending.map(|_| 1_735_689_601_250),
             ending,
             summary: None,
+            author: None,
         }
     }
 

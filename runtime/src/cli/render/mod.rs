@@ -10,6 +10,7 @@ pub(super) mod description;
 pub(super) mod graph;
 #[cfg(target_os = "linux")]
 pub(super) mod history;
+pub(super) mod markdown;
 pub(super) mod provider;
 #[cfg(target_os = "linux")]
 pub(super) mod run;

@@ -65,6 +65,11 @@ fn times(run: &RunOnRecord) -> String {
     parts.extend(run.record.bundle.as_ref().map(|bundle| format!("bundle {}", bundle.short())));
     parts.push(format!("began {}", start_time_text(&run.record)));
     parts.extend(run_duration(&run.record).map(|time| format!("took {}", duration(time))));
+    parts.extend(run.record.author.as_ref().map(|author| format!("by {author}")));
+    let selection = run.report.iter().map(|report| &report.selection);
+    for (option, list) in selection.flat_map(|it| [("--only", &it.only), ("--skip", &it.skip)]) {
+        parts.extend((!list.is_empty()).then(|| line(&format!("{option} {}", list.join(",")))));
+    }
     parts.join(", ")
 }
 

@@ -1,7 +1,9 @@
 //! Bench of many hosts with nothing to do, over `ssh`. All hosts share the processors of this
 //! computer.
 
-use test_machine::{Setup, ssh};
+use std::process::Command;
+
+use test_machine::{Machine, Setup, ssh};
 
 use super::Bench;
 use super::declare::{manifest, quoted, resource};
@@ -12,7 +14,7 @@ use crate::measure::{Job, TimedTask};
 use crate::output::BenchResults;
 use crate::task::Task;
 
-const HOSTS: usize = 20;
+const HOSTS: usize = 40;
 
 const FILES: usize = 80;
 
@@ -21,11 +23,59 @@ const FILES: usize = 80;
 const NATIVE: &str =
     r#"printf '%s\n' "$@" | xargs -P 0 -I HOST ssh -F "$0" HOST 'sudo sha256sum /srv/file-*'"#;
 
+/// Appends all that `ssh` gets for its host to a file beside this script.
+const COUNTING_SSH: &str = r#"echo "${@: -1}" >> "$0.sent"; exec ssh "$@" < <(tee -a "$0.sent")"#;
+
+/// Runs a command, and returns its wall, user and system time. `ssh` does not wait for the `sshd` that it
+/// starts, so the time of the hosts does not count.
+fn seconds(command: &[String]) -> Result<[f64; 3], Failure> {
+    let script = r#"TIMEFORMAT='%R %U %S'; time "$@" > /dev/null 2>&1"#;
+    let output = Command::new("bash").args(["-c", script, "bash"]).args(command).output();
+    let output = output.map_err(|error| error.to_string())?;
+    let times = String::from_utf8_lossy(&output.stderr).into_owned();
+    let times = Vec::from_iter(times.split_whitespace().filter_map(|time| time.parse().ok()));
+    times
+        .try_into()
+        .ok()
+        .filter(|_| output.status.success())
+        .ok_or(format!("{command:?} has failed"))
+}
+
+/// Compares one host, since Ansible would take half an hour for all. `None` if it is not installed.
+fn beside_ansible(
+    machine: &Machine,
+    config: &str,
+    apply: &[String],
+) -> Option<Result<String, Failure>> {
+    Command::new("ansible-playbook").arg("--version").output().ok()?;
+    machine.shell("apt-get install -qq -y python3 > /dev/null");
+    let (playbook, files) = (format!("{config}.yaml"), Vec::from_iter(0..FILES));
+    let text = format!(
+        "- hosts: all\n  become: true\n  gather_facts: false\n  vars: {{ ansible_pipelining: true }}\n  tasks:\n  \
+         - copy: {{ dest: '/srv/file-{{{{ item }}}}', content: '{{{{ item }}}}' }}\n    loop: {files:?}\n"
+    );
+    let ansible = [
+        "ansible-playbook",
+        "--inventory=host0,",
+        &format!("--ssh-common-args=-F {config}"),
+        &playbook,
+    ]
+    .map(str::to_owned);
+    let compare = || {
+        Task::Write { files: vec![(playbook.clone().into(), text)] }.perform()?;
+        let ([own, ..], [other, ..]) = (seconds(apply)?, seconds(&ansible)?);
+        Ok(format!(
+            "`hosts`: one host with nothing to do takes {own:.2} s, and {other:.1} s with Ansible"
+        ))
+    };
+    Some(compare())
+}
+
 pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
     let directory = context.scratch.join(Bench::Hosts.name());
     Task::Empty { directory: directory.clone() }.perform()?;
     let names: Vec<String> = (0..HOSTS).map(|number| format!("host{number}")).collect();
-    let _machines =
+    let machines =
         ssh::hosts(&directory, &names.iter().map(String::as_str).collect::<Vec<_>>(), Setup::enter);
     let mut manifest_text = manifest("hosts");
     for number in 0..FILES {
@@ -42,7 +92,24 @@ pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
     let (variable, runtime) =
         (format!("RUNTIME_SSH=ssh -F {config}"), context.runtime.display().to_string());
     let host_options: Vec<String> = names.iter().map(|name| format!("--on={name}")).collect();
-    Task::run_once(&["env", &variable, &runtime, "apply", &site], &host_options).perform()?;
+    let apply =
+        [&["env", &variable, &runtime, "apply", &site].map(str::to_owned)[..], &host_options]
+            .concat();
+    let [_, user, system] = seconds(&apply)?;
+    let counting = directory.join("counting-ssh").display().to_string();
+    Task::Write { files: vec![(counting.clone().into(), COUNTING_SSH.to_owned())] }.perform()?;
+    seconds(
+        &[&["env".to_owned(), format!("RUNTIME_SSH=bash {counting} -F {config}")], &apply[2..]]
+            .concat(),
+    )?;
+    let sent =
+        std::fs::metadata(format!("{counting}.sent")).map_err(|error| error.to_string())?.len();
+    let mut notes = vec![format!(
+        "`hosts`: the first contact takes {:.2} s of the controller's processor for each host; with nothing to do, each gets {} bytes",
+        (user + system) / HOSTS as f64,
+        sent / HOSTS as u64
+    )];
+    notes.extend(beside_ansible(&machines[0], &config, &apply[..6]).transpose()?);
     let tasks = vec![
         TimedTask::new(
             "apply --on",
@@ -59,6 +126,6 @@ pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
     let job = Job { rounds: context.rounds, tasks };
     Ok(BenchResults {
         figures: Figure::all(Bench::Hosts.name(), &job.tasks, 1, &job.measure_in_new_process()?),
-        notes: Vec::new(),
+        notes,
     })
 }

@@ -43,7 +43,7 @@ impl Bench {
                 "1,000 resources of all types that are as declared: planned and applied"
             }
             Bench::Server => "a new server with 60 packages, 80 files and 10 services: applied",
-            Bench::Hosts => "20 hosts with 80 files that are as declared: applied over ssh",
+            Bench::Hosts => "40 hosts with 80 files that are as declared: applied over ssh",
         }
     }
 

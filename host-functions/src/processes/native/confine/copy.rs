@@ -2,7 +2,7 @@
 
 use std::ffi::{CString, OsString};
 use std::fs::File;
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,6 +22,7 @@ use super::super::spec::HelperError;
 use super::super::view::{Network, PrivateCopy};
 use super::aliases::with_aliases;
 use super::{FileWatch, OpenWatch, Relay, connections, planned};
+use crate::processes::native::mount_flags;
 
 const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
 
@@ -132,7 +133,7 @@ pub(in super::super) fn enclose(
     enter()
         .map_err(|errno| HelperError::confine("entering the copy of the node's mounts", errno))?;
     if view.writable.is_some() {
-        allow_writes_only_to(&writable)
+        allow_writes_only_to(&writable, &proc)
             .map_err(|errno| HelperError::confine("making the copy read-only", errno))?;
     }
     mount_dev_and_proc(&proc, devices)
@@ -185,18 +186,23 @@ fn clone_path(root: &Path, path: &Path, more_flags: OpenTreeFlags) -> Result<Own
 
 /// Makes the entered copy read-only, except for its temporary directories, and mounts the node's own
 /// `writable` directories in it. A write elsewhere so fails, and is not lost silently.
-fn allow_writes_only_to(writable: &[(&PathBuf, OwnedFd)]) -> Result<(), Errno> {
+fn allow_writes_only_to(writable: &[(&PathBuf, OwnedFd)], proc: &OwnedFd) -> Result<(), Errno> {
     let root = Path::new("/");
     let temporary = ["/tmp", "/var/tmp"].map(|path| (path, clone_tree(root, Path::new(path))));
-    make_read_only(&rustix::fs::open(root, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?)?;
+    let mountinfo = (proc.as_fd(), c"self/mountinfo");
+    if !mount_flags::set_on_tree(CWD, c"/", READ_ONLY)? {
+        mount_flags::remount_tree(mountinfo, b"/", READ_ONLY)?;
+    }
     for (path, tree) in temporary {
         if let Ok(tree) = tree {
             move_mount(tree, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
         }
     }
     for (path, tree) in writable {
-        restrict_mounts(tree, libc::MOUNT_ATTR_NODEV)?;
-        move_mount(tree, "", CWD, *path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+        let flags = MountFlags::NOSUID | MountFlags::NODEV;
+        if !attach(tree, path, flags)? {
+            mount_flags::remount_tree(mountinfo, path.as_os_str().as_encoded_bytes(), flags)?;
+        }
     }
     Ok(())
 }
@@ -222,8 +228,7 @@ fn hide(path: &Path) -> Result<(), Errno> {
         return mount("tmpfs", path, "tmpfs", flags, Some(c"size=4k,mode=700"));
     }
     let null = clone_mount(Path::new("/dev/null"))?;
-    restrict_mounts(&null, libc::MOUNT_ATTR_RDONLY)?;
-    move_mount(null, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
+    attach(&null, path, READ_ONLY_DEVICE).map(drop)
 }
 
 /// Converts an absolute path of the node to a path of this process.
@@ -364,41 +369,22 @@ fn overlay(index: usize, tree: &OwnedFd, target: &Path) -> Result<(), Errno> {
     )
 }
 
-fn attach_read_only(tree: &OwnedFd, target: &Path) -> Result<(), Errno> {
-    make_read_only(tree)?;
-    move_mount(tree, "", CWD, target, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
+const READ_ONLY_DEVICE: MountFlags = MountFlags::RDONLY.union(MountFlags::NOSUID);
+const READ_ONLY: MountFlags = READ_ONLY_DEVICE.union(MountFlags::NODEV);
+
+/// Attaches a single mount.
+fn attach_read_only(mount: &OwnedFd, target: &Path) -> Result<(), Errno> {
+    attach(mount, target, READ_ONLY).map(drop)
 }
 
-/// Makes a tree of mounts read-only, without device files and set-user-ID programs.
-fn make_read_only(tree: &OwnedFd) -> Result<(), Errno> {
-    restrict_mounts(tree, libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NODEV)
-}
-
-/// Sets `attributes` on a tree of mounts, and disables its set-user-ID programs.
-#[allow(unsafe_code, reason = "no dependency has `mount_setattr`")]
-fn restrict_mounts(tree: &OwnedFd, attributes: u64) -> Result<(), Errno> {
-    let attributes = libc::mount_attr {
-        attr_set: attributes | libc::MOUNT_ATTR_NOSUID,
-        attr_clr: 0,
-        propagation: 0,
-        userns_fd: 0,
-    };
-    // SAFETY: the path is an empty C string, and the size is that of the structure.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_mount_setattr,
-            tree.as_raw_fd(),
-            c"".as_ptr(),
-            libc::AT_EMPTY_PATH | libc::AT_RECURSIVE,
-            &raw const attributes,
-            size_of::<libc::mount_attr>(),
-        )
-    };
-    if result == 0 {
-        Ok(())
-    } else {
-        Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::INVAL))
+/// Attaches a tree of mounts with these flags. Returns false if only its top has got them.
+fn attach(tree: &OwnedFd, target: &Path, flags: MountFlags) -> Result<bool, Errno> {
+    let is_set = mount_flags::set_on_tree(tree.as_fd(), c"", flags)?;
+    move_mount(tree, "", CWD, target, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+    if !is_set {
+        mount_flags::remount(target, flags)?;
     }
+    Ok(is_set)
 }
 
 /// Makes the copy the root of this process, and unmounts the old root.
@@ -445,9 +431,7 @@ fn mount_dev_and_proc(
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         drop(File::from(rustix::fs::open(path.as_str(), flags, Mode::from_raw_mode(0o666))?));
         // A device on a read-only mount works, but keeps its owner and mode.
-        let device = device?;
-        restrict_mounts(&device, libc::MOUNT_ATTR_RDONLY)?;
-        move_mount(device, "", CWD, path.as_str(), MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)?;
+        attach(&device?, Path::new(&path), READ_ONLY_DEVICE)?;
     }
     rustix::fs::mkdir("/dev/shm", Mode::empty())?;
     chmodat(CWD, "/dev/shm", Mode::from_raw_mode(0o1777), AtFlags::empty())?;

@@ -42,8 +42,21 @@ impl Duplicates {
         Self(duplicates)
     }
 
-    pub(super) fn contains(&self, id: &ResourceId) -> bool {
-        self.0.contains_key(id)
+    /// Drops the duplicates. The resources that stand for them get their addresses and tags.
+    pub(super) fn merge(&self, compiled: Vec<CompiledResource>) -> Vec<CompiledResource> {
+        let (dropped, mut kept): (Vec<_>, Vec<_>) =
+            compiled.into_iter().partition(|one| self.0.contains_key(&one.resource.id));
+        let mut by_first = BTreeMap::<_, Vec<Resource>>::new();
+        for CompiledResource { resource, .. } in dropped {
+            by_first.entry(&self.0[&resource.id]).or_default().push(resource);
+        }
+        for CompiledResource { resource, .. } in &mut kept {
+            for duplicate in by_first.remove(&resource.id).into_iter().flatten() {
+                resource.tags.extend(duplicate.tags);
+                resource.duplicates.insert(duplicate.id);
+            }
+        }
+        kept
     }
 
     /// Moves the edges of duplicates to the resources that stand for them.
@@ -99,6 +112,7 @@ fn is_equal(first: &CompiledResource, second: &CompiledResource) -> bool {
     let comparable = |resource: &Resource| Resource {
         id: first.resource.id.clone(),
         source: first.resource.source.clone(),
+        tags: BTreeSet::new(),
         control: resource.control.clone().filter(|control| !Control::is_constant(control)),
         ..resource.clone()
     };

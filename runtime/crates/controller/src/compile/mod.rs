@@ -11,6 +11,7 @@
 mod assets;
 mod attributes;
 mod compilation;
+mod console;
 mod declared;
 mod deferred;
 mod duplicates;
@@ -30,6 +31,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use assets::{AssetLocation, CompiledAsset};
+pub use console::{ExplainedValue, explain};
 use resource::CompiledResource;
 use runtime_engine::{Module, Provider, map_on_large_stacks};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
@@ -41,13 +43,17 @@ use runtime_model::ids::{ProviderName, ResourceId, TypeName};
 use runtime_model::secret::Secrets;
 use serde_json::Value as Json;
 
-use super::manifest::{Declaration, Evaluation, Files, Manifest, VariableInputs};
+use super::manifest::{
+    Declaration, Evaluation, Files, HostStep, Manifest, RolloutBlock, VariableInputs,
+};
 use super::sources::Acquire;
 
 /// Inputs of a compilation.
 pub struct CompileInputs<'a> {
     /// Values of variables.
     pub inputs: &'a VariableInputs,
+    /// `rollout` blocks that hold for the host.
+    pub rollouts: &'a [&'a RolloutBlock],
     /// Facts of the target node. Without them, everything that reads facts is deferred to the
     /// node.
     pub facts: Option<&'a Json>,
@@ -71,6 +77,7 @@ pub struct CompiledManifest {
     /// Sensitive values that the catalog refers to.
     pub secrets: Secrets,
     pub warnings: Vec<Diagnostic>,
+    pub steps: Vec<HostStep>,
     /// Paths of the facts that the manifest has read.
     pub fact_paths: Vec<Vec<String>>,
 }
@@ -84,11 +91,14 @@ pub fn compile(
         let evaluation =
             Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
         let compiler = Arc::new(Compiler::new(evaluation, sources));
+        let scope = exports::ExportScope(Arc::clone(&compiler));
+        let steps = sources.rollouts.iter().flat_map(|it| compiler.evaluation.steps(it, &scope));
+        let steps = steps.collect();
         let compiled = compiler.run();
         let diagnostics = compiler.evaluation.diagnostics();
         match compiled {
             Some(compiled) if !diagnostics.has_errors() => {
-                Ok(CompiledManifest { warnings: diagnostics.list, ..compiled })
+                Ok(CompiledManifest { warnings: diagnostics.list, steps, ..compiled })
             }
             _ => Err(diagnostics),
         }
@@ -177,8 +187,7 @@ impl Compiler {
         // Merge equal declarations first. Otherwise their claims would count as overlaps.
         let duplicates = duplicates::Duplicates::find(&compiled);
         let declared = duplicates.redirect(self.declared_edges(&compiled));
-        let compiled: Vec<CompiledResource> =
-            compiled.into_iter().filter(|one| !duplicates.contains(&one.resource.id)).collect();
+        let compiled = duplicates.merge(compiled);
         self.check_overlaps(&compiled);
         let (edges, cycle_hints) = self.edges(&compiled, declared);
         self.check_refresh_only_resources(&compiled, &edges);
@@ -201,6 +210,7 @@ impl Compiler {
             assets,
             secrets: std::mem::take(&mut self.secrets()),
             warnings: Vec::new(),
+            steps: Vec::new(),
             fact_paths: self.evaluation.facts_read().into_keys().collect(),
         })
     }

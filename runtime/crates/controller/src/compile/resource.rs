@@ -171,6 +171,9 @@ impl Compiler {
             state,
             providers: None,
             removed: declaration.meta.removed.unwrap_or(self.manifest().removed),
+            needs_reboot: declaration.meta.reboot == Some(true),
+            tags: declaration.meta.tags.clone(),
+            duplicates: BTreeSet::new(),
             is_removal: false,
         };
         let (origins, draft, options) = Default::default();

@@ -6,7 +6,7 @@ use runtime_language::value::Value;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
-use super::Host;
+use super::{Host, VariableLayer, VariableOrigin};
 
 #[derive(Deserialize)]
 struct Inventory {
@@ -53,7 +53,12 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
             .filter_map(|(name, json)| Some((name, Value::from_json(&json).ok()?)))
             .collect();
         let unreadable = names.into_iter().filter(|name| !variables.contains_key(name)).collect();
-        Host { address, labels, variables, unreadable, ..Host::new(name) }
+        let origin = VariableOrigin {
+            layer: VariableLayer::Host(name.to_owned()),
+            file: "the inventory".to_owned(),
+        };
+        let origins = variables.keys().map(|name| (name.clone(), vec![origin.clone()])).collect();
+        Host { address, labels, variables, origins, unreadable, ..Host::new(name) }
     };
     Ok(labels.into_iter().map(host).collect())
 }

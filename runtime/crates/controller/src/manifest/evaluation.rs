@@ -12,6 +12,7 @@ mod evaluation_stack;
 mod instances;
 mod roles;
 mod scope;
+mod steps;
 mod taint;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +35,9 @@ use super::evaluation::evaluation_stack::EvaluationFrame;
 pub use super::evaluation::evaluation_stack::EvaluationStack;
 use super::evaluation::instances::InstanceGroup;
 use super::evaluation::scope::ExpressionScope;
-use super::{Declaration, DeclarationPart, Files, Manifest, Repetition, VariableInputs};
+use super::{
+    Declaration, DeclarationPart, Files, Manifest, OtherHosts, Repetition, VariableInputs,
+};
 
 /// Access to the exports of other resources.
 pub trait Exports {
@@ -97,6 +100,7 @@ pub struct Evaluation {
     private_files: Option<BTreeSet<String>>,
     /// True if inputs may be missing, while somebody edits the manifest.
     is_draft: bool,
+    other_hosts: Option<Arc<dyn OtherHosts>>,
     files: Arc<dyn Files>,
     budget: Budget,
     state: Mutex<EvaluationState>,
@@ -158,6 +162,7 @@ impl Evaluation {
             node_state,
             private_files,
             is_draft,
+            other_hosts: inputs.other_hosts.clone(),
             files,
             budget,
             state,
@@ -224,6 +229,23 @@ impl Evaluation {
         let stack = EvaluationStack::default()
             .within(EvaluationFrame::Attribute(declaration.id.clone(), "meta".to_owned()), 0);
         self.evaluate_or_report(expression, &declaration.repetition, &stack, exports)
+    }
+
+    /// Returns the value of an expression outside of any resource.
+    ///
+    /// # Errors
+    /// If evaluation fails. The message is in [`Evaluation::diagnostics`].
+    pub fn value(
+        &self,
+        expression: &Expression,
+        exports: &dyn Exports,
+    ) -> Result<Value, EvaluationFailed> {
+        self.evaluate_or_report(
+            expression,
+            &Repetition::Single,
+            &EvaluationStack::default(),
+            exports,
+        )
     }
 
     /// Evaluates all locals, to find errors in unused ones too.

@@ -1,19 +1,86 @@
 //! Gives each host the labels and variables of its groups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::suggest;
 use runtime_language::value::Value;
 use runtime_model::expression::SourceSpan;
 
+use super::VariableFile;
 use super::hosts::{ALL_HOSTS, Host};
 
-/// A `group` block: the settings of all hosts that have its name as a label.
+/// A group or a host, as something that has variables.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VariableLayer {
+    Group(String),
+    Host(String),
+}
+
+/// Place that sets a variable of a host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VariableOrigin {
+    pub layer: VariableLayer,
+    pub file: String,
+}
+
+impl fmt::Display for VariableOrigin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.layer {
+            VariableLayer::Group(name) => write!(f, "the group `{name}` in `{}`", self.file),
+            VariableLayer::Host(name) => write!(f, "the host `{name}` in `{}`", self.file),
+        }
+    }
+}
+
+/// A value in one layer.
+pub(super) struct LayerValue {
+    value: Value,
+    file: String,
+    /// True if it has a template of Ansible.
+    is_unreadable: bool,
+}
+
+/// The variables of all groups and hosts.
+#[derive(Default)]
+pub(super) struct VariableLayers(BTreeMap<VariableLayer, BTreeMap<String, LayerValue>>);
+
+impl VariableLayers {
+    /// Returns an error if the layer has the variable already.
+    pub(super) fn add(
+        &mut self,
+        layer: &VariableLayer,
+        (name, value): (&str, &Value),
+        file: &str,
+        is_yaml: bool,
+    ) -> Option<Diagnostic> {
+        let is_unreadable = is_yaml
+            && !value.marks().is_sensitive()
+            && value.json().is_some_and(|json| json.to_string().contains("{{"));
+        let value = LayerValue { value: value.clone(), file: file.to_owned(), is_unreadable };
+        let first = self.0.entry(layer.clone()).or_default().insert(name.to_owned(), value)?;
+        let first = VariableOrigin { layer: layer.clone(), file: first.file };
+        let error = Diagnostic::general(format!("`{file}` sets `{name}`, and so does {first}"));
+        Some(error.hint("keep one of them".to_owned()))
+    }
+
+    pub(super) fn add_file(
+        &mut self,
+        layer: &VariableLayer,
+        file: &VariableFile,
+    ) -> Vec<Diagnostic> {
+        let add = |(name, value, _): &(String, Value, _)| {
+            self.add(layer, (name, value), &file.name, file.is_yaml)
+        };
+        file.values.iter().filter_map(add).collect()
+    }
+}
+
+/// A `group` block.
 pub(super) struct HostGroup {
     /// Labels that its hosts get too.
     pub(super) labels: Vec<String>,
-    pub(super) variables: BTreeMap<String, Value>,
     pub(super) span: SourceSpan,
 }
 
@@ -35,19 +102,25 @@ fn expand(groups: &HostGroups, labels: &[String]) -> Vec<String> {
 /// Returns true if the group `inner` is a part of `outer`.
 fn is_inside(groups: &HostGroups, inner: &str, outer: &str) -> bool {
     (outer == ALL_HOSTS && inner != ALL_HOSTS)
-        || expand(groups, &groups[inner].labels).iter().any(|label| label == outer)
+        || groups
+            .get(inner)
+            .is_some_and(|it| expand(groups, &it.labels).iter().any(|label| label == outer))
 }
 
 /// Adds the labels and variables of their groups to the hosts, and returns the errors. A host overrides
 /// its groups, and a group those that it is a part of.
-pub(super) fn apply(groups: &HostGroups, hosts: &mut [Host]) -> Vec<Diagnostic> {
+pub(super) fn apply(
+    groups: &HostGroups,
+    layers: &VariableLayers,
+    hosts: &mut [Host],
+) -> Vec<Diagnostic> {
     let circular = groups.iter().filter(|(name, _)| is_inside(groups, name, name));
     let mut errors = Vec::from_iter(circular.map(|(name, group)| {
         Diagnostic::error(&group.span, format!("the group `{name}` is a part of itself"))
     }));
     for host in hosts.iter_mut() {
         host.labels = expand(groups, &host.labels);
-        errors.extend(inherit_variables(groups, host));
+        errors.extend(inherit_variables(groups, layers, host));
     }
     let used: BTreeSet<&str> =
         hosts.iter().flat_map(|host| &host.labels).map(String::as_str).collect();
@@ -63,29 +136,51 @@ pub(super) fn apply(groups: &HostGroups, hosts: &mut [Host]) -> Vec<Diagnostic> 
 }
 
 /// Returns an error for each variable on which two unrelated groups of the host disagree.
-fn inherit_variables(groups: &HostGroups, host: &mut Host) -> Vec<Diagnostic> {
-    let mut setters: BTreeMap<&String, Vec<&String>> = BTreeMap::new();
-    for (name, group) in groups.iter().filter(|(name, _)| host.has_label(name)) {
-        for variable in group.variables.keys().filter(|it| !host.variables.contains_key(*it)) {
-            setters.entry(variable).or_default().push(name);
+pub(super) fn inherit_variables(
+    groups: &HostGroups,
+    layers: &VariableLayers,
+    host: &mut Host,
+) -> Vec<Diagnostic> {
+    let mut setters: BTreeMap<&String, Vec<(&VariableLayer, &LayerValue)>> = BTreeMap::new();
+    for (layer, variables) in layers.0.iter().filter(|(layer, _)| host.is_in(layer)) {
+        for (name, value) in variables {
+            setters.entry(name).or_default().push((layer, value));
         }
     }
+    let overrides = |inner: &VariableLayer, outer: &VariableLayer| match (inner, outer) {
+        (VariableLayer::Group(inner), VariableLayer::Group(outer)) => {
+            is_inside(groups, inner, outer)
+        }
+        (VariableLayer::Host(_), VariableLayer::Group(_)) => true,
+        (_, VariableLayer::Host(_)) => false,
+    };
+    let origin = |(layer, value): &(&VariableLayer, &LayerValue)| VariableOrigin {
+        layer: (*layer).clone(),
+        file: value.file.clone(),
+    };
     let mut errors = Vec::new();
-    for (variable, names) in setters {
-        let value = |name: &str| &groups[name].variables[variable];
-        let mut innermost =
-            names.iter().filter(|outer| !names.iter().any(|inner| is_inside(groups, inner, outer)));
-        let Some(&first) = innermost.next() else { continue };
-        if let Some(&other) = innermost.find(|other| value(other) != value(first)) {
+    for (name, mut setters) in setters {
+        let all = Vec::from_iter(setters.iter().map(|(layer, _)| *layer));
+        let depth = |outer: &VariableLayer| all.iter().filter(|it| overrides(it, outer)).count();
+        setters.sort_by_key(|(layer, _)| depth(layer));
+        let (_, chosen) = setters[0];
+        let mut innermost = setters.iter().filter(|(layer, _)| depth(layer) == 0);
+        if let Some(other) = innermost.find(|(_, other)| other.value != chosen.value) {
             let summary = format!(
-                "the groups `{first}` and `{other}` give the host `{}` different values of `{variable}`",
+                "{} and {} give the host `{}` different values of `{name}`",
+                origin(&setters[0]),
+                origin(other),
                 host.name
             );
             let hint = "set it for the host, or for a group that has both in its `labels`";
-            errors.push(Diagnostic::error(&groups[other].span, summary).hint(hint.to_owned()));
+            errors.push(Diagnostic::general(summary).hint(hint.to_owned()));
         }
-        host.variables.insert(variable.clone(), value(first).clone());
-        host.inherited.insert(variable.clone(), first.clone());
+        if chosen.is_unreadable {
+            host.unreadable.insert(name.clone());
+        } else {
+            host.variables.insert(name.clone(), chosen.value.clone());
+        }
+        host.origins.insert(name.clone(), setters.iter().map(origin).collect());
     }
     errors
 }
@@ -120,7 +215,8 @@ group "web" {
     fn no_value_vanishes_silently() {
         let unrelated = "group \"eu\" { variables = { c = \"eu\" } }\nhost \"a\" { labels = [\"web\", \"eu\"] }";
         assert!(
-            error(unrelated).contains("`eu` and `web` give the host `a` different values of `c`")
+            error(unrelated)
+                .contains("`web` in `hosts.hcl` give the host `a` different values of `c`")
         );
         assert!(error("group \"a\" { labels = [\"a\"] }").contains("a part of itself"));
         assert!(error("group \"web\" {}").contains("duplicate group `web`"));

@@ -70,7 +70,7 @@ impl ManifestReader<'_> {
         }
     }
 
-    fn duration(&mut self, found: &BlockContent<'_>, name: &str) -> Option<u64> {
+    pub(super) fn duration(&mut self, found: &BlockContent<'_>, name: &str) -> Option<u64> {
         let (text, span) = self.text(found, name)?;
         let parsed = units::milliseconds(&text);
         if parsed.is_none() {

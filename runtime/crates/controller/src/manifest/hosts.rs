@@ -3,15 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hcl_edit::Span as _;
+use hcl_edit::structure::Body;
 use host_access::NamePattern;
 use runtime_language::blocks::{AllowedNames, BlockReader};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
-use runtime_language::source::SourceText;
+use runtime_language::names::DeclaredNames;
+use runtime_language::source::{SourceText, SourceTexts};
 use runtime_language::value::Value;
 use runtime_language::{parse, suggest};
 use serde_json::Value as Json;
 
-use super::groups::{self, HostGroup, HostGroups};
+use super::groups::{self, HostGroup, HostGroups, VariableLayers};
+use super::read::visible_host_entry;
+use super::reader::ManifestReader;
+use super::rollouts::ROLLOUT_BLOCK;
+use super::{RolloutBlock, VariableFile, VariableLayer, VariableOrigin};
 
 /// Label that every host has.
 pub(super) const ALL_HOSTS: &str = "all";
@@ -19,7 +26,7 @@ pub(super) const ALL_HOSTS: &str = "all";
 const TOP_LEVEL_NAMES: AllowedNames = AllowedNames {
     block: "a file of hosts",
     attributes: &[],
-    blocks: &["host", "group"],
+    blocks: &["host", "group", ROLLOUT_BLOCK],
     later: &[],
 };
 
@@ -42,8 +49,8 @@ pub struct Host {
     pub labels: Vec<String>,
     /// Values for the variables of a manifest.
     pub variables: BTreeMap<String, Value>,
-    /// Group from which a variable comes, by the name of the variable.
-    pub inherited: BTreeMap<String, String>,
+    /// Places that set each variable. The first overrides the others.
+    pub origins: BTreeMap<String, Vec<VariableOrigin>>,
     /// Variables of an inventory that only Ansible can evaluate.
     pub unreadable: BTreeSet<String>,
 }
@@ -86,13 +93,21 @@ impl Host {
             address: address.to_owned(),
             labels: Vec::new(),
             variables: BTreeMap::new(),
-            inherited: BTreeMap::new(),
+            origins: BTreeMap::new(),
             unreadable: BTreeSet::new(),
         }
     }
 
     pub(super) fn has_label(&self, label: &str) -> bool {
         label == ALL_HOSTS || self.labels.iter().any(|own| own == label)
+    }
+
+    /// Returns true if the variables of the layer hold for this host.
+    pub fn is_in(&self, layer: &VariableLayer) -> bool {
+        match layer {
+            VariableLayer::Group(name) => self.has_label(name),
+            VariableLayer::Host(name) => self.name == *name,
+        }
     }
 
     /// Returns the address without the user and the port.
@@ -109,17 +124,50 @@ impl Host {
     }
 }
 
+/// The content of a file of hosts, with the files of variables beside it.
+#[derive(Debug, Clone)]
+pub struct Inventory {
+    pub hosts: Vec<Host>,
+    /// Variables of the group `all`, for a destination that the file does not describe.
+    pub(super) unlisted: Host,
+    pub rollouts: Vec<RolloutBlock>,
+    pub sources: SourceTexts,
+}
+
+impl From<Vec<Host>> for Inventory {
+    fn from(hosts: Vec<Host>) -> Self {
+        Self {
+            hosts,
+            unlisted: Host::new(""),
+            rollouts: Vec::new(),
+            sources: SourceTexts::default(),
+        }
+    }
+}
+
 /// Parses the text of a file of hosts.
 pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
-    let source = Arc::new(SourceText::private(file, text));
-    let (body, sources) = parse::file(&source)?;
-    let mut reader = BlockReader { source: &source, errors: Vec::new() };
+    Ok(read_inventory(file, text, &[])?.hosts)
+}
+
+/// Parses the text of a file of hosts, and adds the variables of `files`.
+pub fn read_inventory(
+    file: &str,
+    text: String,
+    files: &[(VariableLayer, VariableFile)],
+) -> Result<Inventory, Diagnostics> {
+    // Until the text is parsed, any part of it may be a sensitive value.
+    let (body, _) = parse::file(&Arc::new(SourceText::private(file, text.clone())))?;
+    let source = Arc::new(SourceText::new(file, text));
+    let mut reader = ManifestReader(BlockReader { source: &source, errors: Vec::new() });
+    hide_values(&source, &body);
     for attribute in body.attributes() {
-        let span = reader.span(hcl_edit::Span::span(&attribute.key));
+        let span = reader.span(attribute.key.span());
         reader.unknown(&span, attribute.key.as_str(), "attribute", &TOP_LEVEL_NAMES);
     }
     let (mut hosts, mut groups) = (Vec::<Host>::new(), HostGroups::new());
-    for block in body.blocks() {
+    let mut layers = VariableLayers::default();
+    for block in body.blocks().filter(|block| !block.has_ident(ROLLOUT_BLOCK)) {
         let span = reader.header(block);
         let is_group = block.has_ident("group");
         if !is_group && !block.has_ident("host") {
@@ -136,30 +184,67 @@ pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
             .constant_as(&found, "variables", "an object", |json| json.is_object().then_some(()));
         let variables =
             variables.and_then(|_| reader.constant_value(found.attributes["variables"]));
-        let variables = variables.iter().flat_map(|(object, _)| object.ordered_members());
-        let variables = variables.map(|(name, value)| (name.clone(), value.clone())).collect();
         let (name, labels) = (label.as_str(), labels.map(|(labels, _)| labels).unwrap_or_default());
-        if is_group {
-            let group = HostGroup { labels, variables, span: span.clone() };
-            if groups.insert(name.to_owned(), group).is_some() {
-                reader.errors.push(Diagnostic::error(&span, format!("duplicate group `{name}`")));
-            }
-            continue;
+        let layer =
+            if is_group { VariableLayer::Group } else { VariableLayer::Host }(name.to_owned());
+        for (name, value) in variables.iter().flat_map(|(object, _)| object.ordered_members()) {
+            reader.errors.extend(layers.add(&layer, (name, value), file, false));
         }
-        let address =
-            reader.text(&found, "address").map_or(name.to_owned(), |(address, _)| address);
-        let host = Host { address, labels, variables, ..Host::new(name) };
-        if hosts.iter().any(|other| other.name == host.name) {
-            reader.errors.push(Diagnostic::error(&span, format!("duplicate host `{}`", host.name)));
+        let is_duplicate = if is_group {
+            groups.insert(name.to_owned(), HostGroup { labels, span: span.clone() }).is_some()
+        } else {
+            let address = reader.text(&found, "address").map_or(name.to_owned(), |(it, _)| it);
+            hosts.push(Host { address, labels, ..Host::new(name) });
+            hosts.iter().rev().skip(1).any(|other| other.name == name)
+        };
+        if is_duplicate {
+            reader.error(&span, format!("duplicate {} `{name}`", block.ident.as_str()));
         }
-        hosts.push(host);
     }
-    reader.errors.extend(groups::apply(&groups, &mut hosts));
-    if reader.errors.is_empty() {
-        Ok(hosts)
-    } else {
-        Err(Diagnostics { list: reader.errors, sources })
+    reader.errors.extend(files.iter().flat_map(|(layer, file)| layers.add_file(layer, file)));
+    reader.errors.extend(groups::apply(&groups, &layers, &mut hosts));
+    reader.errors.extend(files.iter().filter_map(|it| unused_file_error(it, &groups, &hosts)));
+    let mut unlisted = Host::new("");
+    groups::inherit_variables(&groups, &layers, &mut unlisted);
+    let entries =
+        hosts.iter().map(|it| (it.name.clone(), visible_host_entry(it, &BTreeMap::new())));
+    let names = DeclaredNames { hosts: entries.collect(), ..DeclaredNames::default() };
+    let rollouts = body.get_blocks(ROLLOUT_BLOCK).filter_map(|block| reader.rollout(block, &names));
+    let (rollouts, mut sources) = (rollouts.collect(), SourceTexts::default());
+    sources.add(Arc::clone(&source));
+    match reader.0.errors {
+        list if list.is_empty() => Ok(Inventory { hosts, unlisted, rollouts, sources }),
+        list => Err(Diagnostics { list, sources }),
     }
+}
+
+/// Keeps messages from showing the values that may be sensitive.
+fn hide_values(source: &SourceText, body: &Body) {
+    let is_public = |name: &str| ["address", "labels", "command", "on", "batch"].contains(&name);
+    let private = body.attributes().filter(|attribute| !is_public(attribute.key.as_str()));
+    private.filter_map(|attribute| attribute.value.span()).for_each(|range| source.hide(range));
+    body.blocks().for_each(|block| hide_values(source, &block.body));
+}
+
+/// Returns an error if a file of variables belongs to no host and to no declared group.
+fn unused_file_error(
+    (layer, file): &(VariableLayer, VariableFile),
+    groups: &HostGroups,
+    hosts: &[Host],
+) -> Option<Diagnostic> {
+    let (kind, name, known): (_, _, BTreeSet<&String>) = match layer {
+        VariableLayer::Group(name) if name == ALL_HOSTS => return None,
+        VariableLayer::Group(name) => {
+            ("group", name, hosts.iter().flat_map(|it| &it.labels).chain(groups.keys()).collect())
+        }
+        VariableLayer::Host(name) => ("host", name, hosts.iter().map(|it| &it.name).collect()),
+    };
+    (!known.contains(name)).then(|| {
+        let hint = suggest::did_you_mean(name, known.iter().map(|it| it.as_str()));
+        Diagnostic::general(format!("`{}` is for the unknown {kind} `{name}`", file.name)).hint(
+            hint.unwrap_or_else(|| format!("remove the file, or write `{kind} \"{name}\" {{}}`")),
+        )
+    })
 }
 
 /// A selector that finds no host.
@@ -183,8 +268,9 @@ fn find<'h>(hosts: &'h [Host], selector: &str) -> Vec<&'h Host> {
 }
 
 /// Returns the host at a destination of `ssh`. A known host keeps its variables under another login.
-fn at_destination(hosts: &[Host], destination: &str) -> Host {
-    let unknown = Host::new(destination);
+fn at_destination(Inventory { hosts, unlisted, .. }: &Inventory, destination: &str) -> Host {
+    let unknown =
+        Host { name: destination.to_owned(), address: destination.to_owned(), ..unlisted.clone() };
     // Another port may lead to another machine.
     let has_port = |host: &Host| host.address.starts_with("ssh://");
     let is_same = |host: &&Host| {
@@ -199,17 +285,56 @@ fn at_destination(hosts: &[Host], destination: &str) -> Host {
     }
 }
 
-/// Returns the hosts for names, labels, patterns and other destinations, each once and in this order.
-/// A selector may be a list with commas. One that starts with `!` excludes its hosts.
-///
-/// # Errors
-/// If a pattern or an exclusion finds no host, or none is left.
-pub fn select(hosts: &[Host], selectors: &[String]) -> Result<Vec<Host>, SelectorError> {
-    let selectors =
-        Vec::from_iter(selectors.iter().flat_map(|list| list.split(',')).map(str::trim));
-    let excluding = selectors.iter().filter_map(|selector| selector.strip_prefix('!'));
-    let unknown = |selector: &str| {
-        let names = hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
+impl Inventory {
+    /// Returns the hosts for names, labels, patterns and other destinations, each once and in this order.
+    /// A selector may be a list with commas. One that starts with `!` excludes its hosts.
+    ///
+    /// # Errors
+    /// If a pattern or an exclusion finds no host, or none is left.
+    pub fn select(&self, selectors: &[String]) -> Result<Vec<Host>, SelectorError> {
+        let hosts = &self.hosts;
+        let selectors =
+            Vec::from_iter(selectors.iter().flat_map(|list| list.split(',')).map(str::trim));
+        let excluding = selectors.iter().filter_map(|selector| selector.strip_prefix('!'));
+        let unknown = |selector: &str| self.selector_error(selector);
+        let mut selected: Vec<Host> = Vec::new();
+        if excluding.clone().count() == selectors.len() {
+            selected.extend_from_slice(hosts);
+        }
+        for selector in selectors.iter().filter(|selector| !selector.starts_with('!')) {
+            let mut found = Vec::from_iter(find(hosts, selector).into_iter().cloned());
+            if found.is_empty()
+                && (selector.is_empty() || selector.contains('*') || *selector == ALL_HOSTS)
+            {
+                return Err(unknown(selector));
+            }
+            found.extend(found.is_empty().then(|| at_destination(self, selector)));
+            found.retain(|host| selected.iter().all(|other| other.name != host.name));
+            selected.extend(found);
+        }
+        for selector in excluding {
+            let excluded =
+                BTreeSet::from_iter(find(hosts, selector).into_iter().map(|host| &host.name));
+            if excluded.is_empty() {
+                return Err(unknown(selector));
+            }
+            selected.retain(|host| !excluded.contains(&host.name));
+        }
+        if selected.is_empty() { Err(unknown(&selectors.join(","))) } else { Ok(selected) }
+    }
+
+    /// Like [`Self::select`], for one selector that must name hosts or groups of the file.
+    pub fn select_known(&self, selector: &str) -> Result<Vec<Host>, SelectorError> {
+        let selected = self.select(&[selector.to_owned()])?;
+        match selected.iter().find(|host| self.hosts.iter().all(|known| known.name != host.name)) {
+            Some(unknown) => Err(self.selector_error(&unknown.name)),
+            None => Ok(selected),
+        }
+    }
+
+    /// Returns the error for a selector that finds no host.
+    pub fn selector_error(&self, selector: &str) -> SelectorError {
+        let names = self.hosts.iter().flat_map(|host| host.labels.iter().chain([&host.name]));
         let names = BTreeSet::from_iter(names.map(String::as_str));
         SelectorError {
             message: format!("`{selector}` selects no host"),
@@ -217,31 +342,7 @@ pub fn select(hosts: &[Host], selectors: &[String]) -> Result<Vec<Host>, Selecto
                 "describe the hosts in `hosts.hcl`, or name that file with `--hosts`".to_owned()
             }),
         }
-    };
-    let mut selected: Vec<Host> = Vec::new();
-    if excluding.clone().count() == selectors.len() {
-        selected.extend_from_slice(hosts);
     }
-    for selector in selectors.iter().filter(|selector| !selector.starts_with('!')) {
-        let mut found = Vec::from_iter(find(hosts, selector).into_iter().cloned());
-        if found.is_empty()
-            && (selector.is_empty() || selector.contains('*') || *selector == ALL_HOSTS)
-        {
-            return Err(unknown(selector));
-        }
-        found.extend(found.is_empty().then(|| at_destination(hosts, selector)));
-        found.retain(|host| selected.iter().all(|other| other.name != host.name));
-        selected.extend(found);
-    }
-    for selector in excluding {
-        let excluded =
-            BTreeSet::from_iter(find(hosts, selector).into_iter().map(|host| &host.name));
-        if excluded.is_empty() {
-            return Err(unknown(selector));
-        }
-        selected.retain(|host| !excluded.contains(&host.name));
-    }
-    if selected.is_empty() { Err(unknown(&selectors.join(","))) } else { Ok(selected) }
 }
 
 #[cfg(test)]
@@ -263,10 +364,11 @@ host "web2" { labels = ["web", "new"] }
 
     #[test]
     fn names_and_labels_select_hosts() {
-        let hosts = read_hosts("hosts.hcl", HOSTS.to_owned()).unwrap();
+        let hosts = read_inventory("hosts.hcl", HOSTS.to_owned(), &[]).unwrap();
         let selected = |selectors: &[&str]| {
             let selectors: Vec<String> = selectors.iter().map(ToString::to_string).collect();
-            select(&hosts, &selectors)
+            hosts
+                .select(&selectors)
                 .unwrap()
                 .into_iter()
                 .map(|host| host.address)
@@ -278,11 +380,11 @@ host "web2" { labels = ["web", "new"] }
         assert_eq!(selected(&["all,!new"]), ["admin@10.0.0.5"]);
         assert_eq!(selected(&["!web1"]), ["web2"]);
         for selector in ["db*", "web,!web3", "web,!all", "web1,"] {
-            assert!(select(&hosts, &[selector.into()]).is_err(), "{selector}");
+            assert!(hosts.select(&[selector.into()]).is_err(), "{selector}");
         }
-        let other_login = select(&hosts, &["deploy@10.0.0.5".into()]).unwrap();
+        let other_login = hosts.select(&["deploy@10.0.0.5".into()]).unwrap();
         assert_eq!(other_login[0].variables["role"].json().unwrap(), "front");
-        assert_eq!(select(&hosts, &["ssh://10.0.0.5:2222".into()]).unwrap()[0].variables.len(), 0);
+        assert_eq!(hosts.select(&["ssh://10.0.0.5:2222".into()]).unwrap()[0].variables.len(), 0);
     }
 
     #[test]

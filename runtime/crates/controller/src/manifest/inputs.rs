@@ -4,20 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use hcl_edit::Span;
 use hcl_edit::expr::Expression as Hcl;
 use runtime_language::blocks::BlockReader;
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::names::host_member;
-use runtime_language::notation::DecodedValue;
 use runtime_language::source::{SourceText, SourceTexts};
-use runtime_language::value::{Marks, Value, ValueData, ValueError};
+use runtime_language::value::{Marks, Value, ValueError};
 use runtime_language::{parse, suggest};
 use runtime_model::expression::SourceSpan;
 use runtime_model::node_query::NodeState;
 use serde_json::{Map, Value as Json, json};
 
-use super::{Host, Manifest, ManifestVariable, VariableType};
+use super::{Host, Manifest, ManifestVariable, VariableFile, VariableType};
 
 /// Value for a variable. Debug output does not show it.
 #[derive(Clone)]
@@ -53,6 +51,22 @@ pub struct VariableInputs {
     /// Set if the facts come from a host that may lie. Holds the names of files that no fact may
     /// select.
     pub(super) private_files: Option<BTreeSet<String>>,
+    /// Source of `host_facts`.
+    pub other_hosts: Option<Arc<dyn OtherHosts>>,
+}
+
+/// Facts that a host has reported.
+#[derive(Debug, Clone)]
+pub struct OtherFacts {
+    pub facts: Json,
+    /// `None` if the host has reported them in this run.
+    pub age: Option<std::time::Duration>,
+}
+
+/// Source of the facts of all hosts.
+pub trait OtherHosts: fmt::Debug + Send + Sync {
+    /// Returns the facts of the host with this name, or the reason why there are none.
+    fn facts(&self, name: &str) -> Result<OtherFacts, String>;
 }
 
 impl VariableInputs {
@@ -84,29 +98,32 @@ impl VariableInputs {
         Ok(())
     }
 
-    /// Adds a variable file: JSON if its name ends in `.json`, otherwise HCL attributes.
-    pub fn file(&mut self, name: &str, text: String) -> Result<(), Diagnostics> {
-        // Any value in the file may belong to a sensitive variable.
-        let source = Arc::new(SourceText::private(name, text));
-        self.sources.add(source.clone());
-        let errors = if name.ends_with(".json") {
-            self.add_json_file(&source)
-        } else {
-            self.add_hcl_file(&source)
-        };
-        if errors.is_empty() {
-            Ok(())
-        } else {
-            Err(Diagnostics { list: errors, sources: self.sources.clone() })
+    /// Adds the values of a file. A variable with a sensitive value stays sensitive if another value
+    /// overrides it.
+    pub fn file(&mut self, file: VariableFile) {
+        self.sources.add(file.source);
+        for (name, value, span) in file.values {
+            self.sensitive.extend(value.marks().is_sensitive().then(|| name.clone()));
+            let input = VariableInput::Value { value: Ok(value), span };
+            self.entries.push((name, format!("`{}`", file.name), input));
         }
     }
 
-    /// Adds a variable file like [`VariableInputs::file`]. All of its values are sensitive.
-    pub fn sensitive_file(&mut self, name: &str, text: String) -> Result<(), Diagnostics> {
-        let first = self.entries.len();
-        self.file(name, text)?;
-        self.sensitive.extend(self.entries[first..].iter().map(|(name, ..)| name.clone()));
-        Ok(())
+    /// Returns the places that set a variable. The first overrides the others.
+    pub fn origins(&self, variable: &str) -> Vec<String> {
+        let entries = self.entries.iter().rev().filter(|(name, ..)| name == variable);
+        let of_host = self.host.as_ref().and_then(|host| host.origins.get(variable));
+        let of_host = Vec::from_iter(of_host.into_iter().flatten().map(ToString::to_string));
+        let with_overridden = |(_, origin, _): &(_, String, _)| match of_host.first() {
+            Some(first) if first == origin => of_host.clone(),
+            _ => vec![origin.clone()],
+        };
+        entries.flat_map(with_overridden).collect()
+    }
+
+    /// Returns the host for which the manifest is compiled.
+    pub fn target_host(&self) -> Option<&Arc<Host>> {
+        self.host.as_ref()
     }
 
     /// Adds values of variables. `origin` names their source for messages.
@@ -133,10 +150,7 @@ impl VariableInputs {
         self.host = Some(Arc::new(host.clone()));
         let declared =
             host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
-        let origin = |name: &String| match host.inherited.get(name) {
-            Some(group) => format!("the group `{group}`"),
-            None => format!("the host `{}`", host.name),
-        };
+        let origin = |name: &String| host.origins[name][0].to_string();
         let entry = |(name, value): (&String, &Value)| {
             (
                 name.clone(),
@@ -145,60 +159,6 @@ impl VariableInputs {
             )
         };
         self.entries.extend(declared.map(entry));
-    }
-
-    fn add_json_file(&mut self, source: &SourceText) -> Vec<Diagnostic> {
-        if source.text().len() > parse::MAX_SOURCE_BYTES {
-            return vec![Diagnostic::general(format!(
-                "`{}` is larger than {} MiB",
-                source.name(),
-                parse::MAX_SOURCE_BYTES >> 20
-            ))];
-        }
-        match serde_json::from_str(source.text()) {
-            Ok(DecodedValue(Ok(object))) if matches!(object.data(), ValueData::Object(_)) => {
-                for (name, value) in object.ordered_members() {
-                    let input = VariableInput::Value { value: Ok(value.clone()), span: None };
-                    self.entries.push((name.clone(), format!("`{}`", source.name()), input));
-                }
-                Vec::new()
-            }
-            Ok(DecodedValue(Err(error))) => {
-                vec![Diagnostic::general(format!("`{}`: {error}", source.name()))]
-            }
-            Ok(_) => {
-                vec![Diagnostic::general(format!("`{}` must contain a JSON object", source.name()))]
-            }
-            Err(error) => {
-                let at = format!("line {}, column {}", error.line(), error.column());
-                vec![Diagnostic::general(format!("invalid JSON in `{}` at {at}", source.name()))]
-            }
-        }
-    }
-
-    fn add_hcl_file(&mut self, source: &SourceText) -> Vec<Diagnostic> {
-        let body = match parse::body(source) {
-            Ok(body) => body,
-            Err(error) => return vec![*error],
-        };
-        let mut reader = BlockReader { source, errors: Vec::new() };
-        for block in body.blocks() {
-            let span = reader.header(block);
-            let error = reader.error(&span, "a variable file cannot contain blocks");
-            error.hint = Some("write `NAME = VALUE` for each variable".to_owned());
-        }
-        for attribute in body.attributes() {
-            let span = reader.span(attribute.key.span());
-            if let Some((value, _)) = reader.constant_value(attribute) {
-                let name = attribute.key.as_str().to_owned();
-                self.entries.push((
-                    name,
-                    format!("`{}`", source.name()),
-                    VariableInput::Value { value: Ok(value), span: Some(span) },
-                ));
-            }
-        }
-        reader.errors
     }
 
     /// Returns the given values of a manifest's variables with their marks, and all errors.
@@ -242,13 +202,15 @@ impl VariableInputs {
                 .filter(|name| manifest.variables.contains_key(*name) && !is_passed(name))
             {
                 let summary = format!(
-                    "only Ansible can evaluate the variable `{name}` of the host `{}`",
+                    "the variable `{name}` of the host `{}` has a template or a vault of Ansible",
                     host.name
                 );
-                errors
-                    .push(Diagnostic::general(summary).hint(
-                        "give it a plain value in the inventory, or pass `--var`".to_owned(),
-                    ));
+                errors.push(
+                    Diagnostic::general(summary).hint(
+                        "give it a plain value; only a JSON or HCL file can have `{{` as text"
+                            .to_owned(),
+                    ),
+                );
             }
             match host_values(host, manifest) {
                 Ok(values) => {
@@ -351,7 +313,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::manifest::read;
+    use crate::manifest::{read, read_variables};
 
     fn manifest() -> Manifest {
         let text = r#"
@@ -410,7 +372,7 @@ mod tests {
         );
         let mut inputs = VariableInputs::default();
         inputs.variable("token=hush").unwrap();
-        inputs.file("a.json", "{\"token\": \"hush\"}".to_owned()).unwrap();
+        inputs.file(read_variables("a.json", "json", "{\"token\": \"hush\"}".to_owned()).unwrap());
         assert!(!format!("{inputs:?} {:?}", resolved_values(&inputs)).contains("hush"));
         let error = VariableInputs::default().variable("hush").unwrap_err();
         assert!(!error.summary.contains("hush"));
@@ -419,16 +381,20 @@ mod tests {
     #[test]
     fn variable_files_are_hcl_or_json() {
         let mut inputs = VariableInputs::default();
-        inputs.file("a.hcl", "name = \"x\"\nports = [1]\n".to_owned()).unwrap();
-        inputs.file("b.json", "{\"ports\": [9]}".to_owned()).unwrap();
+        inputs.file(
+            read_variables("a.hcl", "hcl", "name = \"x\"\nports = [1]\n".to_owned()).unwrap(),
+        );
+        inputs.file(read_variables("b.json", "json", "{\"ports\": [9]}".to_owned()).unwrap());
         assert_eq!(resolved_values(&inputs).unwrap()["ports"].json(), Some(json!([9])));
-        let error =
-            inputs.file("c.hcl", "name = local.x\nblock {}\n".to_owned()).unwrap_err().to_string();
+        let error = read_variables("c.hcl", "hcl", "name = local.x\nblock {}\n".to_owned())
+            .err()
+            .unwrap()
+            .to_string();
         assert!(error.contains("c.hcl:1:8") && error.contains("cannot contain blocks"), "{error}");
         assert!(
-            inputs
-                .file("d.json", "[1]".to_owned())
-                .unwrap_err()
+            read_variables("d.json", "json", "[1]".to_owned())
+                .err()
+                .unwrap()
                 .to_string()
                 .contains("must contain a JSON object")
         );

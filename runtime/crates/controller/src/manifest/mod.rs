@@ -19,7 +19,9 @@ mod read;
 pub(crate) mod reader;
 mod resource;
 mod roles;
+mod rollouts;
 mod types;
+mod variable_files;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -28,10 +30,12 @@ pub use ansible::hosts_of_inventory;
 pub use evaluation::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
 pub use files::{FileError, Files, MAX_FILE_BYTES, ManifestDirectory, NoFiles};
 pub use git::{COPIES_DIRECTORY, LOCK_FILE, Lock, Locked, Repository, digest};
-pub use hosts::{Host, SelectorError, read_hosts, select};
-pub use inputs::VariableInputs;
+pub use groups::{VariableLayer, VariableOrigin};
+pub use hosts::{Host, Inventory, SelectorError, read_hosts, read_inventory};
+pub use inputs::{OtherFacts, OtherHosts, VariableInputs};
 pub use read::{names_in, read, read_texts, read_with_hosts};
 pub use roles::{SOURCE_ATTRIBUTE, add_roles, repositories, texts_of};
+pub use rollouts::{HostStep, RolloutBlock, StepPhase, StepSettings};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::names::DeclaredNames;
 use runtime_language::source::SourceTexts;
@@ -42,6 +46,7 @@ use runtime_model::expression::{Expression, SourceSpan};
 use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId, TypeName};
 pub use types::{TypeMismatch, VariableType};
+pub use variable_files::{VariableFile, read_variables};
 
 /// Hint for a fact that must be known when the manifest is compiled.
 pub const TARGET_HINT: &str = "save the facts on the node with `runtime facts > FACTS.json`, and compile with `--target FACTS.json`";
@@ -73,6 +78,8 @@ pub struct Manifest {
     pub roles: Vec<Declaration>,
     /// `module` blocks.
     pub modules: Vec<ModuleBlock>,
+    /// `rollout` blocks, after those of the file of hosts.
+    pub rollouts: Vec<RolloutBlock>,
     /// Content of the roles that the manifest and its roles use, by directory.
     pub bodies: BTreeMap<String, Arc<Manifest>>,
     /// Variables of roles, by the name of the local with their value.
@@ -302,6 +309,9 @@ pub struct MetaBlock {
     pub replace: Option<bool>,
     /// True if an object that no run has created counts as created.
     pub adopt: Option<bool>,
+    /// True if a change takes effect only after a reboot.
+    pub reboot: Option<bool>,
+    pub tags: BTreeSet<String>,
     /// Fate of the object once the resource is no longer declared. `None` uses the value of the
     /// manifest.
     pub removed: Option<Removed>,

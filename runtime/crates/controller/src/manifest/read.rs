@@ -21,6 +21,7 @@ use serde_json::{Map, Value as Json, json};
 use super::health::HEALTH_NAMES;
 use super::reader::ManifestReader;
 use super::resource::{CONTROL_NAMES, META_NAMES};
+use super::rollouts::{ROLLOUT_BLOCK, ROLLOUT_NAMES, STEP_NAMES};
 use super::{
     Declaration, Host, Manifest, ManifestBlock, ManifestVariable, ModuleBlock, SOURCE_ATTRIBUTE,
     VariableType,
@@ -41,6 +42,7 @@ const TOP_LEVEL_NAMES: AllowedNames = AllowedNames {
         "role",
         "module",
         "output",
+        ROLLOUT_BLOCK,
         CONFIGURATION_BLOCK,
     ],
     later: &[],
@@ -97,6 +99,8 @@ pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
         "meta" => &META_NAMES,
         "control" => &CONTROL_NAMES,
         "health" => &HEALTH_NAMES,
+        ROLLOUT_BLOCK => &ROLLOUT_NAMES,
+        "before" | "after" => &STEP_NAMES,
         _ => return None,
     };
     Some(allowed.attributes.iter().chain(allowed.blocks).copied())
@@ -117,6 +121,7 @@ struct TopLevelBlocks<'s> {
     /// Blocks `role`, with addresses such as `role.web`.
     roles: Vec<(ResourceId, WithSource<'s, Block>)>,
     modules: Vec<ModuleBlock>,
+    rollouts: Vec<WithSource<'s, Block>>,
 }
 
 /// Parses the text of a manifest without hosts. See [`read_with_hosts`].
@@ -196,12 +201,15 @@ fn read_with_names(
 
 /// Returns what a manifest can read about a host. That excludes values of sensitive variables, and
 /// of those that only other manifests declare.
-fn visible_host_entry(host: &Host, declared: &BTreeMap<String, ManifestVariable>) -> Json {
+pub(super) fn visible_host_entry(
+    host: &Host,
+    declared: &BTreeMap<String, ManifestVariable>,
+) -> Json {
     let is_readable = |name: &str| declared.get(name).is_some_and(|variable| !variable.sensitive);
     let variables: Map<String, Json> = host
         .variables
         .iter()
-        .filter(|(name, _)| is_readable(name))
+        .filter(|(name, value)| is_readable(name) && !value.marks().is_sensitive())
         .map(|(name, value)| (name.clone(), value.json().unwrap_or_default()))
         .collect();
     json!({ "address": host.network_address(), "labels": host.labels, "variables": variables })
@@ -255,6 +263,7 @@ impl<'s> ManifestReader<'s> {
                 }
                 "role" => self.collect_role(block, blocks, names),
                 "module" => blocks.modules.extend(self.module_block(block)),
+                ROLLOUT_BLOCK => blocks.rollouts.push((self.source, block)),
                 "output" => self.collect_output(block, blocks),
                 CONFIGURATION_BLOCK => self.collect_configuration(block, blocks),
                 name => {
@@ -543,6 +552,11 @@ impl<'s> ManifestReader<'s> {
             let block = self.enter_source(*block);
             self.add_configuration(type_name, block, &mut resources, &names);
         }
+        let rollouts = blocks.rollouts.iter().filter_map(|block| {
+            let block = self.enter_source(*block);
+            self.rollout(block, &names)
+        });
+        let rollouts = rollouts.collect();
         let deletes =
             resources.iter().find(|resource| resource.meta.removed == Some(Removed::Delete));
         if let Some(resource) = deletes.filter(|_| !has_name(header)) {
@@ -566,6 +580,7 @@ impl<'s> ManifestReader<'s> {
             resources,
             roles,
             modules: blocks.modules.clone(),
+            rollouts,
             bodies: BTreeMap::new(),
             parameters,
             groups: Vec::new(),

@@ -1,6 +1,6 @@
 //! Parses `resource` blocks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hcl_edit::Span;
@@ -15,6 +15,7 @@ use runtime_model::description::{LABEL_RULE, is_label};
 use runtime_model::expression::{Expression, ExpressionKind, Operator, SourceSpan};
 use runtime_model::ids::{ProviderName, ResourceId};
 use runtime_model::instance_key::FOR_EACH;
+use runtime_model::selection::is_tag;
 use runtime_model::units;
 use serde_json::Value as Json;
 
@@ -33,6 +34,8 @@ pub(super) const META_NAMES: AllowedNames = AllowedNames {
         "removed",
         "replace",
         "adopt",
+        "reboot",
+        "tags",
     ],
     blocks: &["control", "precondition", "health"],
     later: &[],
@@ -230,6 +233,8 @@ impl ManifestReader<'_> {
                 .collect(),
             replace: self.flag(&found, "replace"),
             adopt: self.flag(&found, "adopt"),
+            reboot: self.flag(&found, "reboot"),
+            tags: self.tags(&found),
             removed: self.removed(&found),
             ..MetaBlock::default()
         };
@@ -274,7 +279,15 @@ impl ManifestReader<'_> {
             .map(|(removed, _)| removed)
     }
 
-    fn flag(&mut self, found: &BlockContent<'_>, name: &str) -> Option<bool> {
+    fn tags(&mut self, found: &BlockContent<'_>) -> BTreeSet<String> {
+        let tag = |json: &Json| json.as_str().filter(|text| is_tag(text)).map(str::to_owned);
+        let expected = "a list of words with letters, digits, `_` and `-`";
+        self.constant_as(found, "tags", expected, |json| json.as_array()?.iter().map(tag).collect())
+            .map(|(tags, _)| tags)
+            .unwrap_or_default()
+    }
+
+    pub(super) fn flag(&mut self, found: &BlockContent<'_>, name: &str) -> Option<bool> {
         self.constant_as(found, name, "`true` or `false`", Json::as_bool).map(|(value, _)| value)
     }
 

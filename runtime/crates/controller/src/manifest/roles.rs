@@ -170,6 +170,10 @@ impl RoleLoader<'_> {
         match read_role(texts, split_copy(&directory).is_none().then_some(self.hosts)) {
             Ok(mut body) => {
                 self.errors.append(&mut body.errors);
+                self.errors.extend(body.rollouts.iter().map(|rollout| {
+                    Diagnostic::error(&rollout.span, "a role cannot contain the block `rollout`")
+                        .hint("move it to the top manifest, or to the file of hosts".to_owned())
+                }));
                 self.sources = self.sources.joined(&body.sources);
                 self.above.push(directory.clone());
                 self.add(&body.roles);

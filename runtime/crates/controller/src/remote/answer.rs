@@ -1,16 +1,14 @@
-//! Reads the answer of a host within a limit on the memory that parsing and showing it takes.
+//! Estimates the memory that parsing and showing the answer of a host takes.
 //!
 //! A limit on bytes is not enough: the seven bytes `{"":0},` take a hundred times as much once they
 //! are parsed.
-
-use std::io::{self, Read};
 
 /// Maximum memory for one line, which is one record, in bytes.
 const MAX_RECORD_BYTES: u64 = 32 << 20;
 
 /// Estimate of the memory for the bytes so far.
 #[derive(Default)]
-struct MemoryMeter {
+pub(super) struct MemoryMeter {
     total: u64,
     record: u64,
     in_string: bool,
@@ -46,22 +44,13 @@ impl MemoryMeter {
         self.total += cost;
         self.record += cost;
     }
-}
 
-/// Reads to the end. `None` as soon as the answer would take more than `limit` bytes of memory.
-pub(super) fn read(mut from: impl Read, limit: u64) -> io::Result<Option<Vec<u8>>> {
-    let (mut bytes, mut meter) = (Vec::new(), MemoryMeter::default());
-    loop {
-        let start = bytes.len();
-        if from.by_ref().take(64 << 10).read_to_end(&mut bytes)? == 0 {
-            return Ok(Some(bytes));
-        }
-        for byte in &bytes[start..] {
-            meter.add(*byte);
-            if meter.total > limit || meter.record > MAX_RECORD_BYTES {
-                return Ok(None);
-            }
-        }
+    /// Adds bytes. Returns false as soon as the answer would take more than `limit` bytes of memory.
+    pub(super) fn fits(&mut self, bytes: &[u8], limit: u64) -> bool {
+        bytes.iter().all(|byte| {
+            self.add(*byte);
+            self.total <= limit && self.record <= MAX_RECORD_BYTES
+        })
     }
 }
 
@@ -71,7 +60,7 @@ mod tests {
 
     #[test]
     fn structure_costs_more_than_text() {
-        let fits = |unit: &str| read(unit.repeat(1_000).as_bytes(), 20_000).unwrap().is_some();
+        let fits = |unit: &str| MemoryMeter::default().fits(unit.repeat(1_000).as_bytes(), 20_000);
         assert!(fits(r#""{,[\"{""#));
         assert!(
             !fits(r#"{"":0},"#)
@@ -80,6 +69,9 @@ mod tests {
                 && !fits(r#""\n""#)
                 && !fits("\x7f\x7f")
         );
-        assert!(read(io::repeat(b'x'), u64::MAX).unwrap().is_none(), "one record is limited too");
+        assert!(
+            !MemoryMeter::default().fits(&vec![b'x'; 33 << 20], u64::MAX),
+            "one record is limited too"
+        );
     }
 }

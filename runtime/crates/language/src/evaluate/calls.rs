@@ -307,6 +307,20 @@ impl Evaluator<'_> {
                 let exists = self.scope.file_exists(&self.path(first, at(0))?, at(0))?;
                 Ok(Value::bool(exists).marked(first.own_marks()))
             }
+            SpecialFunction::HostFacts => match first.data() {
+                ValueData::Text(name)
+                    if !first.marks().is_sensitive() && first.marks().taint() == Taint::None =>
+                {
+                    let facts = self.scope.host_facts(name, at(0))?;
+                    Ok(self
+                        .charge(Value::from_json(&facts), span)?
+                        .marked(&Marks::tainted(Taint::Host)))
+                }
+                _ => Err(EvaluationError::fatal(
+                    at(0),
+                    "the name of a host must be a string that is neither sensitive nor from facts",
+                )),
+            },
             SpecialFunction::FileSet => self.file_set((first, at(0)), (value(1)?, at(1)), span),
             SpecialFunction::TemplateFile => {
                 let template = self.scope.template(&self.file_path(first, at(0))?, at(0))?;

@@ -158,14 +158,7 @@ fn json_decode(a: &FunctionArguments<'_>) -> FunctionResult {
 }
 
 fn yaml_decode(a: &FunctionArguments<'_>) -> FunctionResult {
-    let DecodedValue(value) =
-        serde_saphyr::from_str(a.text(0)?).map_err(|error| match error.location() {
-            Some(location) => {
-                format!("invalid YAML at line {}, column {}", location.line(), location.column())
-            }
-            None => "invalid YAML".to_owned(),
-        })?;
-    Ok(value?)
+    crate::notation::decode_yaml(a.text(0)?)
 }
 
 fn csv_decode(a: &FunctionArguments<'_>) -> FunctionResult {

@@ -66,6 +66,8 @@ pub enum SpecialFunction {
     TemplateString,
     /// Renders a Jinja template file.
     JinjaFile,
+    /// Returns the facts of another host.
+    HostFacts,
     /// Asks the node a question.
     Query(NodeQuery),
 }
@@ -75,11 +77,17 @@ impl SpecialFunction {
     /// a template.
     pub fn needs_controller(self) -> bool {
         use SpecialFunction::{
-            File, FileExists, FileForm, FileSet, JinjaFile, TemplateFile, TemplateString,
+            File, FileExists, FileForm, FileSet, HostFacts, JinjaFile, TemplateFile, TemplateString,
         };
         matches!(
             self,
-            File | FileForm(_) | FileExists | FileSet | TemplateFile | TemplateString | JinjaFile
+            File | FileForm(_)
+                | FileExists
+                | FileSet
+                | HostFacts
+                | TemplateFile
+                | TemplateString
+                | JinjaFile
         )
     }
 }

@@ -53,6 +53,12 @@ pub(super) const FUNCTIONS: &[Function] = &[
         SpecialFunction::Query(NodeQuery::UserExists),
     ),
     Function::special(
+        "host_facts",
+        &["name"],
+        "Returns the [facts of another host](hosts.md#facts-of-other-hosts), with their age as `age_seconds`. The name must be known on the controller.",
+        SpecialFunction::HostFacts,
+    ),
+    Function::special(
         "file",
         &["path"],
         "Returns the text of a file in the manifest's directory. The path must be known on the controller.",

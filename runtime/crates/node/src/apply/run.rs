@@ -70,6 +70,8 @@ pub struct WalkState {
     /// Resources that each resource requires, for those whose object is deleted once they are no
     /// longer declared.
     pub requirements: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
+    /// Resources whose change needs a reboot.
+    pub rebooting: BTreeSet<ResourceId>,
     /// Shared actions that the run has performed.
     pub shared_actions: SharedActions,
     /// Saved plan that limits the run to its changes.
@@ -133,6 +135,17 @@ impl WalkState {
         };
         self.outputs.note(report.id.clone(), available);
         report
+    }
+
+    /// Asks for the reboot that a resource needs. It comes before the change, so that a crash cannot
+    /// lose it.
+    pub(super) fn request_reboot(&self, id: &ResourceId) {
+        // The report of this run asks for the reboot in any case.
+        if self.rebooting.contains(id)
+            && let Err(error) = host_functions::reboot::request()
+        {
+            tracing::warn!(%error, "cannot note the reboot for later runs");
+        }
     }
 
     /// Returns the time from which the resource's deadline counts: now, less the time that recovery

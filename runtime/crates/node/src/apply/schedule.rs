@@ -171,6 +171,9 @@ mod tests {
             },
             providers: None,
             removed: Default::default(),
+            needs_reboot: false,
+            tags: Default::default(),
+            duplicates: Default::default(),
             is_removal: false,
         };
         Catalog {

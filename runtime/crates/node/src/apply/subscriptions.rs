@@ -8,6 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use runtime_model::catalog::Edge;
 use runtime_model::ids::ResourceId;
+use runtime_model::report::{Refresh, RefreshEnding};
 use runtime_state::journal::OpenObligation;
 
 #[derive(Debug, Default)]
@@ -16,7 +17,7 @@ pub struct Subscriptions {
     sources: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
     /// Open obligations of earlier runs: for each subscriber, the resources that changed.
     open_obligations: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
-    would_change: Mutex<BTreeSet<ResourceId>>,
+    changed: Mutex<BTreeSet<ResourceId>>,
 }
 
 impl Subscriptions {
@@ -47,23 +48,29 @@ impl Subscriptions {
         self.sources.contains_key(subscriber) || self.open_obligations.contains_key(subscriber)
     }
 
-    /// Notes in a dry run (noop) that `source` would change.
-    pub(super) fn note_would_change(&self, source: &ResourceId) {
+    /// Notes that `source` has changed, or would change.
+    pub(super) fn note_change(&self, source: &ResourceId) {
         if self.subscribers.contains_key(source) {
-            self.would_change.lock().unwrap_or_else(PoisonError::into_inner).insert(source.clone());
+            self.changed.lock().unwrap_or_else(PoisonError::into_inner).insert(source.clone());
         }
     }
 
-    /// Returns the resources whose changes would refresh `subscriber`, sorted. For a dry run
-    /// (noop) only.
+    /// Returns the refresh that a resource still owes after a run that leaves it out.
+    pub(super) fn owed_refresh(&self, subscriber: &ResourceId) -> Option<Refresh> {
+        let because_of = self.planned_refresh_sources(subscriber);
+        (!because_of.is_empty()).then_some(Refresh { because_of, ending: RefreshEnding::Owed })
+    }
+
+    /// Returns the resources whose changes would refresh `subscriber`, sorted. Not for a resource
+    /// that an apply processes.
     pub(super) fn planned_refresh_sources(&self, subscriber: &ResourceId) -> Vec<ResourceId> {
-        let would_change = self.would_change.lock().unwrap_or_else(PoisonError::into_inner);
+        let changed = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
         let sources = self
             .sources
             .get(subscriber)
             .into_iter()
             .flatten()
-            .filter(|source| would_change.contains(source));
+            .filter(|source| changed.contains(source));
         let all: BTreeSet<&ResourceId> =
             self.open_obligations.get(subscriber).into_iter().flatten().chain(sources).collect();
         all.into_iter().cloned().collect()
@@ -115,8 +122,8 @@ mod tests {
             &[open_obligations],
         );
         assert_eq!(subscriptions.planned_refresh_sources(&id("service.w")), [id("file.z")]);
-        subscriptions.note_would_change(&id("file.other"));
-        subscriptions.note_would_change(&id("file.a"));
+        subscriptions.note_change(&id("file.other"));
+        subscriptions.note_change(&id("file.a"));
         assert_eq!(
             subscriptions.planned_refresh_sources(&id("service.w")),
             [id("file.a"), id("file.z")]

@@ -326,7 +326,10 @@ impl Walk<'_> {
             };
             let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
             let input = match self.planned[index].take().expect("each resource starts once") {
-                NodeResource::Ended(report) => {
+                NodeResource::Ended(mut report) => {
+                    if report.outcome == Outcome::LeftOut {
+                        report.refresh = self.run.subscriptions.owed_refresh(&report.id);
+                    }
                     // An unsettled operation takes precedence over the result of the resolution.
                     let report = self.run.unresolved_report(&report.id).unwrap_or(report);
                     self.finish(
@@ -444,8 +447,8 @@ impl Walk<'_> {
                 let report = self.run.note_outputs(ended);
                 let outcome = report.outcome;
                 self.changed_count += usize::from(outcome == Outcome::Changed);
-                if outcome == Outcome::WouldChange {
-                    self.run.subscriptions.note_would_change(&report.id);
+                if matches!(outcome, Outcome::Changed | Outcome::WouldChange) {
+                    self.run.subscriptions.note_change(&report.id);
                 }
                 if self.fail_fast && matches!(outcome, Outcome::Failed | Outcome::Refused) {
                     self.stop();

@@ -538,7 +538,7 @@ pub(crate) fn renamed_records(
         .collect())
 }
 
-/// The newest apply that has a report.
+/// The newest complete apply that has a report.
 #[derive(Default)]
 pub(crate) struct LastApply {
     /// Unix time in milliseconds.
@@ -552,6 +552,10 @@ pub(crate) fn last_apply(view: &StateView, owner: &OwnerName) -> Result<LastAppl
         if let Some(report) =
             view.report(&run.run)?.and_then(|text| stored_report::decode(&run.run, &text).ok())
         {
+            // A partial run has not compared most objects.
+            if !report.selection.is_everything() {
+                continue;
+            }
             let ended_at = run.ended_at.unwrap_or(run.began_at);
             return Ok(LastApply { ended_at, resources: report.resources });
         }

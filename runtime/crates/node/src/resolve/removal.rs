@@ -86,6 +86,9 @@ pub fn removal(
         },
         providers: providers.map(Box::new),
         removed: Removed::Delete,
+        needs_reboot: false,
+        tags: Default::default(),
+        duplicates: Default::default(),
         is_removal: true,
     })
 }

@@ -434,6 +434,8 @@ impl<'l> Selection<'l> {
             mode,
             is_undo: true,
             awaits_confirmation: false,
+            needs_reboot: false,
+            selection: Default::default(),
             owner: owner.clone(),
             serial: 0,
             bundle: BundleDigest::of(&[]),

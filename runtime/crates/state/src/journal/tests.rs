@@ -23,7 +23,9 @@ pub(super) fn location(base: &std::path::Path) -> StateLocation {
 
 pub(super) fn begin(store: &mut Store, kind: RunKind) -> RunId {
     let run = random_run_id();
-    store.begin_run(&RunStart { run: run.clone(), kind, owner: Some(owner()), at: 0 }).unwrap();
+    store
+        .begin_run(&RunStart { author: None, run: run.clone(), kind, owner: Some(owner()), at: 0 })
+        .unwrap();
     run
 }
 

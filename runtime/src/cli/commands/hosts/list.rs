@@ -1,23 +1,25 @@
 //! `runtime hosts`.
 
-use std::path::Path;
-
 use host_access::terminal::line;
-use runtime_controller::manifest::{Host, select};
+use runtime_controller::HostsFile;
+use runtime_controller::manifest::{Host, VariableLayer};
 use serde_json::{Value as Json, json};
 
+use super::estate::select_decrypted;
 use crate::cli::args::HostsArgs;
+use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::CommandResult;
 
-/// Returns the name of each variable, with its group if it comes from one.
-fn variables(host: &Host) -> impl Iterator<Item = (&String, Option<&String>)> {
-    host.variables.keys().map(|name| (name, host.inherited.get(name)))
-}
-
-pub(in crate::cli::commands) fn run(args: &HostsArgs) -> Result<CommandResult, CliError> {
-    let hosts =
-        select(&runtime_controller::hosts(args.hosts.as_deref(), Path::new(""))?, &args.selectors)?;
+pub(in crate::cli::commands) fn run(
+    args: &HostsArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
+    let file = HostsFile::find(args.hosts.as_deref(), None);
+    let hosts = match args.variables {
+        true => select_decrypted(&file, &args.selectors, environment.age_identity().as_deref())?.1,
+        false => file.read(&[], None)?.select(&args.selectors)?,
+    };
     let width = |text: fn(&Host) -> &String| {
         hosts.iter().map(|host| text(host).len()).max().unwrap_or_default()
     };
@@ -30,15 +32,17 @@ pub(in crate::cli::commands) fn run(args: &HostsArgs) -> Result<CommandResult, C
             host.address,
             host.labels.join(", ")
         ));
-        rows.extend(variables(host).filter(|_| args.variables).map(|(name, group)| match group {
-            Some(group) => format!("  {name} (group `{group}`)"),
-            None => format!("  {name}"),
-        }));
+        let variables = host.origins.iter().filter(|_| args.variables);
+        rows.extend(variables.map(|(name, origins)| format!("  {name}, from {}", origins[0])));
     }
     let json = |host: &Host| {
-        let variables = Vec::from_iter(
-            variables(host).map(|(name, group)| json!({ "name": name, "group": group })),
-        );
+        let variables = Vec::from_iter(host.origins.iter().map(|(name, origins)| {
+            let group = match &origins[0].layer {
+                VariableLayer::Group(group) => Some(group),
+                VariableLayer::Host(_) => None,
+            };
+            json!({ "name": name, "group": group, "file": origins[0].file })
+        }));
         json!({ "name": host.name, "address": host.address, "labels": host.labels, "variables": variables })
     };
     let text = rows.iter().map(|row| format!("{}\n", line(row.trim_end()))).collect();

@@ -1,36 +1,44 @@
 //! Commands on other machines: `--on web1`.
+//!
+//! A run has three phases. All hosts are connected and asked for their facts. Then each gets its
+//! bundle and plans. Only then does [`rollout`] let them apply.
 
+mod estate;
+mod host;
 pub(super) mod list;
 mod overview;
+mod progress;
+pub(super) mod query;
 mod rollout;
+pub(super) mod saved_plans;
+mod steps;
+pub(super) mod validate;
 
 use std::collections::BTreeSet;
-use std::error::Error;
-use std::fs::File;
-use std::io::{Seek as _, SeekFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::process::Output as ProcessOutput;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, mpsc};
 
-use host_access::terminal::{line, paragraph};
-use runtime_bundle::Bundle;
-use runtime_controller::manifest::{Host, SelectorError, select};
-use runtime_controller::remote::{OwnProgram, RemoteError, RemoteHost, RemoteRun};
-use runtime_controller::{ControllerError, Preparation};
+use runtime_controller::manifest::Host;
+use runtime_controller::remote::{Login, RemoteError, Session};
+use runtime_controller::{
+    ControllerError, HostBundle, HostsFile, KnownFacts, Preparation, manifest_directory,
+};
 use runtime_language::evaluate::may_drop_secret;
+use runtime_language::suggest;
 use runtime_model::catalog::{CatalogState, Resource};
 use runtime_model::ids::SecretSlot;
-use runtime_model::report::{Note, Outcome, Report, RunMode, Severity};
+use runtime_model::report::Note;
+use runtime_model::selection::{Selection, selectors};
 use runtime_report::ReportStyle;
-use serde_json::{Value as Json, json};
-use zeroize::Zeroizing;
+use serde_json::Value as Json;
 
-use self::overview::{HostOutcome, HostResult, Overview};
-use self::rollout::{HostChange, Rollout};
-use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, QueryOptions, RunArgs};
+use self::estate::{Estate, PARALLEL_HOSTS, gather_facts, map_parallel, select_decrypted};
+use self::host::{HostRun, RunSettings};
+use self::overview::{HostOutcome, HostResult, INTERRUPTED, message};
+use self::rollout::{Rollout, Turn, TurnEnd};
+use self::saved_plans::{HostPlan, HostPlans, PlansVersion};
+use crate::cli::args::{ApplyArgs, InputOptions, RunArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
@@ -38,34 +46,17 @@ use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
-impl From<SelectorError> for CliError {
-    fn from(SelectorError { message, hint }: SelectorError) -> Self {
-        Self::Usage { message, hint }
-    }
-}
+/// Number of hosts that change at the same time, by default.
+const DEFAULT_BATCH: usize = 10;
 
-/// A host that has its program and its bundle, and has not changed yet.
-struct PreparedHost<'h> {
-    remote: RemoteHost<'h>,
-    bundle: File,
-    /// Warnings of the compilation.
-    notes: Vec<Note>,
-    change: HostChange,
-}
+/// Number of hosts that keep their connection between the phases. The others log in again.
+const MAX_OPEN_SESSIONS: usize = 200;
 
-/// Settings that all hosts share.
-struct HostRunner<'a> {
-    args: &'a RunArgs,
-    command: &'a str,
-    options: Vec<String>,
-    confirm_within: Option<Duration>,
-    /// True to ask before a host deletes or replaces something.
-    asks: bool,
-    /// True if each host plans first, so that the rollout knows its change.
-    is_rollout: bool,
-    output: &'a CommandOutput,
-    connection: Connection,
-    subject: HostPayload,
+/// What a run does on its hosts.
+pub(super) enum RunPurpose<'a> {
+    Plan { out: Option<&'a Path>, as_markdown: bool },
+    Health,
+    Apply { args: &'a ApplyArgs, approved: Option<HostPlans> },
 }
 
 /// What the hosts get.
@@ -73,15 +64,16 @@ enum HostPayload {
     /// Each host gets a bundle of its own.
     Manifest(Box<Preparation>),
     /// All hosts get the same bundle.
-    Bundle { audience: Vec<String>, host: Option<String> },
+    Bundle(Arc<HostBundle>),
 }
 
 impl HostPayload {
     /// Reads a bundle. Refuses one with a secret that is only for some of its hosts.
     fn of_bundle(path: &Path) -> Result<Self, CliError> {
-        let catalog = Bundle::open(path)
-            .and_then(|bundle| bundle.catalog())
-            .map_err(ControllerError::from)?;
+        let bundle = context::bundle_file(path)?.open().map_err(ControllerError::from);
+        let bundle =
+            bundle.and_then(|it| HostBundle::open(&it)).map_err(CliError::with_bundle(path))?;
+        let catalog = &bundle.catalog;
         let holders: BTreeSet<_> =
             catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
         let is_exposed = |resource: &&Resource| {
@@ -103,408 +95,442 @@ impl HostPayload {
         };
         match catalog.resources.iter().find(is_exposed) {
             Some(resource) => Err(RemoteError::SecretOfOthers(resource.id.clone()).into()),
-            None => Ok(Self::Bundle { audience: catalog.audience, host: catalog.host }),
+            None => Ok(Self::Bundle(Arc::new(bundle))),
+        }
+    }
+
+    fn check_audience(&self, host: &Host) -> Result<(), RemoteError> {
+        let (audience, only_host) = match self {
+            Self::Manifest(manifest) => (manifest.audience(), None),
+            Self::Bundle(bundle) => {
+                (bundle.catalog.audience.as_slice(), bundle.catalog.host.as_ref())
+            }
+        };
+        match only_host {
+            Some(other) if *other != host.name => Err(RemoteError::OtherHost(other.clone())),
+            _ if !host.is_in_audience(audience) => {
+                Err(RemoteError::OtherAudience { audience: audience.to_vec() })
+            }
+            _ => Ok(()),
         }
     }
 }
 
-/// Settings for the connection to all hosts.
-struct Connection {
-    program: OwnProgram,
-    ssh: Vec<String>,
-    sudo_password: Option<Zeroizing<String>>,
+/// A host that goes on to the next phase with this value, or its result.
+type Phase<T> = Result<T, Box<HostResult>>;
+
+/// A host that has planned.
+struct PlannedHost<'a> {
+    /// `None` if the host has ended.
+    run: Option<HostRun<'a>>,
+    result: HostResult,
+    saved: Option<runtime_model::saved_plan::SavedPlan>,
 }
 
-impl Connection {
-    /// Asks for the password of `sudo`, if the user wants that.
-    fn open(options: &ConnectionOptions, environment: &Environment) -> Result<Self, CliError> {
-        let program = options
-            .program
-            .as_deref()
-            .or(environment.program.as_deref())
-            .unwrap_or(Path::new("runtime"));
-        let ask =
-            || rpassword::prompt_password("Password for sudo on the hosts: ").map(Zeroizing::new);
-        Ok(Self {
-            program: OwnProgram::open(program)?,
-            ssh: environment.ssh(),
-            sudo_password: options
-                .ask_sudo_password
-                .then(ask)
-                .transpose()
-                .map_err(CliError::Password)?,
+/// Runs `plan` or `apply` on the hosts in `args`, or on those of a saved plan.
+pub(super) fn run(
+    args: &RunArgs,
+    purpose: &RunPurpose<'_>,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
+    let (apply, approved) = match purpose {
+        RunPurpose::Apply { args, approved } => (Some(*args), approved.as_ref()),
+        RunPurpose::Plan { .. } | RunPurpose::Health => (None, None),
+    };
+    let file = HostsFile::find(args.inputs.hosts.as_deref(), Some(&args.subject));
+    let selectors = match approved.filter(|_| args.hosts.on.is_empty()) {
+        Some(plans) => plans.hosts.iter().map(|host| host.name.clone()).collect(),
+        None => args.hosts.on.clone(),
+    };
+    let is_manifest = context::is_manifest(&args.subject);
+    let (inventory, hosts) = match is_manifest {
+        true => select_decrypted(&file, &selectors, environment.age_identity().as_deref())?,
+        false => file
+            .read(&[], None)
+            .map_err(CliError::from)
+            .and_then(|it| Ok((it.clone(), it.select(&selectors)?)))?,
+    };
+    let request =
+        is_manifest.then(|| context::run_inputs_request(args, environment)).transpose()?;
+    let preparation = request.as_ref().map(Preparation::new).transpose()?;
+    let estate = Estate::open(inventory, &args.hosts.connection, environment, output)?;
+    let facts = known_facts(
+        &estate,
+        &file,
+        context::cache(args.node.cache_dir.as_deref(), environment).as_deref(),
+    );
+    let payload = match preparation {
+        Some(it) => HostPayload::Manifest(Box::new(
+            it.for_hosts(&estate.inventory, Arc::clone(&facts) as _)?,
+        )),
+        None if (InputOptions { hosts: None, ..args.inputs.clone() }).has_any() => {
+            return Err(context::unused_inputs(&args.subject));
+        }
+        None if !estate.inventory.rollouts.is_empty() && apply.is_some() => {
+            return Err(CliError::Usage {
+                message: "the file of hosts has `rollout` blocks, which a bundle cannot run"
+                    .to_owned(),
+                hint: "pass the manifest instead".to_owned(),
+            });
+        }
+        None => HostPayload::of_bundle(&args.subject)?,
+    };
+    let settings = RunSettings {
+        estate: &estate,
+        args,
+        apply,
+        author: context::author(&args.subject, environment),
+        checkout: context::checkout(&args.subject),
+        directory: manifest_directory(&args.subject),
+        may_reboot: approved.map_or(args.hosts.reboot, |plans| plans.reboot),
+    };
+    let selection = approved.map_or_else(|| args.selection(), |plans| plans.selection.clone());
+    let run = EstateRun { settings: &settings, hosts: &hosts, payload, purpose, selection, output };
+    let mut planned = run.plan_all(run.connect_all(&facts, approved), approved)?;
+    let mut as_markdown = false;
+    match purpose {
+        RunPurpose::Plan { out, as_markdown: wanted } => {
+            as_markdown = *wanted;
+            out.filter(|_| !estate.is_interrupted())
+                .map_or(Ok(()), |path| run.save(&mut planned, path))?;
+        }
+        RunPurpose::Health => {}
+        RunPurpose::Apply { args, .. } => {
+            if !args.yes && approved.is_none() && question::can_ask(environment, output) {
+                run.ask(&planned)?;
+            }
+            run.roll_out(&mut planned);
+        }
+    }
+    // Each connection waits a moment for its end.
+    let results = map_parallel(planned, PARALLEL_HOSTS, |host| host.result);
+    let answer = overview::answer(&results, as_markdown, output);
+    Ok(CommandResult {
+        exit: if estate.is_interrupted() { Exit::Interrupted } else { answer.exit },
+        ..answer
+    })
+}
+
+/// Returns the facts for `host_facts`. A host that the run has not selected is asked on demand.
+fn known_facts(estate: &Arc<Estate>, file: &HostsFile, cache: Option<&Path>) -> Arc<KnownFacts> {
+    let (mut facts, estate) =
+        (KnownFacts::new(file, &estate.inventory.hosts, cache), Arc::clone(estate));
+    facts.gather = Some(Box::new(move |host| {
+        let session = estate.connect(host, Login::MayShare);
+        session.and_then(|mut session| gather_facts(&mut session)).map_err(|error| message(&error))
+    }));
+    Arc::new(facts)
+}
+
+/// One run on all selected hosts.
+struct EstateRun<'a> {
+    settings: &'a RunSettings<'a>,
+    hosts: &'a [Host],
+    payload: HostPayload,
+    purpose: &'a RunPurpose<'a>,
+    selection: Selection,
+    output: &'a CommandOutput,
+}
+
+/// A host that has answered.
+struct ReachedHost {
+    session: Option<Session>,
+    facts: Option<Json>,
+}
+
+fn saved_plan_of<'p>(plans: Option<&'p HostPlans>, host: &Host) -> Option<&'p HostPlan> {
+    plans?
+        .hosts
+        .iter()
+        .find(|it| it.name == host.name && it.address == host.address && it.plan.is_some())
+}
+
+impl<'a> EstateRun<'a> {
+    /// Runs one phase on all hosts at once. If an answer causes a panic, only its host fails.
+    fn for_each_host<T: Send, R: Send>(
+        &self,
+        name: &str,
+        inputs: Vec<Phase<T>>,
+        work: impl Fn(usize, &'a Host, T) -> Phase<R> + Sync,
+    ) -> Vec<Phase<R>> {
+        let estate = self.settings.estate;
+        let one = |(index, input): (usize, Phase<T>)| {
+            let host = &self.hosts[index];
+            estate.progress.track(&host.name, "starts", || match input? {
+                _ if estate.is_interrupted() => {
+                    Err(HostResult::not_run(&host.name, INTERRUPTED).into())
+                }
+                input => catch_panic(host, || work(index, host, input))?,
+            })
+        };
+        let inputs = inputs.into_iter().enumerate();
+        estate.progress.show((name, self.hosts.len()), self.output, || {
+            map_parallel(inputs, PARALLEL_HOSTS, one)
         })
     }
 
-    fn remote_host<'h>(&'h self, host: &'h Host) -> RemoteHost<'h> {
-        let sudo_password = self.sudo_password.as_deref().map(String::as_str);
-        RemoteHost {
-            destination: &host.address,
-            ssh: &self.ssh,
-            program: &self.program,
-            sudo_password,
-            sends_password: false.into(),
-        }
-    }
-}
-
-/// Runs `command` on the hosts in `args`. `apply` has the further options of that command.
-pub(super) fn run(
-    args: &RunArgs,
-    command: &str,
-    apply: Option<&ApplyArgs>,
-    environment: &Environment,
-    output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
-    let subject = if context::is_manifest(&args.subject) {
-        HostPayload::Manifest(Box::new(Preparation::new(&context::run_inputs_request(
-            args,
-            environment,
-        )?)?))
-    } else if (InputOptions { hosts: None, ..args.inputs.clone() }).has_any() {
-        return Err(context::unused_inputs(&args.subject));
-    } else {
-        HostPayload::of_bundle(&args.subject)?
-    };
-    let directory = args.subject.parent().unwrap_or(Path::new(""));
-    let hosts = select(
-        &runtime_controller::hosts(args.inputs.hosts.as_deref(), directory)?,
-        &args.hosts.on,
-    )?;
-    let changes_hosts = apply.is_some_and(|apply| !apply.noop);
-    let runner = HostRunner {
-        is_rollout: changes_hosts
-            && hosts.len() > 1
-            && apply.is_some_and(|apply| !apply.health_only),
-        args,
-        command,
-        options: apply
-            .into_iter()
-            .flat_map(forwarded_apply_options)
-            .chain(forwarded_options(args))
-            .collect(),
-        confirm_within: apply.and_then(|apply| apply.confirm),
-        asks: apply.is_some_and(|apply| !(apply.yes || apply.noop || apply.health_only))
-            && question::can_ask(environment, output),
-        output,
-        connection: Connection::open(&args.hosts.connection, environment)?,
-        subject,
-    };
-    // A plan changes nothing, so it shows all hosts.
-    let rollout = Rollout::new(if changes_hosts { args.hosts.max_failed } else { usize::MAX });
-    let (next, overview) = (AtomicUsize::new(0), Mutex::<Overview>::default());
-    let work = || loop {
-        let index = next.fetch_add(1, Ordering::Relaxed);
-        let Some(host) = hosts.get(index) else { return };
-        let result = runner.run(&rollout, index, host);
-        let (mut overview, strong) = (lock(&overview), output.palette().strong);
-        for (name, text) in overview.add(index, result) {
-            output.text(&format!("{strong}{}:{strong:#}\n{text}\n", line(&name)));
-        }
-    };
-    std::thread::scope(|scope| {
-        for _ in 0..args.hosts.batch.min(hosts.len()) {
-            scope.spawn(work);
-        }
-    });
-    let overview = lock(&overview);
-    let exits = Vec::from_iter(overview.results.iter().map(|result| (&result.host, result.exit)));
-    let (exit, data) = conclusion(&exits);
-    Ok(CommandResult { exit, ..CommandResult::data(overview.table(), data) })
-}
-
-/// Runs a command on the hosts in `options`, and prints its output.
-pub(super) fn query(
-    options: &QueryOptions,
-    mut arguments: Vec<String>,
-    environment: &Environment,
-    output: &CommandOutput,
-) -> Result<CommandResult, CliError> {
-    let is_json = output.options().json;
-    if is_json {
-        arguments.insert(0, "--json".to_owned());
-    }
-    let connection = Connection::open(&options.connection, environment)?;
-    let hosts =
-        select(&runtime_controller::hosts(options.hosts.as_deref(), Path::new(""))?, &options.on)?;
-    let text = |output: &[u8]| {
-        host_access::terminal::block(&String::from_utf8_lossy(output))
-            .iter()
-            .map(|line| format!("{line}\n"))
-            .collect()
-    };
-    let (mut exits, mut remarks) = (Vec::new(), String::new());
-    for host in &hosts {
-        let (exit, answer, remark): (_, String, String) =
-            match connection.remote_host(host).query(&arguments) {
-                Ok(ProcessOutput { status, stdout, stderr }) => {
-                    (Exit::of_status(status), text(&stdout), text(&stderr))
-                }
-                Err(error) => (Exit::Failed, String::new(), error_text(&message(&error))),
-            };
-        output.record("host", || {
-            let records: Vec<Json> =
-                answer.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
-            let error = if records.is_empty() { json!(remark.trim()) } else { Json::Null };
-            [
-                ("host", json!(host.name)),
-                ("exit", json!(exit.code())),
-                ("records", json!(records)),
-                ("error", error),
-            ]
-        });
-        // The indent keeps a host from writing under the name of another.
-        let of_host = |text: &str| match hosts.len() {
-            1 => text.to_owned(),
-            _ => text.lines().fold(format!("{}:\n", line(&host.name)), |all, line| {
-                all + format!("  {line}").trim_end() + "\n"
-            }),
-        };
-        if !answer.is_empty() {
-            output.text(&of_host(&answer));
-        }
-        if !remark.is_empty() {
-            remarks += &of_host(&remark);
-        }
-        exits.push((&host.name, Some(exit)));
-    }
-    let (exit, data) = conclusion(&exits);
-    Ok(CommandResult { exit, ..CommandResult::remark(remarks, data) })
-}
-
-/// Returns an error with its causes, without the `error:` of diagnostics.
-fn message(error: &dyn Error) -> String {
-    let text = host_access::text::error_chain(error);
-    text.strip_prefix("error: ").unwrap_or(&text).trim().to_owned()
-}
-
-fn error_text(message: &str) -> String {
-    paragraph("error:", message, "  ").into_iter().map(|line| line + "\n").collect()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Returns the options that have the same meaning on a host.
-fn forwarded_options(args: &RunArgs) -> Vec<String> {
-    let flags = [
-        ("--again", args.again),
-        ("--allow-older", args.allow_older),
-        ("--allow-removals", args.allow_removals),
-        ("--full", args.full),
-        ("--without-policy", args.node.without_policy),
-    ];
-    let flags = flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| (*flag).to_owned());
-    flags.chain(args.parallelism.map(|count| format!("--parallelism={count}"))).collect()
-}
-
-fn forwarded_apply_options(args: &ApplyArgs) -> Vec<String> {
-    let flags = [
-        ("--noop", args.noop),
-        ("--health-only", args.health_only),
-        ("--fail-fast", args.fail_fast),
-        ("--undo-on-failure", args.undo_on_failure),
-    ];
-    let flags = flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| (*flag).to_owned());
-    flags.chain(args.confirm.map(|time| format!("--confirm={}ms", time.as_millis()))).collect()
-}
-
-impl HostRunner<'_> {
-    /// Plans on the host, and asks if that plan deletes or replaces something.
-    fn plan_and_ask(
+    fn connect_all(
         &self,
-        host: &RemoteHost<'_>,
-        name: &str,
-        mut bundle: &File,
-    ) -> Result<HostChange, CliError> {
-        let failed = |source| CliError::Read { path: self.args.subject.clone(), source };
-        let start = bundle.stream_position().map_err(failed)?;
-        let plan =
-            host.run("plan", bundle.try_clone().map_err(failed)?, &forwarded_options(self.args))?;
-        bundle.seek(SeekFrom::Start(start)).map_err(failed)?;
-        let Ok(plan) = plan.report else { return Ok(HostChange::unknown(name)) };
-        if self.asks && question::destroys(&plan) {
-            let report_style = ReportStyle { palette: self.output.palette(), details: false };
-            question::ask(
-                &runtime_report::render(&plan, &report_style),
-                &format!("This deletes or replaces something on {}. Apply it?", line(name)),
-            )?;
-        }
-        Ok(HostChange::of_plan(&plan))
+        known: &KnownFacts,
+        approved: Option<&HostPlans>,
+    ) -> Vec<Phase<ReachedHost>> {
+        let estate = self.settings.estate;
+        let reads_facts = matches!(&self.payload, HostPayload::Manifest(it) if it.reads_facts());
+        self.for_each_host(
+            "connect",
+            self.hosts.iter().map(|_| Ok(())).collect(),
+            |index, host, ()| {
+                self.payload
+                    .check_audience(host)
+                    .map_err(|it| HostResult::of_error(&host.name, &it.into()))?;
+                if approved.is_some() && saved_plan_of(approved, host).is_none() {
+                    let result =
+                        HostResult::not_run(&host.name, "the saved plan has nothing for this host");
+                    return Err(HostResult { exit: Some(Exit::NotConverged), ..result }.into());
+                }
+                estate.progress.update(&host.name, "connects");
+                let reached = estate.connect(host, Login::MayShare).and_then(|mut session| {
+                    let facts = reads_facts.then(|| gather_facts(&mut session)).transpose()?;
+                    Ok(ReachedHost {
+                        session: (index < MAX_OPEN_SESSIONS).then_some(session),
+                        facts,
+                    })
+                });
+                match &reached {
+                    Ok(ReachedHost { facts, .. }) => {
+                        facts.iter().for_each(|it| known.note(host, Ok(it.clone())))
+                    }
+                    Err(error) => known.note(host, Err(message(error))),
+                }
+                Ok(reached.map_err(|error| HostResult::unreachable(&host.name, &error.into()))?)
+            },
+        )
     }
 
-    /// Runs the command on the host at `index`, once the rollout allows that. If its answer causes a
-    /// panic, only this host fails.
-    fn run(&self, rollout: &Rollout, index: usize, host: &Host) -> HostResult {
-        const PANIC: &str = "cannot show the answer of the host";
-        if rollout.is_stopped() {
-            return HostResult::not_run(&host.name);
-        }
-        let prepared = catch_unwind(AssertUnwindSafe(|| self.prepare(host)))
-            .unwrap_or_else(|_| Err(RemoteError::Failed(PANIC.to_owned()).into()));
-        let change = prepared.as_ref().map(|it| it.change.clone()).unwrap_or_default();
-        if !rollout.start(index, change) {
-            return HostResult::not_run(&host.name);
-        }
-        let is_unreachable = matches!(prepared, Err(CliError::Remote(RemoteError::Connection(_))));
-        let run = || self.result(host, prepared.and_then(|prepared| self.run_prepared(prepared)));
-        let mut result = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
-            self.result(host, Err(RemoteError::Failed(PANIC.to_owned()).into()))
+    fn compile_all(
+        &self,
+        reached: Vec<Phase<ReachedHost>>,
+    ) -> Vec<Phase<(Option<Session>, Arc<HostBundle>)>> {
+        self.for_each_host("compile", reached, |_, host, ReachedHost { session, facts }| {
+            let bundle = match &self.payload {
+                HostPayload::Bundle(bundle) => Arc::clone(bundle),
+                HostPayload::Manifest(manifest) => {
+                    let downloads = Arc::new(DownloadBar::new(self.output.options()));
+                    let bundle = manifest.compile_for(host, facts.as_ref(), downloads);
+                    Arc::new(
+                        bundle.map_err(|error| HostResult::of_error(&host.name, &error.into()))?,
+                    )
+                }
+            };
+            Ok((session, bundle))
+        })
+    }
+
+    /// Fails if a selector names nothing on any host.
+    fn check_selection(&self, bundles: &[&HostBundle]) -> Result<(), CliError> {
+        let unmatched =
+            Vec::from_iter(bundles.iter().map(|it| self.selection.unmatched(&it.catalog)));
+        let first = unmatched.first().into_iter().flatten();
+        let Some(selector) =
+            first.copied().find(|it| unmatched.iter().all(|other| other.contains(it)))
+        else {
+            return Ok(());
+        };
+        let known = BTreeSet::from_iter(bundles.iter().flat_map(|it| selectors(&it.catalog)));
+        Err(CliError::Usage {
+            message: format!(
+                "`{selector}` is neither the address of a resource or role, nor a tag"
+            ),
+            hint: suggest::one_of(selector, known.iter().map(String::as_str))
+                .unwrap_or_else(|| "`runtime plan -v` lists all addresses".to_owned()),
+        })
+    }
+
+    fn plan_all(
+        &self,
+        reached: Vec<Phase<ReachedHost>>,
+        approved: Option<&'a HostPlans>,
+    ) -> Result<Vec<PlannedHost<'a>>, CliError> {
+        let compiled = self.compile_all(reached);
+        self.check_selection(&Vec::from_iter(
+            compiled.iter().flatten().map(|(_, bundle)| &**bundle),
+        ))?;
+        let planned = self.for_each_host("plan", compiled, |index, host, (session, bundle)| {
+            let mut planned =
+                self.plan_host(host, session, Arc::clone(&bundle), saved_plan_of(approved, host));
+            planned.result.notes.splice(..0, warnings(&bundle));
+            planned
+                .run
+                .iter_mut()
+                .filter(|_| index >= MAX_OPEN_SESSIONS)
+                .for_each(|it| it.session = None);
+            Ok(planned)
         });
-        if is_unreachable {
+        let ended =
+            |result: Box<HostResult>| PlannedHost { run: None, result: *result, saved: None };
+        Ok(planned.into_iter().map(|it| it.unwrap_or_else(ended)).collect())
+    }
+
+    fn plan_host(
+        &self,
+        host: &'a Host,
+        session: Option<Session>,
+        bundle: Arc<HostBundle>,
+        approved: Option<&'a HostPlan>,
+    ) -> PlannedHost<'a> {
+        let ended = |result| PlannedHost { run: None, result, saved: None };
+        let unmatched = self.selection.unmatched(&bundle.catalog);
+        let [only, skip] = [&self.selection.only, &self.selection.skip]
+            .map(|list| Vec::from_iter(list.iter().filter(|it| !unmatched.contains(it)).cloned()));
+        if only.is_empty() && !self.selection.only.is_empty() {
+            return ended(HostResult::not_run(&host.name, "`--only` names nothing on this host"));
+        }
+        let (change, has_open_steps, is_settled) = Default::default();
+        let (settings, selection) = (self.settings, Selection { only, skip });
+        let mut run = HostRun {
+            settings,
+            host,
+            bundle,
+            selection,
+            session: None,
+            approved,
+            change,
+            has_open_steps,
+            is_settled,
+        };
+        if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
+            return ended(HostResult::unreachable(&host.name, &error.into()));
+        }
+        let (mut result, saved) = match self.purpose {
+            RunPurpose::Health => (run.check_health(), None),
+            purpose => run.plan(matches!(purpose, RunPurpose::Plan { out: Some(_), .. })),
+        };
+        if run.session.is_none() && result.outcome == HostOutcome::Failed {
             result.outcome = HostOutcome::Unreachable;
         }
-        rollout.end(result.outcome == HostOutcome::Failed);
-        result
+        let may_apply = result.report.is_some()
+            || (result.exit == Some(Exit::Unresolved) && approved.is_none());
+        PlannedHost { run: (may_apply && settings.apply.is_some()).then_some(run), result, saved }
     }
 
-    /// Converts the answer of a host, and writes its record.
-    fn result(&self, host: &Host, run: Result<RemoteRun, CliError>) -> HostResult {
-        let (exit, report) = match run {
-            Ok(RemoteRun { report: Ok(report), .. }) => {
-                (Exit::of_report(&report, self.args.detailed_exitcode), Ok(report))
-            }
-            Ok(RemoteRun { status, report }) => (Exit::of_status(status), report),
-            Err(
-                error @ CliError::Remote(
-                    RemoteError::OtherAudience { .. } | RemoteError::OtherHost(_),
-                ),
-            ) => (Exit::Refused, Err(message(&error))),
-            Err(error @ CliError::Remote(_)) => (Exit::Failed, Err(message(&error))),
-            Err(error) => (error.exit(), Err(message(&error))),
-        };
-        let report_style = ReportStyle {
-            palette: self.output.palette(),
-            details: self.output.options().verbosity > 0,
-        };
-        let (text, summary) = match &report {
-            Ok(report) => {
-                (runtime_report::render(report, &report_style), runtime_report::summary(report))
-            }
-            Err(why) => (error_text(why), why.lines().next().unwrap_or_default().to_owned()),
-        };
-        self.output.record("host", || {
-            let (report, error) = match &report {
-                Ok(report) => (json!(report), Json::Null),
-                Err(why) => (Json::Null, json!(why)),
+    fn save(&self, planned: &mut [PlannedHost<'_>], path: &Path) -> Result<(), CliError> {
+        let plan =
+            |(host, PlannedHost { result, saved, .. }): (&Host, &mut PlannedHost<'_>)| HostPlan {
+                name: host.name.clone(),
+                address: host.address.clone(),
+                // The file has the report that was shown, whatever else the host has sent.
+                plan: saved
+                    .take()
+                    .zip(result.report.clone())
+                    .map(|(plan, report)| runtime_model::saved_plan::SavedPlan { report, ..plan }),
+                error: result.error.clone(),
+                steps: result.steps.clone(),
             };
-            [
-                ("host", json!(host.name)),
-                ("exit", json!(exit.code())),
-                ("report", report),
-                ("error", error),
-            ]
-        });
-        let outcome = report.as_ref().map_or(HostOutcome::Failed, |report| outcome(report, exit));
-        let has_drift = report.is_ok_and(|report| report.resources.iter().any(|it| it.drift));
-        HostResult { host: host.name.clone(), outcome, exit: Some(exit), has_drift, text, summary }
+        let is_selected = |(_, it): &(&Host, &mut PlannedHost<'_>)| it.result.exit.is_some();
+        let plans = HostPlans {
+            hosts_plan_version: PlansVersion::First,
+            author: self.settings.author.clone(),
+            selection: self.selection.clone(),
+            reboot: self.settings.may_reboot,
+            hosts: self.hosts.iter().zip(planned).filter(is_selected).map(plan).collect(),
+        };
+        plans.write(path)
     }
 
-    #[expect(clippy::disallowed_methods, reason = "reads the bundle that the user named")]
-    fn prepare<'h>(&'h self, target: &'h Host) -> Result<PreparedHost<'h>, CliError> {
-        let audience = match &self.subject {
-            HostPayload::Manifest(manifest) => manifest.audience(),
-            HostPayload::Bundle { host: Some(host), .. } if *host != target.name => {
-                return Err(RemoteError::OtherHost(host.clone()).into());
-            }
-            HostPayload::Bundle { audience, .. } => audience,
-        };
-        if !target.is_in_audience(audience) {
-            return Err(RemoteError::OtherAudience { audience: audience.to_vec() }.into());
+    /// Asks once, if any plan deletes or replaces something.
+    fn ask(&self, planned: &[PlannedHost<'_>]) -> Result<(), CliError> {
+        let results = Vec::from_iter(planned.iter().map(|host| host.result.clone()));
+        let destroying =
+            results.iter().filter(|it| it.report.as_ref().is_some_and(question::destroys));
+        let hosts = overview::host_list(destroying.map(|it| it.host.as_str()));
+        if hosts.is_empty() || self.settings.estate.is_interrupted() {
+            return Ok(());
         }
-        let host = self.connection.remote_host(target);
-        let facts = host.facts()?;
-        let (bundle, warnings) = match &self.subject {
-            HostPayload::Manifest(manifest) => {
-                let facts = serde_json::from_slice(&facts)
-                    .map_err(|_| RemoteError::Failed("the facts are not JSON".to_owned()))?;
-                manifest.compile_for(
-                    target,
-                    facts,
-                    Arc::new(DownloadBar::new(self.output.options())),
-                )?
-            }
-            HostPayload::Bundle { .. } => {
-                let path = &self.args.subject;
-                (
-                    File::open(path)
-                        .map_err(|source| CliError::Read { path: path.clone(), source })?,
-                    Vec::new(),
-                )
-            }
-        };
-        let notes = warnings.into_iter().map(|warning| {
-            let position = warning.span.map(|span| format!(" ({span})")).unwrap_or_default();
-            Note {
-                severity: Severity::Warning,
-                message: warning.summary + &position,
-                hint: warning.hint,
-            }
-        });
-        let planned =
-            (self.asks || self.is_rollout).then(|| self.plan_and_ask(&host, &target.name, &bundle));
-        let change = planned.transpose()?.unwrap_or_default();
-        Ok(PreparedHost { remote: host, bundle, notes: notes.collect(), change })
+        let plan = overview::render(
+            &results,
+            &ReportStyle { palette: self.output.palette(), details: false },
+        );
+        let question = format!("This deletes or replaces something on {hosts}. Apply it?");
+        self.settings.estate.interrupts.with_default_effect(|| question::ask(&plan, &question))
     }
 
-    fn run_prepared(&self, prepared: PreparedHost<'_>) -> Result<RemoteRun, CliError> {
-        let PreparedHost { remote: host, bundle, notes, .. } = prepared;
-        let run = host.run(self.command, bundle, &self.options);
-        // A resource may ask for a confirmation too. The node then knows the time, and refuses one
-        // that is late.
-        let is_awaited = run
-            .as_ref()
-            .is_ok_and(|run| run.report.as_ref().is_ok_and(|report| report.awaits_confirmation));
-        let run = match self.confirm_within.or(is_awaited.then_some(Duration::from_secs(60))) {
-            Some(within) => host.confirm_apply(run, within),
-            None => run,
+    fn turn(&self, index: usize, run: &HostRun<'_>) -> Turn {
+        let (option, of_block) = (self.settings.args.hosts.batch, run.bundle.batch);
+        let batch = match option.into_iter().chain(of_block).min() {
+            _ if run.change.is_empty() => option.unwrap_or(PARALLEL_HOSTS),
+            Some(batch) => batch,
+            None if self.settings.may_reboot => 1,
+            None => DEFAULT_BATCH,
         };
-        if notes.is_empty() {
-            return Ok(run?);
-        }
-        // The host has the bundle in any case, and must not be able to hide a warning about it.
-        let warned = |error: String, notes: Vec<Note>| {
-            notes.iter().fold(error, |text, note| text + "\nwarning: " + &note.message)
+        Turn { index, change: run.change.clone(), batch }
+    }
+
+    /// Applies on the hosts that have planned, and replaces their results.
+    fn roll_out(&self, planned: &mut [PlannedHost<'a>]) {
+        let estate = self.settings.estate;
+        let runs =
+            planned.iter().enumerate().filter_map(|(index, it)| Some((index, it.run.as_ref()?)));
+        let mut runs = Vec::from_iter(runs);
+        // A host that is out of service comes back before another one leaves.
+        runs.sort_by_key(|(_, run)| !run.has_open_steps);
+        let turns = Vec::from_iter(runs.iter().map(|(index, run)| self.turn(*index, run)));
+        let failed = planned
+            .iter()
+            .filter(|it| it.run.is_none() && it.result.outcome == HostOutcome::Failed);
+        let total = turns.len();
+        let mut rollout = Rollout::new(turns, self.settings.args.hosts.max_failed, failed.count());
+        let (sender, ends) = mpsc::channel();
+        let work = || {
+            std::thread::scope(|scope| {
+                loop {
+                    while let Some(index) =
+                        (!estate.is_interrupted()).then(|| rollout.start()).flatten()
+                    {
+                        let (mut run, sender) =
+                            (planned[index].run.take().expect("it starts once"), sender.clone());
+                        scope.spawn(move || {
+                            let (host, notes) = (run.host, warnings(&run.bundle));
+                            let result = estate
+                                .progress
+                                .track(&host.name, "starts", || catch_panic(host, || run.apply()));
+                            sender.send((
+                                index,
+                                HostResult { notes, ..result.unwrap_or_else(|it| *it) },
+                            ))
+                        });
+                    }
+                    let Some((index, result)) =
+                        rollout.is_running().then(|| ends.recv().ok()).flatten()
+                    else {
+                        return;
+                    };
+                    rollout.end(
+                        index,
+                        match result.outcome {
+                            HostOutcome::Unreachable => TurnEnd::Unreachable,
+                            _ if result.has_succeeded() => TurnEnd::Succeeded,
+                            _ => TurnEnd::Failed,
+                        },
+                    );
+                    planned[index].result = result;
+                }
+            })
         };
-        match run {
-            Ok(RemoteRun { status, report: Ok(mut report) }) => {
-                report.notes.extend(notes);
-                Ok(RemoteRun { status, report: Ok(report) })
-            }
-            Ok(RemoteRun { status, report: Err(error) }) => {
-                Ok(RemoteRun { status, report: Err(warned(error, notes)) })
-            }
-            Err(error) => {
-                Err(RemoteError::Failed(warned(message(&CliError::from(error)), notes)).into())
-            }
+        estate.progress.show(("apply", total), self.output, work);
+        let reason = if estate.is_interrupted() { INTERRUPTED } else { "another host failed" };
+        for host in planned.iter_mut().filter(|host| host.run.is_some()) {
+            host.result = HostResult::not_run(&host.result.host, reason);
         }
     }
 }
 
-fn outcome(report: &Report, exit: Exit) -> HostOutcome {
-    let has_changes = report
-        .resources
-        .iter()
-        .any(|it| matches!(it.outcome, Outcome::Changed | Outcome::WouldChange));
-    match exit {
-        Exit::Done | Exit::Changed if !has_changes => HostOutcome::Unchanged,
-        Exit::Done | Exit::Changed => HostOutcome::WithChanges,
-        // A plan for a new host often depends on values that only an apply knows.
-        Exit::NotConverged if report.mode == RunMode::Noop => HostOutcome::WithChanges,
-        _ => HostOutcome::Failed,
-    }
+fn catch_panic<T>(host: &Host, work: impl FnOnce() -> T) -> Phase<T> {
+    catch_unwind(AssertUnwindSafe(work))
+        .map_err(|_| HostResult::of_error(&host.name, &RemoteError::Invalid.into()).into())
 }
 
-/// Returns the worst exit code, and the data of the `result` record. A host without a code has not run.
-fn conclusion(exits: &[(&String, Option<Exit>)]) -> (Exit, Json) {
-    let worst =
-        Exit::ALL.into_iter().find(|exit| exits.iter().any(|(_, other)| *other == Some(*exit)));
-    let record = |(host, exit): &(&String, Option<Exit>)| {
-        Some(json!({ "host": host, "exit": (*exit)?.code() }))
-    };
-    let hosts = Vec::from_iter(exits.iter().filter_map(record));
-    let not_run =
-        Vec::from_iter(exits.iter().filter(|(_, exit)| exit.is_none()).map(|(host, _)| host));
-    (worst.unwrap_or(Exit::Done), json!({ "hosts": hosts, "not_run": not_run }))
+/// Returns the warnings of a compilation.
+fn warnings(bundle: &HostBundle) -> Vec<Note> {
+    bundle.warnings.iter().map(super::compile::warning_note).collect()
 }

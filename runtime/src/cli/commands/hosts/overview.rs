@@ -1,156 +1,376 @@
-//! Prints the reports of several hosts: in the order of the hosts, and equal ones once.
+//! Formats the results of several hosts: in the order of the hosts, and equal changes once.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 
-use host_access::terminal::line;
+use host_access::terminal::{block, line, paragraph};
+use runtime_model::report::{Note, Outcome, Report, RunMode};
+use runtime_report::{Palette, ReportStyle};
+use serde_json::{Value as Json, json};
 
+use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
-use crate::cli::render::count;
-
-const NAMES_PER_LINE: usize = 10;
+use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::render::{count, markdown};
 
 /// The end of a host, as the totals count it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum HostOutcome {
     Failed,
     /// No connection before anything has changed.
     Unreachable,
+    Interrupted,
     NotRun,
     WithChanges,
     Unchanged,
 }
 
 /// Result of one host.
+#[derive(Clone)]
 pub(super) struct HostResult {
     pub(super) host: String,
     pub(super) outcome: HostOutcome,
     /// `None` if the host has not run.
     pub(super) exit: Option<Exit>,
-    pub(super) has_drift: bool,
-    /// The report or the error, and one line that sums it up.
-    pub(super) text: String,
-    pub(super) summary: String,
+    pub(super) report: Option<Report>,
+    /// Reason why the host has no report, or has failed after it.
+    pub(super) error: Option<String>,
+    /// Warnings of the controller, which the host cannot hide.
+    pub(super) notes: Vec<Note>,
+    /// Steps and reboots, planned or done.
+    pub(super) steps: Vec<String>,
 }
 
 impl HostResult {
-    pub(super) fn not_run(host: &str) -> Self {
+    pub(super) fn not_run(host: &str, reason: &str) -> Self {
+        let (report, notes, steps) = Default::default();
+        let error = Some(format!("not run, because {reason}"));
         Self {
             host: host.to_owned(),
             outcome: HostOutcome::NotRun,
             exit: None,
-            has_drift: false,
-            text: String::new(),
-            summary: "not run, because another host failed".to_owned(),
+            report,
+            error,
+            notes,
+            steps,
         }
     }
-}
 
-#[derive(Default)]
-pub(super) struct Overview {
-    /// Results that wait for that of an earlier host, by index.
-    pending: BTreeMap<usize, HostResult>,
-    /// Results in the order of the hosts, without their text.
-    pub(super) results: Vec<HostResult>,
-    /// Indices of the hosts that have each text.
-    hosts_by_text: BTreeMap<String, Vec<usize>>,
-}
+    pub(super) fn of_error(host: &str, error: &CliError) -> Self {
+        let mut result = Self::not_run(host, "");
+        result.fail(error.exit(), message(error));
+        result
+    }
 
-impl Overview {
-    /// Adds the result of the host at `index`. Returns the names and texts to print now.
-    pub(super) fn add(&mut self, index: usize, result: HostResult) -> Vec<(String, String)> {
-        self.pending.insert(index, result);
-        let mut to_print = Vec::new();
-        while let Some(mut result) = self.pending.remove(&self.results.len()) {
-            let text = std::mem::take(&mut result.text);
-            if !text.is_empty() && !self.hosts_by_text.contains_key(&text) {
-                to_print.push((result.host.clone(), text.clone()));
+    pub(super) fn unreachable(host: &str, error: &CliError) -> Self {
+        match Self::of_error(host, error) {
+            result if result.outcome == HostOutcome::Interrupted => {
+                Self::not_run(host, INTERRUPTED)
             }
-            self.hosts_by_text.entry(text).or_default().push(self.results.len());
-            self.results.push(result);
+            result => Self { outcome: HostOutcome::Unreachable, ..result },
         }
-        to_print
     }
 
-    /// Returns a row for each distinct report, with all its hosts. Several hosts also get totals.
-    pub(super) fn table(&self) -> String {
-        let mut groups = Vec::from_iter(self.hosts_by_text.values());
-        groups.sort();
-        let name = |index: &usize| line(&self.results[*index].host);
-        let width = groups.iter().map(|group| name(&group[0]).len()).max().unwrap_or_default();
-        let mut rows = Vec::new();
-        for group in groups {
-            rows.push(format!(
-                "{:width$}  {}",
-                name(&group[0]),
-                line(&self.results[group[0]].summary)
-            ));
-            let others = Vec::from_iter(group[1..].iter().map(name));
-            rows.extend(
-                others
-                    .chunks(NAMES_PER_LINE)
-                    .map(|names| format!("  the same on {}", names.join(", "))),
-            );
-        }
-        rows.extend((self.results.len() > 1).then(|| self.totals()));
-        rows.into_iter().map(|row| row + "\n").collect()
-    }
-
-    fn totals(&self) -> String {
-        let words = [
-            (HostOutcome::Failed, "failed"),
-            (HostOutcome::Unreachable, "unreachable"),
-            (HostOutcome::NotRun, "not run"),
-            (HostOutcome::WithChanges, "with changes"),
-            (HostOutcome::Unchanged, "unchanged"),
-        ];
-        let counts = words.map(|(outcome, word)| {
-            (self.results.iter().filter(|it| it.outcome == outcome).count(), word)
-        });
-        let counts = Vec::from_iter(
-            counts
-                .iter()
-                .filter(|(number, _)| *number > 0)
-                .map(|(number, word)| format!("{number} {word}")),
-        );
-        let drift = match self.results.iter().filter(|it| it.has_drift).count() {
-            0 => String::new(),
-            number => format!("; drift on {number}"),
+    pub(super) fn of_report(host: &str, report: Report, detailed_exitcode: bool) -> Self {
+        let has_changes = report
+            .resources
+            .iter()
+            .any(|it| matches!(it.outcome, Outcome::Changed | Outcome::WouldChange));
+        let exit = Exit::of_report(&report, detailed_exitcode);
+        let outcome = match exit {
+            Exit::Done | Exit::Changed if !has_changes => HostOutcome::Unchanged,
+            Exit::Done | Exit::Changed => HostOutcome::WithChanges,
+            // A plan for a new host often depends on values that only an apply knows.
+            Exit::NotConverged if report.mode == RunMode::Noop => HostOutcome::WithChanges,
+            _ => HostOutcome::Failed,
         };
-        format!("{}: {}{drift}", count(self.results.len(), "host"), counts.join(", "))
+        Self {
+            outcome,
+            exit: Some(exit),
+            report: Some(report),
+            error: None,
+            ..Self::not_run(host, "")
+        }
     }
+
+    pub(super) fn fail(&mut self, exit: Exit, error: String) {
+        self.outcome =
+            if exit == Exit::Interrupted { HostOutcome::Interrupted } else { HostOutcome::Failed };
+        (self.exit, self.error) = (Some(exit), Some(error));
+    }
+
+    pub(super) fn has_succeeded(&self) -> bool {
+        matches!(self.outcome, HostOutcome::WithChanges | HostOutcome::Unchanged)
+    }
+
+    fn summary(&self) -> String {
+        let error = self.error.iter().filter_map(|error| error.lines().next().map(line));
+        Vec::from_iter(self.report.iter().map(runtime_report::summary).chain(error)).join("; ")
+    }
+
+    /// Returns the lines of each thing that there is to say, apart from the summary.
+    fn blocks(&self, style: &ReportStyle) -> Vec<Vec<String>> {
+        let notes = self.notes.iter().map(|note| runtime_report::note_lines(note, &style.palette));
+        let report = self.report.iter().flat_map(|report| runtime_report::blocks(report, style));
+        let steps = self.steps.iter().map(|step| paragraph("  >", step, "      "));
+        let error = self.error.iter().filter(|error| error.contains('\n'));
+        notes
+            .chain(report)
+            .chain(steps)
+            .chain(error.map(|it| paragraph("error:", it, "  ")))
+            .collect()
+    }
+}
+
+/// Reason for [`HostResult::not_run`] after Ctrl-C.
+pub(super) const INTERRUPTED: &str = "the run was interrupted";
+
+/// Returns an error with its causes, without the `error:` of diagnostics.
+pub(super) fn message(error: &dyn Error) -> String {
+    let text = host_access::text::error_chain(error);
+    text.strip_prefix("error: ").unwrap_or(&text).trim().to_owned()
+}
+
+/// Returns a list such as `db1, web1..web4`. A range has every number in between.
+pub(super) fn host_list<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
+    let follows = |earlier: &&str, later: &&str| {
+        let stem = earlier.trim_end_matches(|c: char| c.is_ascii_digit());
+        let (number, width) = (earlier[stem.len()..].parse::<u32>(), earlier.len() - stem.len());
+        number.is_ok_and(|number| *later == format!("{stem}{:0width$}", u64::from(number) + 1))
+    };
+    let names = Vec::from_iter(names);
+    let ranges = names.chunk_by(follows).map(|range| match range {
+        [first, _, .., last] => format!("{first}..{last}"),
+        _ => range.join(", "),
+    });
+    line(&Vec::from_iter(ranges).join(", "))
+}
+
+/// Groups the items that have equal keys, in the order of their first ones.
+pub(super) fn group_by<K: Ord, T>(items: impl IntoIterator<Item = (K, T)>) -> Vec<Vec<T>> {
+    let (mut indices, mut groups) = (BTreeMap::new(), Vec::<Vec<T>>::new());
+    for (key, item) in items {
+        let index = *indices.entry(key).or_insert(groups.len());
+        groups.resize_with(groups.len().max(index + 1), Vec::new);
+        groups[index].push(item);
+    }
+    groups
+}
+
+/// Returns what two blocks must share to be shown once: all but the context of their diffs, and the
+/// names of their hosts.
+fn fold_key(lines: &[String], host: &str) -> Vec<String> {
+    let (mut key, mut is_in_diff) = (Vec::new(), false);
+    for text in lines {
+        let text = anstream::adapter::strip_str(text).to_string();
+        let inner = text.strip_prefix("        ");
+        is_in_diff = inner.is_some_and(|inner| is_in_diff || inner.starts_with("@@"));
+        if !(is_in_diff && inner.is_none_or(|inner| !inner.starts_with(['+', '-', '(']))) {
+            key.push(without_name(&text, host));
+        }
+    }
+    key
+}
+
+fn without_name(text: &str, host: &str) -> String {
+    let (mut result, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once(host).filter(|_| !host.is_empty()) {
+        let is_word =
+            !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric);
+        result.extend([before, if is_word { "\0" } else { host }]);
+        rest = after;
+    }
+    result + rest
+}
+
+/// Returns the blocks of all hosts, below headings that name the hosts that have them.
+fn sections(results: &[HostResult], style: &ReportStyle) -> Vec<(String, Vec<String>)> {
+    let blocks = results.iter().flat_map(|result| {
+        let host = result.host.as_str();
+        let mut counts = BTreeMap::<_, usize>::new();
+        result.blocks(style).into_iter().map(move |lines| {
+            let key = fold_key(&lines, host);
+            let count = counts.entry(key.clone()).and_modify(|count| *count += 1).or_default();
+            ((key, *count), (host, lines))
+        })
+    });
+    let folded = group_by(blocks).into_iter().map(|group| {
+        let has_variants = group.iter().any(|(_, lines)| *lines != group[0].1);
+        let hosts = Vec::from_iter(group.iter().map(|(host, _)| *host));
+        (hosts.clone(), (hosts, has_variants, group.into_iter().next().map(|(_, lines)| lines)))
+    });
+    let section = |group: Vec<(Vec<&str>, bool, Option<Vec<String>>)>| {
+        let mut heading = format!("on {}", host_list(group[0].0.iter().copied()));
+        if group.iter().any(|(_, has_variants, _)| *has_variants) {
+            heading += &format!(" (as on {})", line(group[0].0[0]));
+        }
+        (heading, group.into_iter().flat_map(|(.., lines)| lines).flatten().collect())
+    };
+    group_by(folded).into_iter().map(section).collect()
+}
+
+/// Returns a row for each distinct summary, with all its hosts.
+fn rows(results: &[HostResult]) -> Vec<String> {
+    let groups = group_by(results.iter().map(|result| (result.summary(), result)));
+    let row = |group: &Vec<&HostResult>| {
+        format!("{}: {}", host_list(group.iter().map(|it| it.host.as_str())), group[0].summary())
+    };
+    groups.iter().map(row).collect()
+}
+
+fn totals(results: &[HostResult]) -> String {
+    let words = [
+        (HostOutcome::Failed, "failed"),
+        (HostOutcome::Unreachable, "unreachable"),
+        (HostOutcome::Interrupted, "interrupted"),
+        (HostOutcome::NotRun, "not run"),
+        (HostOutcome::WithChanges, "with changes"),
+        (HostOutcome::Unchanged, "unchanged"),
+    ];
+    let counts = words.into_iter().filter_map(|(outcome, word)| {
+        let number = results.iter().filter(|it| it.outcome == outcome).count();
+        (number > 0).then(|| format!("{number} {word}"))
+    });
+    let named = |words: &str, holds: fn(&Report) -> bool| {
+        let hosts = results.iter().filter(|it| it.report.as_ref().is_some_and(holds));
+        let hosts = host_list(hosts.map(|it| it.host.as_str()));
+        if hosts.is_empty() { hosts } else { format!("; {words} on {hosts}") }
+    };
+    format!(
+        "{}: {}{}{}",
+        count(results.len(), "host"),
+        Vec::from_iter(counts).join(", "),
+        named("drift", |report| report.resources.iter().any(|it| it.drift)),
+        named("reboot needed", |report| report.needs_reboot),
+    )
+}
+
+pub(super) fn render(results: &[HostResult], style: &ReportStyle) -> String {
+    let strong = style.palette.strong;
+    let mut lines = Vec::new();
+    for (heading, blocks) in sections(results, style) {
+        lines.push(format!("{strong}{heading}:{strong:#}"));
+        lines.extend(blocks.into_iter().chain([String::new()]));
+    }
+    lines.extend(rows(results));
+    lines.extend((results.len() > 1).then(|| format!("{strong}{}{strong:#}", totals(results))));
+    lines.into_iter().map(|line| line + "\n").collect()
+}
+
+fn render_markdown(results: &[HostResult], details: bool) -> String {
+    let style = ReportStyle { palette: Palette::plain(), details };
+    let mut text =
+        format!("### Plan for {}\n\n{}", totals(results), markdown::code_block(&rows(results)));
+    for (heading, lines) in sections(results, &style) {
+        text += &format!("\n#### {heading}\n\n{}", markdown::code_block(&lines));
+    }
+    text
+}
+
+/// Writes the record of each host, and returns the answer of the command.
+pub(super) fn answer(
+    results: &[HostResult],
+    as_markdown: bool,
+    output: &CommandOutput,
+) -> CommandResult {
+    for result in results {
+        let Some(exit) = result.exit else { continue };
+        output.record("host", || {
+            let notes = result.notes.iter().map(|note| note.message.as_str());
+            [
+                ("host", json!(result.host)),
+                ("exit", json!(exit.code())),
+                ("report", json!(result.report)),
+                ("error", json!(result.error)),
+                ("steps", json!(result.steps)),
+                ("warnings", notes.collect()),
+            ]
+        });
+    }
+    let style = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
+    let text =
+        if as_markdown { render_markdown(results, style.details) } else { render(results, &style) };
+    let (exit, data) = conclusion(results.iter().map(|result| (result.host.as_str(), result.exit)));
+    CommandResult { exit, ..CommandResult::data(text, data) }
+}
+
+/// Returns the worst exit code, and the data of the `result` record. A host without a code has not run.
+pub(super) fn conclusion<'h>(exits: impl Iterator<Item = (&'h str, Option<Exit>)>) -> (Exit, Json) {
+    let exits = Vec::from_iter(exits);
+    let worst =
+        Exit::ALL.into_iter().find(|exit| exits.iter().any(|(_, other)| *other == Some(*exit)));
+    let hosts = exits
+        .iter()
+        .filter_map(|(host, exit)| Some(json!({ "host": host, "exit": (*exit)?.code() })));
+    let not_run = exits.iter().filter(|(_, exit)| exit.is_none()).map(|(host, _)| host);
+    (
+        worst.unwrap_or(Exit::Done),
+        json!({ "hosts": Vec::from_iter(hosts), "not_run": Vec::from_iter(not_run) }),
+    )
+}
+
+/// Returns the text of a host in lines that are safe for a terminal.
+pub(super) fn safe_text(text: &str) -> String {
+    block(text).iter().map(|line| format!("{line}\n")).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use runtime_controller::remote::RemoteError;
+    use runtime_model::report::Change;
+    use runtime_report::samples;
+
     use super::*;
 
     #[test]
-    fn equal_reports_appear_once_and_in_order() {
-        let result = |index: usize| {
-            let (outcome, text) = match index {
-                3 => (HostOutcome::Unreachable, "cannot connect"),
-                7 => (HostOutcome::WithChanges, "plan: 2 to update"),
-                _ => (HostOutcome::WithChanges, "plan: 1 to update"),
-            };
-            let (text, summary) = (text.to_owned(), text.to_owned());
-            HostResult {
-                outcome,
-                has_drift: index == 7,
-                text,
-                summary,
-                ..HostResult::not_run(&format!("n{index}"))
+    fn one_change_on_forty_hosts_is_short() {
+        let result = |number: usize| {
+            let host = format!("n{number:02}");
+            let diff =
+                format!("@@ -{number},2 +{number},2 @@\n id {number}\n-old {host}\n+new {host}\n");
+            let mut edited = samples::mode_update();
+            edited.changes = vec![Change {
+                attribute: "content".into(),
+                diff: Some(diff),
+                ..edited.changes[0].clone()
+            }];
+            let drifted = (number == 7).then(|| runtime_model::report::ResourceReport {
+                drift: true,
+                ..samples::mode_update()
+            });
+            let report = samples::report([edited].into_iter().chain(drifted).collect());
+            match number {
+                3 => HostResult::unreachable(
+                    &host,
+                    &RemoteError::Connection("no route".into()).into(),
+                ),
+                _ => HostResult::of_report(&host, report, false),
             }
         };
-        let mut overview = Overview::default();
-        let printed = (0..14).rev().flat_map(|index| overview.add(index, result(index)));
-        assert_eq!(Vec::from_iter(printed.map(|(host, _)| host)), ["n0", "n3", "n7"]);
-        insta::assert_snapshot!(overview.table(), @r"
-        n0  plan: 1 to update
-          the same on n1, n2, n4, n5, n6, n8, n9, n10, n11, n12
-          the same on n13
-        n3  cannot connect
-        n7  plan: 2 to update
-        14 hosts: 1 unreachable, 13 with changes; drift on 1
-        ");
+        let results = Vec::from_iter((1..=40).map(result));
+        insta::assert_snapshot!(render(&results, &ReportStyle::default()), @r#"
+        on n01, n02, n04..n40 (as on n01):
+          ~ file.hosts will be updated
+              content:
+                @@ -1,2 +1,2 @@
+                 id 1
+                -old n01
+                +new n01
+
+        on n07:
+          ~ file.hosts will be updated (drift: changed since the last run)
+              mode = "0600" -> "0644" (the mode differs)
+
+        n01, n02, n04..n06, n08..n40: plan: 1 to update
+        n03: cannot connect: no route
+        n07: plan: 2 to update
+        40 hosts: 1 unreachable, 39 with changes; drift on n07
+        "#);
+    }
+
+    #[test]
+    fn ranges_have_no_gaps() {
+        let names = ["web8", "web9", "web10", "web12", "a", "n09", "n10"];
+        assert_eq!(host_list(names), "web8..web10, web12, a, n09, n10");
     }
 }

@@ -1,101 +1,95 @@
 //! Decides when each host may start its apply. The first host of each distinct change runs alone.
 
-use std::collections::BTreeSet;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use runtime_model::report::{Outcome, Report};
 
-/// The resources that an apply changes on a host, each with its action. Values do not count.
+/// What an apply does on a host: its resources, each with its action. Values do not count.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HostChange(BTreeSet<String>);
 
 impl HostChange {
     pub(super) fn of_plan(plan: &Report) -> Self {
-        let changing = plan
-            .resources
-            .iter()
-            .filter(|it| !matches!(it.outcome, Outcome::Unchanged | Outcome::Skipped));
+        let changing = plan.resources.iter().filter(|it| match it.outcome {
+            Outcome::Unchanged | Outcome::Skipped | Outcome::LeftOut | Outcome::NoProvider => false,
+            Outcome::Kept => it.is_planned(),
+            _ => true,
+        });
         Self(changing.map(|it| format!("{} {:?}", it.id, it.action)).collect())
     }
 
-    /// Returns the change of a host that has no plan. It equals that of no other host.
-    pub(super) fn unknown(host: &str) -> Self {
-        Self(BTreeSet::from([host.to_owned()]))
+    /// Adds something that no plan lists, such as a reboot.
+    pub(super) fn add(&mut self, action: &str) {
+        self.0.insert(action.to_owned());
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 }
 
-/// The progress of one apply on several hosts. Hosts start in the order of their index.
-pub(super) struct Rollout {
-    state: Mutex<RolloutState>,
-    state_changed: Condvar,
-    max_failed: usize,
+/// A host that waits for its apply.
+#[derive(Debug, Clone)]
+pub(super) struct Turn {
+    pub(super) index: usize,
+    pub(super) change: HostChange,
+    /// Number of hosts that may run while this one does, with itself.
+    pub(super) batch: usize,
 }
 
-#[derive(Default)]
-struct RolloutState {
-    /// Index of the host that starts next.
-    next: usize,
-    running_count: usize,
-    /// Change of the host that runs alone.
-    on_trial: Option<HostChange>,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TurnEnd {
+    Succeeded,
+    Failed,
+    /// It was lost before its change, so it proves nothing and stops nobody.
+    Unreachable,
+}
+
+/// The progress of one apply on several hosts. Hosts start in their order.
+pub(super) struct Rollout {
+    waiting: VecDeque<Turn>,
+    running: BTreeMap<usize, Turn>,
     /// Changes that have succeeded on a host.
     proven: BTreeSet<HostChange>,
-    failed_count: usize,
-    is_stopped: bool,
-}
-
-impl RolloutState {
-    fn is_new(&self, change: &HostChange) -> bool {
-        !change.0.is_empty() && !self.proven.contains(change)
-    }
-
-    fn may_start(&self, change: &HostChange) -> bool {
-        self.on_trial.is_none() && (self.running_count == 0 || !self.is_new(change))
-    }
+    /// Number of further hosts that may fail. `None` once the rollout has stopped.
+    tolerance: Option<usize>,
 }
 
 impl Rollout {
-    pub(super) fn new(max_failed: usize) -> Self {
-        Self { state: Mutex::default(), state_changed: Condvar::new(), max_failed }
+    /// `failed` hosts have failed before the start.
+    pub(super) fn new(turns: Vec<Turn>, max_failed: usize, failed: usize) -> Self {
+        let (running, proven) = Default::default();
+        Self { waiting: turns.into(), running, proven, tolerance: max_failed.checked_sub(failed) }
     }
 
-    fn lock(&self) -> MutexGuard<'_, RolloutState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn is_trial(&self, turn: &Turn) -> bool {
+        !turn.change.is_empty() && !self.proven.contains(&turn.change)
     }
 
-    pub(super) fn is_stopped(&self) -> bool {
-        self.lock().is_stopped
-    }
-
-    /// Waits until the host may start, and returns false if it never may. Each index must come once, or
-    /// the later hosts wait until the rollout stops.
-    pub(super) fn start(&self, index: usize, change: HostChange) -> bool {
-        let waits = |state: &mut RolloutState| {
-            !state.is_stopped && (state.next != index || !state.may_start(&change))
-        };
-        let mut state = self
-            .state_changed
-            .wait_while(self.lock(), waits)
-            .unwrap_or_else(PoisonError::into_inner);
-        if state.is_stopped {
-            return false;
+    /// Returns the index of a host that starts now.
+    pub(super) fn start(&mut self) -> Option<usize> {
+        let next = self.waiting.front().filter(|_| self.tolerance.is_some())?;
+        let limit = |turn: &Turn| if self.is_trial(turn) { 1 } else { turn.batch };
+        if self.running.values().chain([next]).any(|turn| limit(turn) <= self.running.len()) {
+            return None;
         }
-        state.next += 1;
-        state.running_count += 1;
-        state.on_trial = state.is_new(&change).then_some(change);
-        self.state_changed.notify_all();
-        true
+        let (index, turn) = (next.index, self.waiting.pop_front()?);
+        self.running.insert(index, turn);
+        Some(index)
     }
 
-    /// Notes the end of a host that has started.
-    pub(super) fn end(&self, has_failed: bool) {
-        let mut state = self.lock();
-        let tried = state.on_trial.take();
-        state.running_count -= 1;
-        state.failed_count += usize::from(has_failed);
-        state.is_stopped |= (has_failed && tried.is_some()) || state.failed_count > self.max_failed;
-        state.proven.extend(tried);
-        self.state_changed.notify_all();
+    pub(super) fn end(&mut self, index: usize, end: TurnEnd) {
+        let Some(turn) = self.running.remove(&index) else { return };
+        match end {
+            TurnEnd::Succeeded => drop(self.proven.insert(turn.change)),
+            TurnEnd::Failed if self.is_trial(&turn) => self.tolerance = None,
+            TurnEnd::Failed => self.tolerance = self.tolerance.and_then(|it| it.checked_sub(1)),
+            TurnEnd::Unreachable => {}
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        !self.running.is_empty()
     }
 }
 
@@ -103,19 +97,46 @@ impl Rollout {
 mod tests {
     use super::*;
 
+    /// Each letter is the change of a host, and `-` is none.
+    fn rollout(changes: &str, batch: usize, max_failed: usize) -> Rollout {
+        let turn = |(index, letter): (usize, char)| {
+            let change =
+                HostChange((letter != '-').then(|| letter.to_string()).into_iter().collect());
+            Turn { index, change, batch }
+        };
+        Rollout::new(changes.chars().enumerate().map(turn).collect(), max_failed, 0)
+    }
+
+    /// Returns the hosts that start together, if those in `ends` do not succeed.
+    fn waves(mut rollout: Rollout, ends: &[(usize, TurnEnd)]) -> Vec<Vec<usize>> {
+        let wave = || {
+            let started = Vec::from_iter(std::iter::from_fn(|| rollout.start()));
+            for index in &started {
+                let end = ends.iter().find(|(other, _)| other == index);
+                rollout.end(*index, end.map_or(TurnEnd::Succeeded, |(_, end)| *end));
+            }
+            Some(started).filter(|started| !started.is_empty())
+        };
+        std::iter::from_fn(wave).collect()
+    }
+
     #[test]
     fn first_host_of_each_change_runs_alone() {
-        let (rollout, none) = (Rollout::new(5), HostChange::default());
-        let [web, database] = ["web", "database"].map(HostChange::unknown);
-        let may_start = |change| rollout.lock().may_start(change);
-        assert!(rollout.start(0, none.clone()) && may_start(&none) && !may_start(&web));
-        rollout.end(false);
-        assert!(rollout.start(1, web.clone()) && !may_start(&none) && !may_start(&web));
-        rollout.end(false);
-        assert!(rollout.start(2, web.clone()) && may_start(&web) && !may_start(&database));
-        rollout.end(true);
-        assert!(rollout.start(3, database.clone()), "a proven change may fail");
-        rollout.end(true);
-        assert!(!rollout.start(4, none.clone()));
+        let expected: [&[usize]; 6] = [&[0, 1], &[2], &[3, 4], &[5], &[6], &[7]];
+        assert_eq!(waves(rollout("--wwwwdd", 2, 0), &[]), expected);
+    }
+
+    #[test]
+    fn failures_stop_the_rollout() {
+        let failed = |index| (index, TurnEnd::Failed);
+        assert_eq!(waves(rollout("www", 1, 9), &[failed(0)]), [[0]]);
+        assert_eq!(waves(rollout("wwww", 1, 1), &[failed(1), failed(2)]), [[0], [1], [2]]);
+        assert_eq!(Rollout::new(rollout("w", 1, 0).waiting.into(), 0, 1).start(), None);
+    }
+
+    #[test]
+    fn unreachable_first_host_hands_over() {
+        let expected: [&[usize]; 3] = [&[0], &[1], &[2, 3]];
+        assert_eq!(waves(rollout("wwww", 9, 0), &[(0, TurnEnd::Unreachable)]), expected);
     }
 }

@@ -440,6 +440,8 @@ fn meta_in_role(
         removed: own.removed.or(outer.removed),
         replace: own.replace.or(outer.replace),
         adopt: own.adopt.or(outer.adopt),
+        reboot: own.reboot.or(outer.reboot),
+        tags: &own.tags | &outer.tags,
         ..own.clone()
     }
 }

@@ -1,9 +1,9 @@
 //! Names that expressions of a manifest can read: variables, locals, facts, exports and files.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use runtime_language::diagnostic::Diagnostic;
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
 use runtime_language::evaluate::{
     Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, secret_selection_error,
 };
@@ -19,7 +19,8 @@ use serde_json::Value as Json;
 use super::evaluation_stack::{EvaluationFrame, MAX_EXPORT_DEPTH};
 use super::instances::each_key;
 use super::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
-use crate::manifest::{FileError, Manifest, ManifestVariable, Repetition};
+use crate::manifest::git::split_copy;
+use crate::manifest::{FileError, Manifest, ManifestVariable, OtherFacts, Repetition};
 
 /// Scope of one expression.
 pub(super) struct ExpressionScope<'e> {
@@ -201,6 +202,25 @@ impl EvaluationScope for ExpressionScope<'_> {
             .map(|message| message.hint(hint)))
     }
 
+    fn host_facts(&self, name: &str, span: &SourceSpan) -> Result<Json, EvaluationError> {
+        if split_copy(&span.file).is_some() {
+            return Err(EvaluationError::fatal(span, "a role from git cannot call `host_facts`"));
+        }
+        let Some(hosts) = &self.evaluation.other_hosts else {
+            return Err(EvaluationError::Reported);
+        };
+        let OtherFacts { mut facts, age } =
+            hosts.facts(name).map_err(|reason| EvaluationError::fatal(span, reason))?;
+        if let Some(age) = age {
+            let summary = format!("the facts of `{name}` are {} old", rough_duration(age));
+            let warning = Diagnostic::general(summary)
+                .hint(format!("`runtime facts --on {name}` renews them"));
+            self.evaluation.add(Diagnostic { severity: DiagnosticSeverity::Warning, ..warning });
+        }
+        facts["age_seconds"] = age.unwrap_or_default().as_secs().into();
+        Ok(facts)
+    }
+
     fn query(
         &self,
         query: NodeQuery,
@@ -341,6 +361,14 @@ impl EvaluationScope for ExpressionScope<'_> {
             },
             span,
         )
+    }
+}
+
+fn rough_duration(duration: Duration) -> String {
+    match duration.as_secs() / 60 {
+        minutes @ ..120 => format!("{minutes} min"),
+        minutes @ ..2880 => format!("{} h", minutes / 60),
+        minutes => format!("{} days", minutes / 1440),
     }
 }
 

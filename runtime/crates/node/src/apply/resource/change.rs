@@ -49,6 +49,7 @@ impl ResourceTurn<'_> {
         // Read before the change, which can only handle the refreshes that are owed by then.
         let owed = self.owed_refreshes().await?;
         let operation = IntentOperation::Converge(journal_action(self.report.action));
+        self.run.request_reboot(&self.report.id);
         let token = self.run.journal().intend(self.new_intent(operation)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         // The gate opens only once the intent is on disk, so that recovery finds an interrupted

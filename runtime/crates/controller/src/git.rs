@@ -1,0 +1,106 @@
+//! Asks the user's `git` about the repository that contains a manifest.
+#![allow(clippy::disallowed_methods, reason = "runs `git`, and looks for its repository")]
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use runtime_model::author::Commit;
+
+use crate::encrypted::spawn_error_message;
+
+/// A directory in a git repository.
+pub struct Checkout {
+    directory: PathBuf,
+    /// Top of the working tree.
+    root: PathBuf,
+}
+
+impl Checkout {
+    /// Returns `None` outside a repository.
+    pub fn around(directory: &Path) -> Option<Self> {
+        let directory = directory.canonicalize().ok()?;
+        let root = directory.ancestors().find(|it| it.join(".git").exists())?.to_owned();
+        Some(Self { directory, root })
+    }
+
+    fn git(&self) -> Command {
+        let mut git = Command::new("git");
+        git.args(["--no-optional-locks", "-c", "core.fsmonitor=false"])
+            .current_dir(&self.directory);
+        git
+    }
+
+    /// Returns the commit that is checked out. `None` if `git` cannot tell.
+    pub fn head(&self) -> Option<Commit> {
+        let arguments = ["status", "--porcelain=v2", "--branch", "--untracked-files=no", "--", "."];
+        let status = output(self.git().args(arguments)).ok()?;
+        let id = status.lines().find_map(|line| line.strip_prefix("# branch.oid "))?;
+        let is_modified = status.lines().any(|line| !line.starts_with('#'));
+        is_commit_id(id).then(|| Commit { id: id.to_owned(), is_modified })
+    }
+
+    /// Returns true if the history of `HEAD` lacks the commit. A shallow clone cannot tell.
+    pub fn lacks(&self, id: &str) -> bool {
+        let is_shallow = || output(self.git().args(["rev-parse", "--is-shallow-repository"]));
+        is_commit_id(id)
+            && output(self.git().args(["merge-base", "--is-ancestor", id, "HEAD"])).is_err()
+            && is_shallow().is_ok_and(|answer| answer.trim() == "false")
+    }
+
+    /// Writes the files of a revision to a temporary directory in `scratch`.
+    pub fn export(&self, revision: &str, scratch: &Path) -> Result<ExportedTree, String> {
+        let directory = tempfile::tempdir_in(scratch).map_err(|error| error.to_string())?;
+        let tree = ExportedTree { original: self.root.clone(), directory };
+        let with_index = || {
+            let mut git = self.git();
+            git.current_dir(&self.root).env("GIT_INDEX_FILE", tree.directory.path().join("index"));
+            git
+        };
+        output(with_index().args(["read-tree", "--end-of-options", revision]))?;
+        let prefix = format!("--prefix={}/", tree.root().display());
+        output(with_index().args(["checkout-index", "--all", &prefix]))?;
+        Ok(tree)
+    }
+}
+
+/// The files of an earlier revision.
+pub struct ExportedTree {
+    original: PathBuf,
+    directory: tempfile::TempDir,
+}
+
+impl ExportedTree {
+    fn root(&self) -> PathBuf {
+        self.directory.path().join("tree")
+    }
+
+    /// Returns the place that a path of the working tree has in the revision. Any other path stays.
+    pub fn counterpart(&self, path: &Path) -> PathBuf {
+        let real = path.canonicalize().or_else(|_| std::path::absolute(path)).unwrap_or_default();
+        real.strip_prefix(&self.original).map_or(real.clone(), |inner| self.root().join(inner))
+    }
+
+    /// Copies a file or directory that git ignores, such as the copies of roles, into the revision.
+    pub fn add_untracked(&self, path: &Path) -> std::io::Result<()> {
+        let target = self.counterpart(path);
+        if path.is_dir() {
+            std::fs::create_dir_all(&target)?;
+            path.read_dir()?.try_for_each(|entry| self.add_untracked(&entry?.path()))
+        } else if path.exists() && !target.exists() {
+            std::fs::create_dir_all(target.parent().unwrap_or(&target))?;
+            std::fs::copy(path, target).map(drop)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn is_commit_id(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn output(git: &mut Command) -> Result<String, String> {
+    let output = git.output().map_err(|error| format!("`git`: {}", spawn_error_message(&error)))?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}

@@ -1,0 +1,157 @@
+//! Reads the file of hosts, and the files in `group_vars` and `host_vars` beside it.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "reads the user's files, and runs `ansible-inventory`"
+)]
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use runtime_language::diagnostic::Diagnostic;
+
+use crate::encrypted::{self, spawn_error_message};
+use crate::error::ControllerError;
+use crate::manifest::{self, Host, Inventory, VariableLayer, read_variables};
+use crate::preparation::{manifest_directory, read_text, single_diagnostic};
+
+/// Name of the file of hosts.
+pub(crate) const HOSTS_FILE: &str = "hosts.hcl";
+
+/// Extensions of files of variables. As in Ansible, a file without one is YAML.
+const EXTENSIONS: [&str; 4] = ["yaml", "yml", "json", "hcl"];
+
+/// Place of the hosts and their variables.
+#[derive(Debug, Clone)]
+pub struct HostsFile {
+    path: PathBuf,
+    /// True if the user has named the file, so that it must exist.
+    is_explicit: bool,
+}
+
+impl HostsFile {
+    /// Returns `explicit`, or else `hosts.hcl` beside the manifest or in the working directory.
+    pub fn find(explicit: Option<&Path>, manifest: Option<&Path>) -> Self {
+        let beside = manifest.map(|it| manifest_directory(it).join(HOSTS_FILE));
+        let beside = beside.map(|it| it.strip_prefix(".").map_or(it.clone(), Path::to_owned));
+        let usual = beside.filter(|path| path.exists() || !Path::new(HOSTS_FILE).exists());
+        let path = explicit.map(Path::to_owned).or(usual).unwrap_or_else(|| HOSTS_FILE.into());
+        Self { path, is_explicit: explicit.is_some() }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub fn is_of_ansible(&self) -> bool {
+        self.path.extension().is_none_or(|extension| extension != "hcl")
+    }
+
+    /// Returns all files that [`Self::read`] may read. `None` if they are not known.
+    pub(crate) fn inputs(&self) -> Option<Vec<PathBuf>> {
+        let variables = self.variable_files().ok().filter(|_| !self.is_of_ansible())?;
+        let own = Some(self.path.clone()).filter(|path| path.symlink_metadata().is_ok());
+        Some(own.into_iter().chain(variables.into_iter().map(|(_, path)| path)).collect())
+    }
+
+    /// Reads the hosts. Decrypts only the files that hold for a host in `decrypt_for`, so that nobody
+    /// needs the keys of other hosts. `age_identity` is the file with the keys for `age`.
+    pub fn read(
+        &self,
+        decrypt_for: &[Host],
+        age_identity: Option<&Path>,
+    ) -> Result<Inventory, ControllerError> {
+        if self.is_of_ansible() {
+            return self.read_with_ansible().map(Inventory::from);
+        }
+        let text = match read_text(&self.path) {
+            Err(ControllerError::Input { source, .. })
+                if !self.is_explicit && source.kind() == io::ErrorKind::NotFound =>
+            {
+                String::new()
+            }
+            text => text?,
+        };
+        let mut files = Vec::new();
+        for (layer, path) in self.variable_files()? {
+            let is_needed = decrypt_for.iter().any(|host| host.is_in(&layer));
+            let file = if is_needed || !encrypted::is_encrypted(&path)? {
+                encrypted::read_variable_file(&path, "yaml", age_identity)?
+            } else {
+                let name = path.to_string_lossy();
+                read_variables(&name, "hcl", String::new()).map_err(ControllerError::Manifest)?
+            };
+            files.push((layer, file));
+        }
+        manifest::read_inventory(&self.path.to_string_lossy(), text, &files)
+            .map_err(ControllerError::Manifest)
+    }
+
+    fn read_with_ansible(&self) -> Result<Vec<Host>, ControllerError> {
+        let failed =
+            |reason: String| ControllerError::Inventory { path: self.path.clone(), reason };
+        let list = Command::new("ansible-inventory")
+            .args(["--list", "--inventory"])
+            .arg(&self.path)
+            .env("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")
+            .output();
+        let list = list.map_err(|error| failed(spawn_error_message(&error)))?;
+        manifest::hosts_of_inventory(&list.stdout)
+            .ok()
+            .filter(|_| list.status.success())
+            .ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))
+    }
+
+    /// Returns the files `group_vars/NAME.EXTENSION` and `group_vars/NAME/*`, and the same for hosts.
+    fn variable_files(&self) -> Result<Vec<(VariableLayer, PathBuf)>, ControllerError> {
+        type Layer = fn(String) -> VariableLayer;
+        let directories: [(_, Layer); 2] =
+            [("group_vars", VariableLayer::Group), ("host_vars", VariableLayer::Host)];
+        let mut files = Vec::new();
+        for (directory, layer) in directories {
+            for entry in entries(&self.path.with_file_name(directory))? {
+                let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
+                if !entry.is_dir() {
+                    files.push((layer(without_extensions(&name).to_owned()), entry));
+                    continue;
+                }
+                for inner in entries(&entry)? {
+                    let own = inner.file_name().unwrap_or_default().to_string_lossy();
+                    if own.contains('.') && without_extensions(&own) == own {
+                        let error = format!("`{}` is not a file of variables", inner.display());
+                        let hint = "remove it, or end its name with `.yaml`, `.json` or `.hcl`";
+                        let error = Diagnostic::general(error).hint(hint.to_owned());
+                        return Err(ControllerError::Manifest(single_diagnostic(error)));
+                    }
+                    files.push((layer(name.clone()), inner));
+                }
+            }
+        }
+        Ok(files)
+    }
+}
+
+/// Returns `web` for `web.yaml`, `web.sops.yaml` and `web.yaml.age`.
+fn without_extensions(name: &str) -> &str {
+    fn without<'n>(name: &'n str, extensions: &[&str]) -> &'n str {
+        let split = name.rsplit_once('.').filter(|(_, extension)| extensions.contains(extension));
+        split.map_or(name, |(stem, _)| stem)
+    }
+    without(without(without(name, &["age"]), &EXTENSIONS), &["sops", "enc"])
+}
+
+/// Returns the sorted entries of a directory that may be missing, without hidden files, backups of
+/// editors and Markdown.
+fn entries(directory: &Path) -> Result<Vec<PathBuf>, ControllerError> {
+    let failed = |source| ControllerError::Input { path: directory.to_owned(), source };
+    let entries = match directory.read_dir() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(failed)?,
+    };
+    let is_read =
+        |name: &str| !(name.starts_with('.') || name.ends_with('~') || name.ends_with(".md"));
+    let entries = entries.iter().filter(|entry| is_read(&entry.file_name().to_string_lossy()));
+    let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
+    paths.sort();
+    Ok(paths)
+}

@@ -1,0 +1,109 @@
+//! The programs that hosts get: one for each system.
+#![allow(clippy::disallowed_methods, reason = "reads this program, and those beside it")]
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use flate2::Compression;
+use flate2::read::GzEncoder;
+use sha2::{Digest as _, Sha256};
+
+use super::RemoteError;
+
+/// Names that `cargo xtask package` gives to the programs.
+const PACKAGED_NAMES: [&str; 2] = ["runtime-amd64", "runtime-arm64"];
+
+/// Higher levels take several times as long, and save a tenth.
+const GZIP_LEVEL: u32 = 1;
+
+/// A program for Linux. It is hashed and packed once, when the first host needs that.
+pub(super) struct HostProgram {
+    path: PathBuf,
+    /// System that it runs on, as `uname -sm` prints it.
+    pub(super) system: &'static str,
+    identity: OnceLock<Result<String, io::ErrorKind>>,
+    packed: OnceLock<Result<Arc<[u8]>, io::ErrorKind>>,
+}
+
+/// Returns the `named` programs, then `own` and the packaged ones beside it.
+pub(super) fn find(named: &[PathBuf], own: Option<&Path>) -> Result<Vec<HostProgram>, RemoteError> {
+    let mut programs = Vec::new();
+    for path in named {
+        let program = HostProgram::open(path)
+            .map_err(|source| RemoteError::Read { path: path.clone(), source })?;
+        programs.push(program.ok_or_else(|| RemoteError::NotForLinux(path.clone()))?);
+    }
+    let beside =
+        own.into_iter().flat_map(|own| PACKAGED_NAMES.map(|name| own.with_file_name(name)));
+    let usual = own.map(Path::to_owned).into_iter().chain(beside);
+    programs.extend(usual.filter_map(|path| HostProgram::open(&path).ok()?));
+    Ok(programs)
+}
+
+impl HostProgram {
+    fn open(path: &Path) -> io::Result<Option<Self>> {
+        let mut start = Vec::new();
+        File::open(path)?.take(20).read_to_end(&mut start)?;
+        let system = match (start.get(..5), start.get(18..)) {
+            (Some(b"\x7fELF\x02"), Some([0x3e, 0])) => "Linux x86_64",
+            (Some(b"\x7fELF\x02"), Some([0xb7, 0])) => "Linux aarch64",
+            _ => return Ok(None),
+        };
+        let (identity, packed) = Default::default();
+        Ok(Some(Self { path: path.to_owned(), system, identity, packed }))
+    }
+
+    /// Returns the digest and the size, with a space between them.
+    pub(super) fn identity(&self) -> Result<String, RemoteError> {
+        self.once(&self.identity, |mut file| {
+            let (mut digest, mut buffer, mut size) = (Sha256::new(), vec![0; 128 << 10], 0);
+            while let count @ 1.. = file.read(&mut buffer)? {
+                digest.update(&buffer[..count]);
+                size += count;
+            }
+            Ok(format!("{} {size}", hex::encode(digest.finalize())))
+        })
+    }
+
+    pub(super) fn packed(&self) -> Result<Arc<[u8]>, RemoteError> {
+        self.once(&self.packed, |file| {
+            let mut packed = Vec::new();
+            GzEncoder::new(file, Compression::new(GZIP_LEVEL)).read_to_end(&mut packed)?;
+            Ok(packed.into())
+        })
+    }
+
+    fn once<T: Clone>(
+        &self,
+        cell: &OnceLock<Result<T, io::ErrorKind>>,
+        read: impl FnOnce(File) -> io::Result<T>,
+    ) -> Result<T, RemoteError> {
+        let result =
+            cell.get_or_init(|| File::open(&self.path).and_then(read).map_err(|it| it.kind()));
+        result
+            .clone()
+            .map_err(|kind| RemoteError::Read { path: self.path.clone(), source: kind.into() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn programs_for_other_processors_are_found() {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name: &str, machine: u8| {
+            let header = [b"\x7fELF\x02".as_slice(), &[0; 13], &[machine, 0]].concat();
+            std::fs::write(directory.path().join(name), header).unwrap();
+            directory.path().join(name)
+        };
+        let (own, _, unknown) =
+            (write("runtime", 0x3e), write("runtime-arm64", 0xb7), write("a", 3));
+        let systems = Vec::from_iter(find(&[], Some(&own)).unwrap().iter().map(|it| it.system));
+        assert_eq!(systems, ["Linux x86_64", "Linux aarch64"]);
+        assert!(matches!(find(&[unknown], Some(&own)), Err(RemoteError::NotForLinux(_))));
+    }
+}

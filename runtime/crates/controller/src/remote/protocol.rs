@@ -1,0 +1,95 @@
+//! Messages between a controller and `runtime serve`: one JSON document on each line.
+//!
+//! The controller sends a [`Request`], and waits for its [`Reply`]. Only [`Request::Interrupt`] may
+//! come meanwhile. Both sides are the same version of the program.
+
+use std::collections::BTreeSet;
+
+use runtime_bundle::PartDigest;
+use runtime_model::ids::OwnerName;
+use serde::{Deserialize, Serialize};
+
+/// Start of a line that holds a line of a command's standard output.
+pub const STDOUT_PREFIX: u8 = b'>';
+
+/// Start of a line that holds a line of a saved plan.
+pub const PLAN_PREFIX: u8 = b'+';
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Request {
+    Status {
+        owner: OwnerName,
+    },
+    /// Assembles the bundle whose OCI manifest has this digest and size. Each [`Reply::Need`] gets
+    /// the parts as one gzip stream.
+    Bundle {
+        owner: OwnerName,
+        digest: PartDigest,
+        size: u64,
+    },
+    /// Keeps the parts of the bundle for later sessions. The secrets layer is never kept.
+    Keep {
+        except: BTreeSet<PartDigest>,
+    },
+    Run(Invocation),
+    /// Sends SIGINT to the command that runs. It has no reply.
+    Interrupt,
+    /// Records whether `before` steps have begun whose `after` steps have not succeeded.
+    MarkSteps {
+        owner: OwnerName,
+        are_open: bool,
+    },
+}
+
+/// One command of the program.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Invocation {
+    pub arguments: Vec<String>,
+    pub stdin: CommandInput,
+    /// Text of the file for `--plan`.
+    pub approved_plan: Option<String>,
+    /// True to add `--out`, and to return that file.
+    pub saves_plan: bool,
+}
+
+#[derive(Default, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CommandInput {
+    #[default]
+    Empty,
+    Bundle,
+    Text(String),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Reply {
+    Done,
+    Status(HostStatus),
+    Need(Vec<PartDigest>),
+    /// `code` is `None` after a signal.
+    Exit {
+        code: Option<i32>,
+        stderr: String,
+    },
+    Failed(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostStatus {
+    /// Text that differs after each boot.
+    pub boot_id: String,
+    /// See [`Request::MarkSteps`].
+    pub has_open_steps: bool,
+    pub phase: BootPhase,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BootPhase {
+    Starting,
+    Running,
+    /// It shuts down, or has scheduled that.
+    Stopping,
+}

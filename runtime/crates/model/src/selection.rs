@@ -1,0 +1,116 @@
+//! The part of a catalog that `--only` and `--skip` select.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::catalog::{Catalog, Edge, Resource};
+use super::ids::ResourceId;
+
+/// Addresses of resources and roles, and tags. The default selects everything.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Selection {
+    pub only: Vec<String>,
+    pub skip: Vec<String>,
+}
+
+/// Returns true if the text can be a tag. Unlike an address, it has no dot.
+pub fn is_tag(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c))
+}
+
+/// Returns true if `selector` is this address, or that of its `for_each` or of a role around it.
+fn names_address(selector: &str, id: &ResourceId) -> bool {
+    id.to_string()
+        .strip_prefix(selector)
+        .is_some_and(|rest| !is_tag(selector) && (rest.is_empty() || rest.starts_with(['.', '['])))
+}
+
+fn addresses(resource: &Resource) -> impl Iterator<Item = &ResourceId> {
+    std::iter::once(&resource.id).chain(&resource.duplicates)
+}
+
+fn names_resource(selector: &str, resource: &Resource) -> bool {
+    resource.tags.contains(selector) || addresses(resource).any(|id| names_address(selector, id))
+}
+
+/// Returns `start` with all resources to which `edges` lead from them.
+fn reachable<'c>(
+    start: impl Iterator<Item = &'c Resource>,
+    edges: impl Iterator<Item = (&'c ResourceId, &'c ResourceId)>,
+) -> BTreeSet<&'c ResourceId> {
+    let mut targets = BTreeMap::<_, Vec<_>>::new();
+    edges.for_each(|(from, to)| targets.entry(from).or_default().push(to));
+    let (mut reached, mut pending) = (BTreeSet::new(), Vec::from_iter(start.map(|it| &it.id)));
+    while let Some(id) = pending.pop() {
+        reached.insert(id);
+        pending.extend(targets.remove(id).into_iter().flatten());
+    }
+    reached
+}
+
+impl Selection {
+    pub fn is_everything(&self) -> bool {
+        self.only.is_empty() && self.skip.is_empty()
+    }
+
+    /// Returns the selectors that name no resource of the catalog.
+    pub fn unmatched(&self, catalog: &Catalog) -> Vec<&String> {
+        let is_unmatched =
+            |selector: &&String| !catalog.resources.iter().any(|it| names_resource(selector, it));
+        self.only.iter().chain(&self.skip).filter(is_unmatched).collect()
+    }
+
+    /// Returns the resources that a run leaves out, each with the reason.
+    pub fn left_out<'c>(&self, catalog: &'c Catalog) -> BTreeMap<&'c ResourceId, &'static str> {
+        if self.is_everything() {
+            return BTreeMap::new();
+        }
+        let (resources, edges) = (catalog.resources.iter(), catalog.edges.iter());
+        let is_named = |resource: &&Resource| {
+            self.only.is_empty() || self.only.iter().any(|it| names_resource(it, resource))
+        };
+        // A resource that two roles declare stays unless both are skipped.
+        let is_skipped = |resource: &&Resource| {
+            self.skip.iter().any(|it| resource.tags.contains(it))
+                || addresses(resource).all(|id| self.skip.iter().any(|it| names_address(it, id)))
+        };
+        let is_requirement = |edge: &&Edge| !edge.reason.is_subscription();
+        let required = reachable(
+            resources.clone().filter(is_named),
+            edges.clone().map(|edge| (&edge.dependent, &edge.prerequisite)),
+        );
+        let blocked = reachable(
+            resources.clone().filter(is_skipped),
+            edges.filter(is_requirement).map(|edge| (&edge.prerequisite, &edge.dependent)),
+        );
+        let reason = |resource: &'c Resource| {
+            let reason = match &resource.id {
+                _ if resource.is_removal => DELETION_LEFT_OUT,
+                id if !required.contains(id) => NOT_SELECTED,
+                _ if is_skipped(&resource) => "`--skip` names it",
+                id if blocked.contains(id) => "it requires a resource that `--skip` names",
+                _ => return None,
+            };
+            Some((&resource.id, reason))
+        };
+        resources.filter_map(reason).collect()
+    }
+}
+
+const DELETION_LEFT_OUT: &str = "a partial run deletes nothing that is no longer declared";
+
+/// Reason for the resources that `--only` does not reach.
+pub const NOT_SELECTED: &str = "`--only` does not name it";
+
+/// Returns the addresses and tags of a catalog, for suggestions.
+pub fn selectors(catalog: &Catalog) -> BTreeSet<String> {
+    let tags = catalog.resources.iter().flat_map(|resource| resource.tags.iter().cloned());
+    let with_roles = |id: &ResourceId| {
+        let address = id.to_string();
+        let role = address.strip_prefix("role.").and_then(|rest| rest.split(['.', '[']).next());
+        role.map(|role| format!("role.{role}")).into_iter().chain([address])
+    };
+    tags.chain(catalog.resources.iter().flat_map(addresses).flat_map(with_roles)).collect()
+}

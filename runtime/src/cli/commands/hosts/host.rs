@@ -1,0 +1,549 @@
+//! The work on one host: its plan, and then its steps, its apply and its reboot.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use runtime_controller::HostBundle;
+use runtime_controller::git::Checkout;
+use runtime_controller::manifest::{Host, StepPhase};
+use runtime_controller::remote::protocol::{BootPhase, CommandInput, HostStatus, Invocation};
+use runtime_controller::remote::{Login, RemoteError, RunRecords, Session, last_error};
+use runtime_model::author::RunAuthor;
+use runtime_model::report::{EffectClass, Note, Outcome, REBOOT_NOTE, Report, RunMode, Severity};
+use runtime_model::saved_plan::SavedPlan;
+use runtime_model::selection::Selection;
+use serde_json::{Value as Json, json};
+
+use super::estate::{APPLY_TIMEOUT, Estate, QUERY_TIMEOUT, invocation};
+use super::overview::{HostOutcome, HostResult, INTERRUPTED, message};
+use super::rollout::HostChange;
+use super::saved_plans::HostPlan;
+use super::steps;
+use crate::cli::args::{ApplyArgs, RunArgs, set_flags};
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+
+const PLAN_TIMEOUT: Duration = Duration::from_secs(3600);
+const REBOOT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// Time between two logins to a host that restarts, itself or its `sshd`.
+const LOGIN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Time for the confirmation that a resource has asked for. The node refuses one that is late.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Settings that all hosts of a run share.
+pub(super) struct RunSettings<'a> {
+    pub(super) estate: &'a Estate,
+    pub(super) args: &'a RunArgs,
+    /// `None` for a plan.
+    pub(super) apply: Option<&'a ApplyArgs>,
+    pub(super) author: RunAuthor,
+    pub(super) checkout: Option<Checkout>,
+    /// Working directory of the steps on the controller.
+    pub(super) directory: PathBuf,
+    pub(super) may_reboot: bool,
+}
+
+/// A host with its bundle.
+pub(super) struct HostRun<'a> {
+    pub(super) settings: &'a RunSettings<'a>,
+    pub(super) host: &'a Host,
+    pub(super) bundle: Arc<HostBundle>,
+    /// The selectors that name something in this bundle.
+    pub(super) selection: Selection,
+    /// It has the bundle. `None` while the host waits without a connection.
+    pub(super) session: Option<Session>,
+    pub(super) approved: Option<&'a HostPlan>,
+    pub(super) change: HostChange,
+    /// True if an earlier run has not finished its steps.
+    pub(super) has_open_steps: bool,
+    /// True if the plan changes no resource.
+    pub(super) is_settled: bool,
+}
+
+impl HostRun<'_> {
+    fn show(&self, status: &str) {
+        self.settings.estate.progress.update(&self.host.name, status);
+    }
+
+    fn timeout(&self, default: Duration) -> Duration {
+        self.settings.args.hosts.host_timeout.unwrap_or(default)
+    }
+
+    /// Sends the bundle over this session, and uses it from now on.
+    pub(super) fn attach(&mut self, mut session: Session) -> Result<(), RemoteError> {
+        self.show("gets the bundle");
+        session.send_bundle(&self.bundle, self.timeout(PLAN_TIMEOUT))?;
+        self.session = Some(session);
+        Ok(())
+    }
+
+    /// Uses the session, or a new one if there is none. An error ends it.
+    fn with_session<T>(
+        &mut self,
+        work: impl FnOnce(&mut Session) -> Result<T, RemoteError>,
+    ) -> Result<T, RemoteError> {
+        if self.session.is_none() {
+            self.attach(self.settings.estate.connect(self.host, Login::MayShare)?)?;
+        }
+        let result = work(self.session.as_mut().expect("it is attached"));
+        self.session.take_if(|_| result.is_err());
+        result
+    }
+
+    fn status(&mut self) -> Result<HostStatus, RemoteError> {
+        let owner = self.bundle.catalog.owner.clone();
+        self.with_session(|session| session.status(&owner))
+    }
+
+    /// Runs `plan` or `apply` on the bundle. Also returns the plan, if `saves_plan`.
+    fn converge(
+        &mut self,
+        command: &str,
+        options: Vec<String>,
+        extra: Invocation,
+    ) -> (HostResult, Option<SavedPlan>) {
+        let (RunSettings { args, estate, .. }, host) = (self.settings, &self.host.name);
+        let is_noop = command == "plan" || options.iter().any(|it| it == "--health-only");
+        let flags = set_flags([
+            ("--again", args.again),
+            ("--allow-older", args.allow_older),
+            ("--allow-removals", args.allow_removals),
+            ("--full", args.full),
+            ("--without-policy", args.node.without_policy),
+        ]);
+        let mut arguments =
+            Vec::from_iter(["--json", command, "-"].map(str::to_owned).into_iter().chain(flags));
+        arguments.extend(args.parallelism.map(|count| format!("--parallelism={count}")));
+        arguments.extend(args.wait.map(|time| format!("--wait={}ms", time.as_millis())));
+        arguments.push(format!("--author={}", json!(self.settings.author)));
+        if extra.approved_plan.is_none() {
+            arguments.extend(self.selection.only.iter().map(|it| format!("--only={it}")));
+            arguments.extend(self.selection.skip.iter().map(|it| format!("--skip={it}")));
+        }
+        arguments.extend(options);
+        let invocation = Invocation { arguments, stdin: CommandInput::Bundle, ..extra };
+        let (mut records, timeout) = (
+            RunRecords::default(),
+            self.timeout(if is_noop { PLAN_TIMEOUT } else { APPLY_TIMEOUT }),
+        );
+        self.show(command);
+        let end = self.with_session(|session| {
+            session.run(invocation, timeout, |line| {
+                records.add(line);
+                let active = records.active.first().map(ToString::to_string).unwrap_or_default();
+                if records.result.is_none() {
+                    estate.progress.update(
+                        host,
+                        &format!(
+                            "{command} {}/{} {active}",
+                            records.resources.len(),
+                            records.total
+                        ),
+                    );
+                }
+            })
+        });
+        let failed = |error: RemoteError| (HostResult::of_error(host, &error.into()), None);
+        let end = match end {
+            Ok(end) => end,
+            Err(error) if is_noop => return failed(error),
+            Err(error) => {
+                return failed(RemoteError::Failed(format!(
+                    "lost during its apply, which may go on: {}",
+                    message(&error)
+                )));
+            }
+        };
+        let mut report = match records.result {
+            Some(Ok(report)) if (report.mode == RunMode::Noop) == is_noop => report,
+            Some(Ok(_)) => return failed(RemoteError::Invalid),
+            Some(Err(error)) => {
+                let mut result = HostResult::not_run(host, "");
+                let exit = Some(Exit::of_code(end.code))
+                    .filter(|it| !matches!(it, Exit::Done | Exit::Changed));
+                result.fail(exit.unwrap_or(Exit::Failed), error);
+                return (result, None);
+            }
+            None if estate.is_interrupted() => {
+                return (HostResult::not_run(host, INTERRUPTED), None);
+            }
+            None => {
+                return failed(RemoteError::Failed(format!(
+                    "the program on the host has ended early: {}",
+                    last_error(&end.stderr)
+                )));
+            }
+        };
+        // The records come in the order in which the resources have ended.
+        let resources = self.bundle.catalog.resources.iter().enumerate();
+        let positions =
+            HashMap::<_, _>::from_iter(resources.map(|(position, it)| (&it.id, position)));
+        report.resources.sort_by_cached_key(|it| {
+            (positions.get(&it.id).copied().unwrap_or(usize::MAX), it.id.clone())
+        });
+        let mut result = HostResult::of_report(host, report, args.detailed_exitcode);
+        if Exit::of_code(end.code) == Exit::Interrupted && !result.has_succeeded() {
+            result.fail(Exit::Interrupted, "interrupted".to_owned());
+        }
+        (result, serde_json::from_slice(&end.saved_plan).ok())
+    }
+
+    pub(super) fn check_health(&mut self) -> HostResult {
+        self.converge("apply", vec!["--health-only".to_owned()], Invocation::default()).0
+    }
+
+    /// Plans, and notes the change of the host.
+    pub(super) fn plan(&mut self, saves_plan: bool) -> (HostResult, Option<SavedPlan>) {
+        let saves_plan = saves_plan || self.approved.is_some();
+        let (mut result, saved) =
+            self.converge("plan", Vec::new(), Invocation { saves_plan, ..Invocation::default() });
+        let Some(plan) = &result.report else {
+            // Only an apply completes an interrupted undo. Its change equals that of no other host.
+            self.change.add(&self.host.name);
+            return (result, None);
+        };
+        self.change = HostChange::of_plan(plan);
+        self.is_settled = self.change.is_empty();
+        let reboots = self.settings.may_reboot && plan.needs_reboot;
+        let checked = self.check_commit().and_then(|()| {
+            self.has_open_steps = self.bundle.batch.is_some() && self.status()?.has_open_steps;
+            Ok(())
+        });
+        let extras = [("reboot", reboots), ("steps", self.has_open_steps)];
+        set_flags(extras).for_each(|action| self.change.add(&action));
+        if self.has_open_steps {
+            let message =
+                "an earlier run has not finished its steps, so the host may be out of service";
+            let hint =
+                Some("an apply runs all of them again, before those of other hosts".to_owned());
+            result.notes.push(Note {
+                severity: Severity::Warning,
+                message: message.to_owned(),
+                hint,
+            });
+        }
+        if !self.change.is_empty() {
+            let of_phase = |phase| {
+                self.bundle
+                    .steps
+                    .iter()
+                    .filter(move |it| it.settings.phase == phase)
+                    .map(steps::describe)
+            };
+            let reboot = reboots.then(|| "reboot, and health checks".to_owned());
+            result.steps = of_phase(StepPhase::Before)
+                .chain(reboot)
+                .chain(of_phase(StepPhase::After))
+                .collect();
+            if result.outcome == HostOutcome::Unchanged && !result.steps.is_empty() {
+                result.outcome = HostOutcome::WithChanges;
+                result.exit = result.exit.map(|it| {
+                    if self.settings.args.detailed_exitcode { Exit::Changed } else { it }
+                });
+            }
+        }
+        let outdated = self
+            .approved
+            .zip(saved.as_ref())
+            .and_then(|(approved, current)| approved.outdated_reason(current, &result.steps));
+        let outdated = outdated
+            .map(|reason| CliError::Refused(format!("the saved plan is outdated: {reason}")));
+        match checked.err().or(outdated) {
+            Some(CliError::Refused(reason)) if self.settings.apply.is_none() => {
+                result.notes.push(Note {
+                    severity: Severity::Warning,
+                    message: reason,
+                    hint: None,
+                });
+                (result, saved)
+            }
+            Some(error) => (HostResult::of_error(&self.host.name, &error), None),
+            None => (result, saved),
+        }
+    }
+
+    /// Refuses a change from a checkout that lacks what the last apply has brought.
+    fn check_commit(&mut self) -> Result<(), CliError> {
+        let RunSettings { args, checkout, author, .. } = self.settings;
+        let Some(checkout) =
+            checkout.as_ref().filter(|_| !args.allow_older && !self.change.is_empty())
+        else {
+            return Ok(());
+        };
+        let history =
+            invocation(["--json", "history", &format!("--owner={}", self.bundle.catalog.owner)]);
+        let (_, records) = self.with_session(|session| session.output(history, QUERY_TIMEOUT))?;
+        let last = records.lines().rev().find_map(|line| {
+            let run = serde_json::from_str::<Json>(line).ok()?["run"].take();
+            let author: RunAuthor = serde_json::from_value(run["author"].clone()).ok()?;
+            (run["mode"] == "apply" && run["outcome"] != "refused")
+                .then_some((author.user, author.commit?))
+        });
+        match last {
+            // People rebase and amend their own commits, and go back to earlier ones.
+            Some((user, commit)) if user != author.user && checkout.lacks(&commit.id) => {
+                Err(CliError::Refused(format!(
+                    "{user} has applied the commit {commit}, which this checkout lacks: run `git pull`, or pass `--allow-older`"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Changes the host between its steps.
+    pub(super) fn apply(&mut self) -> HostResult {
+        let has_steps = !self.change.is_empty() && !self.bundle.steps.is_empty();
+        // The host may have gone while it has waited. A second try opens a new connection.
+        let ping = |run: &mut Self| run.status().map(|status| status.boot_id);
+        let boot_id = match self.change.is_empty() {
+            true => None,
+            false => match ping(self).or_else(|_| ping(self)) {
+                Ok(boot_id) => Some(boot_id),
+                Err(error) => return HostResult::unreachable(&self.host.name, &error.into()),
+            },
+        };
+        if !has_steps {
+            return self.change_host(boot_id.as_deref());
+        }
+        let (host, owner) = (&self.host.name, self.bundle.catalog.owner.clone());
+        // The mark comes first, so that the next run finishes the steps of a killed controller.
+        if let Err(error) = self.with_session(|session| session.mark_steps(&owner, true)) {
+            return HostResult::of_error(host, &error.into());
+        }
+        let mut done = Vec::new();
+        let (mut result, is_intact) = match self.run_steps(StepPhase::Before, &mut done) {
+            Err(error) => (HostResult::of_error(host, &error.into()), true),
+            Ok(()) if self.settings.estate.is_interrupted() => {
+                (HostResult::not_run(host, INTERRUPTED), true)
+            }
+            Ok(()) => {
+                let result = self.change_host(boot_id.as_deref());
+                let is_intact = self.is_as_before(&result) && self.check_health().has_succeeded();
+                (result, is_intact)
+            }
+        };
+        done.append(&mut result.steps);
+        let mut is_open = true;
+        if result.has_succeeded() || (is_intact && !self.has_open_steps) {
+            let close =
+                |run: &mut Self| run.with_session(|session| session.mark_steps(&owner, false));
+            match self
+                .run_steps(StepPhase::After, &mut done)
+                .and_then(|()| close(self).or_else(|_| close(self)))
+            {
+                Ok(()) => is_open = false,
+                Err(error) if result.has_succeeded() => result.fail(Exit::Failed, message(&error)),
+                Err(error) => done.push(message(&error)),
+            }
+        }
+        done.extend(is_open.then(|| {
+            "the host may be out of service: the next apply that succeeds finishes its steps"
+                .to_owned()
+        }));
+        result.steps = done;
+        if result.outcome == HostOutcome::Unchanged {
+            result.outcome = HostOutcome::WithChanges;
+        }
+        result
+    }
+
+    /// Returns true if a failed apply has changed nothing, or has been undone.
+    fn is_as_before(&self, result: &HostResult) -> bool {
+        let is_undone = self.settings.apply.is_some_and(|it| it.undo_on_failure)
+            && result.exit == Some(Exit::Failed);
+        let is_untouched = |report: &Report| {
+            report.resources.iter().all(|it| match (it.outcome, &it.failure) {
+                (Outcome::Failed | Outcome::Refused, Some(failure)) => {
+                    failure.effect == EffectClass::BeforeChange
+                }
+                (outcome, _) => {
+                    !matches!(outcome, Outcome::Changed | Outcome::Failed | Outcome::Unresolved)
+                }
+            })
+        };
+        match &result.report {
+            _ if result.has_succeeded() => false,
+            Some(report) => is_untouched(report) || (is_undone && result.error.is_none()),
+            None => matches!(result.exit, None | Some(Exit::Refused | Exit::Locked)),
+        }
+    }
+
+    fn run_steps(&self, phase: StepPhase, done: &mut Vec<String>) -> Result<(), RemoteError> {
+        for step in self.bundle.steps.iter().filter(|step| step.settings.phase == phase) {
+            let title = steps::title(step);
+            self.show(&title);
+            steps::run(step, self.settings.estate, &self.settings.directory)
+                .map_err(|reason| RemoteError::Failed(format!("{title} has failed: {reason}")))?;
+            done.push(format!("{title}: done"));
+        }
+        Ok(())
+    }
+
+    /// Applies, confirms and reboots. `boot_id` is `None` if the plan had no change.
+    fn change_host(&mut self, boot_id: Option<&str>) -> HostResult {
+        let Some(apply) = self.settings.apply else {
+            return HostResult::not_run(&self.host.name, "this is a plan");
+        };
+        let flags = set_flags([
+            ("--fail-fast", apply.fail_fast),
+            ("--undo-on-failure", apply.undo_on_failure),
+        ]);
+        let options =
+            flags.chain(apply.confirm.map(|time| format!("--confirm={}ms", time.as_millis())));
+        // A host that an earlier apply of the saved plan has finished may change nothing more.
+        let approved_plan =
+            self.approved.and_then(|it| it.plan.as_ref()).map(|plan| json!(plan).to_string());
+        let (mut result, _) = match approved_plan {
+            Some(_) if self.is_settled => self.converge("plan", Vec::new(), Invocation::default()),
+            _ => self.converge(
+                "apply",
+                options.collect(),
+                Invocation { approved_plan, ..Invocation::default() },
+            ),
+        };
+        let finished = self.confirm(&mut result, apply.confirm).and_then(|()| match boot_id {
+            Some(boot_id) if result.has_succeeded() => self.reboot(boot_id, &mut result),
+            _ => Ok(()),
+        });
+        if let Err(error) = finished {
+            let error = CliError::from(error);
+            result.fail(error.exit(), message(&error));
+        }
+        if let Some(session) = self.session.as_mut().filter(|_| result.report.is_some())
+            && let Err(error) = session.keep_parts(&self.bundle, QUERY_TIMEOUT)
+        {
+            tracing::info!(host = self.host.name, %error, "the host keeps no parts of the bundle");
+            self.session = None;
+        }
+        result
+    }
+
+    /// Logs in again to confirm an apply that awaits that.
+    fn confirm(
+        &self,
+        result: &mut HostResult,
+        within: Option<Duration>,
+    ) -> Result<(), RemoteError> {
+        let unconfirmed = |error| RemoteError::Unconfirmed(Box::new(error));
+        let report = match (&mut result.report, within) {
+            (Some(report), _) if report.awaits_confirmation => report,
+            (None, Some(_)) if self.session.is_none() => {
+                return Err(unconfirmed(RemoteError::Failed(
+                    result.error.clone().unwrap_or_default(),
+                )));
+            }
+            _ => return Ok(()),
+        };
+        let run = report.run.as_ref().ok_or(RemoteError::Invalid)?.to_string();
+        let deadline = Instant::now() + within.unwrap_or(CONFIRM_TIMEOUT);
+        let confirm =
+            |mut session: Session| session.output(invocation(["confirm", &run]), QUERY_TIMEOUT);
+        self.show("confirms");
+        match self
+            .log_in_again(deadline, |session| confirm(session).map(Some))
+            .map_err(unconfirmed)?
+        {
+            (end, _) if end.code == Some(0) => {}
+            (end, _) => {
+                return Err(unconfirmed(RemoteError::Failed(last_error(&end.stderr).to_owned())));
+            }
+        }
+        report.awaits_confirmation = false;
+        report.notes.pop();
+        Ok(())
+    }
+
+    /// Repeats new logins until `check` returns something for one of them.
+    fn log_in_again<T>(
+        &self,
+        deadline: Instant,
+        check: impl Fn(Session) -> Result<Option<T>, RemoteError>,
+    ) -> Result<T, RemoteError> {
+        let estate = self.settings.estate;
+        while estate.interrupts.sleep(LOGIN_INTERVAL) {
+            match estate.connect(self.host, Login::Fresh).and_then(&check) {
+                Ok(Some(found)) => return Ok(found),
+                Err(RemoteError::Interrupted) => break,
+                _ if Instant::now() < deadline => {}
+                Ok(None) => {
+                    return Err(RemoteError::Failed("it has not finished a new boot".to_owned()));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Err(RemoteError::Interrupted)
+    }
+
+    /// Reboots the host if that is needed and allowed. Waits for that reboot, or for one that a command
+    /// of the apply has begun, and then checks the health of the host.
+    fn reboot(&mut self, boot_id: &str, result: &mut HostResult) -> Result<(), RemoteError> {
+        let is_up =
+            self.status().is_ok_and(|it| it.boot_id == boot_id && it.phase != BootPhase::Stopping);
+        let is_due =
+            self.settings.may_reboot && result.report.as_ref().is_some_and(|it| it.needs_reboot);
+        if is_up && !is_due {
+            return Ok(());
+        }
+        if self.settings.estate.is_interrupted() {
+            return Err(RemoteError::Interrupted);
+        }
+        if is_up {
+            let bundle = Arc::clone(&self.bundle);
+            let _ = self.with_session(|session| session.keep_parts(&bundle, QUERY_TIMEOUT));
+            let reboot = self
+                .with_session(|it| it.output(invocation(["run", "--", "reboot"]), QUERY_TIMEOUT));
+            // The reboot may end the command, and the connection.
+            if let Ok((end, stdout)) = reboot
+                && end.code != Some(0)
+                && self
+                    .status()
+                    .is_ok_and(|it| it.boot_id == boot_id && it.phase != BootPhase::Stopping)
+            {
+                return Err(RemoteError::Failed(format!(
+                    "cannot reboot: {}\n{stdout}",
+                    last_error(&end.stderr)
+                )));
+            }
+        }
+        self.session = None;
+        self.show("reboots");
+        let (owner, timeout) = (&self.bundle.catalog.owner, self.timeout(REBOOT_TIMEOUT));
+        let is_back = |mut session: Session| {
+            let status = session.status(owner)?;
+            Ok((status.boot_id != boot_id && status.phase == BootPhase::Running).then_some(session))
+        };
+        let session =
+            self.log_in_again(Instant::now() + timeout, is_back).map_err(|error| match error {
+                RemoteError::Interrupted => error,
+                _ => RemoteError::Failed(format!(
+                    "lost after its change, and not back within {} s: {}",
+                    timeout.as_secs(),
+                    message(&error)
+                )),
+            })?;
+        self.attach(session)?;
+        let health = self.check_health();
+        if let Some(report) = &mut result.report {
+            report.needs_reboot = health.report.as_ref().is_some_and(|it| it.needs_reboot);
+            report
+                .notes
+                .retain(|note| report.needs_reboot || !note.message.starts_with(REBOOT_NOTE));
+        }
+        if !health.has_succeeded() {
+            let cause = health.report.as_ref().and_then(runtime_report::cause).map(|it| it.message);
+            result.steps.push("rebooted".to_owned());
+            let cause = cause.or(health.error).unwrap_or_default();
+            return Err(RemoteError::Failed(format!("not healthy after its reboot: {cause}")));
+        }
+        result.outcome = HostOutcome::WithChanges;
+        result.exit = result
+            .exit
+            .map(|it| if self.settings.args.detailed_exitcode { Exit::Changed } else { it });
+        result.steps.push("rebooted, and healthy".to_owned());
+        Ok(())
+    }
+}

@@ -1,0 +1,146 @@
+//! Runs a command on hosts, and prints what it has printed there. Equal outputs are shown once.
+
+use runtime_controller::manifest::Host;
+use runtime_controller::remote::protocol::{CommandInput, Invocation};
+use runtime_controller::remote::{Login, RemoteError};
+use runtime_controller::{HostsFile, KnownFacts};
+use serde_json::{Value as Json, json};
+
+use super::estate::{
+    APPLY_TIMEOUT, Estate, PARALLEL_HOSTS, QUERY_TIMEOUT, invocation, map_parallel,
+};
+use super::overview::{conclusion, group_by, host_list, message, safe_text};
+use crate::cli::args::{NodeCommand, QueryOptions};
+use crate::cli::context::Environment;
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::{question, stdin};
+
+struct Answer {
+    code: u8,
+    stdout: String,
+    stderr: String,
+}
+
+pub(in crate::cli::commands) fn run(
+    command: &NodeCommand,
+    options: &QueryOptions,
+    arguments: &[String],
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
+    let file = HostsFile::find(options.hosts.as_deref(), None);
+    let inventory = file.read(&[], None)?;
+    let hosts = inventory.select(&options.on)?;
+    let (input, timeout) = match command {
+        NodeCommand::Run(args) => {
+            (args.stdin.then(stdin::text).transpose()?, args.timeout + QUERY_TIMEOUT)
+        }
+        NodeCommand::Undo(_) | NodeCommand::Recover(_) => (None, APPLY_TIMEOUT),
+        _ => (None, QUERY_TIMEOUT),
+    };
+    let estate = Estate::open(inventory, &options.connection, environment, output)?;
+    let ask_host = |host: &Host, arguments: &[String]| {
+        if estate.is_interrupted() {
+            return Err(RemoteError::Interrupted);
+        }
+        let mut session = estate.connect(host, Login::MayShare)?;
+        estate.progress.update(&host.name, "runs");
+        let json = output.options().json.then(|| "--json".to_owned());
+        let stdin = input.clone().map(CommandInput::Text).unwrap_or_default();
+        session.output(Invocation { stdin, ..invocation(json.iter().chain(arguments)) }, timeout)
+    };
+    let ask = |arguments: &[String]| {
+        let answer = |host: &Host| match estate
+            .progress
+            .track(&host.name, "connects", || ask_host(host, arguments))
+        {
+            Ok((end, stdout)) => {
+                Answer { code: Exit::of_code(end.code).code(), stdout, stderr: end.stderr }
+            }
+            Err(error) => {
+                let error = CliError::from(error);
+                let stderr = format!("error: {}", message(&error));
+                Answer { code: error.exit().code(), stdout: String::new(), stderr }
+            }
+        };
+        let threads = options.batch.unwrap_or(PARALLEL_HOSTS);
+        estate
+            .progress
+            .show((command.name(), hosts.len()), output, || map_parallel(&hosts, threads, answer))
+    };
+    if let NodeCommand::Undo(args) = command
+        && !(args.noop || args.yes || args.forget)
+        && question::can_ask(environment, output)
+    {
+        let plans = ask(&[&["undo".to_owned(), "--noop".to_owned()], &arguments[1..]].concat());
+        let (text, remark) = fold(&hosts, &plans);
+        estate
+            .interrupts
+            .with_default_effect(|| question::ask(&(text + &remark), "Take these runs back?"))?;
+    }
+    let answers = ask(arguments);
+    let facts = KnownFacts::new(&file, &[], environment.cache().as_deref());
+    for (host, answer) in hosts.iter().zip(&answers) {
+        let records = || {
+            Vec::from_iter(
+                answer.stdout.lines().filter_map(|it| serde_json::from_str::<Json>(it).ok()),
+            )
+        };
+        if arguments == ["facts"]
+            && let Ok(json @ Json::Object(_)) = serde_json::from_str(&answer.stdout)
+        {
+            facts.note(host, Ok(json.pointer("/data/facts").unwrap_or(&json).clone()));
+        }
+        output.record("host", || {
+            let records = records();
+            let error = records.is_empty().then(|| answer.stderr.trim());
+            [
+                ("host", json!(host.name)),
+                ("exit", json!(answer.code)),
+                ("error", json!(error)),
+                ("records", json!(records)),
+            ]
+        });
+    }
+    let exits = hosts
+        .iter()
+        .zip(&answers)
+        .map(|(host, it)| (host.name.as_str(), Some(Exit::of_code(Some(it.code.into())))));
+    let ((exit, data), (text, remark)) = (conclusion(exits), fold(&hosts, &answers));
+    Ok(CommandResult {
+        exit: if estate.is_interrupted() { Exit::Interrupted } else { exit },
+        text,
+        remark,
+        data,
+    })
+}
+
+/// Returns the texts for standard output and standard error.
+fn fold(hosts: &[Host], answers: &[Answer]) -> (String, String) {
+    let stream = |text: fn(&Answer) -> &String| {
+        if let [answer] = answers {
+            return safe_text(text(answer));
+        }
+        let texts = hosts.iter().zip(answers.iter().map(text)).filter(|(_, text)| !text.is_empty());
+        let section = |group: Vec<(&Host, &String)>| {
+            let heading =
+                format!("{}:\n", host_list(group.iter().map(|(host, _)| host.name.as_str())));
+            // The indent keeps a host from writing under the name of another.
+            safe_text(group[0].1)
+                .lines()
+                .fold(heading, |all, line| all + format!("  {line}").trim_end() + "\n")
+        };
+        group_by(texts.map(|pair| (pair.1, pair))).into_iter().map(section).collect()
+    };
+    let is_silent = |(_, it): &(&Host, &Answer)| it.stdout.is_empty() && it.stderr.is_empty();
+    let silent =
+        host_list(hosts.iter().zip(answers).filter(is_silent).map(|(host, _)| host.name.as_str()));
+    let silent = if silent.is_empty() || hosts.len() == 1 {
+        String::new()
+    } else {
+        format!("{silent}: no output\n")
+    };
+    (stream(|answer| &answer.stdout), silent + &stream(|answer| &answer.stderr))
+}

@@ -1,0 +1,119 @@
+//! The plans of several hosts in one file. docs/formats/plan.md describes it.
+#![allow(clippy::disallowed_methods, reason = "reads and writes the file that the user named")]
+
+use std::fs::File;
+use std::io::{self, BufReader, Read as _, Write as _};
+use std::path::Path;
+
+use runtime_model::author::RunAuthor;
+use runtime_model::saved_plan::SavedPlan;
+use runtime_model::selection::Selection;
+use serde::{Deserialize, Serialize};
+
+use super::overview::{self, HostResult};
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+use crate::cli::output::{CommandOutput, CommandResult};
+
+const MAX_FILE_BYTES: u64 = 1 << 30;
+
+/// Version of the format, as the first member of the file.
+#[derive(Serialize, Deserialize)]
+pub(super) enum PlansVersion {
+    #[serde(rename = "1")]
+    First,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::cli::commands) struct HostPlans {
+    pub(super) hosts_plan_version: PlansVersion,
+    pub(super) author: RunAuthor,
+    pub(super) selection: Selection,
+    pub(super) reboot: bool,
+    pub(super) hosts: Vec<HostPlan>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct HostPlan {
+    pub(super) name: String,
+    pub(super) address: String,
+    /// `None` if the host could not plan. No apply of this file changes it.
+    pub(super) plan: Option<SavedPlan>,
+    pub(super) error: Option<String>,
+    /// Steps and reboots, as they were shown.
+    pub(super) steps: Vec<String>,
+}
+
+impl HostPlans {
+    /// Returns `None` if the path is anything but a file with the plans of hosts.
+    pub(in crate::cli::commands) fn read(path: &Path) -> Result<Option<Self>, CliError> {
+        let Some(file) = path.is_file().then(|| File::open(path).ok()).flatten() else {
+            return Ok(None);
+        };
+        let (mut file, mut start) = (BufReader::new(file.take(MAX_FILE_BYTES)), Vec::new());
+        let read = file.by_ref().take(64).read_to_end(&mut start);
+        if read.is_err() || !String::from_utf8_lossy(&start).contains("\"hosts_plan_version\"") {
+            return Ok(None);
+        }
+        serde_json::from_reader(start.as_slice().chain(file))
+            .map_err(|source| CliError::InvalidPlan { path: path.to_owned(), source })
+    }
+
+    /// Writes a new file that only its owner can read.
+    pub(super) fn write(&self, path: &Path) -> Result<(), CliError> {
+        let write = || {
+            let mut staged = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+            staged.write_all((serde_json::to_string_pretty(self)? + "\n").as_bytes())?;
+            staged.persist(path).map(drop).map_err(io::Error::from)
+        };
+        write().map_err(|source| CliError::Write { path: path.to_owned(), source })
+    }
+
+    pub(in crate::cli::commands) fn show(
+        self,
+        as_markdown: bool,
+        output: &CommandOutput,
+    ) -> CommandResult {
+        let result = |HostPlan { name, plan, error, steps, .. }| match plan {
+            Some(plan) => HostResult { steps, ..HostResult::of_report(&name, plan.report, false) },
+            None => HostResult { error, ..HostResult::not_run(&name, "") },
+        };
+        let results = Vec::from_iter(self.hosts.into_iter().map(result));
+        let remark = format!("planned by {}\n", self.author);
+        CommandResult {
+            exit: Exit::Done,
+            remark,
+            ..overview::answer(&results, as_markdown, output)
+        }
+    }
+}
+
+impl HostPlan {
+    /// Returns the reason why the saved plan does not hold for a host that now has the plan `current`
+    /// and these steps. The host checks each change again when it makes it.
+    pub(super) fn outdated_reason(&self, current: &SavedPlan, steps: &[String]) -> Option<String> {
+        let saved = self.plan.as_ref()?;
+        if !saved.is_for_release(&current.release) {
+            return Some(
+                "it was made for another manifest, or for another version of it".to_owned(),
+            );
+        }
+        if let Some(step) = steps.iter().find(|step| !self.steps.contains(step)) {
+            return Some(format!("it lacks this: {step}"));
+        }
+        let is_dropped = |step: &&String| !steps.contains(step) && !current.premises.is_empty();
+        if let Some(step) = self.steps.iter().find(is_dropped) {
+            return Some(format!("this is no longer declared: {step}"));
+        }
+        let mut premises = current.premises.iter();
+        let (id, _) = premises.find(|(id, premises)| {
+            saved
+                .premises
+                .get(id)
+                .is_none_or(|it| it.run != premises.run || it.files != premises.files)
+        })?;
+        Some(format!("`{id}` has changed since"))
+    }
+}

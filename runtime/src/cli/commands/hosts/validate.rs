@@ -1,0 +1,146 @@
+//! `runtime validate --on`: compiles a manifest for hosts, without connecting to them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use host_access::terminal::paragraph;
+use runtime_controller::git::ExportedTree;
+use runtime_controller::manifest::{COPIES_DIRECTORY, Host};
+use runtime_controller::{CompileRequest, HostBundle, KnownFacts, Preparation, manifest_directory};
+use runtime_model::catalog::CatalogState;
+use serde_json::json;
+
+use super::estate::select_decrypted;
+use super::overview::{group_by, host_list, message};
+use super::{steps, warnings};
+use crate::cli::args::ValidateArgs;
+use crate::cli::context::{self, Environment};
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+use crate::cli::observe::DownloadBar;
+use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::render::count;
+
+/// A manifest with its hosts, in the working tree or in a revision.
+struct Version {
+    preparation: Preparation,
+    hosts: Vec<Host>,
+}
+
+impl Version {
+    fn open(
+        request: &CompileRequest,
+        selectors: &[String],
+        facts: &Arc<KnownFacts>,
+    ) -> Result<Self, CliError> {
+        let (inventory, hosts) =
+            select_decrypted(&request.hosts_file(), selectors, request.age_identity.as_deref())?;
+        Ok(Self {
+            preparation: Preparation::new(request)?
+                .for_hosts(&inventory, Arc::clone(facts) as _)?,
+            hosts,
+        })
+    }
+}
+
+pub(in crate::cli::commands) fn run(
+    args: &ValidateArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
+    let request = context::validate_request(&args.subject, &args.options, environment)?;
+    let file = request.hosts_file();
+    let inventory = file.read(&[], None)?;
+    // A mistyped label would pass as a destination.
+    inventory.select_known(&args.on.join(","))?;
+    let facts = Arc::new(KnownFacts::new(&file, &inventory.hosts, request.cache.as_deref()));
+    let current = Version::open(&request, &args.on, &facts)?;
+    let tree = args.since.as_ref().map(|revision| export(&request, revision)).transpose()?;
+    let earlier = tree.as_ref().map(|tree| {
+        let request = request_in(tree, &request);
+        let known = request.hosts_file().read(&[], None)?.hosts;
+        let names = current.hosts.iter().map(|it| it.name.clone());
+        let names = Vec::from_iter(names.filter(|name| known.iter().any(|it| it.name == *name)));
+        Version::open(&request, &names, &facts)
+    });
+    let compile = |version: &Version, host: &Host| {
+        let facts = facts.saved(host).map(|saved| saved.facts);
+        version.preparation.compile_for(
+            host,
+            facts.as_ref(),
+            Arc::new(DownloadBar::new(output.options())),
+        )
+    };
+    let (mut records, mut texts, mut exit) = (Vec::new(), Vec::new(), Exit::Done);
+    for host in &current.hosts {
+        let bundle = compile(&current, host);
+        let changes = bundle.as_ref().ok().zip(earlier.as_ref()).map(|(bundle, earlier)| {
+            let earlier = earlier.as_ref().ok().and_then(|version| {
+                compile(version, version.hosts.iter().find(|it| it.name == host.name)?).ok()
+            });
+            differences(bundle, earlier.as_ref())
+        });
+        let text = match (&bundle, &changes) {
+            (Err(error), _) => {
+                exit = error.kind().into();
+                format!("error: {}", message(error))
+            }
+            (Ok(bundle), changes) => verdict(bundle, changes.as_deref()),
+        };
+        records.push(json!({ "host": host.name, "error": bundle.err().map(|it| message(&it)), "changes": changes }));
+        texts.push((text.clone(), (host.name.as_str(), text)));
+    }
+    let row = |group: Vec<(&str, String)>| {
+        let hosts = format!("{}:", host_list(group.iter().map(|(host, _)| *host)));
+        paragraph(&hosts, &group[0].1, "  ").join("\n") + "\n"
+    };
+    let text = group_by(texts).into_iter().map(row).collect();
+    Ok(CommandResult { exit, ..CommandResult::data(text, json!({ "hosts": records })) })
+}
+
+fn verdict(bundle: &HostBundle, changes: Option<&[String]>) -> String {
+    let managed = bundle.catalog.resources.iter().filter(|it| it.state != CatalogState::Skipped);
+    let verdict = match changes {
+        None => format!("valid, {}", count(managed.count(), "resource")),
+        Some([]) => "valid, and not reached".to_owned(),
+        Some(changes) => format!("valid, and reached by {}", changes.join(", ")),
+    };
+    warnings(bundle).iter().fold(verdict, |text, note| text + "\nwarning: " + &note.message)
+}
+
+fn differences(bundle: &HostBundle, earlier: Option<&HostBundle>) -> Vec<String> {
+    let Some(earlier) = earlier else {
+        return vec!["everything, since the revision does not compile for it".to_owned()];
+    };
+    let [steps, earlier_steps] =
+        [bundle, earlier].map(|it| Vec::from_iter(it.steps.iter().map(steps::describe)));
+    let resources = bundle.differences(earlier).into_iter().map(|id| id.to_string());
+    resources.chain((steps != earlier_steps).then(|| "its steps".to_owned())).collect()
+}
+
+fn export(request: &CompileRequest, revision: &str) -> Result<ExportedTree, CliError> {
+    let failed = |reason: String| CliError::Usage {
+        message: format!("cannot read the revision `{revision}`: {reason}"),
+        hint: "name a commit, branch or tag of the git repository around the manifest".to_owned(),
+    };
+    let checkout = context::checkout(&request.manifest)
+        .ok_or_else(|| failed("there is no repository".to_owned()))?;
+    let tree = checkout.export(revision, &request.scratch).map_err(failed)?;
+    let roles = manifest_directory(&request.manifest).join(COPIES_DIRECTORY);
+    let modules = request.modules.iter().map(|(_, path)| path);
+    for path in [&roles].into_iter().chain(&request.variable_files).chain(modules) {
+        tree.add_untracked(path).map_err(|error| failed(error.to_string()))?;
+    }
+    Ok(tree)
+}
+
+fn request_in(tree: &ExportedTree, request: &CompileRequest) -> CompileRequest {
+    let moved = |path: &Path| tree.counterpart(path);
+    let mut request =
+        CompileRequest { hosts: Some(moved(request.hosts_file().path())), ..request.clone() };
+    let modules = request.modules.iter_mut().map(|(_, path)| path);
+    let paths =
+        [&mut request.manifest].into_iter().chain(&mut request.variable_files).chain(modules);
+    paths.chain(&mut request.sources.directories).for_each(|path| *path = moved(path));
+    request
+}

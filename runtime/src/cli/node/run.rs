@@ -1,0 +1,118 @@
+//! `runtime run`.
+#![allow(clippy::disallowed_methods, reason = "finds and runs the program that the user named")]
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+
+use host_access::terminal::{block, paragraph};
+use runtime_model::report::RunMode;
+use runtime_node::NodeError;
+use serde_json::json;
+
+use super::context;
+use super::manifest::LocalManifest;
+use super::progress::RunProgress;
+use super::signals::Interruptions;
+use crate::cli::args::{CommandArgs, RunArgs};
+use crate::cli::context::{Environment, OutputOptions, author};
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+use crate::cli::interrupts::Interrupts;
+use crate::cli::output::{CommandOutput, CommandResult};
+use crate::cli::program::{self, ProgramEnd};
+use crate::cli::stdin;
+
+const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// The command as a resource.
+const MANIFEST: &str = r#"
+manifest { name = "runtime-run" }
+variable "command" {}
+variable "stdin" {}
+variable "seconds" {}
+variable "sensitive" {}
+resource "exec" "command" {
+  command     = jsondecode(var.command)
+  stdin       = var.stdin == "" ? null : var.sensitive == "true" ? sensitive(var.stdin) : var.stdin
+  timeout     = tonumber(var.seconds)
+  sensitive   = var.sensitive == "true"
+  always      = true
+  show_output = var.sensitive == "true" ? "never" : "always"
+  changed_if  = false
+}
+"#;
+
+pub(super) fn run(
+    args: &CommandArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
+    let input = args.stdin.then(stdin::text).transpose()?;
+    let command = [&[find_program(&args.command[0])?], &args.command[1..]].concat();
+    let has_policy = args.node.policy.is_some() || environment.policy.is_some();
+    let end = if has_policy || args.node.state.root.is_some() {
+        run_as_resource(args, &command, input, environment)?
+    } else {
+        // This needs no lock and no space on a disk.
+        let mut program = Command::new(&command[0]);
+        program.args(&command[1..]).env("PATH", SEARCH_PATH).current_dir("/");
+        rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+        program::run(program, input, args.timeout, &Interrupts::watch(""))
+    };
+    let output = if args.sensitive { String::new() } else { end.output };
+    let lines = |lines: Vec<String>| lines.into_iter().map(|line| line + "\n").collect();
+    let remark = end.failure.iter().flat_map(|reason| paragraph("error:", reason, "  "));
+    Ok(CommandResult {
+        exit: if end.failure.is_some() { Exit::Failed } else { Exit::Done },
+        text: lines(block(&output.replace('\t', "    "))),
+        remark: lines(remark.collect()),
+        data: json!({ "output": output, "failure": end.failure }),
+    })
+}
+
+fn find_program(name: &str) -> Result<String, CliError> {
+    let mut paths = SEARCH_PATH.split(':').map(|directory| Path::new(directory).join(name));
+    let found = if name.starts_with('/') {
+        Some(PathBuf::from(name))
+    } else {
+        paths.find(|it| it.is_file())
+    };
+    found.map(|path| path.to_string_lossy().into_owned()).ok_or_else(|| CliError::Usage {
+        message: format!("there is no program `{name}`"),
+        hint: "name it by its absolute path; for pipes and variables, write `-- sh -c '…'`"
+            .to_owned(),
+    })
+}
+
+fn run_as_resource(
+    args: &CommandArgs,
+    command: &[String],
+    input: Option<String>,
+    environment: &Environment,
+) -> Result<ProgramEnd, CliError> {
+    let subject = PathBuf::from("/runtime-run.hcl");
+    let mut run =
+        RunArgs { subject: subject.clone(), node: args.node.clone(), ..RunArgs::default() };
+    let variables = [
+        ("command", json!(command).to_string()),
+        ("stdin", input.unwrap_or_default()),
+        ("seconds", args.timeout.as_secs().max(1).to_string()),
+        ("sensitive", args.sensitive.to_string()),
+    ];
+    run.inputs.variables = variables.map(|(name, value)| (name.to_owned(), value)).into();
+    run.author = Some(author(&subject, environment));
+    let mut manifest = context::compile_here_request(&run, environment)?;
+    manifest.unsaved = Arc::new([(subject, MANIFEST.to_owned())].into());
+    let mut request = context::run_request(&run, RunMode::Apply, environment)?;
+    request.bundle = None;
+    request.manifest = Some(Arc::new(LocalManifest::new(manifest, OutputOptions::default())));
+    let _signals = Interruptions::forward_to(&request.interrupt).map_err(NodeError::Thread)?;
+    let silent = CommandOutput::of_process(OutputOptions::default());
+    let report = runtime_node::apply(&request, &RunProgress::new(&silent, "run"), None)?;
+    let failure = runtime_report::cause(&report).map(|cause| match cause.hint {
+        Some(hint) => format!("{}\nhint: {hint}", cause.message),
+        None => cause.message,
+    });
+    let log = report.resources.into_iter().flat_map(|resource| resource.log);
+    Ok(ProgramEnd { output: Vec::from_iter(log).join("\n"), failure })
+}

@@ -1,0 +1,199 @@
+//! `runtime serve`: the end of a controller's session on a host.
+//!
+//! Each command runs as a process of its own, exactly as if somebody had typed it. It goes on if the
+//! connection breaks.
+#![allow(clippy::disallowed_methods, reason = "runs this program, and writes its own markers")]
+
+mod parts;
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, Write as _};
+use std::os::fd::AsRawFd as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, PoisonError};
+use std::thread::{self, Scope};
+
+use runtime_controller::remote::protocol::{
+    BootPhase, CommandInput, HostStatus, Invocation, PLAN_PREFIX, Reply, Request, STDOUT_PREFIX,
+};
+use runtime_model::ids::OwnerName;
+use rustix::fs::{MemfdFlags, memfd_create};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value as Json;
+
+use self::parts::ReceivedBundle;
+use crate::cli::error::CliError;
+use crate::cli::output::CommandResult;
+
+/// Directory with a file for each manifest whose `after` steps are open. It outlasts a reboot.
+const OPEN_STEPS_DIRECTORY: &str = "/var/lib/runtime-steps";
+
+/// Bytes of a command's standard error that are sent.
+const MAX_STDERR_BYTES: u64 = 64 << 10;
+
+/// The command that runs, until it is reaped.
+type RunningCommand = Mutex<Option<Pid>>;
+
+pub(super) fn run() -> Result<CommandResult, CliError> {
+    let (mut stdin, mut bundle, running) = (io::stdin().lock(), None, RunningCommand::default());
+    send(&Reply::Done);
+    thread::scope(|scope| {
+        let mut line = String::new();
+        while let Ok(1..) = stdin.read_line(&mut line) {
+            let reply = match serde_json::from_str(&std::mem::take(&mut line)) {
+                Ok(request) => answer(request, &mut stdin, &mut bundle, &running, scope),
+                Err(_) => {
+                    Err(io::Error::other("the controller has another version of the program"))
+                }
+            };
+            match reply {
+                Ok(reply) => reply.iter().for_each(send),
+                Err(error) => send(&Reply::Failed(error.to_string())),
+            }
+        }
+    });
+    Ok(CommandResult::data(String::new(), Json::Null))
+}
+
+/// Returns the reply, unless it comes later or the request has none.
+fn answer<'s>(
+    request: Request,
+    stdin: &mut impl io::BufRead,
+    bundle: &mut Option<ReceivedBundle>,
+    running: &'s RunningCommand,
+    scope: &'s Scope<'s, '_>,
+) -> io::Result<Option<Reply>> {
+    let lock = || running.lock().unwrap_or_else(PoisonError::into_inner);
+    match request {
+        Request::Status { owner } => return Ok(Some(Reply::Status(status(&owner)))),
+        Request::Bundle { owner, digest, size } => {
+            *bundle = Some(ReceivedBundle::receive(&owner, digest, size, stdin)?);
+        }
+        Request::Keep { except } => bundle.iter().try_for_each(|bundle| bundle.keep(&except))?,
+        Request::MarkSteps { owner, are_open } => {
+            mark_steps(&owner, are_open).map_err(|error| {
+                io::Error::other(format!("cannot write to `{OPEN_STEPS_DIRECTORY}`: {error}"))
+            })?
+        }
+        Request::Run(invocation) => {
+            let (child, saved_plan) = start(invocation, bundle.as_ref())?;
+            *lock() = Some(Pid::from_child(&child));
+            scope.spawn(move || {
+                let end = relay(child, saved_plan, || *lock() = None);
+                send(&end.unwrap_or_else(|error| Reply::Failed(error.to_string())));
+            });
+            return Ok(None);
+        }
+        Request::Interrupt => {
+            let _ = lock().map(|pid| kill_process(pid, Signal::INT));
+            return Ok(None);
+        }
+    }
+    Ok(Some(Reply::Done))
+}
+
+/// Ignores errors: a command must end well without its controller.
+fn write(bytes: &[u8]) {
+    let _ = io::stdout().lock().write_all(bytes);
+}
+
+fn send(reply: &Reply) {
+    write((serde_json::to_string(reply).expect("a reply is plain data") + "\n").as_bytes());
+}
+
+/// Sends each line with a prefix. Lines that are there already go out together.
+fn send_lines(prefix: u8, lines: impl io::Read) -> io::Result<()> {
+    let (mut lines, mut pending) = (BufReader::with_capacity(64 << 10, lines), Vec::new());
+    while !lines.fill_buf()?.is_empty() {
+        pending.push(prefix);
+        lines.read_until(b'\n', &mut pending)?;
+        pending.extend((!pending.ends_with(b"\n")).then_some(b'\n'));
+        if !lines.buffer().contains(&b'\n') {
+            write(&std::mem::take(&mut pending));
+        }
+    }
+    Ok(())
+}
+
+fn memory_file(content: &str, flags: MemfdFlags) -> io::Result<File> {
+    let mut file = File::from(memfd_create("runtime", flags)?);
+    file.write_all(content.as_bytes()).and_then(|()| file.rewind())?;
+    Ok(file)
+}
+
+/// Starts a command. Also returns the file to which it saves its plan.
+fn start(
+    invocation: Invocation,
+    bundle: Option<&ReceivedBundle>,
+) -> io::Result<(Child, Option<File>)> {
+    let mut command = Command::new("/proc/self/exe");
+    std::os::unix::process::CommandExt::arg0(&mut command, "runtime");
+    command.args(invocation.arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.current_dir("/").stdin(match invocation.stdin {
+        CommandInput::Empty => memory_file("", MemfdFlags::CLOEXEC)?,
+        CommandInput::Text(text) => memory_file(&text, MemfdFlags::CLOEXEC)?,
+        CommandInput::Bundle => bundle.ok_or(io::ErrorKind::NotFound)?.file()?,
+    });
+    let mut inherited = |option: &str, content: &str| {
+        let file = memory_file(content, MemfdFlags::empty())?;
+        command.arg(format!("{option}=/dev/fd/{}", file.as_raw_fd()));
+        io::Result::Ok(file)
+    };
+    let _approved = invocation.approved_plan.map(|plan| inherited("--plan", &plan)).transpose()?;
+    let saved_plan = invocation.saves_plan.then(|| inherited("--out", "")).transpose()?;
+    Ok((command.spawn()?, saved_plan))
+}
+
+/// Sends the output of a command, and returns its end.
+fn relay(
+    mut child: Child,
+    saved_plan: Option<File>,
+    before_reaping: impl FnOnce(),
+) -> io::Result<Reply> {
+    let mut errors = child.stderr.take().expect("it is a pipe");
+    let stderr = thread::spawn(move || {
+        let mut start = Vec::new();
+        let read = errors.by_ref().take(MAX_STDERR_BYTES).read_to_end(&mut start);
+        read.and_then(|_| io::copy(&mut errors, &mut io::sink())).map(|_| start)
+    });
+    send_lines(STDOUT_PREFIX, child.stdout.take().expect("it is a pipe"))?;
+    before_reaping();
+    let code = child.wait()?.code();
+    saved_plan.map_or(Ok(()), |plan| send_lines(PLAN_PREFIX, plan))?;
+    let stderr = stderr.join().expect("reading does not panic")?;
+    Ok(Reply::Exit { code, stderr: String::from_utf8_lossy(&stderr).into_owned() })
+}
+
+fn steps_marker(owner: &OwnerName) -> PathBuf {
+    Path::new(OPEN_STEPS_DIRECTORY).join(owner.as_str())
+}
+
+fn mark_steps(owner: &OwnerName, are_open: bool) -> io::Result<()> {
+    std::fs::create_dir_all(OPEN_STEPS_DIRECTORY)?;
+    let marker = File::create(steps_marker(owner))?;
+    if are_open { marker.sync_all() } else { std::fs::remove_file(steps_marker(owner)) }?;
+    File::open(OPEN_STEPS_DIRECTORY)?.sync_all()
+}
+
+fn status(owner: &OwnerName) -> HostStatus {
+    HostStatus {
+        boot_id: host_functions::reboot::boot_id(),
+        has_open_steps: steps_marker(owner).exists(),
+        phase: boot_phase(),
+    }
+}
+
+/// Only systemd tells. Any other system counts as running.
+fn boot_phase() -> BootPhase {
+    if !Path::new("/run/systemd/system").exists() {
+        return BootPhase::Running;
+    }
+    let state = Command::new("systemctl").arg("is-system-running").output();
+    match state.as_ref().map(|state| state.stdout.trim_ascii()) {
+        _ if Path::new("/run/systemd/shutdown/scheduled").exists() => BootPhase::Stopping,
+        Ok(b"stopping") => BootPhase::Stopping,
+        Ok(b"initializing" | b"starting") => BootPhase::Starting,
+        _ => BootPhase::Running,
+    }
+}
