@@ -66,6 +66,7 @@ fn short_help_names_every_command() {
       inspect   Show the contents of a bundle
       graph     Draw the dependency graph of a bundle
       hosts     List the hosts that `--on` can name
+      console   Evaluate expressions in a manifest, and show where their values come from
       plan      Show the changes that `apply` would make
       apply     Apply a manifest or a bundle to this node
       undo      Take back the changes of a run
@@ -78,6 +79,7 @@ fn short_help_names_every_command() {
       release   Release the claims of a manifest on this node
       facts     Show the facts of this node
       export    Write a manifest of what this machine has
+      run       Run a command as root, here or on other machines
       policy    Suggest a policy for this node, or explain one
       module    Create, build, inspect and check modules
 
@@ -114,6 +116,7 @@ fn missing_command_is_usage_error() {
       inspect   Show the contents of a bundle
       graph     Draw the dependency graph of a bundle
       hosts     List the hosts that `--on` can name
+      console   Evaluate expressions in a manifest, and show where their values come from
       plan      Show the changes that `apply` would make
       apply     Apply a manifest or a bundle to this node
       undo      Take back the changes of a run
@@ -126,6 +129,7 @@ fn missing_command_is_usage_error() {
       release   Release the claims of a manifest on this node
       facts     Show the facts of this node
       export    Write a manifest of what this machine has
+      run       Run a command as root, here or on other machines
       policy    Suggest a policy for this node, or explain one
       module    Create, build, inspect and check modules
 

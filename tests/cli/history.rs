@@ -118,21 +118,21 @@ fn empty_history_creates_no_state() {
 fn history_lists_newest_run_last() {
     let node = with_runs();
     node.run(&["plan", "site.wasm.tar"]).success();
-    assert_snapshot!(cells(&node.run(&["history"]).success()), @"
-    run | began | took | mode | owner | outcome | resources
-    [short] | [time] | [duration] | apply | site | converged | 2 changed
-    [short] | [time] | [duration] | apply | broken | failed | no changes, 1 failed, 1 blocked
-    [short] | [time] | [duration] | apply | other | refused | -
+    assert_snapshot!(cells(&node.run(&["history"]).success()), @r"
+    run | began | took | mode | owner | outcome | by | commit | resources
+    [short] | [time] | [duration] | apply | site | converged | [user] | - | 2 changed
+    [short] | [time] | [duration] | apply | broken | failed | [user] | - | 1 failed, 1 blocked
+    [short] | [time] | [duration] | apply | other | refused | [user] | - | -
     ");
-    assert_snapshot!(cells(&node.run(&["history", "--owner", "site"]).success()), @"
-    run | began | took | mode | owner | outcome | resources
-    [short] | [time] | [duration] | apply | site | converged | 2 changed
+    assert_snapshot!(cells(&node.run(&["history", "--owner", "site"]).success()), @r"
+    run | began | took | mode | owner | outcome | by | commit | resources
+    [short] | [time] | [duration] | apply | site | converged | [user] | - | 2 changed
     ");
     let newest = node.run(&["history", "--limit", "1"]).success();
-    assert_snapshot!(cells(&newest), @r#"
-    run | began | took | mode | owner | outcome | resources
-    [short] | [time] | [duration] | apply | other | refused | -
-    "#);
+    assert_snapshot!(cells(&newest), @r"
+    run | began | took | mode | owner | outcome | by | commit | resources
+    [short] | [time] | [duration] | apply | other | refused | [user] | - | -
+    ");
     assert_snapshot!(newest.stderr, @"older runs are not shown; list more with `--limit`");
     let all = records(&node, &["history"]);
     assert_eq!(
@@ -158,7 +158,7 @@ fn show_starts_with_failure_cause() {
     run [run]: apply of `broken`, failed
     cause: `file.lost` failed: the parent directory does not exist
     hint: declare the parent directory as well, or set `parents = true`
-    serial 0, bundle [short], began [time], took [duration]
+    serial 0, bundle [short], began [time], took [duration], by [user]
 
       ! file.lost failed
           content = "sha256:[short]…" (set on creation)
@@ -173,7 +173,7 @@ fn show_starts_with_failure_cause() {
       ? file.later is blocked: requires `file.lost` (failed)
           module: file [short]
 
-    apply: no changes, 1 failed, 1 blocked
+    apply: 1 failed, 1 blocked
     "#);
 }
 
@@ -185,7 +185,7 @@ fn show_lists_every_resource() {
     exit 0
     --- stdout
     run [run]: apply of `site`, converged
-    serial 0, bundle [short], began [time], took [duration]
+    serial 0, bundle [short], began [time], took [duration], by [user]
     note: this node has no policy: manifests may change anything with the built-in resource types
       hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
@@ -235,7 +235,7 @@ fn show_explains_refused_run() {
     --- stdout
     run [run]: apply of `other`, refused
     cause: `file.note` of `other` cannot claim path `/srv/note`: already claimed by `file.note` of `site` with another `content`
-    began [time], took [duration]
+    began [time], took [duration], by [user]
     ");
 }
 

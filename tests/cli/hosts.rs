@@ -97,6 +97,8 @@ fn no_variable_file_is_ignored() {
         ("group_vars/all/b.yaml", "zone: UTC", "sets `zone`, and so does"),
         ("group_vars/web/a.toml", "", "not a file of variables"),
         ("group_vars/web.yaml", "token: \"{{ other }}\"", "has a template"),
+        ("group_vars/web.yaml", "php: 8.10", "would lose a zero"),
+        ("group_vars/web.yaml", "modes: [0644]", "would lose a zero"),
         ("group_vars/web", "$ANSIBLE_VAULT;1.1;AES256", "vault"),
     ] {
         let node = layered();
@@ -124,6 +126,14 @@ fn encrypted_variables_need_no_option() {
         "db1: valid, 1 resource\n"
     );
     assert!(with_tools(&node, &["validate", "site.hcl", "--on=all"]).contains("cannot decrypt"));
+}
+
+#[test]
+fn secret_in_readable_file_has_warning() {
+    let node = layered();
+    let _ = node.run(&["apply", "site.hcl"]).success();
+    node.write("site.hcl", SITE.replace("= local.line", "= sensitive(\"a\")"));
+    assert!(node.run(&["apply", "site.hcl"]).stdout.contains("every user can read its secret"));
 }
 
 #[test]

@@ -225,14 +225,14 @@ fn plan_shows_resources_awaiting_change() {
             +a
 
       + hostile.it will be created
-          path = (changed)
+          path = (as declared)
 
       + file.reader will be created
           ensure = "file"
           note: the preview is incomplete: reads `hostile.it.stamp`, which is known only after the change of `hostile.it`
 
       + hostile.other will be created
-          path = (changed)
+          path = (as declared)
 
       + file.z will be created
           ensure = "file"

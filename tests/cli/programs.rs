@@ -226,7 +226,7 @@ resource "exec" "failing" {
           log: attempt 1 of 3: exited with code 3
           log: attempt 2 of 3: exited with code 3
 
-    apply: no changes, 1 failed
+    apply: 1 failed
     "#);
     assert_eq!(node.read("root/srv/tries"), "x\nx\nx\n");
 }
@@ -329,7 +329,7 @@ resource "file" "config" {{
     let node = compiled(&manifest("good"));
     apply(&node).success();
     compile(&node, &manifest("bad"));
-    assert_snapshot!(apply(&node), @"
+    assert_snapshot!(apply(&node), @r"
     exit 1
     --- stdout
     apply of site
@@ -343,7 +343,7 @@ resource "file" "config" {{
             not good
           state: nothing was changed
 
-    apply: no changes, 1 failed
+    apply: 1 failed
     ");
     assert_eq!(node.read("root/srv/config"), "good\n");
     let leftovers = std::fs::read_dir(node.root().join("srv")).unwrap().filter(|entry| {
@@ -434,7 +434,7 @@ resource "file" "after" {{
     apply: 2 created
     "#);
     compile(&node, &manifest("echo PAGE CRITICAL; exit 2"));
-    assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--health-only"]), @"
+    assert_snapshot!(node.run(&["apply", "site.wasm.tar", "--health-only"]), @r"
     exit 1
     --- stdout
     plan of site
@@ -444,6 +444,6 @@ resource "file" "after" {{
 
       ? file.after is blocked: requires `file.page` (failed)
 
-    plan: no changes, 1 failed, 1 blocked
+    plan: 1 failed, 1 blocked
     ");
 }

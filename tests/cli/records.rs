@@ -87,7 +87,7 @@ fn commands() -> Vec<(Vec<&'static str>, i32)> {
         (vec!["graph", "site.wasm.tar", "--format", "svg"], 0),
         (vec!["hosts", "web1"], 0),
         (vec!["console", "site.hcl", "1 + 1"], 0),
-        (vec!["run", "--", "true"], 0),
+        (vec!["run", "--json", "--", "true"], 0),
         (vec!["history"], 0),
         (vec!["plan", "site.wasm.tar", "--detailed-exitcode"], 3),
         (vec!["plan", "site.wasm.tar", "--policy", "policy.hcl"], 65),

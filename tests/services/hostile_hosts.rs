@@ -1,9 +1,9 @@
 //! `--on` with hosts that lie, or want the secrets of others.
 
-use std::process::{Command, Output};
+use std::process::Command;
 
 use crate::services::fixture::resource;
-use crate::services::hosts::Hosts;
+use crate::services::hosts::{Hosts, text_of};
 
 const HOSTS: &str = r#"
 host "web1" {
@@ -23,14 +23,6 @@ variable "keys" {
   default   = { web1 = "MARK-web1-key", db1 = "MARK-db1-key" }
 }
 "#;
-
-fn text_of(command: &mut Command) -> (Option<i32>, String) {
-    let Output { status, stdout, stderr } = command.output().unwrap();
-    (
-        status.code(),
-        format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr)),
-    )
-}
 
 #[test]
 fn host_gets_only_its_own_secrets() {
@@ -175,8 +167,7 @@ fn hostile_answer_fails_only_its_host() {
     let hostile_ssh = format!("bash {}", hosts.path("hostile-ssh").display());
     let mut plan = hosts.command("plan", &["wide", "flood", "endless", "web1"]);
     let (code, output) = text_of(plan.env("RUNTIME_SSH", &hostile_ssh));
-    let table =
-        Vec::from_iter(output.lines().filter(|line| !line.contains(" hosts done")).rev().take(3));
+    let table = Vec::from_iter(output.lines().rev().take(3));
     let expected = [
         "4 hosts: 2 unreachable, 2 with changes",
         "flood, endless: the answer of the host is too large",

@@ -69,13 +69,9 @@ impl Hosts {
         std::fs::write(self.path(name), text).unwrap();
     }
 
-    /// Runs the words of a command line. Returns the exit code, and both outputs without progress.
+    /// Runs the words of a command line.
     pub(super) fn typed(&self, line: &str) -> (Option<i32>, String) {
-        let words = Vec::from_iter(line.split(' '));
-        let Output { status, stdout, stderr } = self.query(&words, &[]).output().unwrap();
-        let text = String::from_utf8([stdout, stderr].concat()).unwrap();
-        let lines = text.split_inclusive('\n').filter(|line| !line.contains(" hosts done"));
-        (status.code(), lines.collect())
+        text_of(&mut self.query(&Vec::from_iter(line.split(' ')), &[]))
     }
 
     pub(super) fn command(&self, command: &str, hosts: &[&str]) -> Command {
@@ -127,12 +123,18 @@ impl Hosts {
     }
 
     pub(super) fn run(&self, command: &str, hosts: &[&str]) -> (Option<i32>, String) {
-        let Output { status, stdout, stderr } = self.command(command, hosts).output().unwrap();
-        (
-            status.code(),
-            format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr)),
-        )
+        text_of(&mut self.command(command, hosts))
     }
+}
+
+/// Returns the exit code, and both outputs without the progress that a slow run prints.
+pub(super) fn text_of(command: &mut Command) -> (Option<i32>, String) {
+    let Output { status, stdout, stderr } = command.output().unwrap();
+    let text = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
+    (
+        status.code(),
+        text.split_inclusive('\n').filter(|line| !line.contains(" hosts done")).collect(),
+    )
 }
 
 #[test]

@@ -62,6 +62,8 @@ fn no_request_fails_during_a_rollout() {
     // A host that stays broken stays drained, and the next run brings it back first.
     let (_, text) = hosts.typed("apply site.hcl --on web2 --var version=4 --var status=500");
     assert!(text.contains("out of service") && in_service() == "1\n", "{text}");
+    let text = apply("--var version=5 --only package.all", 3);
+    assert!(text.contains("stays out of service") && in_service() == "1\n", "{text}");
     apply("--var version=5", 0);
     assert_eq!([page(web1), page(web2), in_service()], ["5", "5", "2\n"]);
 
@@ -150,7 +152,38 @@ fn old_checkout_of_a_colleague_is_refused() {
     git("checkout HEAD~");
     let (code, text) = apply("bob");
     assert!(code == Some(4) && text.contains("which this checkout lacks"), "{text}");
-    assert_eq!(apply("ann").0, Some(0));
+    let (code, text) = apply("ann");
+    assert!(code == Some(0) && text.contains("warning: ann@"), "{text}");
+}
+
+#[test]
+fn steps_keep_other_runs_away() {
+    let hosts = Hosts::new(&["web1", "web2"]);
+    let rollout = "rollout \"web\" {\nbefore \"drain\" { command = [\"sh\", \"-c\", \"touch begun; until [ -e go ]; do sleep 0.1; done\"] }\n}\n";
+    hosts.write("site.hcl", motd("first") + rollout);
+    let mut first = hosts.command("apply", &["web"]).stdout(Stdio::null()).spawn().unwrap();
+    while !hosts.path("begun").exists() && first.try_wait().unwrap().is_none() {
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    let (code, text) = hosts.typed("apply site.hcl --on web2");
+    assert!(code == Some(75) && text.contains("another rollout has this host"), "{text}");
+    first.kill().and_then(|()| first.wait()).unwrap();
+    hosts.write("go", "");
+
+    // The killed run has left web1 drained, which no other manifest may forget.
+    hosts.write("other.hcl", resource("file", "a", r#"path = "/srv/a"; content = "a""#) + rollout);
+    let (code, text) = hosts.typed("apply other.hcl --on web2,web1 --wait 1m");
+    assert!(
+        code == Some(3) && text.contains("apply of `site`") && text.contains("web2: not run"),
+        "{text}"
+    );
+    assert_eq!(hosts.typed("compile other.hcl -o other.tar").0, Some(0));
+    assert!(hosts.typed("apply other.tar --on web").1.contains("a bundle cannot run"));
+    hosts.write(
+        "hosts.hcl",
+        "host \"a\" { address = \"web1\" }\nhost \"web1\" { labels = [\"web\"] }",
+    );
+    assert!(hosts.typed("apply site.hcl --on all").1.contains("the same address"));
 }
 
 #[test]

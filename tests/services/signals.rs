@@ -64,7 +64,7 @@ fn second_interrupt_ends_command() {
     assert_eq!(ended.code, Some(130), "{ended}{}", node.machine.read("/root/out"));
     assert!(node.machine.has("/var/asked") && !node.machine.has("/var/slow"));
     assert!(
-        node.machine.read("/root/out").contains("apply: no changes, 1 failed"),
+        node.machine.read("/root/out").contains("apply: 1 failed"),
         "{}",
         node.machine.read("/root/out")
     );

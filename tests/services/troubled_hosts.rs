@@ -63,10 +63,10 @@ fn host_gets_only_what_it_lacks() {
     std::io::Read::read_exact(&mut std::fs::File::open("/dev/urandom").unwrap(), &mut large)
         .unwrap();
     hosts.write("large", large);
-    hosts.write("key", "MARK-key");
+    hosts.write("private", "MARK-key");
     let site = [
         resource("file", "large", r#"path = "/srv/large"; source = "large""#),
-        resource("file", "key", r#"path = "/srv/key"; source = "key"; sensitive = true"#),
+        resource("file", "key", r#"path = "/srv/key"; source = "private"; sensitive = true"#),
         resource(
             "file",
             "password",
@@ -74,7 +74,7 @@ fn host_gets_only_what_it_lacks() {
         ),
     ];
     hosts.write("site.hcl", site.concat());
-    drop(hosts.record_input());
+    let _ = hosts.record_input();
     let sent_bytes = |command: &str| {
         hosts.write("sent-web1", "");
         let mut run = hosts.command(command, &["web1"]);

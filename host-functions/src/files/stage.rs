@@ -19,6 +19,7 @@ use super::staged::Staged;
 use super::takeover::{clear_access_lists, inherits_foreign_access_list, is_takeover};
 use crate::context::HostContext;
 use crate::error::HostCallError;
+use crate::log::Level;
 use crate::tree::identity::FileIdentity;
 use crate::undo::Extent;
 
@@ -239,10 +240,14 @@ impl HostContext {
                     .as_ref()
                     .filter(|_| !has_mode)
                     .map(|limit| limit.mode | 0o7000);
-                Attributes {
-                    mode: attributes.mode.map(|mode| mode & widest.unwrap_or(mode)),
-                    ..attributes
+                let mode = attributes.mode.map(|mode| mode & widest.unwrap_or(mode));
+                if !has_mode
+                    && self.is_secret(content)
+                    && mode.is_some_and(|mode| mode & 0o004 != 0)
+                {
+                    self.log.add(Level::Warning, "the file keeps its mode, so every user can read its secret; declare `mode`");
                 }
+                Attributes { mode, ..attributes }
             }
             _ if attributes.mode.is_some() => attributes,
             _ => Attributes { mode: Some(default_file_mode(resolved, content)?), ..attributes },

@@ -126,6 +126,7 @@ impl CliError {
             | Self::Output(_)
             | Self::Password(_)
             | Self::Remote(RemoteError::Read { .. }) => Exit::Io,
+            Self::Remote(RemoteError::Locked(_)) => Exit::Locked,
             Self::Remote(RemoteError::Interrupted) => Exit::Interrupted,
             Self::Remote(_) => Exit::Failed,
             Self::Declined => Exit::Refused,

@@ -221,7 +221,8 @@ impl Machine {
     /// Returns a command that runs in the machine as root, in `/`, with a clean environment.
     pub fn command(&self, command: &[&str]) -> Command {
         let mut entered = Command::new("sh");
-        let join = "echo $$ > \"$0\" && exec nsenter --all --target \"$@\"";
+        // A reboot removes the group.
+        let join = "{ [ -e \"$0\" ] || mkdir \"${0%/*}\"; } && echo $$ > \"$0\" && exec nsenter --all --target \"$@\"";
         entered.args(["-c", join]).arg(self.group.commands()).arg(self.pid().to_string());
         entered.args(["env", "-i"]).args(ENVIRONMENT).args(command);
         entered

@@ -91,6 +91,7 @@ fn sample() -> Catalog {
     let module = Named { component: ComponentDigest::of(file_component()), schema_version: 1 };
     Catalog {
         catalog_version: CATALOG_VERSION,
+        has_rollout: false,
         language_version: LANGUAGE_VERSION,
         owner: "site".parse().unwrap(),
         serial: 1,

@@ -45,8 +45,11 @@ static PATTERNS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
 impl CommandOutput {
     /// Converts the output of a command that ran in the directory `home`.
     pub fn new(output: &Output, home: &str) -> Self {
+        let computer = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let users = ["root", "unknown"].map(|user| format!("{user}@{computer}"));
         let text = |bytes: &[u8]| {
             let text = String::from_utf8_lossy(bytes).replace(home, "$TEST");
+            let text = users.iter().fold(text, |text, user| text.replace(user, "[user]"));
             PATTERNS
                 .iter()
                 .fold(text, |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())

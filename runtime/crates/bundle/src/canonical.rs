@@ -52,6 +52,7 @@ fn write_chunks(catalog: &Catalog, sink: ChunkSink<'_>) -> Result<(), CanonicalM
         audience,
         catalog_version,
         edges,
+        has_rollout,
         host,
         language_version,
         modules,
@@ -74,6 +75,9 @@ fn write_chunks(catalog: &Catalog, sink: ChunkSink<'_>) -> Result<(), CanonicalM
     writer.write_member("audience", audience)?;
     writer.write_member("catalog_version", catalog_version)?;
     writer.write_list_member("edges", edges)?;
+    if *has_rollout {
+        writer.write_member("has_rollout", has_rollout)?;
+    }
     host.iter().try_for_each(|host| writer.write_member("host", host))?;
     writer.write_member("language_version", language_version)?;
     writer.write_member("modules", modules)?;

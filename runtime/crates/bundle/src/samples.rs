@@ -83,6 +83,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
     let module = CatalogModule { component: ComponentDigest::of(component), schema_version: 1 };
     Catalog {
         catalog_version: CATALOG_VERSION,
+        has_rollout: false,
         language_version: LANGUAGE_VERSION,
         owner: "site".parse().unwrap(),
         serial: 7,

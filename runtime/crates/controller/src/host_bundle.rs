@@ -1,4 +1,4 @@
-//! What one host gets, and how two versions of it differ.
+//! The bundle of one host, and the differences between two versions of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -46,6 +46,9 @@ pub struct Catalog {
     /// Host of `--host`, whose variables the catalog has. `--on` sends it to no other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
+    /// True if the manifest has a `rollout` block, so that `--on` must not apply the bundle without it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_rollout: bool,
     /// Facts that were read under `--target`, by dotted path. A node with a different value
     /// refuses the bundle.
     pub target_facts: BTreeMap<String, Json>,

@@ -12,6 +12,7 @@ use super::ids::ResourceId;
 #[serde(deny_unknown_fields)]
 pub struct Selection {
     pub only: Vec<String>,
+    /// An empty one skips nothing, and makes the run partial all the same.
     pub skip: Vec<String>,
 }
 
@@ -59,7 +60,8 @@ impl Selection {
     pub fn unmatched(&self, catalog: &Catalog) -> Vec<&String> {
         let is_unmatched =
             |selector: &&String| !catalog.resources.iter().any(|it| names_resource(selector, it));
-        self.only.iter().chain(&self.skip).filter(is_unmatched).collect()
+        let skip = self.skip.iter().filter(|selector| !selector.is_empty());
+        self.only.iter().chain(skip).filter(is_unmatched).collect()
     }
 
     /// Returns the resources that a run leaves out, each with the reason.

@@ -86,7 +86,7 @@ fn is_same_file(path: &PathBuf, locked: &Stat) -> bool {
 
 /// Returns the process that holds a lock on the file, if the kernel lists it.
 fn holder(stat: &Stat) -> Option<u32> {
-    parse_holder(&std::fs::read_to_string("/proc/locks").ok()?, stat.st_dev, stat.st_ino)
+    parse_holder(&std::fs::read_to_string("/proc/locks").ok()?, stat.st_ino)
 }
 
 /// Returns the process, and who has started it over `ssh` and when, if it is such a run.
@@ -103,13 +103,13 @@ pub(super) fn describe_holder(pid: u32) -> String {
 
 /// Finds the process in the text of `/proc/locks`. The fields of a line are the process, then the
 /// device in hex and the inode: `1: FLOCK  ADVISORY  WRITE 1234 fe:00:5678 0 EOF`.
-fn parse_holder(locks: &str, device: u64, inode: u64) -> Option<u32> {
-    let file =
-        format!("{:02x}:{:02x}:{inode}", rustix::fs::major(device), rustix::fs::minor(device));
+fn parse_holder(locks: &str, inode: u64) -> Option<u32> {
+    // On btrfs and overlays, the device differs from that of `stat`.
+    let file = format!(":{inode}");
     locks.lines().find_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
-            [_, "FLOCK", _, _, pid, locked_file, ..] if locked_file == file => {
+            [_, "FLOCK", _, _, pid, locked_file, ..] if locked_file.ends_with(&file) => {
                 pid.parse().ok().filter(|&pid| pid > 0)
             }
             _ => None,
@@ -142,9 +142,8 @@ mod tests {
                      2: FLOCK  ADVISORY  WRITE 0 fe:00:99 0 EOF\n\
                      3: -> FLOCK ADVISORY WRITE 8 fe:00:99 0 EOF\n\
                      4: FLOCK  ADVISORY  WRITE 1234 fe:00:99 0 EOF\n";
-        let device = rustix::fs::makedev(0xfe, 0);
-        assert_eq!(parse_holder(locks, device, 99), Some(1234));
-        assert_eq!(parse_holder(locks, device, 98), None);
-        assert_eq!(parse_holder("rubbish\n", device, 99), None);
+        assert_eq!(parse_holder(locks, 99), Some(1234));
+        assert_eq!(parse_holder(locks, 98), None);
+        assert_eq!(parse_holder("rubbish\n", 99), None);
     }
 }

@@ -29,6 +29,8 @@ use crate::cli::output::CommandResult;
 /// Directory with a file for each manifest whose `after` steps are open. It outlasts a reboot.
 const OPEN_STEPS_DIRECTORY: &str = "/var/lib/runtime-steps";
 
+const ROLLOUT_LOCK: &str = "/run/runtime-rollout.lock";
+
 /// Bytes of a command's standard error that are sent.
 const MAX_STDERR_BYTES: u64 = 64 << 10;
 
@@ -66,7 +68,8 @@ fn answer<'s>(
 ) -> io::Result<Option<Reply>> {
     let lock = || running.lock().unwrap_or_else(PoisonError::into_inner);
     match request {
-        Request::Status { owner } => return Ok(Some(Reply::Status(status(&owner)))),
+        Request::Status => return Ok(Some(Reply::Status(status()?))),
+        Request::Lock { holder } => return lock_rollout(&holder).map(Some),
         Request::Bundle { owner, digest, size } => {
             *bundle = Some(ReceivedBundle::receive(&owner, digest, size, stdin)?);
         }
@@ -176,15 +179,29 @@ fn mark_steps(owner: &OwnerName, are_open: bool) -> io::Result<()> {
     File::open(OPEN_STEPS_DIRECTORY)?.sync_all()
 }
 
-fn status(owner: &OwnerName) -> HostStatus {
-    HostStatus {
-        boot_id: host_functions::reboot::boot_id(),
-        has_open_steps: steps_marker(owner).exists(),
-        phase: boot_phase(),
+fn lock_rollout(holder: &str) -> io::Result<Reply> {
+    let mut file = File::options().read(true).append(true).create(true).open(ROLLOUT_LOCK)?;
+    if file.try_lock().is_err() {
+        let other = io::read_to_string(file)?;
+        return Ok(if other == holder { Reply::Done } else { Reply::Locked(other) });
     }
+    file.set_len(0).and_then(|()| file.write_all(holder.as_bytes()))?;
+    // The end of this process releases it.
+    std::mem::forget(file);
+    Ok(Reply::Done)
 }
 
-/// Only systemd tells. Any other system counts as running.
+fn status() -> io::Result<HostStatus> {
+    let markers = match std::fs::read_dir(OPEN_STEPS_DIRECTORY) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        markers => markers?.collect::<io::Result<_>>()?,
+    };
+    let open_steps =
+        markers.iter().filter_map(|it| it.file_name().to_str()?.parse().ok()).collect();
+    Ok(HostStatus { boot_id: host_functions::reboot::boot_id(), open_steps, phase: boot_phase() })
+}
+
+/// Asks systemd. Any other system counts as running.
 fn boot_phase() -> BootPhase {
     if !Path::new("/run/systemd/system").exists() {
         return BootPhase::Running;

@@ -260,6 +260,7 @@ impl Compiler {
         };
         Catalog {
             catalog_version: CATALOG_VERSION,
+            has_rollout: !manifest.rollouts.is_empty(),
             language_version: LANGUAGE_VERSION,
             owner: manifest.name.clone(),
             serial: manifest.serial,

@@ -10,6 +10,7 @@ use runtime_language::parse;
 use runtime_language::source::{SourceText, SourceTexts};
 use runtime_language::value::{Marks, Value, ValueData};
 use runtime_model::expression::SourceSpan;
+use serde_json::Value as Json;
 
 /// The content of a file of variables.
 pub struct VariableFile {
@@ -74,6 +75,11 @@ fn read_document(source: &SourceText, is_yaml: bool) -> Result<FileValues, Strin
         })?;
         document.map_err(|error| format!("`{name}`: {error}"))?
     };
+    if let Some(line) = is_yaml.then(|| respelled_number(text, &document)).flatten() {
+        return Err(format!(
+            "the number in line {line} of `{name}` would lose a zero: put it in quotes, or remove the zero"
+        ));
+    }
     match document.data() {
         ValueData::Null if is_yaml => Ok(Vec::new()),
         ValueData::Object(_) => {
@@ -83,6 +89,25 @@ fn read_document(source: &SourceText, is_yaml: bool) -> Result<FileValues, Strin
         _ if is_yaml => Err(format!("`{name}` must contain a YAML mapping")),
         _ => Err(format!("`{name}` must contain a JSON object")),
     }
+}
+
+/// Returns the line of a number such as `0644` or `1.10`, which is a mode or a version more often than not.
+fn respelled_number(text: &str, document: &Value) -> Option<usize> {
+    fn has_number(json: &Json, number: f64) -> bool {
+        match json {
+            Json::Array(items) => items.iter().any(|item| has_number(item, number)),
+            Json::Object(members) => members.values().any(|member| has_number(member, number)),
+            _ => json.as_f64() == Some(number),
+        }
+    }
+    let pattern = regex::Regex::new(r"(?:[:,-] +|[\[,])(0[0-9]+|[0-9]+\.[0-9]+0) *(?:$|[#,\]}])")
+        .expect("it is valid");
+    let json = document.json()?;
+    let is_respelled = |line: &str| {
+        let mut numbers = pattern.captures_iter(line).filter_map(|found| found[1].parse().ok());
+        !line.trim_start().starts_with('#') && numbers.any(|number| has_number(&json, number))
+    };
+    text.lines().position(is_respelled).map(|index| index + 1)
 }
 
 fn read_attributes(source: &SourceText) -> Result<FileValues, Vec<Diagnostic>> {

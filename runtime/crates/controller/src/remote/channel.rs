@@ -1,4 +1,4 @@
-//! Lines to and from one `ssh` process. No call waits beyond its limit, whatever the host does.
+//! Lines to and from one `ssh` process. No call waits beyond its limit.
 
 use std::io::{self, BufWriter, Read, Write};
 use std::process::{Command, Stdio};

@@ -57,6 +57,8 @@ pub enum RemoteError {
     Invalid,
     #[error("the host has not answered within {} s", .0.as_secs())]
     Silent(Duration),
+    #[error("another rollout has this host: {0}")]
+    Locked(String),
     #[error("interrupted")]
     Interrupted,
     #[error("the bundle was compiled with `--host {0}`, so no other host gets it")]
@@ -90,7 +92,7 @@ pub struct Connector {
     programs: Vec<HostProgram>,
 }
 
-/// Whether `ssh` may use a connection that the user's configuration shares.
+/// Use of a connection that the user's configuration of `ssh` shares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Login {
     MayShare,

@@ -18,8 +18,11 @@ pub const PLAN_PREFIX: u8 = b'+';
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
-    Status {
-        owner: OwnerName,
+    Status,
+    /// Keeps other rollouts from this host until the session ends. `holder` describes the run, which may
+    /// ask again over a new connection.
+    Lock {
+        holder: String,
     },
     /// Assembles the bundle whose OCI manifest has this digest and size. Each [`Reply::Need`] gets
     /// the parts as one gzip stream.
@@ -73,6 +76,8 @@ pub enum Reply {
         code: Option<i32>,
         stderr: String,
     },
+    /// Another run, which the text describes, has the lock.
+    Locked(String),
     Failed(String),
 }
 
@@ -80,8 +85,8 @@ pub enum Reply {
 pub struct HostStatus {
     /// Text that differs after each boot.
     pub boot_id: String,
-    /// See [`Request::MarkSteps`].
-    pub has_open_steps: bool,
+    /// Manifests whose steps are open. See [`Request::MarkSteps`].
+    pub open_steps: BTreeSet<OwnerName>,
     pub phase: BootPhase,
 }
 

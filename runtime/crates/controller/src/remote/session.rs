@@ -52,12 +52,16 @@ impl Session {
         }
     }
 
-    pub fn status(&mut self, owner: &OwnerName) -> Result<HostStatus, RemoteError> {
-        let mut limits = self.send(&Request::Status { owner: owner.clone() }, self.reply_timeout);
+    pub fn status(&mut self) -> Result<HostStatus, RemoteError> {
+        let mut limits = self.send(&Request::Status, self.reply_timeout);
         match self.reply(&mut limits)? {
             Reply::Status(status) => Ok(status),
             _ => Err(RemoteError::Invalid),
         }
+    }
+
+    pub fn lock(&mut self, holder: &str) -> Result<(), RemoteError> {
+        self.request_done(&Request::Lock { holder: holder.to_owned() }, self.reply_timeout)
     }
 
     pub fn mark_steps(&mut self, owner: &OwnerName, are_open: bool) -> Result<(), RemoteError> {
@@ -150,6 +154,7 @@ impl Session {
 pub(super) fn parse_reply(line: &[u8]) -> Result<Reply, RemoteError> {
     match serde_json::from_slice(line).map_err(|_| RemoteError::Invalid)? {
         Reply::Failed(message) => Err(RemoteError::Failed(message)),
+        Reply::Locked(holder) => Err(RemoteError::Locked(holder)),
         reply => Ok(reply),
     }
 }

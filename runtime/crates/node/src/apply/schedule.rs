@@ -178,6 +178,7 @@ mod tests {
         };
         Catalog {
             catalog_version: CATALOG_VERSION,
+            has_rollout: false,
             language_version: LANGUAGE_VERSION,
             owner: "m".parse().unwrap(),
             serial: 0,

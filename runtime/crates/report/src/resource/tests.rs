@@ -77,7 +77,7 @@ fn drift_is_shown() {
 
 #[test]
 fn failure_shows_limit_and_dependents() {
-    assert_snapshot!(plain(&samples::applied(vec![samples::failed(), samples::unmet()])), @"
+    assert_snapshot!(plain(&samples::applied(vec![samples::failed(), samples::unmet()])), @r"
     apply of site
 
       ! file.slow failed
@@ -89,7 +89,7 @@ fn failure_shows_limit_and_dependents() {
 
       ? file.later is blocked: it requires `file.slow`, which failed
 
-    apply: no changes, 1 failed, 1 blocked
+    apply: 1 failed, 1 blocked
     ");
 }
 
@@ -184,7 +184,7 @@ fn details_show_time_and_memory() {
         samples::unchanged(),
         ResourceReport { duration_us: 0, ..samples::skipped() },
     ];
-    assert_snapshot!(render(&samples::applied(resources), &view), @"
+    assert_snapshot!(render(&samples::applied(resources), &view), @r"
     apply of site (run 00112233445566778899aabbccddeeff, serial 3, bundle abababababab, files read: 3)
 
       ! file.slow failed
@@ -204,7 +204,7 @@ fn details_show_time_and_memory() {
       > file.gated is skipped: `control { if }` is false
           module: file 1c1c1c1c1c1c
 
-    apply: no changes, 1 failed, 1 skipped, 1 unchanged
+    apply: 1 failed, 1 skipped, 1 unchanged
     ");
 }
 

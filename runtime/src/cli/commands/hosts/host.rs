@@ -1,6 +1,6 @@
 //! The work on one host: its plan, and then its steps, its apply and its reboot.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,6 +11,7 @@ use runtime_controller::manifest::{Host, StepPhase};
 use runtime_controller::remote::protocol::{BootPhase, CommandInput, HostStatus, Invocation};
 use runtime_controller::remote::{Login, RemoteError, RunRecords, Session, last_error};
 use runtime_model::author::RunAuthor;
+use runtime_model::ids::OwnerName;
 use runtime_model::report::{EffectClass, Note, Outcome, REBOOT_NOTE, Report, RunMode, Severity};
 use runtime_model::saved_plan::SavedPlan;
 use runtime_model::selection::Selection;
@@ -22,6 +23,7 @@ use super::rollout::HostChange;
 use super::saved_plans::HostPlan;
 use super::steps;
 use crate::cli::args::{ApplyArgs, RunArgs, set_flags};
+use crate::cli::context;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 
@@ -45,6 +47,8 @@ pub(super) struct RunSettings<'a> {
     /// Working directory of the steps on the controller.
     pub(super) directory: PathBuf,
     pub(super) may_reboot: bool,
+    /// Describes this run to the others that want its hosts.
+    pub(super) lock_holder: String,
 }
 
 /// A host with its bundle.
@@ -58,8 +62,10 @@ pub(super) struct HostRun<'a> {
     pub(super) session: Option<Session>,
     pub(super) approved: Option<&'a HostPlan>,
     pub(super) change: HostChange,
-    /// True if an earlier run has not finished its steps.
-    pub(super) has_open_steps: bool,
+    /// Manifests whose steps an earlier run has not finished.
+    pub(super) open_steps: BTreeSet<OwnerName>,
+    /// Warnings that the plan and the apply both show.
+    pub(super) notes: Vec<Note>,
     /// True if the plan changes no resource.
     pub(super) is_settled: bool,
 }
@@ -75,6 +81,18 @@ impl HostRun<'_> {
 
     /// Sends the bundle over this session, and uses it from now on.
     pub(super) fn attach(&mut self, mut session: Session) -> Result<(), RemoteError> {
+        if self.settings.apply.is_some() && self.bundle.batch.is_some() {
+            let deadline = Instant::now() + self.settings.args.wait.unwrap_or_default();
+            let may_wait = || {
+                Instant::now() < deadline && self.settings.estate.interrupts.sleep(LOGIN_INTERVAL)
+            };
+            while let Err(error) = session.lock(&self.settings.lock_holder) {
+                self.show(&message(&error));
+                if !(matches!(error, RemoteError::Locked(_)) && may_wait()) {
+                    return Err(error);
+                }
+            }
+        }
         self.show("gets the bundle");
         session.send_bundle(&self.bundle, self.timeout(PLAN_TIMEOUT))?;
         self.session = Some(session);
@@ -95,8 +113,7 @@ impl HostRun<'_> {
     }
 
     fn status(&mut self) -> Result<HostStatus, RemoteError> {
-        let owner = self.bundle.catalog.owner.clone();
-        self.with_session(|session| session.status(&owner))
+        self.with_session(Session::status)
     }
 
     /// Runs `plan` or `apply` on the bundle. Also returns the plan, if `saves_plan`.
@@ -151,6 +168,11 @@ impl HostRun<'_> {
         let end = match end {
             Ok(end) => end,
             Err(error) if is_noop => return failed(error),
+            Err(error @ RemoteError::Silent(_)) => {
+                return failed(RemoteError::Failed(format!(
+                    "{error}, and is told to stop after its resources in progress"
+                )));
+            }
             Err(error) => {
                 return failed(RemoteError::Failed(format!(
                     "lost during its apply, which may go on: {}",
@@ -210,22 +232,23 @@ impl HostRun<'_> {
         self.is_settled = self.change.is_empty();
         let reboots = self.settings.may_reboot && plan.needs_reboot;
         let checked = self.check_commit().and_then(|()| {
-            self.has_open_steps = self.bundle.batch.is_some() && self.status()?.has_open_steps;
+            if self.bundle.batch.is_some() {
+                self.open_steps = self.status()?.open_steps;
+            }
             Ok(())
         });
-        let extras = [("reboot", reboots), ("steps", self.has_open_steps)];
+        let extras = [("reboot", reboots), ("steps", !self.open_steps.is_empty())];
         set_flags(extras).for_each(|action| self.change.add(&action));
-        if self.has_open_steps {
-            let message =
-                "an earlier run has not finished its steps, so the host may be out of service";
-            let hint =
-                Some("an apply runs all of them again, before those of other hosts".to_owned());
-            result.notes.push(Note {
-                severity: Severity::Warning,
-                message: message.to_owned(),
-                hint,
-            });
-        }
+        result.notes.clone_from(&self.notes);
+        result.notes.extend(self.open_steps.iter().map(|owner| Note {
+            severity: Severity::Warning,
+            message: format!(
+                "a run of `{owner}` has not finished its steps, so the host may be out of service"
+            ),
+            hint: Some(format!(
+                "a complete apply of `{owner}` runs all of them again, before those of other hosts"
+            )),
+        }));
         if !self.change.is_empty() {
             let of_phase = |phase| {
                 self.bundle
@@ -269,45 +292,46 @@ impl HostRun<'_> {
     /// Refuses a change from a checkout that lacks what the last apply has brought.
     fn check_commit(&mut self) -> Result<(), CliError> {
         let RunSettings { args, checkout, author, .. } = self.settings;
-        let Some(checkout) =
-            checkout.as_ref().filter(|_| !args.allow_older && !self.change.is_empty())
-        else {
+        if args.allow_older || self.change.is_empty() {
             return Ok(());
-        };
+        }
         let history =
             invocation(["--json", "history", &format!("--owner={}", self.bundle.catalog.owner)]);
         let (_, records) = self.with_session(|session| session.output(history, QUERY_TIMEOUT))?;
         let last = records.lines().rev().find_map(|line| {
             let run = serde_json::from_str::<Json>(line).ok()?["run"].take();
-            let author: RunAuthor = serde_json::from_value(run["author"].clone()).ok()?;
-            (run["mode"] == "apply" && run["outcome"] != "refused")
-                .then_some((author.user, author.commit?))
+            let author = serde_json::from_value::<RunAuthor>(run["author"].clone()).ok();
+            author.filter(|_| run["mode"] == "apply" && run["outcome"] != "refused")
         });
-        match last {
-            // People rebase and amend their own commits, and go back to earlier ones.
-            Some((user, commit)) if user != author.user && checkout.lacks(&commit.id) => {
-                Err(CliError::Refused(format!(
-                    "{user} has applied the commit {commit}, which this checkout lacks: run `git pull`, or pass `--allow-older`"
-                )))
-            }
-            _ => Ok(()),
+        let Some(RunAuthor { user, commit: Some(commit) }) = last else { return Ok(()) };
+        let message = match checkout {
+            Some(checkout) if !checkout.lacks(&commit.id) => return Ok(()),
+            Some(_) => format!("{user} has applied the commit {commit}, which this checkout lacks"),
+            None => format!(
+                "{user} has applied the commit {commit}, and this run is not from a checkout"
+            ),
+        };
+        // People rebase and amend their own commits, and go back to earlier ones.
+        if user == author.user || !context::is_manifest(&args.subject) {
+            self.notes.push(Note { severity: Severity::Warning, message, hint: None });
+            return Ok(());
         }
+        Err(CliError::Refused(format!("{message}: get that commit, or pass `--allow-older`")))
     }
 
     /// Changes the host between its steps.
     pub(super) fn apply(&mut self) -> HostResult {
         let has_steps = !self.change.is_empty() && !self.bundle.steps.is_empty();
         // The host may have gone while it has waited. A second try opens a new connection.
-        let ping = |run: &mut Self| run.status().map(|status| status.boot_id);
-        let boot_id = match self.change.is_empty() {
+        let before = match self.change.is_empty() {
             true => None,
-            false => match ping(self).or_else(|_| ping(self)) {
-                Ok(boot_id) => Some(boot_id),
+            false => match self.status().or_else(|_| self.status()) {
+                Ok(status) => Some(status),
                 Err(error) => return HostResult::unreachable(&self.host.name, &error.into()),
             },
         };
         if !has_steps {
-            return self.change_host(boot_id.as_deref());
+            return self.change_host(before.as_ref());
         }
         let (host, owner) = (&self.host.name, self.bundle.catalog.owner.clone());
         // The mark comes first, so that the next run finishes the steps of a killed controller.
@@ -321,14 +345,26 @@ impl HostRun<'_> {
                 (HostResult::not_run(host, INTERRUPTED), true)
             }
             Ok(()) => {
-                let result = self.change_host(boot_id.as_deref());
+                let result = self.change_host(before.as_ref());
                 let is_intact = self.is_as_before(&result) && self.check_health().has_succeeded();
                 (result, is_intact)
             }
         };
         done.append(&mut result.steps);
         let mut is_open = true;
-        if result.has_succeeded() || (is_intact && !self.has_open_steps) {
+        // Only the checks that have failed can show that the host works again.
+        let unchecked =
+            self.open_steps.iter().find(|it| **it != owner || !self.selection.is_everything());
+        if let Some(other) = unchecked.filter(|_| result.has_succeeded()).cloned() {
+            result.fail(
+                Exit::NotConverged,
+                format!("it stays out of service until a complete apply of `{other}` succeeds"),
+            );
+            if !self.open_steps.contains(&owner) {
+                let _ = self.with_session(|session| session.mark_steps(&owner, false));
+            }
+            is_open = false;
+        } else if result.has_succeeded() || (is_intact && self.open_steps.is_empty()) {
             let close =
                 |run: &mut Self| run.with_session(|session| session.mark_steps(&owner, false));
             match self
@@ -383,8 +419,8 @@ impl HostRun<'_> {
         Ok(())
     }
 
-    /// Applies, confirms and reboots. `boot_id` is `None` if the plan had no change.
-    fn change_host(&mut self, boot_id: Option<&str>) -> HostResult {
+    /// Applies, confirms and reboots. `before` is `None` if the plan had no change.
+    fn change_host(&mut self, before: Option<&HostStatus>) -> HostResult {
         let Some(apply) = self.settings.apply else {
             return HostResult::not_run(&self.host.name, "this is a plan");
         };
@@ -405,8 +441,8 @@ impl HostRun<'_> {
                 Invocation { approved_plan, ..Invocation::default() },
             ),
         };
-        let finished = self.confirm(&mut result, apply.confirm).and_then(|()| match boot_id {
-            Some(boot_id) if result.has_succeeded() => self.reboot(boot_id, &mut result),
+        let finished = self.confirm(&mut result, apply.confirm).and_then(|()| match before {
+            Some(before) if result.has_succeeded() => self.reboot(before, &mut result),
             _ => Ok(()),
         });
         if let Err(error) = finished {
@@ -480,9 +516,14 @@ impl HostRun<'_> {
 
     /// Reboots the host if that is needed and allowed. Waits for that reboot, or for one that a command
     /// of the apply has begun, and then checks the health of the host.
-    fn reboot(&mut self, boot_id: &str, result: &mut HostResult) -> Result<(), RemoteError> {
-        let is_up =
-            self.status().is_ok_and(|it| it.boot_id == boot_id && it.phase != BootPhase::Stopping);
+    fn reboot(&mut self, before: &HostStatus, result: &mut HostResult) -> Result<(), RemoteError> {
+        // Somebody else may have scheduled a reboot for the night.
+        let stays_up = |status: HostStatus| {
+            status.boot_id == before.boot_id
+                && (status.phase != BootPhase::Stopping || before.phase == BootPhase::Stopping)
+        };
+        // A second try opens a new connection, since the apply may have restarted the network.
+        let is_up = self.status().or_else(|_| self.status()).is_ok_and(stays_up);
         let is_due =
             self.settings.may_reboot && result.report.as_ref().is_some_and(|it| it.needs_reboot);
         if is_up && !is_due {
@@ -499,9 +540,7 @@ impl HostRun<'_> {
             // The reboot may end the command, and the connection.
             if let Ok((end, stdout)) = reboot
                 && end.code != Some(0)
-                && self
-                    .status()
-                    .is_ok_and(|it| it.boot_id == boot_id && it.phase != BootPhase::Stopping)
+                && self.status().is_ok_and(stays_up)
             {
                 return Err(RemoteError::Failed(format!(
                     "cannot reboot: {}\n{stdout}",
@@ -511,10 +550,11 @@ impl HostRun<'_> {
         }
         self.session = None;
         self.show("reboots");
-        let (owner, timeout) = (&self.bundle.catalog.owner, self.timeout(REBOOT_TIMEOUT));
+        let timeout = self.timeout(REBOOT_TIMEOUT);
         let is_back = |mut session: Session| {
-            let status = session.status(owner)?;
-            Ok((status.boot_id != boot_id && status.phase == BootPhase::Running).then_some(session))
+            let status = session.status()?;
+            Ok((status.boot_id != before.boot_id && status.phase == BootPhase::Running)
+                .then_some(session))
         };
         let session =
             self.log_in_again(Instant::now() + timeout, is_back).map_err(|error| match error {

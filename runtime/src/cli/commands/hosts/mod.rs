@@ -52,7 +52,7 @@ const DEFAULT_BATCH: usize = 10;
 /// Number of hosts that keep their connection between the phases. The others log in again.
 const MAX_OPEN_SESSIONS: usize = 200;
 
-/// What a run does on its hosts.
+/// The command of a run on hosts, with its own options.
 pub(super) enum RunPurpose<'a> {
     Plan { out: Option<&'a Path>, as_markdown: bool },
     Health,
@@ -167,20 +167,27 @@ pub(super) fn run(
         None if (InputOptions { hosts: None, ..args.inputs.clone() }).has_any() => {
             return Err(context::unused_inputs(&args.subject));
         }
-        None if !estate.inventory.rollouts.is_empty() && apply.is_some() => {
-            return Err(CliError::Usage {
-                message: "the file of hosts has `rollout` blocks, which a bundle cannot run"
-                    .to_owned(),
-                hint: "pass the manifest instead".to_owned(),
-            });
-        }
         None => HostPayload::of_bundle(&args.subject)?,
     };
+    if let HostPayload::Bundle(bundle) = &payload
+        && apply.is_some()
+        && (bundle.catalog.has_rollout || !estate.inventory.rollouts.is_empty())
+    {
+        return Err(CliError::Usage {
+            message:
+                "a bundle cannot run the `rollout` blocks of its manifest or of the file of hosts"
+                    .to_owned(),
+            hint: "pass the manifest instead".to_owned(),
+        });
+    }
+    refuse_shared_address(&hosts)?;
+    let author = context::author(&args.subject, environment);
     let settings = RunSettings {
         estate: &estate,
         args,
         apply,
-        author: context::author(&args.subject, environment),
+        lock_holder: format!("{author}, process {}", std::process::id()),
+        author,
         checkout: context::checkout(&args.subject),
         directory: manifest_directory(&args.subject),
         may_reboot: approved.map_or(args.hosts.reboot, |plans| plans.reboot),
@@ -210,6 +217,20 @@ pub(super) fn run(
         exit: if estate.is_interrupted() { Exit::Interrupted } else { answer.exit },
         ..answer
     })
+}
+
+fn refuse_shared_address(hosts: &[Host]) -> Result<(), CliError> {
+    let groups = overview::group_by(hosts.iter().map(|host| (&host.address, host)));
+    match groups.iter().find(|group| group.len() > 1).map(Vec::as_slice) {
+        Some([first, second, ..]) => Err(CliError::Usage {
+            message: format!(
+                "`{}` and `{}` have the same address, so each would undo the other",
+                first.name, second.name
+            ),
+            hint: "describe the machine once, with the labels of both".to_owned(),
+        }),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the facts for `host_facts`. A host that the run has not selected is asked on demand.
@@ -285,8 +306,10 @@ impl<'a> EstateRun<'a> {
                     .check_audience(host)
                     .map_err(|it| HostResult::of_error(&host.name, &it.into()))?;
                 if approved.is_some() && saved_plan_of(approved, host).is_none() {
-                    let result =
-                        HostResult::not_run(&host.name, "the saved plan has nothing for this host");
+                    let result = HostResult::not_run(
+                        &host.name,
+                        "the saved plan has nothing for this name and address",
+                    );
                     return Err(HostResult { exit: Some(Exit::NotConverged), ..result }.into());
                 }
                 estate.progress.update(&host.name, "connects");
@@ -381,12 +404,16 @@ impl<'a> EstateRun<'a> {
     ) -> PlannedHost<'a> {
         let ended = |result| PlannedHost { run: None, result, saved: None };
         let unmatched = self.selection.unmatched(&bundle.catalog);
-        let [only, skip] = [&self.selection.only, &self.selection.skip]
-            .map(|list| Vec::from_iter(list.iter().filter(|it| !unmatched.contains(it)).cloned()));
+        let only = Vec::from_iter(
+            self.selection.only.iter().filter(|it| !unmatched.contains(it)).cloned(),
+        );
+        let for_this_host =
+            |it: &String| if unmatched.contains(&it) { String::new() } else { it.clone() };
+        let skip = self.selection.skip.iter().map(for_this_host).collect();
         if only.is_empty() && !self.selection.only.is_empty() {
             return ended(HostResult::not_run(&host.name, "`--only` names nothing on this host"));
         }
-        let (change, has_open_steps, is_settled) = Default::default();
+        let (change, open_steps, notes, is_settled) = Default::default();
         let (settings, selection) = (self.settings, Selection { only, skip });
         let mut run = HostRun {
             settings,
@@ -396,7 +423,8 @@ impl<'a> EstateRun<'a> {
             session: None,
             approved,
             change,
-            has_open_steps,
+            open_steps,
+            notes,
             is_settled,
         };
         if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
@@ -472,8 +500,11 @@ impl<'a> EstateRun<'a> {
         let runs =
             planned.iter().enumerate().filter_map(|(index, it)| Some((index, it.run.as_ref()?)));
         let mut runs = Vec::from_iter(runs);
-        // A host that is out of service comes back before another one leaves.
-        runs.sort_by_key(|(_, run)| !run.has_open_steps);
+        // A host that is out of service comes back before another one leaves. Those that stay in service
+        // pass their health checks before that, too.
+        runs.sort_by_key(|(_, run)| {
+            (run.open_steps.is_empty(), run.bundle.batch.is_none() || !run.change.is_empty())
+        });
         let turns = Vec::from_iter(runs.iter().map(|(index, run)| self.turn(*index, run)));
         let failed = planned
             .iter()
@@ -490,7 +521,8 @@ impl<'a> EstateRun<'a> {
                         let (mut run, sender) =
                             (planned[index].run.take().expect("it starts once"), sender.clone());
                         scope.spawn(move || {
-                            let (host, notes) = (run.host, warnings(&run.bundle));
+                            let (host, notes) =
+                                (run.host, [warnings(&run.bundle), run.notes.clone()].concat());
                             let result = estate
                                 .progress
                                 .track(&host.name, "starts", || catch_panic(host, || run.apply()));

@@ -67,6 +67,7 @@ impl HostResult {
             result if result.outcome == HostOutcome::Interrupted => {
                 Self::not_run(host, INTERRUPTED)
             }
+            result if result.exit == Some(Exit::Locked) => result,
             result => Self { outcome: HostOutcome::Unreachable, ..result },
         }
     }

@@ -11,7 +11,7 @@ use crate::cli::observe::bar;
 use crate::cli::output::CommandOutput;
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
-const LOG_INTERVAL: Duration = Duration::from_secs(15);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Number of hosts that are named on a terminal, and in a line.
 const MAX_DRAWN_HOSTS: usize = 12;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use runtime_model::report::{Outcome, Report};
 
-/// What an apply does on a host: its resources, each with its action. Values do not count.
+/// The resources that an apply changes on a host, each with its action. Values do not count.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HostChange(BTreeSet<String>);
 
