@@ -66,7 +66,7 @@ fn host_gets_only_what_it_lacks() {
     hosts.write("private", "MARK-key");
     let site = [
         resource("file", "large", r#"path = "/srv/large"; source = "large""#),
-        resource("file", "key", r#"path = "/srv/key"; source = "private"; sensitive = true"#),
+        resource("file", "key", r#"path = "/srv/key"; content = sensitive(file("private"))"#),
         resource(
             "file",
             "password",

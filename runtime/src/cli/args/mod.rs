@@ -114,7 +114,7 @@ pub enum Color {
 }
 
 #[derive(Debug, Subcommand)]
-#[cfg_attr(windows, expect(clippy::large_enum_variant, reason = "a run has one value of it"))]
+#[expect(clippy::large_enum_variant, reason = "a run has one value of it")]
 pub enum CliCommand {
     Compile(CompileArgs),
     Validate(ValidateArgs),

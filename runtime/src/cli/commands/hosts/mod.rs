@@ -526,10 +526,8 @@ impl<'a> EstateRun<'a> {
                             let result = estate
                                 .progress
                                 .track(&host.name, "starts", || catch_panic(host, || run.apply()));
-                            sender.send((
-                                index,
-                                HostResult { notes, ..result.unwrap_or_else(|it| *it) },
-                            ))
+                            let result = HostResult { notes, ..result.unwrap_or_else(|it| *it) };
+                            sender.send((index, result)).expect("the receiver outlives the scope");
                         });
                     }
                     let Some((index, result)) =

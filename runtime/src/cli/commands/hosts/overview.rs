@@ -184,6 +184,14 @@ fn without_name(text: &str, host: &str) -> String {
     result + rest
 }
 
+/// A block that several hosts share, with the lines of the first.
+struct FoldedBlock<'r> {
+    hosts: Vec<&'r str>,
+    /// True if the lines of another host differ from these.
+    has_variants: bool,
+    lines: Vec<String>,
+}
+
 /// Returns the blocks of all hosts, below headings that name the hosts that have them.
 fn sections(results: &[HostResult], style: &ReportStyle) -> Vec<(String, Vec<String>)> {
     let blocks = results.iter().flat_map(|result| {
@@ -195,17 +203,17 @@ fn sections(results: &[HostResult], style: &ReportStyle) -> Vec<(String, Vec<Str
             ((key, *count), (host, lines))
         })
     });
-    let folded = group_by(blocks).into_iter().map(|group| {
+    let folded = group_by(blocks).into_iter().map(|mut group| {
         let has_variants = group.iter().any(|(_, lines)| *lines != group[0].1);
         let hosts = Vec::from_iter(group.iter().map(|(host, _)| *host));
-        (hosts.clone(), (hosts, has_variants, group.into_iter().next().map(|(_, lines)| lines)))
+        (hosts.clone(), FoldedBlock { hosts, has_variants, lines: group.swap_remove(0).1 })
     });
-    let section = |group: Vec<(Vec<&str>, bool, Option<Vec<String>>)>| {
-        let mut heading = format!("on {}", host_list(group[0].0.iter().copied()));
-        if group.iter().any(|(_, has_variants, _)| *has_variants) {
-            heading += &format!(" (as on {})", line(group[0].0[0]));
+    let section = |blocks: Vec<FoldedBlock<'_>>| {
+        let mut heading = format!("on {}", host_list(blocks[0].hosts.iter().copied()));
+        if blocks.iter().any(|block| block.has_variants) {
+            heading += &format!(" (as on {})", line(blocks[0].hosts[0]));
         }
-        (heading, group.into_iter().flat_map(|(.., lines)| lines).flatten().collect())
+        (heading, blocks.into_iter().flat_map(|block| block.lines).collect())
     };
     group_by(folded).into_iter().map(section).collect()
 }
