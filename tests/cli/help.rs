@@ -61,7 +61,7 @@ fn short_help_names_every_command() {
       validate  Check whether a manifest or a bundle is valid
       test      Test manifests, without a node
       fmt       Format manifests
-      fetch     Fetch the roles of a manifest from git, and pin its downloads
+      fetch     Fetch the roles and modules of a manifest, and pin its downloads
       lsp       Serve an editor that uses the language server protocol
       inspect   Show the contents of a bundle
       graph     Draw the dependency graph of a bundle
@@ -81,7 +81,10 @@ fn short_help_names_every_command() {
       export    Write a manifest of what this machine has
       run       Run a command as root, here or on other machines
       policy    Suggest a policy for this node, or explain one
-      module    Create, build, inspect and check modules
+      agent     Let this machine fetch its configuration, and repair drift
+      key       Make and show the keys that sign modules and releases
+      bundle    Publish bundles as a signed release, and fetch them
+      module    Create, build, inspect, check and publish modules
 
     Options:
       -h, --help     Print help (see more with '--help')
@@ -111,7 +114,7 @@ fn missing_command_is_usage_error() {
       validate  Check whether a manifest or a bundle is valid
       test      Test manifests, without a node
       fmt       Format manifests
-      fetch     Fetch the roles of a manifest from git, and pin its downloads
+      fetch     Fetch the roles and modules of a manifest, and pin its downloads
       lsp       Serve an editor that uses the language server protocol
       inspect   Show the contents of a bundle
       graph     Draw the dependency graph of a bundle
@@ -131,7 +134,10 @@ fn missing_command_is_usage_error() {
       export    Write a manifest of what this machine has
       run       Run a command as root, here or on other machines
       policy    Suggest a policy for this node, or explain one
-      module    Create, build, inspect and check modules
+      agent     Let this machine fetch its configuration, and repair drift
+      key       Make and show the keys that sign modules and releases
+      bundle    Publish bundles as a signed release, and fetch them
+      module    Create, build, inspect, check and publish modules
 
     Options:
       -h, --help     Print help (see more with '--help')

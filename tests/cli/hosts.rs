@@ -97,6 +97,8 @@ fn no_variable_file_is_ignored() {
         ("group_vars/all/b.yaml", "zone: UTC", "sets `zone`, and so does"),
         ("group_vars/web/a.toml", "", "not a file of variables"),
         ("group_vars/web.yaml", "token: \"{{ other }}\"", "has a template"),
+        ("group_vars/web.yaml", "token: \"{% if a %}b{% endif %}\"", "has a template"),
+        ("group_vars/web/deep/a.yaml", "", "not a file of variables"),
         ("group_vars/web.yaml", "php: 8.10", "would lose a zero"),
         ("group_vars/web.yaml", "modes: [0644]", "would lose a zero"),
         ("group_vars/web", "$ANSIBLE_VAULT;1.1;AES256", "vault"),
@@ -106,6 +108,44 @@ fn no_variable_file_is_ignored() {
         let output = node.run(&["validate", "site.hcl", "--on=all"]).to_string();
         assert!(output.starts_with("exit 65") && output.contains(error), "{name}: {output}");
     }
+}
+
+#[test]
+fn no_value_is_silently_another() {
+    let node = layered();
+    let console = |arguments: &[&str]| node.run(&[&["console"], arguments].concat());
+    node.write("extra.yaml", "zone: Asia/Tokyo");
+    assert!(
+        console(&["site.hcl", "--host=web1", "--var-file=extra.yaml", "var.zone"])
+            .stdout
+            .starts_with("\"Asia/Tokyo\"")
+    );
+
+    node.write("ops/site.hcl", SITE);
+    node.write("ops/host_vars/web1.yaml", "zone: Asia/Tokyo");
+    assert!(
+        console(&["ops/site.hcl", "--host=web1", "var.zone"])
+            .exits_with(65)
+            .stderr
+            .contains("not beside the file of hosts")
+    );
+
+    node.write("host_vars/web1.yaml", "zone: ENC[AES256_GCM,data:a]\nsops: { mac: a }");
+    assert!(!console(&["site.hcl", "hosts[\"web1\"].variables"]).success().stdout.contains("zone"));
+
+    node.write("host_vars/web1.yaml", "zone: \"{{ a }}\"");
+    assert!(
+        console(&["site.hcl", "--host=web1", "var.zone"])
+            .exits_with(65)
+            .stderr
+            .contains("has a template")
+    );
+    assert!(
+        node.run(&["plan", "site.hcl", "--limit=web1"])
+            .exits_with(64)
+            .stderr
+            .contains("`--on` selects hosts")
+    );
 }
 
 #[test]

@@ -4,6 +4,7 @@
 
 mod accept;
 mod after_failure;
+mod agent;
 mod blocks;
 mod bundle;
 mod catalogs;

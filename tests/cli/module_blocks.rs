@@ -62,8 +62,8 @@ fn invalid_module_block_shows_its_position() {
     node.write("site/text.wasm", "text");
     std::os::unix::fs::symlink("../outside.wasm", node.path("site/link.wasm")).unwrap();
     for (name, source, error) in [
-        ("refreshable", "oci://example.org/it:1", "only paths work"),
-        ("refreshable", "git::https://example.org/it.git", "only paths work"),
+        ("refreshable", "oci://example.org/it:1", "is not fetched"),
+        ("refreshable", "git::https://example.org/it.git", "invalid `source`"),
         ("refreshable", "./${var.name}.wasm", "must be a constant"),
         ("refreshable", "./none.wasm", "runtime module build"),
         ("refreshable", "../outside.wasm", "leads outside"),

@@ -339,7 +339,7 @@ resource "file" "config" {{
             @@ -1 +1 @@
             -good
             +bad
-          error: validate: `validate` failed: the program exited with code 2
+          error: validate: `/bin/sh` failed: the program exited with code 2
             not good
           state: nothing was changed
 

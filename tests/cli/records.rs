@@ -105,6 +105,9 @@ fn commands() -> Vec<(Vec<&'static str>, i32)> {
         (vec!["history"], 0),
         (vec!["facts"], 0),
         (vec!["facts", "os.id"], 0),
+        (vec!["key", "new", "ops"], 0),
+        (vec!["bundle", "push", "good.wasm.tar", "./stable", "--key", "ops.key"], 0),
+        (vec!["agent", "status", "--state-dir", "state"], 0),
         (vec!["module", "new", "thing"], 0),
         (vec!["module", "list"], 0),
         (vec!["module", "inspect", file], 0),
@@ -160,7 +163,10 @@ fn records_match_schema() {
 /// Collects the paths of all objects in `value` that must not have members unknown to the schema.
 /// The members named in `OPEN` can contain anything.
 fn closed(value: &Json, path: &str, found: &mut Vec<String>) {
-    const OPEN: [&str; 10] = [
+    const OPEN: [&str; 13] = [
+        "assignment",
+        "state",
+        "settings",
         "catalog",
         "description",
         "facts",

@@ -37,6 +37,7 @@ fn is_allowed(policy: &Policy, catalog: &Catalog) -> bool {
             name,
             digest: catalog.modules[name].component,
             builtin: Some(BuiltinVersion::Same),
+            signer: None,
             required: &required,
         };
         matches!(policy.decide(&module), Decision::Granted { .. })

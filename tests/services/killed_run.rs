@@ -50,6 +50,7 @@ fn request() -> NodeRequest {
         confirm_within: None,
         selection: Default::default(),
         author: None,
+        run_id: None,
         without_policy: false,
         interrupt: Arc::default(),
     }

@@ -29,6 +29,7 @@ mod machine_settings;
 mod openrc;
 mod package;
 mod policies;
+mod publishing;
 mod queries;
 mod readers;
 mod refresh;

@@ -215,7 +215,7 @@ fn file_that_would_break_its_reader_is_not_written() {
     ] {
         assert_contains(
             &node.manifest("apply", &resource(type_name, "a", attributes)).exits_with(1),
-            "`validate` failed",
+            "validate: `/",
         );
         node.machine.shell("sshd -t; visudo -c; apt-cache policy");
     }

@@ -93,7 +93,7 @@ fn validation_comes_before_deletion() {
         for command in ["plan", "apply"] {
             assert_contains(
                 &site.run(command, &[("a", &attributes)]).exits_with(1),
-                "`validate` failed",
+                "validate: `/",
             );
         }
         assert_eq!(site.id("one/a"), id);

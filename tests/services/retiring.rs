@@ -113,6 +113,10 @@ fn leaver_cannot_log_in() {
     );
     let _ = node.site("apply").exits_with(2);
     node.machine.shell("! id joe && id eve");
+    let _ = apply(&node, &(person("ann", true) + &person("eve", true)));
+    for command in ["apply", "plan"] {
+        assert_contains(&node.site(command), "the account is locked and has expired");
+    }
 }
 
 #[test]

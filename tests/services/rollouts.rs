@@ -62,10 +62,16 @@ fn no_request_fails_during_a_rollout() {
     // A host that stays broken stays drained, and the next run brings it back first.
     let (_, text) = hosts.typed("apply site.hcl --on web2 --var version=4 --var status=500");
     assert!(text.contains("out of service") && in_service() == "1\n", "{text}");
+    assert!(apply("--var version=2 --health-only", 1).contains("may be out of service"));
     let text = apply("--var version=5 --only package.all", 3);
     assert!(text.contains("stays out of service") && in_service() == "1\n", "{text}");
     apply("--var version=5", 0);
     assert_eq!([page(web1), page(web2), in_service()], ["5", "5", "2\n"]);
+
+    // A host that is down goes first, so that the last one that works is not drained.
+    lb1.shell("echo 'set server web/web2 state maint' | socat stdio /run/haproxy/admin.sock");
+    web2.shell("systemctl stop nginx");
+    apply("--var version=6", 0);
 
     lb1.shell("touch /run/stop");
     client.wait().unwrap();
@@ -122,6 +128,39 @@ fn saved_plan_is_applied_exactly() {
         assert_eq!(code, Some(0), "{text}");
     }
     assert_eq!([web1.read("/srv/motd"), web2.read("/srv/other")], ["new web1\n", "other\n"]);
+}
+
+#[test]
+fn undo_takes_back_one_run_on_all_hosts() {
+    let hosts = Hosts::new(&["web1", "web2"]);
+    for (text, selector) in [("old", "web"), ("new", "web1")] {
+        hosts.write("site.hcl", motd(text));
+        assert_eq!(hosts.typed(&format!("apply site.hcl --on {selector}")).0, Some(0));
+    }
+    let (code, text) = hosts.typed("undo --on web --yes");
+    assert!(code == Some(64) && text.contains("from different runs"), "{text}");
+    let newest = &text.split_once("`runtime undo ").unwrap().1[..8];
+    let (code, text) = hosts.typed(&format!("undo {newest} --on web --yes"));
+    assert!(code == Some(0) && text.contains("web2: no recorded changes"), "{text}");
+    let [web1, web2] = [0, 1].map(|index: usize| &hosts.machines[index].1);
+    assert_eq!([web1.read("/srv/motd"), web2.read("/srv/motd")], ["old web1\n", "old web2\n"]);
+    assert_eq!(hosts.typed("undo --on web --yes").0, Some(0));
+    assert!(!web1.has("/srv/motd") && !web2.has("/srv/motd"));
+}
+
+#[test]
+fn kept_account_stops_no_other_host() {
+    let hosts = Hosts::new(&["web1", "web2"]);
+    let site = "manifest {\n name = \"site\"\n removed = \"delete\"\n}\n".to_owned() + &motd("a");
+    hosts.write(
+        "site.hcl",
+        site.clone() + &resource("user", "eve", r#"name = "eve"; shell = "/bin/bash""#),
+    );
+    assert_eq!(hosts.typed("apply site.hcl --on web").0, Some(0));
+    hosts.machines[0].1.shell("usermod -s /bin/sh eve");
+    hosts.write("site.hcl", site);
+    assert_eq!(hosts.typed("apply site.hcl --on web").0, Some(3));
+    hosts.machines[1].1.shell("! id eve");
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn parts_of_files_are_managed() {
 
     // The program refuses the value, and the file stays.
     node.compile(&format!("{SITE}{PARTS}").replace("\"no\"", "\"perhaps\""));
-    assert_contains(&node.site("apply").exits_with(1), "`validate` failed");
+    assert_contains(&node.site("apply").exits_with(1), "validate: `/");
     assert_eq!(node.machine.read("/etc/ssh/sshd_config"), format!("{sshd}UseDNS yes\n"));
 
     // Declarations that are gone leave nothing, and keep what they did not add.

@@ -140,7 +140,14 @@ fn installed_tree(directory: &Path, program: &Path, target: Target) -> Result<Pa
     }
     command::run(&invocation(program, target, &["man", &text(&at("usr/share/man/man1"))])?)?;
     copy(&workspace().join("LICENSE"), &at("usr/share/doc/runtime/copyright"))?;
-    for guide in ["guide.md", "declared-types.md", "module-authoring.md"] {
+    for guide in [
+        "guide.md",
+        "declared-types.md",
+        "module-authoring.md",
+        "publishing.md",
+        "agent.md",
+        "alerts.yaml",
+    ] {
         copy(
             &workspace().join("docs").join(guide),
             &at(&format!("usr/share/doc/runtime/{guide}")),

@@ -19,6 +19,8 @@ pub struct BuildScript {
     environment: Environment,
     out_directory: PathBuf,
     workspace: PathBuf,
+    /// Number of directories between the workspace and the package.
+    depth: usize,
     /// Files and directories whose change makes cargo run the script again.
     watched_paths: BTreeSet<PathBuf>,
     watched_variables: Vec<&'static str>,
@@ -81,6 +83,7 @@ impl BuildScript {
             environment,
             out_directory,
             workspace,
+            depth,
             watched_paths,
             watched_variables: vec![FORCE_VARIABLE],
         })
@@ -101,10 +104,15 @@ impl BuildScript {
 
     /// Returns the lines that make cargo run the script again when one of its inputs changes.
     pub fn rerun_directives(&self) -> String {
+        // Another checkout with the same target directory must look at its own files.
+        let from_package = |path: &Path| match path.strip_prefix(&self.workspace) {
+            Ok(inner) => Path::new(&"../".repeat(self.depth)).join(inner),
+            Err(_) => path.to_owned(),
+        };
         let paths = self
             .watched_paths
             .iter()
-            .map(|path| format!("cargo::rerun-if-changed={}\n", path.display()));
+            .map(|path| format!("cargo::rerun-if-changed={}\n", from_package(path).display()));
         paths
             .chain(
                 self.watched_variables

@@ -98,7 +98,14 @@ impl StateType for User {
     }
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        state::read(desired)
+        let state = state::read(desired)?;
+        if state::is_shut_out(desired, &state) {
+            log::warning(
+                "the account is locked and has expired, as after a removal that has kept it; to let the user \
+                 log in, set `expires = \"never\"`, and for a password also `locked = false`",
+            );
+        }
+        Ok(state)
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {

@@ -125,6 +125,16 @@ impl State {
     }
 }
 
+/// Returns true if nobody can log in to a declared account, and the declaration does not say so.
+pub fn is_shut_out(desired: &Desired, state: &State) -> bool {
+    let is_open = desired.ensure == Presence::Present
+        && desired.expires.is_none()
+        && desired.locked != Some(true);
+    // Only root can read this.
+    let login = || accounts::read_login(&desired.name.0).ok().flatten();
+    is_open && state.user.is_some() && login().is_some_and(|it| it.locked && it.expires == Some(1))
+}
+
 /// Reads the managed parts of the account.
 pub fn read(desired: &Desired) -> NodeResult<State> {
     let user = find(desired)?;

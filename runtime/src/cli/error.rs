@@ -57,9 +57,18 @@ pub enum CliError {
     },
     #[error("`{}` is not a plan for hosts of this version", path.display())]
     InvalidPlan { path: PathBuf, source: serde_json::Error },
+    #[error(transparent)]
+    Distribution(#[from] runtime_distribution::DistributionError),
+    #[error("cannot use the key `{}`", path.display())]
+    Key { path: PathBuf, source: runtime_signing::KeyError },
+    /// The settings or the state of the agent are invalid.
+    #[error("cannot use `{}`: {reason}", path.display())]
+    InvalidFile { path: PathBuf, reason: String },
     /// A check of the controller keeps a host from changing.
     #[error("{0}")]
     Refused(String),
+    #[error("another pass of the agent has not ended")]
+    OtherPass,
     #[error("cannot ask for a password")]
     Password(#[source] io::Error),
     #[error("nothing was changed, because the answer was not yes")]
@@ -126,11 +135,15 @@ impl CliError {
             | Self::Output(_)
             | Self::Password(_)
             | Self::Remote(RemoteError::Read { .. }) => Exit::Io,
-            Self::Remote(RemoteError::Locked(_)) => Exit::Locked,
+            Self::OtherPass | Self::Remote(RemoteError::Locked(_)) => Exit::Locked,
             Self::Remote(RemoteError::Interrupted) => Exit::Interrupted,
             Self::Remote(_) => Exit::Failed,
+            Self::Distribution(error) => error.kind().into(),
             Self::Declined => Exit::Refused,
-            Self::TooLarge { .. } | Self::InvalidPlan { .. } => Exit::BadData,
+            Self::TooLarge { .. }
+            | Self::InvalidPlan { .. }
+            | Self::Key { .. }
+            | Self::InvalidFile { .. } => Exit::BadData,
             Self::Scaffold(error) => error.exit(),
             Self::Toolchain(_) | Self::Build(_) => Exit::Failed,
         }
@@ -147,6 +160,7 @@ impl CliError {
             Self::Scaffold(error) => error.hint(),
             Self::Toolchain(error) => error.hint(),
             Self::Build(error) => error.hint(),
+            Self::Distribution(error) => error.hint(),
             Self::Declined => Some("`--yes` skips the question".to_owned()),
             Self::Password(_) => Some("run the command in a terminal".to_owned()),
             Self::Read { .. }
@@ -154,6 +168,9 @@ impl CliError {
             | Self::Output(_)
             | Self::TooLarge { .. }
             | Self::InvalidPlan { .. }
+            | Self::OtherPass
+            | Self::Key { .. }
+            | Self::InvalidFile { .. }
             | Self::Refused(_)
             | Self::Remote(_) => None,
         }

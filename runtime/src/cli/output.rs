@@ -86,6 +86,11 @@ impl CommandOutput {
         palette(self.options.stdout_colour)
     }
 
+    /// Returns the colours for text on stderr.
+    pub fn stderr_palette(&self) -> Palette {
+        palette(self.options.stderr_colour)
+    }
+
     /// Writes text before the answer. Does nothing in JSON mode.
     pub fn text(&self, text: &str) {
         if !self.options.json {
@@ -251,10 +256,28 @@ pub fn usage(message: &clap::Error, options: OutputOptions) -> Exit {
         }
         // The message contains the user's arguments, so all of it is escaped. The version without
         // colours is used, because their escape sequences would become visible.
-        let safe: String = host_access::terminal::block(&styled.to_string()).iter().map(|line| format!("{line}\n")).collect();
+        let safe: String = host_access::terminal::block(&with_ansible_tip(message, styled.to_string())).iter().map(|line| format!("{line}\n")).collect();
         streams.stderr_text(&safe);
     });
     Exit::Usage
+}
+
+/// Replaces the tips for an unknown option that Ansible has.
+fn with_ansible_tip(error: &clap::Error, text: String) -> String {
+    let option = error.get(clap::error::ContextKind::InvalidArg).map(ToString::to_string);
+    let tip =
+        match option.as_deref().filter(|_| error.kind() == clap::error::ErrorKind::UnknownArgument)
+        {
+            Some("--limit" | "-l") => "`--on` selects hosts: `--on web1`, or `--on 'web,!web3'`",
+            Some("--check" | "-C" | "--diff" | "-D") => {
+                "`runtime plan` changes nothing, and shows all differences"
+            }
+            Some("--extra-vars" | "-e") => "write `--var NAME=VALUE`, or `--var-file FILE`",
+            Some("--inventory" | "-i") => "write `--hosts FILE`",
+            _ => return text,
+        };
+    let paragraphs = text.split_inclusive("\n\n").filter(|it| !it.starts_with("  tip:"));
+    String::from_iter(paragraphs).replacen("\n\n", &format!("\n\n  tip: {tip}\n\n"), 1)
 }
 
 /// Returns the error on one line, without the usage text that follows it.

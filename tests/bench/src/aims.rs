@@ -20,10 +20,17 @@ enum Metric {
     /// The same for processor time.
     ProcessorRatio,
     Seconds,
+    ProcessorMilliseconds,
     PeakMib,
 }
 
-const AIMS: [Aim; 10] = [
+const AIMS: [Aim; 11] = [
+    aim(
+        "a pass of the agent with nothing new",
+        ("agent", "agent run", "`apply`"),
+        Metric::ProcessorMilliseconds,
+        100.0,
+    ),
     aim("40 hosts, nothing to do", ("hosts", "apply --on", "`ssh HOST"), Metric::Ratio, 1.5),
     aim("10,000 files, nothing to do", ("files-10k", "plan", "stat"), Metric::Ratio, 1.0),
     aim("the same, all files read", ("files-10k", "plan --full", "stat"), Metric::Ratio, 2.0),
@@ -76,6 +83,11 @@ impl Metric {
             Self::Ratio => figure.ratio().median,
             Self::ProcessorRatio => figure.cpu_ratio().median,
             Self::Seconds => figure.milliseconds().0.median / 1_000.0,
+            Self::ProcessorMilliseconds => {
+                let mut times = Vec::from_iter(figure.pairs.iter().map(|(run, _)| run.cpu_ns));
+                times.sort_unstable();
+                times[times.len() / 2] as f64 / 1e6
+            }
             Self::PeakMib => figure.peak_mib().max,
         }
     }
@@ -84,6 +96,7 @@ impl Metric {
         match self {
             Self::Ratio | Self::ProcessorRatio => format!("{value:.1} × native"),
             Self::Seconds => format!("{value:.1} s"),
+            Self::ProcessorMilliseconds => format!("{value:.0} ms of processor"),
             Self::PeakMib => format!("{value:.0} MiB"),
         }
     }

@@ -95,15 +95,20 @@ pub const USUAL: [&str; 60] = [
 /// Further packages of that repository. Some conflict with others, so each is downloaded
 /// separately.
 const OFFERED: &[&str] = &[
+    "cloud-init",
+    "docker-registry",
     "exim4-daemon-light",
     "kmod",
     "libnss-extrausers",
     "libsasl2-modules",
     "mariadb-server",
     "mini-httpd",
+    "minisign",
     "php-cli",
+    "prometheus",
     "python3",
     "python3-venv",
+    "skopeo",
     "ufw",
     "wireguard-go",
 ];

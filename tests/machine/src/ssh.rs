@@ -49,32 +49,42 @@ pub fn hosts(directory: &Path, names: &[&str], start: impl Fn(Setup) -> Machine)
     machines
 }
 
-/// Connects booted machines from [`hosts`] by a bridge in `switch`, where they have their addresses.
-/// Returns the `ssh` command that reaches their own `sshd` over that network.
+/// Connects machines by a bridge in `switch`, which gets the address 10.0.0.1. They get 10.0.0.5 and so on.
+///
+/// # Panics
+/// If the network cannot be set up.
+pub fn network(switch: &Machine, machines: &[(&str, &Machine)]) {
+    switch.shell(
+        "ip link add br0 type bridge; ip address add 10.0.0.1/24 dev br0; ip link set br0 up",
+    );
+    for ((name, machine), number) in machines.iter().zip(5..) {
+        let pair = format!(
+            "--net={} ip link add {name} up master br0 type veth peer name eth0 netns {}",
+            switch.network(),
+            machine.pid()
+        );
+        run("nsenter", pair.split(' '), Path::new("/"), "a network of machines needs `ip`");
+        machine.shell(&format!("ip address add 10.0.0.{number}/24 dev eth0; ip link set eth0 up"));
+    }
+}
+
+/// Puts booted machines from [`hosts`] into a [`network`]. Returns the `ssh` command that reaches their own
+/// `sshd` over it.
 ///
 /// # Panics
 /// If the network cannot be set up.
 pub fn connect(directory: &Path, switch: &Machine, machines: &[(&str, &Machine)]) -> String {
-    switch.shell(
-        "ip link add br0 type bridge; ip address add 10.0.0.1/24 dev br0; ip link set br0 up",
-    );
-    let (mut config, enter) = (String::new(), format!("--net={}", switch.network()));
+    network(switch, machines);
+    let mut config = String::new();
     for ((name, machine), number) in machines.iter().zip(5..) {
-        let pair = format!(
-            "{enter} ip link add {name} up master br0 type veth peer name eth0 netns {}",
-            machine.pid()
-        );
-        run("nsenter", pair.split(' '), directory, "a network of machines needs `ip`");
-        machine.shell(&format!(
-            "ip address add 10.0.0.{number}/24 dev eth0; ip link set eth0 up; systemctl restart ssh"
-        ));
+        machine.shell("systemctl restart ssh");
         config += &format!(
             "Host {name} 10.0.0.{number}\n  HostName 10.0.0.{number}\n  ProxyCommand none\n"
         );
     }
     let path = directory.join("config");
     std::fs::write(&path, config + &std::fs::read_to_string(&path).unwrap()).unwrap();
-    format!("nsenter {enter} ssh -F {}", path.display())
+    format!("nsenter --net={} ssh -F {}", switch.network(), path.display())
 }
 
 /// Quotes an argument for a shell.

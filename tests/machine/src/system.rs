@@ -48,7 +48,7 @@ impl System {
     /// Returns the name of the directory. Increase its last number with every change of the root.
     fn name(self) -> &'static str {
         match self {
-            System::Debian => "debian-12-7",
+            System::Debian => "debian-12-8",
             System::Alpine => "alpine-3.23-1",
         }
     }

@@ -263,6 +263,7 @@ impl InProcessNode {
             confirm_within: None,
             selection: Default::default(),
             author: None,
+            run_id: None,
             without_policy: false,
             interrupt: Arc::default(),
         }

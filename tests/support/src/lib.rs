@@ -12,7 +12,7 @@
 pub use command_output::CommandOutput;
 pub use in_process_node::InProcessNode;
 pub use ledger::Ledger;
-pub use tamper::tamper;
+pub use tamper::{replace_component, tamper};
 /// Real machines: Debian, booted or not, and Alpine.
 pub use test_machine as machine;
 pub use test_node::TestNode;

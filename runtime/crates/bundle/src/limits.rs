@@ -33,7 +33,7 @@ pub const MAX_MEMBERS: usize = MAX_COMPONENTS + MAX_ASSETS + 5;
 /// Maximum size of the OCI manifest, in bytes: [`MAX_MEMBERS`] descriptors of at most 180 bytes.
 pub const MAX_MANIFEST_BYTES: u64 = 180 * MAX_MEMBERS as u64;
 
-/// Maximum size of `index.json`, in bytes: one descriptor, with room for a signature.
+/// Maximum size of `index.json`, in bytes, which has one descriptor.
 pub const MAX_INDEX_BYTES: u64 = 16 << 10;
 
 /// Maximum nesting of the catalog's JSON. A scan without recursion checks it. The JSON parser's

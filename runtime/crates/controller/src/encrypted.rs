@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use runtime_language::notation::decode_yaml;
 
 use crate::error::ControllerError;
-use crate::manifest::{VariableFile, read_variables};
+use crate::manifest::{HiddenNames, VariableFile, read_variables};
 use crate::preparation::read_text;
 
 fn extension(path: &Path) -> Option<&str> {
@@ -23,6 +23,27 @@ pub(super) fn is_encrypted(path: &Path) -> Result<bool, ControllerError> {
 fn is_of_sops(text: &str) -> bool {
     let document = text.contains("ENC[").then(|| decode_yaml(text).ok()?.json()).flatten();
     document.is_some_and(|json| json.pointer("/sops/mac").is_some())
+}
+
+/// Returns an encrypted file without its values. `sops` leaves their names readable.
+pub(super) fn read_without_keys(path: &Path) -> Result<VariableFile, ControllerError> {
+    let hidden = match extension(path) {
+        Some("age") => HiddenNames::Any,
+        _ => {
+            let document = decode_yaml(&read_text(path)?).ok();
+            HiddenNames::Only(
+                document
+                    .iter()
+                    .flat_map(|it| it.ordered_members())
+                    .map(|(name, _)| name.clone())
+                    .collect(),
+            )
+        }
+    };
+    let mut file = read_variables(&path.to_string_lossy(), "hcl", String::new())
+        .map_err(ControllerError::Manifest)?;
+    file.hidden = Some(hidden);
+    Ok(file)
 }
 
 /// Reads a file of variables, and decrypts it if necessary. `default_format` is the extension for a

@@ -81,6 +81,8 @@ pub enum ControllerError {
     #[error(transparent)]
     Sources(AcquireError),
     #[error(transparent)]
+    Distribution(#[from] runtime_distribution::DistributionError),
+    #[error(transparent)]
     Bundle(#[from] BundleError),
     #[error(transparent)]
     Write(#[from] WriteError),
@@ -98,6 +100,10 @@ pub enum ControllerError {
 impl ControllerError {
     pub fn kind(&self) -> ErrorKind {
         match self {
+            Self::Distribution(error) => error.kind(),
+            Self::Module { source, .. } | Self::Engine(source) if source.is_refusal() => {
+                ErrorKind::Refused
+            }
             Self::OtherType { .. } | Self::OutputIsSource { .. } => ErrorKind::Usage,
             Self::Input { .. } | Self::Sources(_) | Self::Fetch { .. } => ErrorKind::Io,
             Self::Manifest(_)
@@ -127,6 +133,7 @@ impl ControllerError {
         match self {
             Self::Bundle(error) => error.hint(),
             Self::Write(error) => error.hint(),
+            Self::Distribution(error) => error.hint(),
             Self::InputIsBundle { .. } => Some(
                 "use a bundle with `runtime inspect`, `runtime plan` or `runtime apply`".into(),
             ),

@@ -156,7 +156,7 @@ fn copy_repository(
 ) -> Result<(Locked, Vec<String>), String> {
     let copies = directory.join(COPIES_DIRECTORY);
     let io = |error: std::io::Error| format!("cannot write to `{}`: {error}", copies.display());
-    create_copies_directory(directory).map_err(io)?;
+    create_copies_directory(directory, COPIES_DIRECTORY).map_err(io)?;
     let staging = tempfile::Builder::new().prefix(".new-").tempdir_in(&copies).map_err(io)?;
     let (clone, new) = (staging.path().join("git"), staging.path().join("files"));
     git(&["clone", "--quiet", "--bare", "--", &repository.url, &clone.to_string_lossy()])?;
@@ -182,12 +182,7 @@ fn copy_repository(
     let commit =
         commit.map_err(|_| format!("the repository has no branch, tag or commit `{name}`"))?;
     let commit = String::from_utf8_lossy(&commit).trim().to_owned();
-    let left_out = links_and_submodules(&list_tree(&git_dir, &commit)?);
-    fs::create_dir_all(clone.join("info"))
-        .and_then(|()| fs::write(clone.join("info/attributes"), VERBATIM_GIT_ATTRIBUTES))
-        .map_err(io)?;
-    fs::create_dir(&new).map_err(io)?;
-    unpack(&git_dir, &commit, &new)?;
+    let left_out = export_commit(&clone, &commit, &new)?;
     let files = ManifestDirectory::open(staging.path()).map_err(io)?;
     let digest = digest("files", &files).map_err(|error| error.describe())?;
     if let Some(locked) = locked.filter(|locked| locked.digest != digest) {
@@ -207,11 +202,30 @@ fn copy_repository(
     Ok((Locked { commit, digest }, left_out))
 }
 
+/// Writes the files of a commit in a bare repository to a new directory. Returns the links and
+/// submodules, which it leaves out.
+///
+/// # Errors
+/// If `git` fails, or the commit exceeds a limit.
+pub fn export_commit(
+    repository: &Path,
+    commit: &str,
+    directory: &Path,
+) -> Result<Vec<String>, String> {
+    let git_dir = format!("--git-dir={}", repository.display());
+    let left_out = links_and_submodules(&list_tree(&git_dir, commit)?);
+    fs::create_dir_all(repository.join("info"))
+        .and_then(|()| fs::write(repository.join("info/attributes"), VERBATIM_GIT_ATTRIBUTES))
+        .and_then(|()| fs::create_dir(directory))
+        .map_err(|error| format!("cannot write to `{}`: {error}", directory.display()))?;
+    unpack(&git_dir, commit, directory).map(|()| left_out)
+}
+
 /// Creates the directory of the copies. A checkout of the manifest can bring links, so none is
 /// followed.
-fn create_copies_directory(directory: &Path) -> std::io::Result<()> {
+pub(crate) fn create_copies_directory(directory: &Path, copies: &str) -> std::io::Result<()> {
     let mut path = directory.to_owned();
-    for name in COPIES_DIRECTORY.split('/') {
+    for name in copies.split('/') {
         path.push(name);
         if path.is_symlink() {
             return Err(std::io::Error::other(format!("`{}` is a symbolic link", path.display())));
@@ -296,7 +310,7 @@ fn unpack(git_dir: &str, commit: &str, directory: &Path) -> Result<(), String> {
 }
 
 /// Returns `git` without transports that run other programs, and without questions for passwords.
-fn git_command() -> Command {
+pub fn git_command() -> Command {
     let mut command = Command::new("git");
     command
         .env("GIT_ALLOW_PROTOCOL", "https:ssh:file")
@@ -318,7 +332,7 @@ fn git(arguments: &[&str]) -> Result<Vec<u8>, String> {
     }
 }
 
-fn write_lock(directory: &Path, lock: &Lock) -> Result<(), String> {
+pub(crate) fn write_lock(directory: &Path, lock: &Lock) -> Result<(), String> {
     let path = directory.join(LOCK_FILE);
     let text = serde_json::to_string_pretty(lock).map_err(|error| error.to_string())? + "\n";
     if fs::read_to_string(&path).is_ok_and(|old| old == text) {

@@ -21,6 +21,8 @@ pub struct HostBundle {
     pub steps: Vec<HostStep>,
     /// Number of hosts that may be between their steps at once. `None` without a `rollout` block.
     pub batch: Option<usize>,
+    /// Labels of its `rollout` blocks.
+    pub rollouts: Vec<String>,
     pub(crate) secrets: Secrets,
 }
 
@@ -33,6 +35,7 @@ impl HostBundle {
             warnings: Vec::new(),
             steps: Vec::new(),
             batch: None,
+            rollouts: Vec::new(),
             secrets: bundle.secrets().clone(),
         })
     }

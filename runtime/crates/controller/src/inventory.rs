@@ -12,7 +12,7 @@ use runtime_language::diagnostic::Diagnostic;
 
 use crate::encrypted::{self, spawn_error_message};
 use crate::error::ControllerError;
-use crate::manifest::{self, Host, Inventory, VariableLayer, read_variables};
+use crate::manifest::{self, Host, Inventory, VariableLayer};
 use crate::preparation::{manifest_directory, read_text, single_diagnostic};
 
 /// Name of the file of hosts.
@@ -27,6 +27,7 @@ pub struct HostsFile {
     path: PathBuf,
     /// True if the user has named the file, so that it must exist.
     is_explicit: bool,
+    manifest_directory: Option<PathBuf>,
 }
 
 impl HostsFile {
@@ -36,7 +37,11 @@ impl HostsFile {
         let beside = beside.map(|it| it.strip_prefix(".").map_or(it.clone(), Path::to_owned));
         let usual = beside.filter(|path| path.exists() || !Path::new(HOSTS_FILE).exists());
         let path = explicit.map(Path::to_owned).or(usual).unwrap_or_else(|| HOSTS_FILE.into());
-        Self { path, is_explicit: explicit.is_some() }
+        Self {
+            path,
+            is_explicit: explicit.is_some(),
+            manifest_directory: manifest.map(manifest_directory),
+        }
     }
 
     pub fn path(&self) -> &Path {
@@ -78,8 +83,7 @@ impl HostsFile {
             let file = if is_needed || !encrypted::is_encrypted(&path)? {
                 encrypted::read_variable_file(&path, "yaml", age_identity)?
             } else {
-                let name = path.to_string_lossy();
-                read_variables(&name, "hcl", String::new()).map_err(ControllerError::Manifest)?
+                encrypted::read_without_keys(&path)?
             };
             files.push((layer, file));
         }
@@ -93,6 +97,12 @@ impl HostsFile {
         let list = Command::new("ansible-inventory")
             .args(["--list", "--inventory"])
             .arg(&self.path)
+            // The default is the working directory.
+            .args(
+                self.manifest_directory
+                    .iter()
+                    .flat_map(|it| ["--playbook-dir".as_ref(), it.as_os_str()]),
+            )
             .env("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")
             .output();
         let list = list.map_err(|error| failed(spawn_error_message(&error)))?;
@@ -102,6 +112,25 @@ impl HostsFile {
             .ok_or_else(|| failed(String::from_utf8_lossy(&list.stderr).trim().to_owned()))
     }
 
+    /// Fails if variables lie beside the manifest, and the file of hosts does not.
+    fn refuse_unread(&self, name: &str) -> Result<(), ControllerError> {
+        let Some(beside) = self.manifest_directory.as_ref().map(|it| it.join(name)) else {
+            return Ok(());
+        };
+        let expected = self.path.with_file_name(name);
+        if beside.canonicalize().is_ok_and(|real| expected.canonicalize().ok() != Some(real)) {
+            let error = format!(
+                "`{}` is not beside the file of hosts, `{}`",
+                beside.display(),
+                self.path.display()
+            );
+            let error = Diagnostic::general(error)
+                .hint(format!("move its files to `{}`", expected.display()));
+            return Err(ControllerError::Manifest(single_diagnostic(error)));
+        }
+        Ok(())
+    }
+
     /// Returns the files `group_vars/NAME.EXTENSION` and `group_vars/NAME/*`, and the same for hosts.
     fn variable_files(&self) -> Result<Vec<(VariableLayer, PathBuf)>, ControllerError> {
         type Layer = fn(String) -> VariableLayer;
@@ -109,6 +138,7 @@ impl HostsFile {
             [("group_vars", VariableLayer::Group), ("host_vars", VariableLayer::Host)];
         let mut files = Vec::new();
         for (directory, layer) in directories {
+            self.refuse_unread(directory)?;
             for entry in entries(&self.path.with_file_name(directory))? {
                 let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
                 if !entry.is_dir() {
@@ -117,7 +147,7 @@ impl HostsFile {
                 }
                 for inner in entries(&entry)? {
                     let own = inner.file_name().unwrap_or_default().to_string_lossy();
-                    if own.contains('.') && without_extensions(&own) == own {
+                    if inner.is_dir() || (own.contains('.') && without_extensions(&own) == own) {
                         let error = format!("`{}` is not a file of variables", inner.display());
                         let hint = "remove it, or end its name with `.yaml`, `.json` or `.hcl`";
                         let error = Diagnostic::general(error).hint(hint.to_owned());

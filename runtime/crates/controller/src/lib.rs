@@ -19,6 +19,7 @@ mod inputs_trace;
 mod inventory;
 pub mod jinja;
 mod known_facts;
+mod locked_modules;
 pub mod manifest;
 pub mod manifest_tests;
 mod modules;
@@ -33,11 +34,14 @@ use std::sync::Arc;
 
 pub use drafts::DraftChecker;
 pub use error::ControllerError;
-pub use fetch::{FetchedRepository, PinnedDownload, fetch, pin};
+pub use fetch::{FetchedRepository, PinnedDownload, export_commit, fetch, git_command, pin};
 pub use host_bundle::HostBundle;
 pub use inputs_trace::{answers_digest, request_digest};
 pub use inventory::HostsFile;
 pub use known_facts::KnownFacts;
+pub use locked_modules::{
+    FetchedModule, LockedModule, MODULES_DIRECTORY, ModuleFetchOptions, fetch_modules,
+};
 pub use preparation::{Preparation, manifest_directory, read_text};
 pub use request::{CompileRequest, CompileSummary, TargetFacts, UnsavedFiles};
 use runtime_bundle::{Bundle, BundleFile};
@@ -108,6 +112,16 @@ pub fn inspect_bundle(path: &Path) -> Result<(BundleDigest, Catalog), Controller
 pub enum ComponentDescription {
     Type(Description),
     Provider(ProviderDescription),
+}
+
+impl ComponentDescription {
+    /// Returns that of a provider with its options as attributes.
+    pub fn into_type(self) -> Description {
+        match self {
+            Self::Type(description) => description,
+            Self::Provider(description) => description.options_as_type(),
+        }
+    }
 }
 
 /// Returns the description of a component of either kind. Runs its `describe`, which has no access

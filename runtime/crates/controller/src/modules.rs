@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use host_access::text::error_chain;
+use runtime_distribution::DistributionError;
 use runtime_engine::{Engine, LoadedComponent, Module, Provider, on_large_stack};
 use runtime_language::declared_type::DeclaredType;
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
@@ -14,11 +15,15 @@ use runtime_model::description::declared_text;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::TypeName;
+use runtime_signing::ModuleMetadata;
 
 use crate::compile::ProvidersByType;
 use crate::error::ControllerError;
 use crate::inputs_trace::RecordedFiles;
-use crate::manifest::{Declaration, FileError, Manifest, ModuleBlock};
+use crate::locked_modules::{LockedModule, MODULES_DIRECTORY};
+use crate::manifest::{
+    Declaration, FileError, LOCK_FILE, Lock, Manifest, ModuleBlock, ModuleSource,
+};
 use crate::preparation::read;
 
 /// Maximum size of the files of all `module` blocks, in bytes. Each counts with at least
@@ -45,11 +50,49 @@ struct ModuleFile {
     span: Option<SourceSpan>,
 }
 
-/// Returns the resource type of a component, or `TYPE_PROVIDER`.
-fn own_name(loaded: &LoadedComponent) -> TypeName {
-    match loaded {
-        LoadedComponent::Type(module) => module.type_name().clone(),
-        LoadedComponent::Provider(provider) => provider.module_name(),
+/// Returns the path of a module's file, and its entry in the lock file if it comes from a registry.
+fn locate(
+    manifest: &Manifest,
+    block: &ModuleBlock,
+    (source, span): &(ModuleSource, SourceSpan),
+    files: &RecordedFiles,
+) -> Result<(String, Option<LockedModule>), FileError> {
+    match source {
+        ModuleSource::Path(path) => Ok((manifest.resolve_path(path, span)?, None)),
+        ModuleSource::Registry(reference) => {
+            let locked =
+                Lock::read(files).ok().and_then(|mut lock| lock.modules.remove(&block.name));
+            let locked = locked
+                .filter(|it| it.source == reference.to_string())
+                .ok_or(FileError::NotFound)?;
+            Ok((locked.path(&block.name), Some(locked)))
+        }
+    }
+}
+
+/// Fails if a module is not the one that the lock file or the `signer` of its block names.
+fn check_origin(
+    block: &ModuleBlock,
+    locked: Option<&LockedModule>,
+    module: &[u8],
+) -> Result<(), ControllerError> {
+    let refused = |reason: String| {
+        DistributionError::refused(format!("the module `{}` {reason}", block.name))
+    };
+    if locked.is_some_and(|it| !it.describes(module)) {
+        let error = refused(format!("in `{MODULES_DIRECTORY}` does not match `{LOCK_FILE}`"));
+        return Err(error.with_hint("run `runtime fetch` with the same manifest").into());
+    }
+    let metadata = ModuleMetadata::verified(module)
+        .map_err(|error| refused(format!("is not what was signed: {error}")))?;
+    match (&block.signer, metadata.map(|it| it.signer)) {
+        (Some(_), None) => {
+            Err(refused("has no signature, but its block names a `signer`".to_owned()).into())
+        }
+        (Some(expected), Some(found)) if found != *expected => {
+            Err(refused(format!("is signed by another key, {found}, and not by {expected}")).into())
+        }
+        _ => Ok(()),
     }
 }
 
@@ -82,7 +125,7 @@ impl LoadedModules {
             let loaded = engine
                 .load_any(&bytes)
                 .map_err(|source| ControllerError::Module { name: name.clone(), source })?;
-            let serves = own_name(&loaded).to_string();
+            let serves = loaded.name().to_string();
             if serves != *name {
                 return Err(ControllerError::OtherType { name: name.clone(), serves });
             }
@@ -106,14 +149,17 @@ impl LoadedModules {
         let blocks = || manifest.with_roles().flat_map(|part| &part.modules);
         let (mut errors, mut seen, mut size) = (Vec::new(), BTreeSet::new(), 0);
         for block in blocks() {
-            let Some((source, span)) = &block.source else { continue };
-            let read_new = |path: String| {
-                let is_new = seen.insert((&block.name, path.clone()));
-                is_new.then(|| files.read_component(&path).map(|bytes| (path, bytes))).transpose()
+            let Some(source @ (origin, span)) = &block.source else { continue };
+            let read_new = |(path, locked): (String, _)| {
+                let is_new = seen.insert((&block.name, &block.signer, path.clone()));
+                is_new
+                    .then(|| files.read_component(&path).map(|bytes| (path, locked, bytes)))
+                    .transpose()
             };
-            match manifest.resolve_path(source, span).and_then(read_new) {
-                Ok(None) => continue,
-                Ok(Some((path, bytes))) => {
+            match (locate(manifest, block, source, files).and_then(read_new), origin) {
+                (Ok(None), _) => continue,
+                (Ok(Some((path, locked, bytes))), _) => {
+                    check_origin(block, Option::as_ref(&locked), &bytes)?;
                     // Its errors are in its own text.
                     let parse = |text| on_large_stack(|| DeclaredType::parse(&path, text));
                     declared_text(&bytes)
@@ -124,11 +170,22 @@ impl LoadedModules {
                     let added = self.add_block(engine, manifest, block, path, bytes);
                     errors.extend(added.err().map(|error| *error));
                 }
-                Err(error) => {
+                (Err(FileError::NotFound), ModuleSource::Registry(_)) => {
+                    let error = Diagnostic::error(
+                        span,
+                        format!("the module `{}` is not fetched", block.name),
+                    );
+                    errors
+                        .push(error.hint("run `runtime fetch` with the same manifest".to_owned()));
+                }
+                (Err(error), _) => {
                     size += MIN_COUNTED_MODULE_BYTES;
-                    let hint = matches!(error, FileError::NotFound).then(|| {
-                        format!("build it from its crate: `runtime module build DIR -o {source}`")
-                    });
+                    let hint = match (&error, origin) {
+                        (FileError::NotFound, ModuleSource::Path(path)) => Some(format!(
+                            "build it from its crate: `runtime module build DIR -o {path}`"
+                        )),
+                        _ => None,
+                    };
                     let summary = format!("cannot read the module `{}`", block.name);
                     errors
                         .push(Diagnostic::error(span, summary).label(error.describe()).hint(hint));
@@ -186,7 +243,7 @@ impl LoadedModules {
             let summary = format!("cannot load the module `{name}` from `{path}`");
             Box::new(Diagnostic::error(span, summary).note(error_chain(&error)))
         })?;
-        let own = own_name(&loaded);
+        let own = loaded.name();
         if own != *name {
             let summary = format!("`{path}` is the module `{own}`, not `{name}`");
             let hint = format!("write `module \"{own}\"`");

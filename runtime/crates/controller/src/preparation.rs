@@ -282,6 +282,7 @@ impl Preparation {
             warnings: self.mistyped_variables(host).chain(warnings).collect(),
             steps,
             batch: rollouts.iter().map(|rollout| rollout.batch).min(),
+            rollouts: rollouts.iter().map(|rollout| rollout.selector.clone()).collect(),
             secrets,
         })
     }

@@ -19,6 +19,15 @@ pub enum EngineError {
         #[source]
         source: wasmtime::Error,
     },
+    #[error("the module {digest} is not what its author has signed")]
+    Signature {
+        digest: ComponentDigest,
+        #[source]
+        source: runtime_signing::SignatureError,
+    },
+    /// The signed metadata differs from the description.
+    #[error("the signed section of the module `{name}` is not true: {difference}")]
+    FalseMetadata { name: TypeName, difference: String },
     /// The text of a declared type has these errors.
     #[error("the declared type is invalid:\n{0}")]
     Declared(String),
@@ -83,6 +92,13 @@ pub enum EngineError {
         #[source]
         source: GuestCallError,
     },
+}
+
+impl EngineError {
+    /// Returns true if the module may be valid, but is not what its signature says.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self, Self::Signature { .. } | Self::FalseMetadata { .. })
+    }
 }
 
 /// A call into a component that returned no valid answer.

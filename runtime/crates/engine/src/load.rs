@@ -6,6 +6,7 @@ use host_access::text::escape;
 use runtime_language::declared_type::DeclaredType;
 use runtime_model::description::declared_text;
 use runtime_model::digest::ComponentDigest;
+use runtime_signing::{ModuleMetadata, request_lines};
 use wasmtime::component::Component;
 
 #[cfg(target_os = "linux")]
@@ -44,6 +45,34 @@ pub enum LoadedComponent {
     Provider(Provider),
 }
 
+impl LoadedComponent {
+    /// Returns the resource type, or `TYPE_PROVIDER`.
+    pub fn name(&self) -> runtime_model::ids::TypeName {
+        match self {
+            Self::Type(module) => module.type_name().clone(),
+            Self::Provider(provider) => provider.module_name(),
+        }
+    }
+
+    /// Fails unless the signed metadata agrees with the description.
+    fn check(&self, metadata: &ModuleMetadata) -> Result<(), EngineError> {
+        let requests = request_lines(match self {
+            Self::Type(module) => &module.description().capabilities,
+            Self::Provider(provider) => &provider.description().capabilities,
+        });
+        let difference = if self.name() != metadata.name {
+            format!("it calls the module `{}`", metadata.name)
+        } else if let Some(hidden) = requests.difference(&metadata.requests).next() {
+            format!("it leaves out the request `{hidden}`")
+        } else if requests != metadata.requests {
+            "it has requests that the module does not make".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(EngineError::FalseMetadata { name: self.name(), difference })
+    }
+}
+
 impl Engine {
     /// Loads the component of a resource type. Compiles it or reads it from the cache, checks it
     /// against the contract, and calls `describe`. No other function of the component runs.
@@ -61,6 +90,18 @@ impl Engine {
     /// Loads a component of either kind, or the text of a declared type.
     pub fn load_any(&self, bytes: &[u8]) -> Result<LoadedComponent, EngineError> {
         let digest = ComponentDigest::of(bytes);
+        let metadata = ModuleMetadata::verified(bytes)
+            .map_err(|source| EngineError::Signature { digest, source })?;
+        let loaded = self.load_unchecked(digest, bytes)?;
+        metadata.map_or(Ok(()), |metadata| loaded.check(&metadata))?;
+        Ok(loaded)
+    }
+
+    fn load_unchecked(
+        &self,
+        digest: ComponentDigest,
+        bytes: &[u8],
+    ) -> Result<LoadedComponent, EngineError> {
         if let Some(text) = declared_text(bytes) {
             return self.load_declared(digest, text).map(LoadedComponent::Type);
         }

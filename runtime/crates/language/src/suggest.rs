@@ -22,7 +22,8 @@ pub fn did_you_mean<'c>(
 pub fn mistyping<'c>(name: &str, candidates: impl IntoIterator<Item = &'c str>) -> Option<String> {
     let is_near = |candidate: &&str| {
         name.len().max(candidate.len()) <= MAX_COMPARED_BYTES
-            && strsim::osa_distance(name, candidate) == 1
+            && (strsim::osa_distance(name, candidate) == 1
+                || (name != *candidate && name.eq_ignore_ascii_case(candidate)))
     };
     candidates.into_iter().find(is_near).map(suggestion_hint)
 }

@@ -18,6 +18,12 @@ pub const REPORT_VERSION: u32 = 2;
 /// Start of the note about [`Report::needs_reboot`].
 pub const REBOOT_NOTE: &str = "the node needs a reboot";
 
+/// Start of the note in which an undo names its run, before `ID of TIME`.
+pub const UNDO_NOTE: &str = "takes back run ";
+
+/// Start of the note of an apply that `--undo-on-failure` has taken back.
+pub const UNDONE_NOTE: &str = "the run has failed, so its changes are taken back";
+
 /// Mode of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -22,8 +22,9 @@ use crate::foreign_modules::ForeignModules;
 use crate::request::NodeRequest;
 use crate::{admission, secrets};
 
-/// Default places of policy, secrets, facts, state and compiled code, below a root.
-const DEFAULT_RUNTIME_PATHS: [&str; 5] = [
+/// Default places of policy, settings of the agent, secrets, facts, state and compiled code, below a root.
+const DEFAULT_RUNTIME_PATHS: [&str; 6] = [
+    "etc/runtime/agent.hcl",
     "etc/runtime/policy.hcl",
     "etc/runtime/secrets",
     "etc/runtime/facts.d",

@@ -13,7 +13,7 @@ use runtime_language::suggest;
 use runtime_model::catalog::{Catalog, Claim, Removed};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
-    Action, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
+    Action, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity, UNDONE_NOTE,
 };
 use runtime_model::saved_plan::Premises;
 use runtime_model::selection::selectors;
@@ -269,9 +269,11 @@ impl Work for Convergence<'_> {
                 session,
                 &undo::UndoRequest { run: Some(id.to_string()), packages: false },
             )?;
-            report
-                .notes
-                .push(undo_note("the run has failed, so its changes are taken back", &undo));
+            report.notes.push(undo_note(UNDONE_NOTE, &undo));
+        }
+        // After a version that has failed, the earlier one must still be allowed.
+        if !has_failed {
+            self.admitted.signed.record_versions(self.request)?;
         }
         report.awaits_confirmation =
             self.confirmation.time_limit().is_some() && self.has_changes && !is_undone;
@@ -355,7 +357,7 @@ impl<'r> Convergence<'r> {
                 newest,
             });
         }
-        Ok(())
+        self.admitted.signed.check_versions(self.request, &context.policy)
     }
 
     fn check_selection(&self) -> Result<(), NodeError> {

@@ -109,6 +109,10 @@ pub enum NodeError {
     /// The node has already accepted a newer release of the manifest.
     #[error("`{owner}` has the serial {serial}, but this node has already accepted {newest}")]
     OlderSerial { owner: OwnerName, serial: u64, newest: u64 },
+    #[error(
+        "the module `{name}` has the version {version}, but this node has already run {highest}"
+    )]
+    OlderModule { name: runtime_model::ids::TypeName, version: String, highest: String },
     /// The manifest is for other nodes.
     #[error(
         "the manifest is for {}, and this node {}",
@@ -264,6 +268,7 @@ impl NodeError {
             | Self::PartlyDeclared { .. }
             | Self::RecordOfOtherModule { .. }
             | Self::OlderSerial { .. }
+            | Self::OlderModule { .. }
             | Self::OtherAudience { .. }
             | Self::Claims(_)
             | Self::Conflicts(_)
@@ -305,7 +310,7 @@ impl NodeError {
             Self::RecordOfOtherModule { owner, .. } => {
                 Some(format!("apply once without resources of this type, or keep their objects with `runtime release {owner}`"))
             }
-            Self::OlderSerial { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
+            Self::OlderSerial { .. } | Self::OlderModule { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
             Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),
             Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", quoted_list(known))),
             Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also takes back an undo".into()),

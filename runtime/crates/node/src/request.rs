@@ -79,6 +79,8 @@ pub struct NodeRequest {
     /// Part of the catalog that the run processes.
     pub selection: Selection,
     pub author: Option<RunAuthor>,
+    /// Id of an apply that has the same on all its hosts.
+    pub run_id: Option<runtime_model::ids::RunId>,
     /// Requests to end the run early.
     pub interrupt: Arc<Interrupt>,
 }

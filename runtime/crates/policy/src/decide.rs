@@ -11,6 +11,7 @@ use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
+use runtime_signing::PublicKey;
 
 use super::row::row_that_would_allow;
 use super::{Line, ModuleRow, Policy, executable};
@@ -188,6 +189,8 @@ pub struct ModuleIdentity<'a> {
     pub digest: ComponentDigest,
     /// `None` for a module that is not built in, even if it has the name of one.
     pub builtin: Option<BuiltinVersion>,
+    /// Key whose signature the caller has verified.
+    pub signer: Option<&'a PublicKey>,
     /// Access that its resources declare.
     pub required: &'a BTreeSet<RequiredAccess>,
 }
@@ -269,7 +272,8 @@ impl Policy {
     pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<UnusedRow> {
         let is_used = |row: &ModuleRow| {
             modules.iter().any(|(name, digest)| {
-                row.is_for(name, *digest, self.builtin_version(name, *digest))
+                let builtin = self.builtin_version(name, *digest);
+                row.is_for(name, *digest, builtin) || (row.signer.is_some() && row.name == *name)
             })
         };
         let rows = self.modules.iter().filter(|row| !is_used(row));
@@ -313,9 +317,18 @@ impl Policy {
             .iter()
             .filter(|row| {
                 row.is_for(module.name, module.digest, module.builtin)
-                    || served == Some(row.name.as_str())
+                    || (served == Some(row.name.as_str()) && row.signer.is_none())
+                    || self.is_signed_for(row, module)
             })
             .collect()
+    }
+
+    fn is_signed_for(&self, row: &ModuleRow, module: &ModuleIdentity<'_>) -> bool {
+        let key = row.signer.as_ref().and_then(|name| self.module_key(name));
+        row.name == *module.name
+            && module.builtin.is_none()
+            && key.is_some()
+            && key == module.signer
     }
 
     /// Returns true if the module may do whatever no row limits.
@@ -329,7 +342,10 @@ impl Policy {
 
     fn check_denied(&self, module: &ModuleIdentity<'_>) -> Result<(), Refusal> {
         let by_name = self.deny.modules.get(module.name);
-        let Some(line) = by_name.or_else(|| self.deny.digests.get(&module.digest)) else {
+        let Some(line) = by_name
+            .or_else(|| self.deny.digests.get(&module.digest))
+            .or_else(|| self.deny.signers.get(module.signer?))
+        else {
             return Ok(());
         };
         let reason = format!(
@@ -396,6 +412,18 @@ impl Policy {
         if let Some(refusal) = refuse_ungrantable(module.name, module.required) {
             return refusal;
         }
+        let by_signer =
+            self.modules.iter().find(|row| row.name == *module.name && row.signer.is_some());
+        if let Some(row) = by_signer {
+            let found = module.signer.map_or("has no signature".to_owned(), |key| {
+                format!("is signed by another key, {key}")
+            });
+            let reason = format!(
+                "line {} of the policy names the signer of the module `{}`, but this one {found}",
+                row.line, module.name
+            );
+            return Refusal { reason, row: None };
+        }
         if let Some(ours) = self.builtins.named(module.name.as_str()) {
             return builtin_name_refusal(module, ours.digest);
         }
@@ -433,7 +461,9 @@ impl ModuleRow {
         digest: ComponentDigest,
         builtin: Option<BuiltinVersion>,
     ) -> bool {
-        self.name == *name && self.digest.map_or(builtin.is_some(), |own| own == digest)
+        self.name == *name
+            && self.signer.is_none()
+            && self.digest.map_or(builtin.is_some(), |own| own == digest)
     }
 }
 

@@ -41,7 +41,12 @@ impl WriteRunConflict<'_> {
 pub(super) fn problems(policy: &Policy) -> Vec<PolicyProblem> {
     let rows = policy.modules.iter().enumerate().filter(|(_, row)| policy.is_foreign(row));
     let problem = |(index, row): (usize, &ModuleRow)| {
-        let is_same = |other: &&ModuleRow| other.name == row.name && other.digest == row.digest;
+        let is_same = |other: &&ModuleRow| {
+            // A signed module has the rows of its digest too.
+            other.name == row.name
+                && policy.is_foreign(other)
+                && (other.digest == row.digest || other.signer.is_some() || row.signer.is_some())
+        };
         let denied = policy.modules.iter().filter(is_same).flat_map(|row| &row.files.deny);
         let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
         let before: Vec<&ModuleRow> = policy.modules[..index].iter().filter(is_same).collect();
@@ -270,6 +275,7 @@ mod tests {
                 name: &name,
                 digest: digest(),
                 builtin: None,
+                signer: None,
                 required: &required,
             }) {
                 Decision::Granted { .. } => panic!("it is not granted"),

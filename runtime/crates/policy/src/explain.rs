@@ -25,8 +25,14 @@ impl Policy {
             }
         };
         let mut parts = vec![format!("{head} may do only what is listed.\n")];
-        let modules: BTreeSet<_> = self.modules.iter().map(|row| (&row.name, row.digest)).collect();
-        parts.extend(modules.into_iter().map(|(name, digest)| self.explain_module(name, digest)));
+        let modules: BTreeSet<_> =
+            self.modules.iter().map(|row| (&row.name, row.digest, row.signer.as_deref())).collect();
+        parts.extend(
+            modules
+                .into_iter()
+                .map(|(name, digest, signer)| self.explain_module(name, digest, signer)),
+        );
+        parts.extend(self.explain_signers());
         parts.extend(self.secrets.iter().map(|row| explain_secret(row, self)));
         parts.extend(self.explain_other_versions());
         parts.extend(self.explain_health());
@@ -39,18 +45,26 @@ impl Policy {
         parts.join("\n")
     }
 
-    fn explain_module(&self, name: &TypeName, digest: Option<ComponentDigest>) -> String {
-        let own = self.builtins.named(name.as_str());
+    fn explain_module(
+        &self,
+        name: &TypeName,
+        digest: Option<ComponentDigest>,
+        signer: Option<&str>,
+    ) -> String {
+        let own = self.builtins.named(name.as_str()).filter(|_| signer.is_none());
         let digest = digest
             .or_else(|| own.map(|builtin| builtin.digest))
             .unwrap_or_else(|| ComponentDigest::of(b""));
         let builtin = self.builtin_version(name, digest);
         let head = if builtin.is_some() {
             format!("`{name}` (built in)")
+        } else if let Some(signer) = signer {
+            format!("`{name}` (any version from `{}`)", escape(signer))
         } else {
             format!("`{name}` ({digest})")
         };
-        let identity = ModuleIdentity { name, digest, builtin, required: &BTreeSet::new() };
+        let signer = signer.and_then(|it| self.module_key(it));
+        let identity = ModuleIdentity { name, digest, builtin, signer, required: &BTreeSet::new() };
         let lists_paths = self
             .rows(&identity)
             .iter()
@@ -111,6 +125,8 @@ impl Policy {
                 quoted_list(deny.digests.keys().map(ToString::to_string))
             ));
         }
+        sentences
+            .extend(deny.signers.keys().map(|key| format!("all that the key {key} has signed")));
         (!sentences.is_empty())
             .then(|| format!("Denied to all modules\n{}", format_sentences(&sentences)))
     }

@@ -25,6 +25,7 @@ mod reach;
 mod requested;
 mod row;
 mod secrets;
+mod signers;
 mod suggest;
 mod units;
 
@@ -54,7 +55,9 @@ use runtime_model::builtins::Builtins;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::ids::{OwnerName, ProviderName, SecretName, TypeName};
 use runtime_model::undo_limits::UndoLimits;
+use runtime_signing::PublicKey;
 pub use secrets::{FileAttributes, SecretReaders, SecretUses, secret_paths};
+pub use signers::{SignerUse, signer_advice, signer_row};
 pub use suggest::{ModuleNeeds, suggest};
 
 /// Policy of a node.
@@ -68,6 +71,9 @@ pub struct Policy {
     /// `builtins { allow }`: the built-in types that may do whatever no row limits. `None` is all.
     unrestricted_builtins: Option<BTreeSet<TypeName>>,
     secrets: Vec<SecretRow>,
+    signers: BTreeMap<String, signers::SignerRow>,
+    /// `agent { unsigned_sources }`.
+    unsigned_sources: BTreeSet<String>,
     providers: BTreeMap<TypeName, ProviderRow>,
     /// Command lines that health checks may run. `None` without a policy file: all may run.
     health: Option<Vec<ArgumentsPattern>>,
@@ -100,7 +106,8 @@ impl Policy {
 
     /// Returns true if `row` is for a module that is not built in.
     fn is_foreign(&self, row: &ModuleRow) -> bool {
-        row.digest.is_some_and(|digest| self.builtin_version(&row.name, digest).is_none())
+        row.signer.is_some()
+            || row.digest.is_some_and(|digest| self.builtin_version(&row.name, digest).is_none())
     }
 
     /// Returns true if every run reads all files, as with `--full`.
@@ -157,6 +164,8 @@ type Line = usize;
 struct ModuleRow {
     name: TypeName,
     digest: Option<ComponentDigest>,
+    /// Name of a `signer` row, in place of the digest.
+    signer: Option<String>,
     files: FileRow,
     objects: ObjectRows,
     /// Permission to look up names of users and groups. `None` allows it.
@@ -209,4 +218,5 @@ struct DenyRow {
     objects: BTreeMap<Domain, Vec<NamePattern>>,
     modules: BTreeMap<TypeName, Line>,
     digests: BTreeMap<ComponentDigest, Line>,
+    signers: BTreeMap<PublicKey, Line>,
 }

@@ -3,6 +3,7 @@
 //! An unknown word is an error, never ignored, because the owner meant something by it.
 
 mod objects;
+mod signers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::str::FromStr;
@@ -25,21 +26,19 @@ use super::{
     units,
 };
 
-/// Names that later versions may support. Ignoring one would allow more than the author wants.
-const RESERVED_FOR_FUTURE: &[&str] = &["signer"];
-
 const POLICY_NAMES: AllowedNames = AllowedNames {
     block: "the policy",
     attributes: &[],
     blocks: &[
         "module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny", "undo",
+        "signer", "agent",
     ],
-    later: RESERVED_FOR_FUTURE,
+    later: &[],
 };
 
 const MODULE_NAMES: AllowedNames = AllowedNames {
     block: "`module`",
-    attributes: &["digest"],
+    attributes: &["digest", "signer"],
     blocks: &[
         "files",
         "packages",
@@ -51,7 +50,7 @@ const MODULE_NAMES: AllowedNames = AllowedNames {
         "facts",
         "limits",
     ],
-    later: RESERVED_FOR_FUTURE,
+    later: &[],
 };
 
 /// Attributes of `deny` that list names, with the type of object. `files` is parsed separately.
@@ -97,6 +96,7 @@ pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem
     }
     let mut problems: Vec<PolicyProblem> =
         parser.reader.errors.into_iter().map(to_problem).collect();
+    problems.extend(signers::problems(&policy));
     problems.extend(executable::problems(&policy));
     problems.sort_by_key(|problem| (problem.line, problem.column));
     if problems.is_empty() { Ok(policy) } else { Err(problems) }
@@ -139,6 +139,13 @@ impl PolicyParser<'_> {
             }
             "builtins" => self.builtins(block, policy),
             "deny" => self.deny(block, &mut policy.deny),
+            "signer" => self.signer(block, policy),
+            "agent" => {
+                self.reader.labels::<0>(block);
+                for attribute in self.attributes(block, &["unsigned_sources"]) {
+                    policy.unsigned_sources.extend(self.names::<String>(attribute));
+                }
+            }
             "undo" => self.undo(block, policy),
             other => self.report_unknown(block.ident.span(), other, "block", &POLICY_NAMES),
         }
@@ -153,6 +160,7 @@ impl PolicyParser<'_> {
         let mut row = ModuleRow {
             name,
             digest: None,
+            signer: None,
             files,
             objects,
             accounts: None,
@@ -166,6 +174,9 @@ impl PolicyParser<'_> {
                     row.digest = self
                         .text(attribute)
                         .and_then(|(text, span)| self.parse_or_report(&text, span));
+                }
+                Structure::Attribute(attribute) if attribute.has_key("signer") => {
+                    row.signer = self.text(attribute).map(|(name, _)| name);
                 }
                 Structure::Attribute(attribute) => self.report_unknown(
                     attribute.key.span(),
@@ -196,7 +207,14 @@ impl PolicyParser<'_> {
     }
 
     fn check_digest(&mut self, block: &Block, row: &ModuleRow) {
-        if !block.body.has_attribute("digest") && !self.reserved.contains(&row.name) {
+        let [has_digest, has_signer] = ["digest", "signer"].map(|it| block.body.has_attribute(it));
+        if has_digest && has_signer {
+            self.report_problem(
+                block.ident.span(),
+                "a row has `digest` or `signer`, not both",
+                None,
+            );
+        } else if !has_digest && !has_signer && !self.reserved.contains(&row.name) {
             let message = format!("`{}` is not built in, so its row needs a `digest`", row.name);
             self.report_problem(
                 block.ident.span(),
@@ -427,7 +445,7 @@ impl PolicyParser<'_> {
 
     fn deny(&mut self, block: &Block, deny: &mut DenyRow) {
         self.reader.labels::<0>(block);
-        let known: Vec<&str> = ["files", "modules", "digests"]
+        let known: Vec<&str> = ["files", "modules", "digests", "signers"]
             .into_iter()
             .chain(DENY_LIST_DOMAINS.map(|(list, _)| list))
             .collect();
@@ -444,6 +462,7 @@ impl PolicyParser<'_> {
                     deny.files.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern))
                 }
                 "modules" => self.collect_with_lines(attribute, &mut deny.modules),
+                "signers" => self.collect_with_lines(attribute, &mut deny.signers),
                 _ => self.collect_with_lines(attribute, &mut deny.digests),
             }
         }
@@ -493,12 +512,7 @@ impl PolicyParser<'_> {
     /// else in the block is an error.
     fn attributes<'b>(&mut self, block: &'b Block, known: &[&str]) -> Vec<&'b Attribute> {
         let name = format!("`{}`", block.ident.as_str());
-        let allowed = AllowedNames {
-            block: &name,
-            attributes: known,
-            blocks: &[],
-            later: RESERVED_FOR_FUTURE,
-        };
+        let allowed = AllowedNames { block: &name, attributes: known, blocks: &[], later: &[] };
         self.reader.content(&block.body, &allowed);
         block
             .body

@@ -35,9 +35,19 @@ impl Reach {
         let digest = ComponentDigest::of(b"");
         let policy = parse(&requested_row(&name, digest, capabilities), Default::default())
             .map_err(|problems| problems[0].message.clone())?;
-        let module =
-            ModuleIdentity { name: &name, digest, builtin: None, required: &BTreeSet::new() };
+        let module = ModuleIdentity {
+            name: &name,
+            digest,
+            builtin: None,
+            signer: None,
+            required: &BTreeSet::new(),
+        };
         Ok(Self::of(&policy.grant(&module).map_err(|refusal| refusal.reason)?.0))
+    }
+
+    /// Returns true if the module can act as no user.
+    pub fn is_contained(&self) -> bool {
+        self.users.is_empty()
     }
 
     pub(super) fn of(grant: &Grant) -> Self {

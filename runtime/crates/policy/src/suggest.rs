@@ -26,6 +26,7 @@ pub struct ModuleNeeds<'c> {
     pub resources: Vec<&'c ResourceId>,
     /// Capabilities that it requests. Empty until it is loaded.
     pub capabilities: Vec<Capability>,
+    pub signer: Option<runtime_signing::PublicKey>,
 }
 
 /// Returns a policy that allows what the bundle of `catalog` needs, and little else. Each row has a
@@ -47,7 +48,7 @@ pub fn suggest(
             list_resources(unknown.iter())
         );
     }
-    for (name, ModuleNeeds { digest, required, resources, capabilities }) in modules {
+    for (name, ModuleNeeds { digest, required, resources, capabilities, signer }) in modules {
         // These requests are narrower than the effects, which name only programs and origins.
         let has_programs = capabilities.iter().any(|it| it.program.is_some());
         let is_detailed = |it: &&Capability| {
@@ -92,7 +93,11 @@ pub fn suggest(
             .filter(|(applies, _)| *applies)
             .map(|(_, note)| format!("\n# {note}"))
             .collect();
-        rows.push(format!("{}{note}\n{row}", comment(resources.iter().copied())));
+        let advice = signer.as_ref().and_then(|key| super::signer_advice(key, capabilities));
+        let advice = String::from_iter(
+            advice.iter().flat_map(|it| it.lines()).map(|it| format!("\n# {it}")),
+        );
+        rows.push(format!("{}{note}{advice}\n{row}", comment(resources.iter().copied())));
     }
     for (name, resources) in secrets {
         rows.push(format!(

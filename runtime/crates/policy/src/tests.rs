@@ -51,6 +51,7 @@ fn decide(
         name: &name,
         digest: digest.parse().unwrap(),
         builtin,
+        signer: None,
         required: &required,
     })
 }
@@ -345,7 +346,7 @@ builtins { digests = "x" }
 deny { files = ["/${a}"] }
 default = true
 "#), @r#"
-    2:1: `signer` in the policy is not supported by this version
+    2:1: `signer` needs `key` and `may` (write `may = ["assign"]` or `may = ["modules"]`)
     4:15: `sha256:00` is not a digest: it must be `sha256:` and 64 lower-case hex digits
     7:1: `other` is not built in, so its row needs a `digest` (`runtime module inspect FILE` prints the digest)
     8:30: a path pattern must start with `/`
@@ -355,7 +356,7 @@ default = true
     13:30: paths in `/proc`, `/sys` and `/dev` cannot be granted
     13:45: `**` in a path pattern must be a whole part, as in `/srv/**`
     14:15: `chown` must be true or false
-    16:3: unknown block `network` in `module` (known here: `files`, `packages`, `systemd`, `accounts`, `processes`, `http`, `kernel`, `facts`, `limits`, `digest`)
+    16:3: unknown block `network` in `module` (known here: `files`, `packages`, `systemd`, `accounts`, `processes`, `http`, `kernel`, `facts`, `limits`, `digest`, `signer`)
     17:21: expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`
     19:12: duplicate limit `memory`
     20:3: unknown attribute `digests` in `module` (did you mean `digest`?)
@@ -363,7 +364,7 @@ default = true
     23:8: `Bad-Name` is not a valid resource type name: lower-case letters, digits and `_`, starting with a letter, at most 63 bytes
     24:22: `digests` must be a list of strings (write `["…"]`)
     25:17: expected a constant string: a policy cannot contain expressions
-    26:1: unknown attribute `default` in the policy (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`)
+    26:1: unknown attribute `default` in the policy (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`, `signer`, `agent`)
     "#);
 }
 
@@ -556,7 +557,7 @@ proptest! {
         let row = row_that_would_allow(&name, Some(digest), &required);
         let parsed = parse(&row, ONLY_FILE);
         prop_assert!(parsed.is_ok(), "{}\n{:?}", row, parsed);
-        let decision = parsed.unwrap().decide(&ModuleIdentity { name: &name, digest, builtin: None, required: &required });
+        let decision = parsed.unwrap().decide(&ModuleIdentity { name: &name, digest, builtin: None, signer: None, required: &required });
         let is_granted = matches!(decision, Decision::Granted { .. });
         prop_assert!(is_granted, "{}\n{:?}", row, decision);
     }

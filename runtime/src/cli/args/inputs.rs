@@ -229,7 +229,7 @@ pub struct FormatArgs {
     pub check: bool,
 }
 
-/// Fetch the roles of a manifest from git, and pin its downloads
+/// Fetch the roles and modules of a manifest, and pin its downloads
 ///
 /// Copies each repository to `.runtime/roles` beside the manifest, and writes its commit and digest
 /// to `runtime.lock`. Add that file to your own repository. All other commands use the copies, and
@@ -246,10 +246,13 @@ pub struct FetchArgs {
     /// Manifest, or a directory with one
     #[arg(value_name = "SITE.hcl|DIR")]
     pub manifest: PathBuf,
-    /// Use the newest commit of each branch or tag and the current content of each URL, instead of
-    /// those in `runtime.lock`
+    /// Use the newest commit of each branch or tag, the newest module of each tag and the current
+    /// content of each URL, instead of those in `runtime.lock`
     #[arg(long)]
     pub update: bool,
+    /// Take this module although it asks for more, is older or has another signer; can be repeated
+    #[arg(long = "accept", value_name = "MODULE")]
+    pub accepted: Vec<runtime_model::ids::TypeName>,
     #[command(flatten)]
     pub options: CompileOptions,
 }

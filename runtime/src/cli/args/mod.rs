@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+pub use agent::{AgentCommand, AgentEnableArgs, AgentRunArgs, AgentSettings, AgentStatusArgs};
 use clap::{ArgAction, Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 pub use inputs::{
@@ -21,15 +22,21 @@ pub use node::{
     StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
+pub use publish::{
+    BundleCommand, BundlePullArgs, BundlePushArgs, BundleRenewArgs, KeyCommand, KeyNewArgs,
+    KeyShowArgs, ModulePushArgs, ModuleSignArgs, SigningOptions,
+};
 pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
 
 use super::exit::Exit;
 
+mod agent;
 mod inputs;
 mod module;
 mod node;
 mod parse;
 mod policy;
+mod publish;
 mod record;
 
 /// Version of the program, with those of the contract that it serves.
@@ -45,9 +52,9 @@ static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
 /// `apply` corrects them. Everything that is not declared stays unchanged. Each resource type is a
 /// WebAssembly component, and the policy of the node limits what it can do.
 ///
-/// Commands for any computer: compile, validate, test, console, inspect, graph, hosts. Commands for the node: plan,
-/// apply, run, accept, recover, history, show, why, release, facts, export, policy. For authors of
-/// resource types: module.
+/// Commands for any computer: compile, validate, test, console, inspect, graph, hosts, key, bundle.
+/// Commands for the node: plan, apply, run, accept, recover, history, show, why, release, facts, export,
+/// policy, agent. For authors of resource types: module.
 #[derive(Debug, Parser)]
 #[command(
     name = "runtime",
@@ -130,7 +137,16 @@ pub enum CliCommand {
     Console(ConsoleArgs),
     #[command(flatten)]
     Node(NodeCommand),
-    /// Create, build, inspect and check modules
+    /// Make and show the keys that sign modules and releases
+    #[command(subcommand)]
+    Key(KeyCommand),
+    /// Publish bundles as a signed release, and fetch them
+    ///
+    /// A release lies in an OCI registry, or in a directory of a web server. Nodes fetch it with `runtime
+    /// agent`.
+    #[command(subcommand)]
+    Bundle(BundleCommand),
+    /// Create, build, inspect, check and publish modules
     ///
     /// A module is a WebAssembly component that implements a resource type, or a provider of one.
     #[command(subcommand)]
@@ -165,6 +181,11 @@ pub enum NodeCommand {
     /// The policy says which modules may run on the node, and what they may do.
     #[command(subcommand)]
     Policy(PolicyCommand),
+    /// Let this machine fetch its configuration, and repair drift
+    ///
+    /// The agent is no daemon: a systemd timer starts one pass at a time.
+    #[command(subcommand)]
+    Agent(AgentCommand),
 }
 
 /// Returns the flags that are set.
@@ -267,6 +288,10 @@ impl NodeCommand {
             Self::Export(_) => "export",
             Self::Run(_) => "run",
             Self::Serve => "serve",
+            Self::Agent(AgentCommand::Enable(_)) => "agent enable",
+            Self::Agent(AgentCommand::Run(_)) => "agent run",
+            Self::Agent(AgentCommand::Status(_)) => "agent status",
+            Self::Agent(AgentCommand::Disable) => "agent disable",
             Self::Policy(PolicyCommand::Suggest(_)) => "policy suggest",
             Self::Policy(PolicyCommand::Check(_)) => "policy check",
         }
@@ -294,6 +319,13 @@ impl CliCommand {
             Self::Module(ModuleCommand::Check(_)) => "module check",
             Self::Module(ModuleCommand::Schema(_)) => "module schema",
             Self::Module(ModuleCommand::List(_)) => "module list",
+            Self::Module(ModuleCommand::Sign(_)) => "module sign",
+            Self::Module(ModuleCommand::Push(_)) => "module push",
+            Self::Key(KeyCommand::New(_)) => "key new",
+            Self::Key(KeyCommand::Show(_)) => "key show",
+            Self::Bundle(BundleCommand::Push(_)) => "bundle push",
+            Self::Bundle(BundleCommand::Renew(_)) => "bundle renew",
+            Self::Bundle(BundleCommand::Pull(_)) => "bundle pull",
             Self::Completions(_) => "completions",
             Self::Man(_) => "man",
         }

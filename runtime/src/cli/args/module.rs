@@ -15,6 +15,8 @@ pub enum ModuleCommand {
     Build(ModuleBuildArgs),
     Inspect(ModuleInspectArgs),
     Check(ModuleCheckArgs),
+    Sign(super::ModuleSignArgs),
+    Push(super::ModulePushArgs),
     Schema(ModuleSchemaArgs),
     List(ModuleListArgs),
 }
@@ -64,11 +66,17 @@ pub struct ModuleBuildArgs {
 #[command(after_long_help = "\
 Examples:
   runtime module inspect file
-  runtime module inspect ./nginx_vhost.wasm")]
+  runtime module inspect ./nginx_vhost.wasm
+  runtime module inspect oci://registry.example.org/acme/nginx-vhost:1")]
 pub struct ModuleInspectArgs {
-    /// Component file, or name of a built-in module
-    #[arg(value_name = "FILE.wasm|NAME")]
+    /// Component file, name of a built-in module, or address in a registry
+    #[arg(value_name = "FILE.wasm|NAME|ADDRESS")]
     pub subject: PathBuf,
+    /// Print a reference page in Markdown
+    #[arg(long)]
+    pub markdown: bool,
+    #[command(flatten)]
+    pub carrier: super::publish::CarrierOptions,
 }
 
 /// Check a component against the contract, rule by rule

@@ -207,6 +207,9 @@ pub struct RunArgs {
     /// User and commit of the controller, as JSON
     #[arg(long, hide = true, value_parser = parse::author)]
     pub author: Option<RunAuthor>,
+    /// Id that the run has on all hosts
+    #[arg(long, hide = true)]
+    pub run_id: Option<runtime_model::ids::RunId>,
     /// Exit with 2 instead of 0 if something changed or would change
     ///
     /// Runs with failures or other problems keep their exit code.
@@ -328,7 +331,7 @@ pub struct HostOptions {
     ///
     /// After Ctrl-C, each host finishes its resources in progress. A host whose connection breaks
     /// completes its run.
-    #[arg(long, value_name = "HOST", alias = "limit", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir", "host"])]
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir", "host"])]
     pub on: Vec<String>,
     /// Number of hosts that change at the same time [default: 10, or 1 with `--reboot`]
     ///
@@ -382,7 +385,7 @@ pub struct QueryOptions {
     /// File of hosts [default: hosts.hcl in the working directory, if it exists]
     #[arg(long, value_name = "FILE", requires = "on")]
     pub hosts: Option<PathBuf>,
-    /// Number of hosts that run at the same time [default: 32]
+    /// Number of hosts that run at the same time [default: 32, or 1 for `undo`]
     #[arg(long, value_name = "N", requires = "on", value_parser = parse::batch)]
     pub batch: Option<usize>,
     #[command(flatten)]

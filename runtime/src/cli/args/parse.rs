@@ -84,6 +84,45 @@ pub(super) fn time(text: &str) -> Result<Duration, String> {
 /// Maximum duration, in milliseconds: 24 hours.
 const MAX_TIME_MS: u64 = 86_400_000;
 
+/// Parses the time for which a release is valid, of at most ten years.
+pub(super) fn validity(text: &str) -> Result<Duration, String> {
+    let days =
+        text.strip_suffix('d').and_then(|days| days.parse::<u64>().ok()?.checked_mul(MAX_TIME_MS));
+    let time = days
+        .or_else(|| units::milliseconds(text))
+        .filter(|ms| (1_000..=3_653 * MAX_TIME_MS).contains(ms));
+    time.map(Duration::from_millis).ok_or_else(|| {
+        "expected a whole number with `s`, `m`, `h` or `d`, such as `30d`".to_owned()
+    })
+}
+
+/// Parses the period of a timer. It must divide a minute, an hour or a day, so that all periods are equal.
+pub(super) fn interval(text: &str) -> Result<Duration, String> {
+    let interval = time(text)?;
+    let divides = |(unit, whole): (u128, u128)| {
+        interval.as_millis().is_multiple_of(unit) && whole.is_multiple_of(interval.as_millis())
+    };
+    let is_even =
+        [(1_000, 60_000), (60_000, 3_600_000), (3_600_000, 86_400_000)].into_iter().any(divides);
+    is_even.then_some(interval).ok_or_else(|| {
+        "expected an even part of a minute, an hour or a day, such as `20s`, `30m` or `6h`"
+            .to_owned()
+    })
+}
+
+/// Parses `PATH` or `LABEL,LABEL=PATH`.
+pub(super) fn bundle_to_push(text: &str) -> Result<runtime_distribution::BundleToPush, String> {
+    let (labels, path) =
+        match text.split_once('=').filter(|(labels, _)| !labels.contains(['/', '\\'])) {
+            Some((labels, path)) => (labels.split(',').map(str::to_owned).collect(), path),
+            None => (std::collections::BTreeSet::<String>::new(), text),
+        };
+    if labels.iter().any(|it| it.is_empty() || it.contains(['*', '!', ' '])) {
+        return Err("expected labels such as `web,production=BUNDLE`, without patterns".to_owned());
+    }
+    Ok(runtime_distribution::BundleToPush { labels, path: path.into() })
+}
+
 /// Parses a number of hosts from 1 to 1,000.
 pub fn batch(text: &str) -> Result<usize, String> {
     let count = text.parse().ok().filter(|count| (1..=1_000).contains(count));

@@ -18,7 +18,10 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
-    let request = context::validate_request(&args.manifest, &args.options, environment)?;
+    let mut request = context::validate_request(&args.manifest, &args.options, environment)?;
+    // An expression may read `hosts`, although the manifest does not.
+    request.hosts =
+        Some(request.hosts_file().path().to_owned()).filter(|it| it.exists()).or(request.hosts);
     let preparation = Preparation::new(&request)?;
     let mut values = Vec::new();
     let mut evaluate = |expression: &str| {

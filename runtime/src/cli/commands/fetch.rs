@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use host_access::terminal::line;
+use runtime_controller::{FetchedModule, ModuleFetchOptions};
+use runtime_distribution::DistributionError;
 use serde_json::json;
 
 use crate::cli::args::FetchArgs;
@@ -33,6 +35,26 @@ pub(super) fn run(
         );
         roles.push(json!({ "source": one.source, "commit": one.commit, "new": one.is_new, "left_out": one.left_out }));
     }
+    let client = environment.client(request.sources.ca_file.as_deref());
+    let options =
+        ModuleFetchOptions { client: &client, update: args.update, accepted: &args.accepted };
+    let modules = runtime_controller::fetch_modules(&request, &options)?;
+    text.extend(modules.iter().map(|module| describe_module(module, options.refuses(module))));
+    let refused = Vec::from_iter(modules.iter().filter(|module| options.refuses(module)));
+    if !refused.is_empty() {
+        output.text(&text);
+        let reasons = refused.iter().map(|it| {
+            format!("`{}` {} {}", it.name, it.locked.version, it.concerns().join(", and "))
+        });
+        let options = String::from_iter(refused.iter().map(|it| format!(" --accept {}", it.name)));
+        let error = DistributionError::refused(Vec::from_iter(reasons).join("\n"));
+        return Err(error
+            .with_hint(format!("no module is upgraded; to take it, add `{}`", options.trim()))
+            .into());
+    }
+    let modules = Vec::from_iter(
+        modules.iter().map(|it| json!({ "name": it.name, "locked": it.locked, "new": it.is_new })),
+    );
     let mut downloads = Vec::new();
     for one in runtime_controller::pin(
         &request,
@@ -46,7 +68,33 @@ pub(super) fn run(
     }
     if text.is_empty() {
         text =
-            "the manifest has no roles from git, and no downloads without a checksum\n".to_owned();
+            "the manifest has no roles from git, no modules from registries, and no downloads without a checksum\n".to_owned();
     }
-    Ok(CommandResult::data(text, json!({ "roles": roles, "downloads": downloads })))
+    Ok(CommandResult::data(
+        text,
+        json!({ "roles": roles, "modules": modules, "downloads": downloads }),
+    ))
+}
+
+fn describe_module(module: &FetchedModule, is_refused: bool) -> String {
+    let FetchedModule { name, locked, earlier, is_new } = module;
+    let word = match (is_refused, is_new) {
+        (true, _) => "refused  ",
+        (_, true) => "fetched  ",
+        _ => "unchanged",
+    };
+    let version = &locked.version;
+    let summary = match earlier {
+        None => format!("{version}, signed by {}", locked.signer),
+        Some(earlier) if earlier.digest == locked.digest => version.to_string(),
+        Some(earlier) if earlier.signer == locked.signer => {
+            format!("{} -> {version}, same signer", earlier.version)
+        }
+        Some(earlier) => format!(
+            "{} -> {version}, signer {} -> {}",
+            earlier.version, earlier.signer, locked.signer
+        ),
+    };
+    let details = module.differences().into_iter().map(|it| format!("           {}\n", line(&it)));
+    format!("{word}  {name}  {summary}\n{}", String::from_iter(details))
 }

@@ -2,11 +2,15 @@
 
 use self::hosts::RunPurpose;
 use self::hosts::saved_plans::HostPlans;
-use super::args::{ApplyArgs, CliCommand, HostOptions, ModuleCommand, NodeCommand, PlanArgs};
+use super::args::{
+    ApplyArgs, BundleCommand, CliCommand, HostOptions, KeyCommand, ModuleCommand, NodeCommand,
+    PlanArgs,
+};
 use super::context::Environment;
 use super::error::CliError;
 use super::output::{CommandOutput, CommandResult};
 
+mod bundle;
 mod compile;
 mod completions;
 mod console;
@@ -16,6 +20,7 @@ mod format;
 mod graph;
 mod hosts;
 mod inspect;
+mod key;
 mod language_server;
 mod man;
 mod module;
@@ -51,6 +56,15 @@ pub fn run(
         }
         CliCommand::Module(ModuleCommand::Schema(args)) => module::schema::run(args, environment),
         CliCommand::Module(ModuleCommand::List(_)) => module::list::run(environment),
+        CliCommand::Module(ModuleCommand::Sign(args)) => module::publish::sign(args, environment),
+        CliCommand::Module(ModuleCommand::Push(args)) => {
+            module::publish::push(args, environment, output)
+        }
+        CliCommand::Key(KeyCommand::New(args)) => key::new(args, environment),
+        CliCommand::Key(KeyCommand::Show(args)) => key::show(args, environment),
+        CliCommand::Bundle(BundleCommand::Push(args)) => bundle::push(args, environment),
+        CliCommand::Bundle(BundleCommand::Renew(args)) => bundle::renew(args, environment),
+        CliCommand::Bundle(BundleCommand::Pull(args)) => bundle::pull(args, environment),
         CliCommand::Completions(args) => Ok(completions::run(args)),
         CliCommand::Man(args) => man::run(args),
     }

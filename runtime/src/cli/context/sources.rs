@@ -63,6 +63,18 @@ impl Environment {
         self.variable(&["sops_age_key_file"]).map(PathBuf::from).or_else(configuration)
     }
 
+    /// Returns the settings for registries and web servers.
+    pub fn client(&self, ca_file: Option<&Path>) -> runtime_distribution::ClientSettings {
+        let docker = self.variable(&["docker_config"]).map(PathBuf::from);
+        let docker = docker.or_else(|| Some(self.home.as_ref()?.join(".docker")));
+        runtime_distribution::ClientSettings {
+            ca_file: ca_file.map(Path::to_owned),
+            proxy: self.proxy(),
+            docker_config: docker.map(|directory| directory.join("config.json")),
+            scratch: self.scratch.clone(),
+        }
+    }
+
     fn proxy(&self) -> sources::ProxySettings {
         sources::ProxySettings {
             https: self.variable(&["https_proxy", "all_proxy"]),

@@ -47,6 +47,7 @@ pub fn run_request(
         full: run.full,
         again: run.again,
         selection: run.selection(),
+        run_id: run.run_id.clone(),
         author: (mode == RunMode::Apply).then(|| {
             run.author.clone().unwrap_or_else(|| context::author(&run.subject, environment))
         }),
@@ -97,6 +98,7 @@ pub fn node_request(
         confirm_within: None,
         selection: Default::default(),
         author: None,
+        run_id: None,
         interrupt: Arc::default(),
     })
 }

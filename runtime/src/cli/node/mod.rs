@@ -6,6 +6,7 @@ use super::error::CliError;
 use super::output::{CommandOutput, CommandResult};
 
 mod accept;
+mod agent;
 mod apply;
 mod context;
 mod export;
@@ -43,6 +44,7 @@ pub(super) fn run(
         NodeCommand::Release(args) => release::run(args, environment),
         NodeCommand::Export(args) => export::run(args, environment),
         NodeCommand::Run(args) => run::run(args, environment),
+        NodeCommand::Agent(command) => agent::run(command, environment, output),
         NodeCommand::Serve => serve::run(),
         NodeCommand::Facts(args) => facts::run(args),
         NodeCommand::Policy(PolicyCommand::Suggest(args)) => {

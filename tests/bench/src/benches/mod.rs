@@ -1,5 +1,6 @@
 //! The benches. Each one creates the objects to measure and the native tasks to compare with.
 
+mod agent;
 mod declare;
 mod files;
 mod hosts;
@@ -17,11 +18,12 @@ pub(crate) enum Bench {
     Mixed,
     Server,
     Hosts,
+    Agent,
 }
 
 impl Bench {
-    pub(crate) const ALL: [Bench; 5] =
-        [Bench::Files, Bench::Files10k, Bench::Mixed, Bench::Server, Bench::Hosts];
+    pub(crate) const ALL: [Bench; 6] =
+        [Bench::Files, Bench::Files10k, Bench::Mixed, Bench::Server, Bench::Hosts, Bench::Agent];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -30,6 +32,7 @@ impl Bench {
             Bench::Mixed => "mixed",
             Bench::Server => "server",
             Bench::Hosts => "hosts",
+            Bench::Agent => "agent",
         }
     }
 
@@ -44,6 +47,7 @@ impl Bench {
             }
             Bench::Server => "a new server with 60 packages, 80 files and 10 services: applied",
             Bench::Hosts => "40 hosts with 80 files that are as declared: applied over ssh",
+            Bench::Agent => "a pass with nothing new, for the hardening example",
         }
     }
 
@@ -58,6 +62,7 @@ impl Bench {
             Bench::Mixed => mixed::run(context),
             Bench::Server => server::run(context),
             Bench::Hosts => hosts::run(context),
+            Bench::Agent => agent::run(context),
         }
     }
 }

@@ -80,7 +80,7 @@ fn check(machine: &Machine) {
 }
 
 /// Returns a task that runs a command in the machine.
-fn task_in_machine(machine: &Machine, words: &[&str]) -> Task {
+pub(super) fn task_in_machine(machine: &Machine, words: &[&str]) -> Task {
     let command = machine.command(words);
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     Task::run(words.map(|word| word.to_string_lossy().into_owned()))

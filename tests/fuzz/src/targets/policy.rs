@@ -121,7 +121,13 @@ fn decide(
     path: &str,
 ) {
     let required = BTreeSet::from([RequiredAccess::Path { access, path: Key::from(path) }]);
-    match policy.decide(&ModuleIdentity { name, digest, builtin, required: &required }) {
+    match policy.decide(&ModuleIdentity {
+        name,
+        digest,
+        builtin,
+        signer: None,
+        required: &required,
+    }) {
         Decision::Granted { .. } => {
             let never = path.starts_with("/proc") || path.starts_with("/dev");
             assert!(!never, "`{path}` was granted to `{name}`");

@@ -30,6 +30,7 @@ pub fn explain(
     sources: &CompileInputs<'_>,
     text: &str,
 ) -> Result<ExplainedValue, Diagnostics> {
+    sources.inputs.check(manifest)?;
     let source = Arc::new(SourceText::new("console", format!("value = {text}\n")));
     let (body, _) = parse::file(&source)?;
     let mut manifest = Arc::new(manifest.clone());

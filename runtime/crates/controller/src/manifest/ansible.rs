@@ -41,9 +41,11 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
     let host = |(name, labels): (&str, Vec<String>)| {
         let mut variables = meta.hostvars.get(name).cloned().unwrap_or_default();
         let address = address(name, &variables);
-        // Only Ansible can evaluate its templates.
+        // Only Ansible can evaluate its templates, and it does not decrypt the values of `sops`.
         let is_raw = |value: &Json| {
-            ["{{", "__ansible_vault"].iter().any(|mark| value.to_string().contains(mark))
+            ["{{", "{%", "__ansible_vault", "ENC[AES256_GCM,"]
+                .iter()
+                .any(|mark| value.to_string().contains(mark))
         };
         variables.retain(|name, _| !name.starts_with("ansible_"));
         let names: Vec<String> = variables.keys().cloned().collect();
@@ -100,7 +102,7 @@ mod tests {
         "_meta": {
             "hostvars": {
                 "db1": { "ansible_host": "fd00::5", "ansible_port": 2222, "greeting": "Hello" },
-                "web1": { "ansible_user": "admin", "greeting": "Hello", "role": "front", "url": "{{ base }}/a" }
+                "web1": { "ansible_user": "admin", "greeting": "Hello", "role": "front", "key": "ENC[AES256_GCM,data:a]", "url": "{{ base }}/a" }
             },
             "profile": "inventory_legacy"
         },
@@ -126,7 +128,7 @@ mod tests {
                 "web1 admin@web1 all,site,web"
             ]
         );
-        assert_eq!(Vec::from_iter(&hosts[2].unreadable), ["url"]);
+        assert_eq!(Vec::from_iter(&hosts[2].unreadable), ["key", "url"]);
         assert_eq!(hosts[0].network_address(), "fd00::5");
         assert_eq!(
             Value::object(hosts[2].variables.clone()).unwrap().json().unwrap(),

@@ -113,6 +113,9 @@ pub struct Lock {
     /// Checksums of downloads for which the manifest has none, by address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub downloads: BTreeMap<String, runtime_model::digest::AssetDigest>,
+    /// Modules from registries, by name. So an upgrade is compared also if its address changes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub modules: BTreeMap<runtime_model::ids::TypeName, crate::locked_modules::LockedModule>,
 }
 
 /// Pinned content of a repository.

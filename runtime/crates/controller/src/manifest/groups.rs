@@ -5,11 +5,11 @@ use std::fmt;
 
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::suggest;
-use runtime_language::value::Value;
+use runtime_language::value::{Marks, Value};
 use runtime_model::expression::SourceSpan;
 
-use super::VariableFile;
 use super::hosts::{ALL_HOSTS, Host};
+use super::{HiddenNames, VariableFile};
 
 /// A group or a host, as something that has variables.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +44,11 @@ pub(super) struct LayerValue {
 
 /// The variables of all groups and hosts.
 #[derive(Default)]
-pub(super) struct VariableLayers(BTreeMap<VariableLayer, BTreeMap<String, LayerValue>>);
+pub(super) struct VariableLayers {
+    values: BTreeMap<VariableLayer, BTreeMap<String, LayerValue>>,
+    /// Files that are not decrypted.
+    hidden: Vec<(VariableLayer, HiddenNames)>,
+}
 
 impl VariableLayers {
     /// Returns an error if the layer has the variable already.
@@ -57,9 +61,11 @@ impl VariableLayers {
     ) -> Option<Diagnostic> {
         let is_unreadable = is_yaml
             && !value.marks().is_sensitive()
-            && value.json().is_some_and(|json| json.to_string().contains("{{"));
+            && value
+                .json()
+                .is_some_and(|json| ["{{", "{%"].iter().any(|it| json.to_string().contains(it)));
         let value = LayerValue { value: value.clone(), file: file.to_owned(), is_unreadable };
-        let first = self.0.entry(layer.clone()).or_default().insert(name.to_owned(), value)?;
+        let first = self.values.entry(layer.clone()).or_default().insert(name.to_owned(), value)?;
         let first = VariableOrigin { layer: layer.clone(), file: first.file };
         let error = Diagnostic::general(format!("`{file}` sets `{name}`, and so does {first}"));
         Some(error.hint("keep one of them".to_owned()))
@@ -70,6 +76,7 @@ impl VariableLayers {
         layer: &VariableLayer,
         file: &VariableFile,
     ) -> Vec<Diagnostic> {
+        self.hidden.extend(file.hidden.clone().map(|names| (layer.clone(), names)));
         let add = |(name, value, _): &(String, Value, _)| {
             self.add(layer, (name, value), &file.name, file.is_yaml)
         };
@@ -142,7 +149,7 @@ pub(super) fn inherit_variables(
     host: &mut Host,
 ) -> Vec<Diagnostic> {
     let mut setters: BTreeMap<&String, Vec<(&VariableLayer, &LayerValue)>> = BTreeMap::new();
-    for (layer, variables) in layers.0.iter().filter(|(layer, _)| host.is_in(layer)) {
+    for (layer, variables) in layers.values.iter().filter(|(layer, _)| host.is_in(layer)) {
         for (name, value) in variables {
             setters.entry(name).or_default().push((layer, value));
         }
@@ -163,7 +170,7 @@ pub(super) fn inherit_variables(
         let all = Vec::from_iter(setters.iter().map(|(layer, _)| *layer));
         let depth = |outer: &VariableLayer| all.iter().filter(|it| overrides(it, outer)).count();
         setters.sort_by_key(|(layer, _)| depth(layer));
-        let (_, chosen) = setters[0];
+        let (chosen_layer, chosen) = setters[0];
         let mut innermost = setters.iter().filter(|(layer, _)| depth(layer) == 0);
         if let Some(other) = innermost.find(|(_, other)| other.value != chosen.value) {
             let summary = format!(
@@ -177,6 +184,11 @@ pub(super) fn inherit_variables(
         }
         if chosen.is_unreadable {
             host.unreadable.insert(name.clone());
+        } else if layers.hidden.iter().any(|(layer, names)| {
+            host.is_in(layer) && overrides(layer, chosen_layer) && names.may_have(name)
+        }) {
+            // A secret may override it, so `hosts` must not have it.
+            host.variables.insert(name.clone(), chosen.value.clone().marked(&Marks::sensitive()));
         } else {
             host.variables.insert(name.clone(), chosen.value.clone());
         }

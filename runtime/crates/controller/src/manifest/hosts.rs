@@ -304,7 +304,7 @@ impl Inventory {
         for selector in selectors.iter().filter(|selector| !selector.starts_with('!')) {
             let mut found = Vec::from_iter(find(hosts, selector).into_iter().cloned());
             if found.is_empty()
-                && (selector.is_empty() || selector.contains('*') || *selector == ALL_HOSTS)
+                && (selector.is_empty() || selector.contains(['*', '&']) || *selector == ALL_HOSTS)
             {
                 return Err(unknown(selector));
             }

@@ -145,7 +145,7 @@ impl VariableInputs {
     }
 
     /// Sets `host`, and adds its values for variables that the manifest declares. Other manifests
-    /// may use the others.
+    /// may use the others. Values from the command line override them.
     pub fn host(&mut self, host: &Host, manifest: &Manifest) {
         self.host = Some(Arc::new(host.clone()));
         let declared =
@@ -158,7 +158,13 @@ impl VariableInputs {
                 VariableInput::Value { value: Ok(value.clone()), span: None },
             )
         };
-        self.entries.extend(declared.map(entry));
+        self.entries.splice(..0, declared.map(entry));
+    }
+
+    /// Fails if a value is invalid. A variable may have none.
+    pub fn check(&self, manifest: &Manifest) -> Result<(), Diagnostics> {
+        let (_, errors) = Self { is_draft: true, ..self.clone() }.values(manifest);
+        if errors.has_errors() { Err(errors) } else { Ok(()) }
     }
 
     /// Returns the given values of a manifest's variables with their marks, and all errors.
@@ -191,23 +197,19 @@ impl VariableInputs {
             }
         }
         if let Some(host) = &self.host {
-            let is_passed = |name: &String| {
-                self.entries.iter().any(|(other, _, input)| {
-                    other == name && matches!(input, VariableInput::Text(_))
-                })
-            };
+            let is_passed = |name: &String| self.entries.iter().any(|(other, ..)| other == name);
             for name in host
                 .unreadable
                 .iter()
                 .filter(|name| manifest.variables.contains_key(*name) && !is_passed(name))
             {
                 let summary = format!(
-                    "the variable `{name}` of the host `{}` has a template or a vault of Ansible",
+                    "the variable `{name}` of the host `{}` has a template, or is encrypted in an inventory of Ansible",
                     host.name
                 );
                 errors.push(
                     Diagnostic::general(summary).hint(
-                        "give it a plain value; only a JSON or HCL file can have `{{` as text"
+                        "give it a plain value, or use `--var-file`; only a JSON or HCL file can have `{{` as text"
                             .to_owned(),
                     ),
                 );

@@ -46,7 +46,7 @@ use runtime_model::expression::{Expression, SourceSpan};
 use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId, TypeName};
 pub use types::{TypeMismatch, VariableType};
-pub use variable_files::{VariableFile, read_variables};
+pub use variable_files::{HiddenNames, VariableFile, read_variables};
 
 /// Hint for a fact that must be known when the manifest is compiled.
 pub const TARGET_HINT: &str = "save the facts on the node with `runtime facts > FACTS.json`, and compile with `--target FACTS.json`";
@@ -119,8 +119,17 @@ pub struct ModuleBlock {
     pub name: TypeName,
     /// Position of the header.
     pub span: SourceSpan,
-    /// Path of the component as written, with its position. `None` if its error is reported.
-    pub source: Option<(String, SourceSpan)>,
+    /// `None` if its error is reported.
+    pub source: Option<(ModuleSource, SourceSpan)>,
+    /// Key that must have signed the module.
+    pub signer: Option<runtime_signing::PublicKey>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ModuleSource {
+    /// As it is written.
+    Path(String),
+    Registry(runtime_distribution::Reference),
 }
 
 /// A `variable` block. Debug output does not show the default value.

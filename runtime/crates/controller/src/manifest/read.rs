@@ -74,7 +74,7 @@ const PRECONDITION_NAMES: AllowedNames =
 
 const MODULE_NAMES: AllowedNames = AllowedNames {
     block: "a `module` block",
-    attributes: &[SOURCE_ATTRIBUTE],
+    attributes: &[SOURCE_ATTRIBUTE, "signer"],
     blocks: &[],
     later: &[],
 };
@@ -372,15 +372,26 @@ impl<'s> ManifestReader<'s> {
             let error = Diagnostic::error(&span, format!("the module `{name}` has no `source`"));
             self.errors.push(error.hint(hint.clone()));
         }
-        let source = match self.text(&found, SOURCE_ATTRIBUTE) {
-            Some((path, span)) if !path.starts_with("./") && !path.starts_with("../") => {
-                let error = Diagnostic::error(&span, "only paths work as `source` of a module yet");
-                self.errors.push(error.label("a path starts with `./` or `../`").hint(hint));
-                None
-            }
-            source => source,
-        };
-        Some(ModuleBlock { name, span, source })
+        let source = self.text(&found, SOURCE_ATTRIBUTE).and_then(|(text, span)| {
+            let source = match text.split_once(':') {
+                _ if text.starts_with("./") || text.starts_with("../") => {
+                    Ok(super::ModuleSource::Path(text))
+                }
+                Some(("oci" | "oci+http", _)) => text.parse().map(super::ModuleSource::Registry),
+                _ => Err(format!("{hint}, or `oci://REGISTRY/REPOSITORY:TAG`")),
+            };
+            let invalid = |hint| {
+                Diagnostic::error(&span, format!("the module `{name}` has an invalid `source`"))
+                    .hint(hint)
+            };
+            Some((source.map_err(|hint| self.errors.push(invalid(hint))).ok()?, span))
+        });
+        let signer =
+            self.constant_as(&found, "signer", "a public key, which starts with `RW`", |it| {
+                it.as_str()?.parse().ok()
+            });
+        let source = source.filter(|_| signer.is_some() == found.attributes.contains_key("signer"));
+        Some(ModuleBlock { name, span, source, signer: signer.map(|(key, _)| key) })
     }
 
     fn collect_locals(

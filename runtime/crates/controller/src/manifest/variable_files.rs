@@ -19,6 +19,24 @@ pub struct VariableFile {
     pub is_yaml: bool,
     pub(super) values: Vec<(String, Value, Option<SourceSpan>)>,
     pub(super) source: Arc<SourceText>,
+    /// Set if the file is encrypted, and was not decrypted.
+    pub hidden: Option<HiddenNames>,
+}
+
+/// The variables that an encrypted file may set.
+#[derive(Clone)]
+pub enum HiddenNames {
+    Any,
+    Only(Vec<String>),
+}
+
+impl HiddenNames {
+    pub(super) fn may_have(&self, name: &String) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Only(names) => names.contains(name),
+        }
+    }
 }
 
 impl VariableFile {
@@ -46,7 +64,9 @@ pub fn read_variables(
         read_attributes(&source)
     };
     match values {
-        Ok(values) => Ok(VariableFile { name: name.to_owned(), is_yaml, values, source }),
+        Ok(values) => {
+            Ok(VariableFile { name: name.to_owned(), is_yaml, values, source, hidden: None })
+        }
         Err(list) => {
             let mut sources = SourceTexts::default();
             sources.add(source);

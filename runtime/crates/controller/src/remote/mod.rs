@@ -229,3 +229,13 @@ pub fn last_error(stderr: &str) -> &str {
     let error = stderr.rsplit_once("error: ").map(|(_, error)| error);
     error.or_else(|| stderr.lines().next_back()).map_or("no reason is given", str::trim)
 }
+
+/// Returns the id for an apply on several hosts.
+///
+/// # Panics
+/// If the system provides no random bytes.
+pub fn random_run_id() -> String {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).expect("the system provides random bytes");
+    hex::encode(bytes)
+}

@@ -101,6 +101,7 @@ impl AdmissionError {
     /// Returns true if the bundle is valid, but this node refuses it.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Self::Policy(_) | Self::TargetFacts(_))
+            || matches!(self, Self::Component { source, .. } if source.is_refusal())
     }
 
     /// Returns true if reading the bundle failed, for example because of the disk.

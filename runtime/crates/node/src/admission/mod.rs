@@ -13,6 +13,7 @@ mod recompute;
 mod record;
 pub mod required_access;
 pub(super) mod secrets;
+mod signed;
 mod target;
 
 use std::collections::BTreeMap;
@@ -30,6 +31,7 @@ use runtime_model::catalog::Catalog;
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::report::{Note, Severity};
 use runtime_policy::{Policy, SecretReaders};
+pub use signed::SignedModules;
 
 /// A bundle that this node accepts.
 pub struct AdmittedBundle {
@@ -38,6 +40,7 @@ pub struct AdmittedBundle {
     pub catalog: Arc<Catalog>,
     /// Module of each resource type, with its grant.
     pub modules: BTreeMap<TypeName, AdmittedModule>,
+    pub signed: SignedModules,
     /// Providers that may run on this node.
     pub providers: AdmittedProviders,
     /// Policy on the providers of each resource type.
@@ -81,6 +84,7 @@ pub struct AdmittedModule {
 /// The checks run in this order:
 ///
 /// - the rules of the catalog itself
+/// - the signatures of modules
 /// - the policy for every component
 /// - loading the components
 /// - the results of every module for every resource
@@ -95,8 +99,9 @@ pub fn admit(
     facts: &Facts,
 ) -> Result<AdmittedBundle, AdmissionError> {
     let catalog = Arc::new(bundle.catalog()?);
-    let granted = modules::decide(&catalog, policy)?;
-    let of_providers = providers::decide(&catalog, policy)?;
+    let mut signed = SignedModules::of(&bundle, engine.builtins())?;
+    let granted = modules::decide(&catalog, &signed, policy)?;
+    let of_providers = providers::decide(&catalog, &signed, policy)?;
     let secret_readers = secrets::decide(&catalog, bundle.digest(), policy)?;
     let refusals =
         [policy.health_check_refusals(&catalog), policy.query_refusals(&catalog)].concat();
@@ -107,6 +112,13 @@ pub fn admit(
         record::to_json_text(&catalog, &granted, &of_providers.granted, &secret_readers);
     let modules = modules::load(&bundle, &catalog, granted, engine)?;
     let providers = providers::load(&bundle, &catalog, of_providers.granted, engine)?;
+    signed.retain(|digest| {
+        modules.values().any(|it| it.module.digest() == digest)
+            || providers
+                .values()
+                .flat_map(BTreeMap::values)
+                .any(|it| it.provider.digest() == digest)
+    });
     recompute::check(&catalog, &modules, &providers)?;
     target::check(&catalog.target_facts, facts)?;
     let mut notes = of_providers.notes;
@@ -116,6 +128,7 @@ pub fn admit(
         bundle,
         catalog,
         modules,
+        signed,
         providers,
         provider_preferences,
         secret_readers,

@@ -11,8 +11,9 @@ use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy};
+use runtime_signing::{ModuleMetadata, PublicKey};
 
-use super::{AdmissionError, AdmittedModule, AdmittedProviders, required_access};
+use super::{AdmissionError, AdmittedModule, AdmittedProviders, SignedModules, required_access};
 
 /// Built-in modules that policy allows to run.
 #[derive(Default)]
@@ -27,12 +28,13 @@ pub(super) struct ComponentGrant {
     pub(super) by: String,
 }
 
-/// Asks policy about every component of the catalog. No component has been read at this point.
+/// Asks policy about every component of the catalog. No component has been compiled at this point.
 ///
 /// # Errors
 /// Returns all refusals.
 pub(super) fn decide(
     catalog: &Catalog,
+    signed: &SignedModules,
     policy: &Policy,
 ) -> Result<BTreeMap<TypeName, ComponentGrant>, AdmissionError> {
     let (mut granted, mut refusals) = (BTreeMap::new(), Vec::new());
@@ -42,6 +44,7 @@ pub(super) fn decide(
             name,
             digest,
             builtin: policy.builtin_version(name, digest),
+            signer: signed.signer(digest),
             required: &required,
         };
         match policy.decide(&identity) {
@@ -96,6 +99,7 @@ pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModule
             name: &name,
             digest: builtin.digest,
             builtin: Some(BuiltinVersion::Same),
+            signer: None,
             required: &required,
         };
         let Decision::Granted { grant, .. } = policy.decide(&identity) else { continue };
@@ -126,11 +130,12 @@ pub fn stored_module(
     policy: &Policy,
     engine: &Engine,
 ) -> Option<AdmittedModule> {
-    let digest = ComponentDigest::of(bytes);
+    let (digest, metadata) = (ComponentDigest::of(bytes), ModuleMetadata::verified(bytes).ok()?);
     let identity = ModuleIdentity {
         name,
         digest,
         builtin: policy.builtin_version(name, digest),
+        signer: metadata.as_ref().map(|it| &it.signer),
         required: &BTreeSet::new(),
     };
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
@@ -143,12 +148,14 @@ pub fn module_permissions(
     policy: &Policy,
     name: &TypeName,
     digest: ComponentDigest,
+    signer: Option<&PublicKey>,
     capabilities: &[Capability],
 ) -> Option<Permissions> {
     let identity = ModuleIdentity {
         name,
         digest,
         builtin: policy.builtin_version(name, digest),
+        signer,
         required: &BTreeSet::new(),
     };
     let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };

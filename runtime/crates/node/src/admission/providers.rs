@@ -31,13 +31,14 @@ pub(super) struct ProviderDecisions {
     pub(super) notes: Vec<Note>,
 }
 
-/// Asks policy about every provider of the catalog. No component has been read at this point.
+/// Asks policy about every provider of the catalog. No component has been compiled at this point.
 ///
 /// # Errors
 /// Returns all refusals of providers that the manifest selects, and of built-in providers for a
 /// type that is not built in.
 pub(super) fn decide(
     catalog: &Catalog,
+    signed: &super::SignedModules,
     policy: &Policy,
 ) -> Result<ProviderDecisions, AdmissionError> {
     let mut decisions = ProviderDecisions { granted: GrantedProviders::new(), notes: Vec::new() };
@@ -64,6 +65,7 @@ pub(super) fn decide(
                 name: &module,
                 digest: entry.component,
                 builtin,
+                signer: signed.signer(entry.component),
                 required: &required,
             };
             match policy.decide(&identity) {

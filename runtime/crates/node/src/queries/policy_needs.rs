@@ -39,6 +39,7 @@ impl<'c> PolicyNeeds<'c> {
                     required,
                     resources: resources(name),
                     capabilities: Vec::new(),
+                    signer: None,
                 },
             )
         });
@@ -59,6 +60,7 @@ impl<'c> PolicyNeeds<'c> {
                     required,
                     resources: resources(type_name),
                     capabilities: Vec::new(),
+                    signer: None,
                 },
             ))
         });
@@ -67,9 +69,14 @@ impl<'c> PolicyNeeds<'c> {
     }
 
     /// Adds the requests of a module.
-    pub fn add_description(&mut self, description: &runtime_model::description::Description) {
+    pub fn add_description(
+        &mut self,
+        description: &runtime_model::description::Description,
+        signer: Option<&runtime_signing::PublicKey>,
+    ) {
         if let Some(needs) = self.modules.get_mut(&description.type_name) {
             needs.capabilities.clone_from(&description.capabilities);
+            needs.signer = signer.cloned();
         }
     }
 

@@ -7,6 +7,7 @@ use runtime_model::secret::SecretValue;
 use runtime_policy::Policy;
 use serde_json::json;
 
+use crate::admission::SignedModules;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::queries::policy_needs::PolicyNeeds;
@@ -24,7 +25,8 @@ pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
         matches!(resource.state, CatalogState::Deferred { .. })
             || resource.claims.iter().any(|claim| claim.domain.contains('/'))
     };
-    if !catalog.resources.iter().any(needs_module) {
+    let is_signed = !SignedModules::of(&bundle, request.builtins)?.is_empty();
+    if !is_signed && !catalog.resources.iter().any(needs_module) {
         return Ok(needs.policy());
     }
     // Programs of deferred resources are known only after these are compiled here. Sensitive values
@@ -34,7 +36,9 @@ pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
         Policy::with_unrestricted_builtins(&needs.policy(), request.builtins),
     )?;
     let admitted = context.admit(bundle)?;
-    admitted.modules.values().for_each(|module| needs.add_description(module.module.description()));
+    for module in admitted.modules.values().map(|it| &it.module) {
+        needs.add_description(module.description(), admitted.signed.signer(module.digest()));
+    }
     let unread = SecretValue::of(&json!("unread"));
     let secrets = catalog.node_secrets.iter().map(|name| (name.clone(), unread.clone())).collect();
     let secrets = RunSecrets::new(&admitted, secrets, Arc::clone(context.node.known_secrets()));

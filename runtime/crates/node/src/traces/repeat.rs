@@ -75,7 +75,13 @@ impl TraceReplay<'_> {
             let digest = *self.inputs.receipt.components.get(name)?;
             permissions.insert(
                 name,
-                module_permissions(self.inputs.policy, name, digest, &module.capabilities)?,
+                module_permissions(
+                    self.inputs.policy,
+                    name,
+                    digest,
+                    module.signer.as_ref(),
+                    &module.capabilities,
+                )?,
             );
         }
         let (mut reports, updated) = (vec![None; file.count()], Mutex::default());

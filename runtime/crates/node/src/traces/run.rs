@@ -116,6 +116,7 @@ fn keyed_digest(key: &FingerprintKey, digest: &[u8; 32]) -> [u8; 32] {
 pub(super) struct TracedModule {
     pub(super) capabilities: Vec<Capability>,
     pub(super) schema_version: u32,
+    pub(super) signer: Option<runtime_signing::PublicKey>,
 }
 
 impl RunTrace {
@@ -190,19 +191,27 @@ fn is_traceable(catalog: &Catalog) -> bool {
 }
 
 fn traced_modules(admitted: &AdmittedBundle) -> BTreeMap<TypeName, TracedModule> {
-    let traced = |capabilities: &[Capability], schema_version| TracedModule {
+    let traced = |capabilities: &[Capability], schema_version, digest| TracedModule {
+        signer: admitted.signed.signer(digest).cloned(),
         capabilities: capabilities.to_vec(),
         schema_version,
     };
     let types = admitted.modules.iter().map(|(name, admitted)| {
         let description = admitted.module.description();
-        (name.clone(), traced(&description.capabilities, description.schema_version))
+        (
+            name.clone(),
+            traced(&description.capabilities, description.schema_version, admitted.module.digest()),
+        )
     });
     let providers = admitted.providers.values().flat_map(BTreeMap::values).map(|admitted| {
         let description = admitted.provider.description();
         (
             admitted.provider.module_name(),
-            traced(&description.capabilities, description.schema_version),
+            traced(
+                &description.capabilities,
+                description.schema_version,
+                admitted.provider.digest(),
+            ),
         )
     });
     types.chain(providers).collect()

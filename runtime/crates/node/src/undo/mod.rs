@@ -14,6 +14,7 @@ use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{
     Action, Change, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity,
+    UNDO_NOTE,
 };
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
@@ -425,7 +426,7 @@ impl<'l> Selection<'l> {
             .filter_map(|id| Some(resource_report(id.parse().ok()?, &by_resource[id], mode)));
         let note = Note {
             severity: Severity::Info,
-            message: format!("takes back run {target} of {began}"),
+            message: format!("{UNDO_NOTE}{target} of {began}"),
             hint: None,
         };
         Report {

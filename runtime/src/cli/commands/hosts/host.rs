@@ -43,6 +43,8 @@ pub(super) struct RunSettings<'a> {
     /// `None` for a plan.
     pub(super) apply: Option<&'a ApplyArgs>,
     pub(super) author: RunAuthor,
+    /// Id of the apply on each host, so that one `undo` can name it.
+    pub(super) run_id: String,
     pub(super) checkout: Option<Checkout>,
     /// Working directory of the steps on the controller.
     pub(super) directory: PathBuf,
@@ -68,6 +70,9 @@ pub(super) struct HostRun<'a> {
     pub(super) notes: Vec<Note>,
     /// True if the plan changes no resource.
     pub(super) is_settled: bool,
+    /// True if its health checks have failed before the rollout.
+    pub(super) is_unhealthy: bool,
+    pub(super) has_drift: bool,
 }
 
 impl HostRun<'_> {
@@ -137,6 +142,7 @@ impl HostRun<'_> {
         arguments.extend(args.parallelism.map(|count| format!("--parallelism={count}")));
         arguments.extend(args.wait.map(|time| format!("--wait={}ms", time.as_millis())));
         arguments.push(format!("--author={}", json!(self.settings.author)));
+        arguments.push(format!("--run-id={}", self.settings.run_id));
         if extra.approved_plan.is_none() {
             arguments.extend(self.selection.only.iter().map(|it| format!("--only={it}")));
             arguments.extend(self.selection.skip.iter().map(|it| format!("--skip={it}")));
@@ -218,6 +224,26 @@ impl HostRun<'_> {
         self.converge("apply", vec!["--health-only".to_owned()], Invocation::default()).0
     }
 
+    /// Runs the health checks for `--health-only`. A host that a rollout has left out of service fails.
+    pub(super) fn report_health(&mut self) -> HostResult {
+        let mut result = self.check_health();
+        match self.read_open_steps() {
+            _ if !result.has_succeeded() => {}
+            Err(error) => result.fail(Exit::Failed, message(&error)),
+            Ok(()) if self.open_steps.is_empty() => {}
+            Ok(()) => result.fail(Exit::NotConverged, "it may be out of service".to_owned()),
+        }
+        result.notes.extend(self.open_steps.iter().map(open_steps_note));
+        result
+    }
+
+    fn read_open_steps(&mut self) -> Result<(), RemoteError> {
+        if self.bundle.batch.is_some() {
+            self.open_steps = self.status()?.open_steps;
+        }
+        Ok(())
+    }
+
     /// Plans, and notes the change of the host.
     pub(super) fn plan(&mut self, saves_plan: bool) -> (HostResult, Option<SavedPlan>) {
         let saves_plan = saves_plan || self.approved.is_some();
@@ -230,25 +256,13 @@ impl HostRun<'_> {
         };
         self.change = HostChange::of_plan(plan);
         self.is_settled = self.change.is_empty();
+        self.has_drift = plan.summary().drifted > 0;
         let reboots = self.settings.may_reboot && plan.needs_reboot;
-        let checked = self.check_commit().and_then(|()| {
-            if self.bundle.batch.is_some() {
-                self.open_steps = self.status()?.open_steps;
-            }
-            Ok(())
-        });
+        let checked = self.check_commit().and_then(|()| Ok(self.read_open_steps()?));
         let extras = [("reboot", reboots), ("steps", !self.open_steps.is_empty())];
         set_flags(extras).for_each(|action| self.change.add(&action));
         result.notes.clone_from(&self.notes);
-        result.notes.extend(self.open_steps.iter().map(|owner| Note {
-            severity: Severity::Warning,
-            message: format!(
-                "a run of `{owner}` has not finished its steps, so the host may be out of service"
-            ),
-            hint: Some(format!(
-                "a complete apply of `{owner}` runs all of them again, before those of other hosts"
-            )),
-        }));
+        result.notes.extend(self.open_steps.iter().map(open_steps_note));
         if !self.change.is_empty() {
             let of_phase = |phase| {
                 self.bundle
@@ -585,5 +599,17 @@ impl HostRun<'_> {
             .map(|it| if self.settings.args.detailed_exitcode { Exit::Changed } else { it });
         result.steps.push("rebooted, and healthy".to_owned());
         Ok(())
+    }
+}
+
+fn open_steps_note(owner: &OwnerName) -> Note {
+    Note {
+        severity: Severity::Warning,
+        message: format!(
+            "a run of `{owner}` has not finished its steps, so the host may be out of service"
+        ),
+        hint: Some(format!(
+            "a complete apply of `{owner}` runs all of them again, before those of other hosts"
+        )),
     }
 }

@@ -188,6 +188,7 @@ pub(super) fn run(
         apply,
         lock_holder: format!("{author}, process {}", std::process::id()),
         author,
+        run_id: runtime_controller::remote::random_run_id(),
         checkout: context::checkout(&args.subject),
         directory: manifest_directory(&args.subject),
         may_reboot: approved.map_or(args.hosts.reboot, |plans| plans.reboot),
@@ -413,7 +414,7 @@ impl<'a> EstateRun<'a> {
         if only.is_empty() && !self.selection.only.is_empty() {
             return ended(HostResult::not_run(&host.name, "`--only` names nothing on this host"));
         }
-        let (change, open_steps, notes, is_settled) = Default::default();
+        let (change, open_steps, notes, is_settled, is_unhealthy, has_drift) = Default::default();
         let (settings, selection) = (self.settings, Selection { only, skip });
         let mut run = HostRun {
             settings,
@@ -426,16 +427,26 @@ impl<'a> EstateRun<'a> {
             open_steps,
             notes,
             is_settled,
+            is_unhealthy,
+            has_drift,
         };
         if let Err(error) = session.map_or(Ok(()), |session| run.attach(session)) {
             return ended(HostResult::unreachable(&host.name, &error.into()));
         }
         let (mut result, saved) = match self.purpose {
-            RunPurpose::Health => (run.check_health(), None),
+            RunPurpose::Health => (run.report_health(), None),
             purpose => run.plan(matches!(purpose, RunPurpose::Plan { out: Some(_), .. })),
         };
         if run.session.is_none() && result.outcome == HostOutcome::Failed {
             result.outcome = HostOutcome::Unreachable;
+        }
+        let leaves_service = run.bundle.batch.is_some() && !run.change.is_empty();
+        if leaves_service
+            && settings.apply.is_some()
+            && self.hosts.len() > 1
+            && result.has_succeeded()
+        {
+            run.is_unhealthy = !run.check_health().has_succeeded();
         }
         let may_apply = result.report.is_some()
             || (result.exit == Some(Exit::Unresolved) && approved.is_none());
@@ -505,6 +516,7 @@ impl<'a> EstateRun<'a> {
         runs.sort_by_key(|(_, run)| {
             (run.open_steps.is_empty(), run.bundle.batch.is_none() || !run.change.is_empty())
         });
+        put_weakest_first(&mut runs);
         let turns = Vec::from_iter(runs.iter().map(|(index, run)| self.turn(*index, run)));
         let failed = planned
             .iter()
@@ -552,6 +564,21 @@ impl<'a> EstateRun<'a> {
         for host in planned.iter_mut().filter(|host| host.run.is_some()) {
             host.result = HostResult::not_run(&host.result.host, reason);
         }
+    }
+}
+
+/// Lets the hosts of a rollout change places, so that those go first that may not be serving anyway.
+fn put_weakest_first(runs: &mut [(usize, &HostRun<'_>)]) {
+    let leaves_service = |run: &HostRun<'_>| {
+        run.bundle.batch.is_some() && !run.change.is_empty() && run.open_steps.is_empty()
+    };
+    let places = runs.iter().enumerate().filter(|(_, (_, run))| leaves_service(run));
+    for places in
+        overview::group_by(places.map(|(place, (_, run))| (run.bundle.rollouts.clone(), place)))
+    {
+        let mut pool = Vec::from_iter(places.iter().map(|place| runs[*place]));
+        pool.sort_by_key(|(_, run)| (!run.is_unhealthy, !run.has_drift));
+        places.into_iter().zip(pool).for_each(|(place, run)| runs[place] = run);
     }
 }
 

@@ -4,6 +4,8 @@ use runtime_controller::manifest::Host;
 use runtime_controller::remote::protocol::{CommandInput, Invocation};
 use runtime_controller::remote::{Login, RemoteError};
 use runtime_controller::{HostsFile, KnownFacts};
+use runtime_model::ids::RunId;
+use runtime_model::report::UNDO_NOTE;
 use serde_json::{Value as Json, json};
 
 use super::estate::{
@@ -32,7 +34,7 @@ pub(in crate::cli::commands) fn run(
 ) -> Result<CommandResult, CliError> {
     let file = HostsFile::find(options.hosts.as_deref(), None);
     let inventory = file.read(&[], None)?;
-    let hosts = inventory.select(&options.on)?;
+    let mut hosts = inventory.select(&options.on)?;
     let (input, timeout) = match command {
         NodeCommand::Run(args) => {
             (args.stdin.then(stdin::text).transpose()?, args.timeout + QUERY_TIMEOUT)
@@ -51,7 +53,7 @@ pub(in crate::cli::commands) fn run(
         let stdin = input.clone().map(CommandInput::Text).unwrap_or_default();
         session.output(Invocation { stdin, ..invocation(json.iter().chain(arguments)) }, timeout)
     };
-    let ask = |arguments: &[String]| {
+    let ask = |hosts: &[Host], arguments: &[String], batch: usize| {
         let answer = |host: &Host| match estate
             .progress
             .track(&host.name, "connects", || ask_host(host, arguments))
@@ -65,22 +67,43 @@ pub(in crate::cli::commands) fn run(
                 Answer { code: error.exit().code(), stdout: String::new(), stderr }
             }
         };
-        let threads = options.batch.unwrap_or(PARALLEL_HOSTS);
+        let threads = options.batch.unwrap_or(batch);
         estate
             .progress
-            .show((command.name(), hosts.len()), output, || map_parallel(&hosts, threads, answer))
+            .show((command.name(), hosts.len()), output, || map_parallel(hosts, threads, answer))
     };
+    let (mut arguments, mut batch) = (arguments.to_vec(), PARALLEL_HOSTS);
     if let NodeCommand::Undo(args) = command
-        && !(args.noop || args.yes || args.forget)
-        && question::can_ask(environment, output)
+        && !args.forget
     {
-        let plans = ask(&[&["undo".to_owned(), "--noop".to_owned()], &arguments[1..]].concat());
-        let (text, remark) = fold(&hosts, &plans);
-        estate
-            .interrupts
-            .with_default_effect(|| question::ask(&(text + &remark), "Take these runs back?"))?;
+        let asks = !args.noop && !args.yes && question::can_ask(environment, output);
+        if asks || hosts.len() > 1 {
+            let noop = (!args.noop).then(|| "--noop".to_owned());
+            let plan = Vec::from_iter(
+                ["undo".to_owned()].into_iter().chain(noop).chain(arguments[1..].to_vec()),
+            );
+            let mut plans = ask(&hosts, &plan, batch);
+            if let Some(run) = common_run(&hosts, &plans)? {
+                let has_no_log = |plan: &Answer| plan.code == Exit::Usage.code();
+                let (others, changed): (Vec<_>, Vec<_>) =
+                    hosts.into_iter().zip(plans).partition(|(_, plan)| has_no_log(plan));
+                let others = host_list(others.iter().map(|(host, _)| host.name.as_str()));
+                if !others.is_empty() {
+                    output.remark(&format!("{others}: no recorded changes of run {run}\n"));
+                }
+                (hosts, plans) = changed.into_iter().unzip();
+                arguments.extend(["--".to_owned(), run].into_iter().filter(|_| args.run.is_none()));
+            }
+            if asks {
+                let (text, remark) = fold(&hosts, &plans);
+                let question = || question::ask(&(text + &remark), "Take this run back?");
+                estate.interrupts.with_default_effect(question)?;
+            }
+        }
+        // An undo may restart a service.
+        batch = if args.noop { batch } else { 1 };
     }
-    let answers = ask(arguments);
+    let answers = ask(&hosts, &arguments, batch);
     let facts = KnownFacts::new(&file, &[], environment.cache().as_deref());
     for (host, answer) in hosts.iter().zip(&answers) {
         let records = || {
@@ -114,6 +137,39 @@ pub(in crate::cli::commands) fn run(
         text,
         remark,
         data,
+    })
+}
+
+/// Returns the run that the plans of an undo take back. `None` if no host has one.
+///
+/// # Errors
+/// If the hosts would take back different runs, which have nothing to do with each other.
+fn common_run(hosts: &[Host], plans: &[Answer]) -> Result<Option<String>, CliError> {
+    let target = |plan: &Answer| {
+        let (id, rest) = plan.stdout.split_once(UNDO_NOTE)?.1.split_once(" of ")?;
+        let time = String::from_iter(rest.chars().take("2025-01-01T00:00:00".len()));
+        Some((id.parse::<RunId>().ok()?.to_string(), time))
+    };
+    let targets = hosts.iter().zip(plans).filter_map(|(host, plan)| Some((host, target(plan)?)));
+    let mut groups = group_by(targets.map(|(host, (id, time))| (id.clone(), (host, id, time))));
+    groups.sort_by(|first, second| second[0].2.cmp(&first[0].2));
+    if groups.len() <= 1 {
+        return Ok(groups.first().map(|group| group[0].1.clone()));
+    }
+    let line = |group: &Vec<(&Host, String, String)>| {
+        let (hosts, (_, id, time)) =
+            (host_list(group.iter().map(|it| it.0.name.as_str())), &group[0]);
+        format!("\n{} of {time} on {hosts}", &id[..8])
+    };
+    Err(CliError::Usage {
+        message: format!(
+            "the newest changes of these hosts are from different runs:{}",
+            String::from_iter(groups.iter().map(line))
+        ),
+        hint: format!(
+            "name the run, as in `runtime undo {} --on …`; hosts that it has not changed stay as they are",
+            &groups[0][0].1[..8]
+        ),
     })
 }
 

@@ -126,9 +126,10 @@ fn export(request: &CompileRequest, revision: &str) -> Result<ExportedTree, CliE
     let checkout = context::checkout(&request.manifest)
         .ok_or_else(|| failed("there is no repository".to_owned()))?;
     let tree = checkout.export(revision, &request.scratch).map_err(failed)?;
-    let roles = manifest_directory(&request.manifest).join(COPIES_DIRECTORY);
+    let copies = [COPIES_DIRECTORY, runtime_controller::MODULES_DIRECTORY]
+        .map(|it| manifest_directory(&request.manifest).join(it));
     let modules = request.modules.iter().map(|(_, path)| path);
-    for path in [&roles].into_iter().chain(&request.variable_files).chain(modules) {
+    for path in copies.iter().chain(&request.variable_files).chain(modules) {
         tree.add_untracked(path).map_err(|error| failed(error.to_string()))?;
     }
     Ok(tree)

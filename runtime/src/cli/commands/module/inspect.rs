@@ -1,6 +1,8 @@
 //! `runtime module inspect`.
 
 use runtime_controller::ComponentDescription;
+use runtime_distribution::{Address, Carrier};
+use runtime_signing::ModuleMetadata;
 use serde_json::json;
 
 use super::subject;
@@ -15,11 +17,21 @@ pub(in crate::cli) fn run(
     args: &ModuleInspectArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CliError> {
-    let bytes = subject::component(&args.subject)?;
+    let bytes = match args.subject.to_str().filter(|it| it.contains("://")) {
+        Some(address) => {
+            let reference = address
+                .parse()
+                .map_err(|hint| CliError::Usage { message: "invalid address".to_owned(), hint })?;
+            let client = environment.client(args.carrier.ca_file.as_deref());
+            Carrier::new(Address::Registry(reference), &client).pull_module()?.bytes.into()
+        }
+        None => subject::component(&args.subject)?,
+    };
     let (digest, described) =
         runtime_controller::describe_component(&bytes, builtins::ALL, environment.cache())?;
     let builtin = builtins::ALL.with_digest(&digest).is_some();
-    let (text, fields, row) = match described {
+    let as_type = described.clone().into_type();
+    let (mut text, fields, row) = match described {
         ComponentDescription::Type(description) => (
             description::render(&digest, &description, builtin),
             json!(description),
@@ -30,8 +42,20 @@ pub(in crate::cli) fn run(
             (provider::render(&digest, &description, builtin), json!(description), row)
         }
     };
-    Ok(CommandResult::data(
-        text,
-        json!({ "digest": digest, "description": fields, "builtin": builtin, "policy_row": row }),
-    ))
+    let mut data =
+        json!({ "digest": digest, "description": fields, "builtin": builtin, "policy_row": row });
+    // Loading the module has checked both the signature and the metadata.
+    if let Ok(Some(ModuleMetadata { version, signer, .. })) = ModuleMetadata::verified(&bytes) {
+        text = format!("version  {version}\nsigner   {signer}\n{text}");
+        text.extend(
+            runtime_policy::signer_advice(&signer, &as_type.capabilities)
+                .map(|it| format!("\n{it}")),
+        );
+        (data["version"], data["signer"]) = (json!(version), json!(signer));
+    }
+    if args.markdown {
+        let page = runtime_module_check::descriptors::type_page(&as_type, &[], "");
+        text = page.split_once('\n').unwrap_or_default().1.to_owned();
+    }
+    Ok(CommandResult::data(text, data))
 }

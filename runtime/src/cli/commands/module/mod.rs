@@ -5,5 +5,6 @@ pub(super) mod check;
 pub(super) mod inspect;
 pub(super) mod list;
 pub(super) mod new;
+pub(super) mod publish;
 pub(super) mod schema;
 mod subject;

@@ -1,26 +1,18 @@
 //! Sends one HTTPS request and follows allowed redirects.
 
 use std::io::{self, Read};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use host_access::text::truncate;
 use ureq::http::{HeaderMap, Response, StatusCode, header};
-use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
+use ureq::tls::Certificate;
 use ureq::{Agent, Body, Error};
 
-use super::proxy::ProxySettings;
-use super::{AcquireError, Address, Logins};
+use super::{AcquireError, Address, Logins, ProxySettings};
 use crate::sources::RedirectError;
 
 /// Maximum number of redirects.
 const MAX_REDIRECTS: usize = 5;
-
-/// Timeout for connecting, and for each read and write.
-const IO_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Maximum size of the response headers, in bytes.
-const MAX_HEADER_BYTES: usize = 64 << 10;
 
 /// Maximum length of an `ETag` or `Last-Modified` value to send back, in bytes.
 const MAX_VALIDATOR_BYTES: usize = 256;
@@ -65,28 +57,7 @@ impl Client {
         proxy: ProxySettings,
         logins: Logins,
     ) -> Self {
-        let tls = TlsConfig::builder()
-            .provider(TlsProvider::Rustls)
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .root_certs(RootCerts::new_with_certs(&roots))
-            .build();
-        let config = Agent::config_builder()
-            .tls_config(tls)
-            .https_only(true)
-            .http_status_as_error(false)
-            // Redirects are checked one by one in `DownloadSource::send`.
-            .max_redirects(0)
-            .max_redirects_will_error(false)
-            .proxy(None)
-            .user_agent(concat!("runtime/", env!("CARGO_PKG_VERSION")))
-            // Disable compression, because the checksum applies to the original bytes.
-            .accept_encoding("identity")
-            .timeout_connect(Some(IO_TIMEOUT))
-            .timeout_per_read(Some(IO_TIMEOUT))
-            .timeout_per_write(Some(IO_TIMEOUT))
-            .max_response_header_size(MAX_HEADER_BYTES)
-            .build();
-        Self { agent: config.new_agent(), proxy, logins }
+        Self { agent: runtime_distribution::http::agent(&roots), proxy, logins }
     }
 
     fn send(
@@ -95,7 +66,7 @@ impl Client {
         rest: Option<&RemainingRange>,
         deadline: Instant,
     ) -> Result<Response<Body>, AcquireError> {
-        let proxy = self.proxy.proxy_for(address).map(ureq::Proxy::new).transpose();
+        let proxy = self.proxy.proxy_for(address.host_name()).map(ureq::Proxy::new).transpose();
         let proxy =
             proxy.map_err(|_| AcquireError::Proxy { reason: "invalid proxy URL".to_owned() })?;
         let mut request = self
@@ -110,7 +81,8 @@ impl Client {
                 .header(header::IF_RANGE, &rest.validator);
         }
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
-        let request = request.config().proxy(proxy).timeout_global(Some(left)).build();
+        let request =
+            request.config().https_only(true).proxy(proxy).timeout_global(Some(left)).build();
         request.call().map_err(|error| convert_http_error(error, address))
     }
 }

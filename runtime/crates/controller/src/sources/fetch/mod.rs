@@ -6,8 +6,6 @@ mod cache;
 mod client;
 mod download;
 mod login;
-mod proxy;
-mod trust;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -16,7 +14,8 @@ pub use address::{Address, PrefixError, UrlPrefix};
 use cache::DownloadCache;
 use client::Client;
 pub use login::Logins;
-pub use proxy::ProxySettings;
+pub use runtime_distribution::http::ProxySettings;
+use runtime_distribution::http::{CertificatesError, trusted_roots};
 use runtime_model::digest::AssetDigest;
 
 use super::{
@@ -115,7 +114,9 @@ impl Fetcher {
         if let Some(session) = &*session {
             return Ok(Arc::clone(session));
         }
-        let roots = trust::roots(self.settings.ca_file.as_deref())?;
+        let roots = trusted_roots(self.settings.ca_file.as_deref()).map_err(
+            |CertificatesError { path, reason }| AcquireError::Certificates { path, reason },
+        )?;
         let new_session = Arc::new(FetchSession {
             client: Client::new(roots, self.settings.proxy.clone(), self.settings.logins.clone()),
             cache: Arc::new(

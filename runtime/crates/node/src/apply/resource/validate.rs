@@ -111,7 +111,10 @@ impl ResourceTurn<'_> {
             phase: ReportedPhase::Check,
             effect: EffectClass::BeforeChange,
             attribute: Some(validation.attribute.clone()),
-            message: format!("`{}` failed: {why}", validation.attribute),
+            message: format!(
+                "`{}` failed: {why}",
+                validation.command.first().unwrap_or(&validation.attribute)
+            ),
             hint,
             limit: None,
         };

@@ -6,13 +6,21 @@ use std::path::Path;
 
 use ureq::tls::{Certificate, PemItem, parse_pem};
 
-use super::AcquireError;
+/// The file of `--ca-file` cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot use the certificates in `{}`: {reason}", path.display())]
+pub struct CertificatesError {
+    pub path: std::path::PathBuf,
+    pub reason: String,
+}
 
 /// Maximum size of a certificate file, in bytes.
 const MAX_CA_FILE_BYTES: u64 = 16 << 20;
 
 /// Returns all trusted root certificates.
-pub(super) fn roots(ca_file: Option<&Path>) -> Result<Vec<Certificate<'static>>, AcquireError> {
+pub fn trusted_roots(
+    ca_file: Option<&Path>,
+) -> Result<Vec<Certificate<'static>>, CertificatesError> {
     let system = rustls_native_certs::load_native_certs();
     for error in &system.errors {
         tracing::debug!(%error, "cannot read system certificates");
@@ -25,8 +33,8 @@ pub(super) fn roots(ca_file: Option<&Path>) -> Result<Vec<Certificate<'static>>,
     Ok(roots)
 }
 
-fn certificates_in_file(path: &Path) -> Result<Vec<Certificate<'static>>, AcquireError> {
-    let failed = |reason: String| AcquireError::Certificates { path: path.to_owned(), reason };
+fn certificates_in_file(path: &Path) -> Result<Vec<Certificate<'static>>, CertificatesError> {
+    let failed = |reason: String| CertificatesError { path: path.to_owned(), reason };
     let text = read(path).map_err(|error| failed(error.kind().to_string()))?;
     let mut found = Vec::new();
     for item in parse_pem(&text) {
@@ -62,10 +70,13 @@ mod tests {
     fn ca_file_without_certificates_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("ca.pem");
-        assert!(roots(Some(&path)).unwrap_err().to_string().contains("not found"));
+        assert!(trusted_roots(Some(&path)).unwrap_err().to_string().contains("not found"));
         std::fs::write(&path, "no certificates").unwrap();
         assert!(
-            roots(Some(&path)).unwrap_err().to_string().contains("no certificate in PEM format")
+            trusted_roots(Some(&path))
+                .unwrap_err()
+                .to_string()
+                .contains("no certificate in PEM format")
         );
     }
 }

@@ -1,7 +1,5 @@
 //! Proxy settings from the environment.
 
-use super::Address;
-
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ProxySettings {
     /// Value of `https_proxy`, or of `all_proxy`.
@@ -21,10 +19,10 @@ impl std::fmt::Debug for ProxySettings {
 }
 
 impl ProxySettings {
-    /// Returns the proxy for an address. `None` for a direct connection.
-    pub(super) fn proxy_for(&self, address: &Address) -> Option<&str> {
+    /// Returns the proxy for a host. `None` for a direct connection.
+    pub fn proxy_for(&self, host: &str) -> Option<&str> {
         let proxy = self.https.as_deref().filter(|proxy| !proxy.is_empty())?;
-        (!self.matches_no_proxy(address.host_name())).then_some(proxy)
+        (!self.matches_no_proxy(host)).then_some(proxy)
     }
 
     /// Returns true if `no_proxy` matches the host. As in other programs, a name also matches its
@@ -48,20 +46,18 @@ mod tests {
             https: Some("http://proxy:3128".into()),
             none: none.into(),
         };
-        let of = |none: &str, address: &str| {
-            settings(none).proxy_for(&Address::parse(address).unwrap()).is_some()
-        };
-        assert!(of("", "https://example.org/"));
-        assert!(!of("*", "https://example.org/"));
-        assert!(!of("localhost, Example.org", "https://example.org/"));
-        assert!(!of("example.org", "https://files.example.org/"));
-        assert!(!of(".example.org", "https://files.example.org/"));
-        assert!(!of("*.example.org", "https://files.example.org/"));
-        assert!(of("example.org", "https://badexample.org/"));
-        assert!(!of("127.0.0.1", "https://127.0.0.1:8443/"));
+        let of = |none: &str, host: &str| settings(none).proxy_for(host).is_some();
+        assert!(of("", "example.org"));
+        assert!(!of("*", "example.org"));
+        assert!(!of("localhost, Example.org", "example.org"));
+        assert!(!of("example.org", "files.example.org"));
+        assert!(!of(".example.org", "files.example.org"));
+        assert!(!of("*.example.org", "files.example.org"));
+        assert!(of("example.org", "badexample.org"));
+        assert!(!of("127.0.0.1", "127.0.0.1"));
         assert!(
             ProxySettings { https: Some(String::new()), none: String::new() }
-                .proxy_for(&Address::parse("https://a/").unwrap())
+                .proxy_for("a")
                 .is_none()
         );
     }

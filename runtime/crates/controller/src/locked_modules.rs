@@ -1,0 +1,251 @@
+//! Copies modules from registries to the manifest's directory, and pins them in `runtime.lock`.
+#![expect(clippy::disallowed_methods, reason = "writes beside the manifest")]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
+use std::path::Path;
+
+use runtime_distribution::{
+    Address, Carrier, ClientSettings, DistributionError, Reference, SignedModule,
+};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+use runtime_signing::{ModuleMetadata, PublicKey, Version};
+use serde::{Deserialize, Serialize};
+
+use crate::error::ControllerError;
+use crate::fetch::{create_copies_directory, write_lock};
+use crate::manifest::{LOCK_FILE, Lock, ManifestDirectory, ModuleBlock, ModuleSource};
+use crate::preparation::ParsedManifest;
+use crate::request::CompileRequest;
+
+/// Directory of the copies, in that of the manifest.
+pub const MODULES_DIRECTORY: &str = ".runtime/modules";
+
+/// A module in the lock file. A review of that file shows what an upgrade asks for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LockedModule {
+    pub source: String,
+    pub version: Version,
+    pub digest: ComponentDigest,
+    /// Size in bytes.
+    pub size: u64,
+    pub signer: PublicKey,
+    pub requests: BTreeSet<String>,
+    /// `NAME` or `NAME (required)`.
+    pub attributes: BTreeSet<String>,
+}
+
+impl LockedModule {
+    /// Returns the path of the copy, relative to the manifest's directory.
+    pub(crate) fn path(&self, name: &TypeName) -> String {
+        format!("{MODULES_DIRECTORY}/{name}-{}", self.digest.short())
+    }
+
+    /// Returns true if all that a reviewer reads here is true for this module.
+    pub(crate) fn describes(&self, module: &[u8]) -> bool {
+        let agrees = |it: ModuleMetadata| {
+            (&it.version, &it.signer, &it.requests) == (&self.version, &self.signer, &self.requests)
+        };
+        ComponentDigest::of(module) == self.digest
+            && ModuleMetadata::verified(module).ok().flatten().is_some_and(agrees)
+    }
+}
+
+/// A module of the manifest after a fetch.
+pub struct FetchedModule {
+    pub name: TypeName,
+    pub locked: LockedModule,
+    /// The entry that the lock file had.
+    pub earlier: Option<LockedModule>,
+    /// True if the copy is new.
+    pub is_new: bool,
+}
+
+impl FetchedModule {
+    /// Returns why somebody must accept the upgrade. Empty if it needs nobody.
+    pub fn concerns(&self) -> Vec<&'static str> {
+        let Some(earlier) = self.earlier.as_ref().filter(|it| it.digest != self.locked.digest)
+        else {
+            return Vec::new();
+        };
+        let concerns = [
+            (!self.locked.requests.is_subset(&earlier.requests), "asks for more"),
+            (self.locked.signer != earlier.signer, "has another signer"),
+            (self.locked.version < earlier.version, "is older"),
+            (self.locked.version == earlier.version, "has the same version with other content"),
+        ];
+        concerns.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text).collect()
+    }
+
+    /// Returns a line for each request that comes or goes, and for each attribute that may break a manifest.
+    pub fn differences(&self) -> Vec<String> {
+        let (new, none) = (&self.locked, BTreeSet::new());
+        let requests = self.earlier.as_ref().map_or(&none, |it| &it.requests);
+        let mut lines =
+            Vec::from_iter(new.requests.difference(requests).map(|it| format!("+ {it}")));
+        lines.extend(requests.difference(&new.requests).map(|it| format!("- {it}")));
+        if let Some(earlier) = &self.earlier {
+            let name = |it: &str| it.trim_end_matches(REQUIRED).to_owned();
+            let names = BTreeSet::from_iter(new.attributes.iter().map(|it| name(it)));
+            let removed =
+                earlier.attributes.iter().map(|it| name(it)).filter(|it| !names.contains(it));
+            lines.extend(removed.map(|it| format!("- attribute `{it}`")));
+            let required =
+                new.attributes.difference(&earlier.attributes).filter(|it| it.ends_with(REQUIRED));
+            lines.extend(required.map(|it| format!("! attribute `{}` is now required", name(it))));
+        }
+        lines
+    }
+}
+
+const REQUIRED: &str = " (required)";
+
+pub struct ModuleFetchOptions<'a> {
+    pub client: &'a ClientSettings,
+    /// True to take what each tag names now.
+    pub update: bool,
+    /// Modules whose upgrade may have [`concerns`](FetchedModule::concerns).
+    pub accepted: &'a [TypeName],
+}
+
+impl ModuleFetchOptions<'_> {
+    pub fn refuses(&self, module: &FetchedModule) -> bool {
+        !module.concerns().is_empty() && !self.accepted.contains(&module.name)
+    }
+}
+
+/// Fetches the modules of a manifest and its roles. Writes nothing if `options` refuse one of them.
+///
+/// # Errors
+/// If a registry cannot be read, or a module is not what its signature or the manifest says.
+pub fn fetch_modules(
+    request: &CompileRequest,
+    options: &ModuleFetchOptions<'_>,
+) -> Result<Vec<FetchedModule>, ControllerError> {
+    let ParsedManifest { manifest, directory, .. } = ParsedManifest::new(request)?;
+    let failed =
+        |reason: String| ControllerError::Fetch { repository: LOCK_FILE.to_owned(), reason };
+    let files = ManifestDirectory::open(&directory)
+        .map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+    let mut lock = Lock::read(&files).map_err(failed)?;
+    let mut fetched: BTreeMap<&TypeName, (FetchedModule, Vec<u8>)> = BTreeMap::new();
+    for block in manifest.with_roles().flat_map(|part| &part.modules) {
+        let Some((ModuleSource::Registry(reference), _)) = &block.source else { continue };
+        if !fetched.contains_key(&block.name) {
+            let earlier = lock.modules.get(&block.name);
+            fetched.insert(
+                &block.name,
+                fetch_module(block, reference, earlier, &files, request, options)?,
+            );
+        }
+        let (name, locked) = (&block.name, &fetched[&block.name].0.locked);
+        if locked.source != reference.to_string() {
+            let message = format!(
+                "the module `{name}` has two sources: `{}` and `{reference}`",
+                locked.source
+            );
+            return Err(DistributionError::refused(message)
+                .with_hint("write the same address in both blocks")
+                .into());
+        }
+        if let Some(expected) = block.signer.as_ref().filter(|it| **it != locked.signer) {
+            let message = format!(
+                "the module `{name}` is signed by another key, {}, and not by {expected}",
+                locked.signer
+            );
+            return Err(DistributionError::refused(message).into());
+        }
+    }
+    if !fetched.is_empty() && !fetched.values().any(|(module, _)| options.refuses(module)) {
+        for (module, bytes) in fetched.values() {
+            if module.is_new {
+                write_copy(&directory, &module.locked.path(&module.name), bytes)?;
+            }
+            lock.modules.insert(module.name.clone(), module.locked.clone());
+        }
+        write_lock(&directory, &lock).map_err(failed)?;
+    }
+    Ok(fetched.into_values().map(|(module, _)| module).collect())
+}
+
+fn fetch_module(
+    ModuleBlock { name, signer, .. }: &ModuleBlock,
+    reference: &Reference,
+    earlier: Option<&LockedModule>,
+    files: &ManifestDirectory,
+    request: &CompileRequest,
+    options: &ModuleFetchOptions<'_>,
+) -> Result<(FetchedModule, Vec<u8>), ControllerError> {
+    let (carrier, source) =
+        (Carrier::new(Address::Registry(reference.clone()), options.client), reference.to_string());
+    let result = |locked, is_new| FetchedModule {
+        name: name.clone(),
+        locked,
+        earlier: earlier.cloned(),
+        is_new,
+    };
+    let has_copy = |it: &LockedModule| {
+        files.read_at_most(&it.path(name), it.size).is_ok_and(|copy| it.describes(&copy))
+    };
+    let is_current = |it: &&LockedModule| {
+        !options.update
+            && it.source == source
+            && signer.as_ref().is_none_or(|key| *key == it.signer)
+    };
+    if let Some(locked) = earlier.filter(is_current) {
+        if has_copy(locked) {
+            return Ok((result(locked.clone(), false), Vec::new()));
+        }
+        let SignedModule { bytes, .. } = carrier.pull_locked_module(locked.digest, locked.size)?;
+        if !locked.describes(&bytes) {
+            let message = format!(
+                "`{LOCK_FILE}` has another version, signer or request for `{name}` than the module with its digest"
+            );
+            return Err(DistributionError::refused(message).with_hint("restore that file").into());
+        }
+        return Ok((result(locked.clone(), true), bytes));
+    }
+    let SignedModule { bytes, metadata } = carrier.pull_module()?;
+    if metadata.name != *name {
+        return Err(DistributionError::refused(format!(
+            "`{source}` is the module `{}`, not `{name}`",
+            metadata.name
+        ))
+        .into());
+    }
+    let (digest, description) =
+        crate::describe_component(&bytes, request.builtins, request.cache.clone())?;
+    let attributes = description.into_type().attributes.into_iter();
+    let ModuleMetadata { version, signer, requests, .. } = metadata;
+    let attributes =
+        attributes.map(|it| it.name + if it.required { REQUIRED } else { "" }).collect();
+    let locked = LockedModule {
+        source,
+        version,
+        digest,
+        size: bytes.len() as u64,
+        signer,
+        requests,
+        attributes,
+    };
+    let is_new = !has_copy(&locked);
+    Ok((result(locked, is_new), bytes))
+}
+
+fn write_copy(directory: &Path, name: &str, module: &[u8]) -> Result<(), DistributionError> {
+    let path = directory.join(name);
+    let write = || {
+        create_copies_directory(directory, MODULES_DIRECTORY)?;
+        let mut staged = tempfile::NamedTempFile::new_in(directory.join(MODULES_DIRECTORY))?;
+        staged.write_all(module)?;
+        #[cfg(unix)]
+        staged.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
+        Ok(staged.persist(&path).map(drop)?)
+    };
+    write().map_err(|source| DistributionError::Io {
+        action: format!("write `{}`", path.display()),
+        source,
+    })
+}

@@ -1,0 +1,245 @@
+//! The signed document of a release: which node runs which bundle, and until when.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use runtime_model::digest::BundleDigest;
+use runtime_model::ids::OwnerName;
+use runtime_signing::{PublicKey, Purpose, SecretKey, SignatureError};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use crate::DistributionError;
+use crate::oci::Blob;
+
+pub(crate) const ASSIGNMENT_VERSION: u32 = 1;
+
+/// Returns the seconds since 1970.
+pub fn unix_time() -> i64 {
+    Timestamp::now().as_second()
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Assignment {
+    pub(crate) assignment_version: u32,
+    /// Where it was published. A carrier cannot pass it off as the release of another channel.
+    pub channel: String,
+    /// It rises with each push and each renewal.
+    pub number: u64,
+    /// The number of the push. A renewal keeps it.
+    pub pushed_as: u64,
+    /// Seconds since 1970.
+    pub expires: i64,
+    pub signer: PublicKey,
+    /// True if the nodes apply it as with `--allow-older`.
+    pub allow_older: bool,
+    /// True if the nodes apply it as with `--allow-removals`.
+    pub allow_removals: bool,
+    /// In the order in which a node applies them.
+    pub bundles: Vec<AssignedBundle>,
+}
+
+/// A bundle, and the nodes that it is for. A node must meet all conditions.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AssignedBundle {
+    pub owner: OwnerName,
+    pub digest: BundleDigest,
+    /// The node has each of these as a label, or as its name.
+    pub labels: BTreeSet<String>,
+    /// The node has one of these names. Empty for any.
+    pub audience: BTreeSet<String>,
+    /// The node has these facts, by dotted path.
+    pub facts: BTreeMap<String, Json>,
+    /// All small parts.
+    pub(crate) pack: Blob,
+    /// The other parts.
+    pub(crate) blobs: Vec<Blob>,
+}
+
+/// What a node claims about itself. It selects bundles, and protects nothing.
+pub struct NodeIdentity<'n> {
+    pub labels: &'n [String],
+    /// Returns the fact with a dotted path, or null.
+    pub fact: &'n dyn Fn(&str) -> Json,
+}
+
+impl AssignedBundle {
+    fn is_for(&self, node: &NodeIdentity<'_>) -> bool {
+        let is_name =
+            |name: &String| ["hostname", "fqdn"].into_iter().any(|it| (node.fact)(it) == **name);
+        self.labels
+            .iter()
+            .all(|label| label == "all" || node.labels.contains(label) || is_name(label))
+            && (self.audience.is_empty() || self.audience.iter().any(is_name))
+            && self.facts.iter().all(|(path, value)| (node.fact)(path) == *value)
+    }
+
+    /// Returns true if each node of this bundle is one of `other` too.
+    pub(crate) fn is_within(&self, other: &Self) -> bool {
+        self.labels.is_superset(&other.labels)
+            && (other.audience.is_empty()
+                || (!self.audience.is_empty() && self.audience.is_subset(&other.audience)))
+            && other.facts.iter().all(|(path, value)| self.facts.get(path) == Some(value))
+    }
+
+    /// Describes its nodes: `web, os.id = "debian"`.
+    pub fn nodes(&self) -> String {
+        let audience = Vec::from_iter(self.audience.iter().map(String::as_str)).join(" or ");
+        let facts = self.facts.iter().map(|(path, value)| format!("{path} = {value}"));
+        let conditions = self.labels.iter().cloned().chain([audience]).chain(facts);
+        match Vec::from_iter(conditions.filter(|it| !it.is_empty())).join(", ") {
+            text if text.is_empty() => "all".to_owned(),
+            text => host_access::terminal::line(&host_access::text::truncate(text, 200)),
+        }
+    }
+}
+
+impl Assignment {
+    /// Returns one line of JSON, and the signature.
+    pub(crate) fn sign(&self, key: &SecretKey) -> String {
+        let line = serde_json::to_string(self).expect("an assignment has a JSON form") + "\n";
+        format!("{line}{}", key.sign(Purpose::Assignment, line.as_bytes()))
+    }
+
+    /// Returns the assignment, if the key that it names has signed it.
+    pub(crate) fn verified(bytes: &[u8]) -> Result<Self, SignatureError> {
+        let size = bytes.len().checked_sub(Purpose::Assignment.signature_size());
+        let (line, signature) = bytes.split_at(size.ok_or(SignatureError::Missing)?);
+        let assignment = serde_json::from_slice::<Self>(line).ok();
+        let assignment = assignment.filter(|it| it.assignment_version == ASSIGNMENT_VERSION);
+        let assignment = assignment.ok_or(SignatureError::Unreadable)?;
+        assignment.signer.verify(Purpose::Assignment, line, &String::from_utf8_lossy(signature))?;
+        Ok(assignment)
+    }
+
+    /// Names it for messages: release 7 of `acme/site:stable`.
+    pub fn title(&self) -> String {
+        format!("release {} of `{}`", self.number, host_access::terminal::line(&self.channel))
+    }
+
+    /// Returns the end of its validity, in UTC.
+    pub fn expiry(&self) -> String {
+        let time = Timestamp::from_second(self.expires).unwrap_or(Timestamp::MAX);
+        time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
+    }
+
+    pub fn check_expiry(&self) -> Result<(), DistributionError> {
+        if unix_time() < self.expires {
+            return Ok(());
+        }
+        let error = DistributionError::refused(format!(
+            "{} has expired at {}",
+            self.title(),
+            self.expiry()
+        ));
+        Err(error.with_hint(
+            "renew it with `runtime bundle renew`, or correct the clock of this machine",
+        ))
+    }
+
+    /// Returns the bundles of a node: of each manifest, the one with the narrowest conditions.
+    ///
+    /// # Errors
+    /// If none of several is the narrowest. One would undo the other.
+    pub fn bundles_for(
+        &self,
+        node: &NodeIdentity<'_>,
+    ) -> Result<Vec<&AssignedBundle>, DistributionError> {
+        let mut selected = Vec::from_iter(self.bundles.iter().filter(|it| it.is_for(node)));
+        let all = selected.clone();
+        selected.retain(|it| {
+            !all.iter()
+                .any(|other| other.owner == it.owner && other.is_within(it) && !it.is_within(other))
+        });
+        for (index, first) in selected.iter().enumerate() {
+            if let Some(second) = selected[index + 1..].iter().find(|it| it.owner == first.owner) {
+                let (title, owner, first, second) =
+                    (self.title(), &first.owner, first.nodes(), second.nodes());
+                let message = format!(
+                    "{title} has two bundles of `{owner}` for this node: one for {first}, and one for {second}"
+                );
+                return Err(DistributionError::refused(message)
+                    .with_hint("push a bundle for nodes that meet both: `web,db=BUNDLE`"));
+            }
+        }
+        Ok(selected)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_bundle::PartDigest;
+
+    use super::*;
+
+    fn key() -> SecretKey {
+        SecretKey::parse(&SecretKey::generate(None).unwrap().0, || None).unwrap()
+    }
+
+    /// Each bundle is `OWNER CONDITION…`. `debian` and `rocky` are facts, and other words are labels.
+    fn assignment(key: &SecretKey, bundles: &[&str]) -> Assignment {
+        let bundle = |text: &&str| {
+            let (systems, labels): (Vec<_>, Vec<_>) =
+                text.split(' ').skip(1).partition(|it| ["debian", "rocky"].contains(it));
+            AssignedBundle {
+                owner: text.split(' ').next().unwrap().parse().unwrap(),
+                digest: BundleDigest::of(text.as_bytes()),
+                labels: labels.into_iter().map(Into::into).collect(),
+                audience: BTreeSet::new(),
+                facts: systems.into_iter().map(|it| ("os.id".into(), it.into())).collect(),
+                pack: Blob { digest: PartDigest::of(b""), size: 0 },
+                blobs: Vec::new(),
+            }
+        };
+        Assignment {
+            assignment_version: ASSIGNMENT_VERSION,
+            channel: "site:stable".into(),
+            number: 1,
+            pushed_as: 1,
+            expires: 0,
+            signer: key.public_key(),
+            allow_older: false,
+            allow_removals: false,
+            bundles: bundles.iter().map(bundle).collect(),
+        }
+    }
+
+    #[test]
+    fn node_gets_narrowest_bundle_of_each_manifest() {
+        let all = assignment(
+            &key(),
+            &["base debian", "base rocky", "site", "site web", "site db", "site db web1"],
+        );
+        let selected = |labels: &[&str], hostname: &str| {
+            let labels = Vec::from_iter(labels.iter().map(|&it| it.to_owned()));
+            let fact = |path: &str| if path == "os.id" { "rocky".into() } else { hostname.into() };
+            let bundles = all.bundles_for(&NodeIdentity { labels: &labels, fact: &fact }).ok()?;
+            Some(
+                Vec::from_iter(bundles.iter().map(|it| format!("{}: {}", it.owner, it.nodes())))
+                    .join("; "),
+            )
+        };
+        assert_eq!(selected(&[], "a").unwrap(), r#"base: os.id = "rocky"; site: all"#);
+        assert!(selected(&["web"], "a").unwrap().ends_with("; site: web"));
+        assert!(selected(&["db"], "web1").unwrap().ends_with("; site: db, web1"));
+        assert_eq!(selected(&["web", "db"], "a"), None);
+    }
+
+    #[test]
+    fn no_changed_byte_keeps_a_signature() {
+        let key = key();
+        let signed = assignment(&key, &["site"]).sign(&key).into_bytes();
+        assert_eq!(Assignment::verified(&signed), Ok(assignment(&key, &["site"])));
+        for index in 0..signed.len() {
+            let mut changed = signed.clone();
+            changed[index] ^= 1;
+            assert!(
+                Assignment::verified(&changed).is_err()
+                    && Assignment::verified(&signed[..index]).is_err(),
+                "byte {index}"
+            );
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Reads and writes manifests and blobs, in a registry, on a web server or in a directory.
+#![allow(clippy::disallowed_methods, reason = "uses the directory that the user has named")]
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek as _, Write};
+use std::path::{Path, PathBuf};
+
+use runtime_bundle::PartDigest;
+use sha2::{Digest as _, Sha256};
+use ureq::http::{Request, header};
+use url::Url;
+
+use crate::http::{
+    Answer, BLOB_TIMEOUT, DOCUMENT_TIMEOUT, HttpClient, ProxySettings, follow_redirects,
+};
+use crate::oci::{Blob, OciManifest};
+use crate::registry::Registry;
+use crate::{Address, DistributionError};
+
+/// The OCI manifest in a directory.
+const MANIFEST_FILE: &str = "release.json";
+
+/// The limit of most registries, in bytes.
+const MAX_MANIFEST_BYTES: u64 = 4 << 20;
+
+/// What the command line and the environment say about connections.
+#[derive(Debug, Clone, Default)]
+pub struct ClientSettings {
+    /// Certificates besides those of the system.
+    pub ca_file: Option<PathBuf>,
+    pub proxy: ProxySettings,
+    /// Docker's `config.json`.
+    pub docker_config: Option<PathBuf>,
+    /// Directory for temporary files.
+    pub scratch: PathBuf,
+}
+
+/// A place with a module or a release.
+pub struct Carrier {
+    pub(crate) address: Address,
+    pub(crate) scratch: PathBuf,
+    transport: Transport,
+}
+
+enum Transport {
+    Registry(Box<Registry>),
+    Web(HttpClient, Url),
+    Directory(PathBuf),
+}
+
+fn body(answer: Answer) -> Box<dyn Read> {
+    Box::new(answer.response.into_body().into_reader())
+}
+
+impl Carrier {
+    /// Connects to nothing yet.
+    pub fn new(address: Address, settings: &ClientSettings) -> Self {
+        let client = || HttpClient::new(settings.clone());
+        let transport = match &address {
+            Address::Registry(it) => {
+                Transport::Registry(Box::new(Registry::new(it.clone(), client())))
+            }
+            Address::Web(url) => Transport::Web(client(), url.clone()),
+            Address::Directory(path) => Transport::Directory(path.clone()),
+        };
+        Self { address, scratch: settings.scratch.clone(), transport }
+    }
+
+    /// Returns the tag of the address. A directory has only one manifest, and no tags.
+    pub(crate) fn tag(&self) -> &str {
+        if let Address::Registry(reference) = &self.address { &reference.tag } else { "" }
+    }
+
+    fn open(
+        &self,
+        in_registry: &str,
+        file: &str,
+    ) -> Result<Option<Box<dyn Read>>, DistributionError> {
+        match &self.transport {
+            Transport::Registry(registry) => Ok(registry.get(in_registry)?.map(body)),
+            Transport::Web(client, base) => {
+                let (timeout, cache) = match file {
+                    MANIFEST_FILE => (DOCUMENT_TIMEOUT, "no-cache"),
+                    _ => (BLOB_TIMEOUT, "max-stale"),
+                };
+                let request = || Request::builder().header(header::CACHE_CONTROL, cache);
+                let url = base.join(file).expect("the name is a relative address");
+                let answer =
+                    follow_redirects(&url, |url| client.send(url, request(), (), timeout))?;
+                Ok(answer.found()?.map(body))
+            }
+            Transport::Directory(directory) => match File::open(directory.join(file)) {
+                Ok(file) => Ok(Some(Box::new(file))),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+                Err(error) => Err(DistributionError::io(format!("read `{}`", self.address))(error)),
+            },
+        }
+    }
+
+    /// Returns the manifest with this tag. `None` if there is none.
+    pub(crate) fn manifest(&self, tag: &str) -> Result<Option<OciManifest>, DistributionError> {
+        let Some(reader) = self.open(&format!("manifests/{tag}"), MANIFEST_FILE)? else {
+            return Ok(None);
+        };
+        let mut bytes = Vec::new();
+        let read = reader.take(MAX_MANIFEST_BYTES).read_to_end(&mut bytes);
+        read.map_err(DistributionError::io(format!("read `{}`", self.address)))?;
+        serde_json::from_slice(&bytes).map(Some).map_err(|_| {
+            DistributionError::refused(format!(
+                "`{}` answers with no valid OCI manifest",
+                self.address
+            ))
+        })
+    }
+
+    /// Writes a blob to `output`, which the caller must discard after an error. `subject` names it in
+    /// messages.
+    pub(crate) fn copy_blob(
+        &self,
+        blob: &Blob,
+        subject: &str,
+        output: &mut dyn Write,
+    ) -> Result<(), DistributionError> {
+        let subject = format!("{subject} ({}) from `{}`", blob.digest.short(), self.address);
+        let reader =
+            self.open(&format!("blobs/{}", blob.digest), &format!("blobs/{}", blob.digest.hex()))?;
+        let missing = || DistributionError::carrier(format!("{subject} is missing"));
+        let mut reader = reader.ok_or_else(missing)?.take(blob.size);
+        let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 64 << 10]);
+        while reader.limit() > 0 {
+            let count = match reader.read(&mut buffer) {
+                Ok(count @ 1..) => count,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                end => {
+                    let (received, size) = (blob.size - reader.limit(), blob.size);
+                    let reason = end.err().map(|error| format!(": {error}")).unwrap_or_default();
+                    return Err(DistributionError::refused(format!(
+                        "{subject} ends in the middle, after {received} of {size} bytes{reason}"
+                    )));
+                }
+            };
+            hasher.update(&buffer[..count]);
+            output
+                .write_all(&buffer[..count])
+                .map_err(DistributionError::io(format!("store {subject}")))?;
+        }
+        if PartDigest::from_bytes(hasher.finalize().into()) != blob.digest {
+            return Err(DistributionError::refused(format!(
+                "{subject} does not match its digest: a byte was changed"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns a blob of at most `limit` bytes.
+    pub(crate) fn read_blob(
+        &self,
+        blob: &Blob,
+        subject: &str,
+        limit: u64,
+    ) -> Result<Vec<u8>, DistributionError> {
+        if blob.size > limit {
+            let message =
+                format!("{subject} from `{}` exceeds the limit of {limit} bytes", self.address);
+            return Err(DistributionError::refused(message));
+        }
+        let mut bytes = Vec::new();
+        self.copy_blob(blob, subject, &mut bytes).map(|()| bytes)
+    }
+
+    /// Stores what `write` writes as a blob, unless the carrier has it.
+    pub(crate) fn put_blob(
+        &self,
+        write: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> Result<Blob, DistributionError> {
+        let stage = || {
+            let (mut file, mut hasher) =
+                (tempfile::tempfile_in(&self.scratch)?, HashingSink(Sha256::new()));
+            write(&mut file)?;
+            file.rewind()?;
+            let size = io::copy(&mut file, &mut hasher)?;
+            file.rewind()?;
+            Ok((file, Blob { digest: PartDigest::from_bytes(hasher.0.finalize().into()), size }))
+        };
+        let (file, blob) = stage().map_err(DistributionError::io("write a temporary file"))?;
+        match &self.transport {
+            Transport::Registry(registry) => registry.put_blob(&blob, &file)?,
+            _ => self.put_file(&format!("blobs/{}", blob.digest.hex()), &file)?,
+        }
+        Ok(blob)
+    }
+
+    pub(crate) fn put_manifest(&self, tag: &str, manifest: &[u8]) -> Result<(), DistributionError> {
+        match &self.transport {
+            Transport::Registry(registry) => registry.put_manifest(tag, manifest),
+            _ => self.put_file(MANIFEST_FILE, manifest),
+        }
+    }
+
+    pub(crate) fn require_writable(&self) -> Result<(), DistributionError> {
+        match self.transport {
+            Transport::Web(..) => Err(DistributionError::Usage {
+                message: "nothing can be pushed to a web server".to_owned(),
+                hint: format!(
+                    "push to `./{}`, and copy that directory to the server",
+                    self.address.channel()
+                ),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    fn put_file(&self, name: &str, content: impl Read) -> Result<(), DistributionError> {
+        let Transport::Directory(directory) = &self.transport else {
+            return self.require_writable();
+        };
+        let path = directory.join(name);
+        write_public(&path, content)
+            .map_err(DistributionError::io(format!("write `{}`", path.display())))
+    }
+}
+
+/// Replaces a file with one rename. A web server can read it.
+fn write_public(path: &Path, mut content: impl Read) -> io::Result<()> {
+    let directory = path.parent().unwrap_or(path);
+    fs::create_dir_all(directory)?;
+    let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory)?;
+    io::copy(&mut content, &mut staged)?;
+    #[cfg(unix)]
+    staged.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
+    staged.as_file().sync_all()?;
+    staged.persist(path)?;
+    Ok(())
+}
+
+struct HashingSink(Sha256);
+
+impl Write for HashingSink {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,28 @@
+//! Publishes signed modules and releases, and fetches them: through an OCI registry, a web server or
+//! a directory (docs/publishing.md).
+//!
+//! None of these *carriers* is believed. Each answer has a size limit before it is read, and counts only
+//! with the digest or signature that the caller expects.
+
+#![cfg_attr(
+    test,
+    allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes")
+)]
+
+mod address;
+mod assignment;
+mod carrier;
+mod error;
+pub mod http;
+mod modules;
+mod oci;
+mod pack;
+mod registry;
+mod releases;
+
+pub use address::{Address, Reference};
+pub use assignment::{AssignedBundle, Assignment, NodeIdentity, unix_time};
+pub use carrier::{Carrier, ClientSettings};
+pub use error::DistributionError;
+pub use modules::{ModuleInterfaces, SignedModule};
+pub use releases::{AssignmentDigest, BundleToPush, PushOptions};

@@ -1,0 +1,96 @@
+//! Verifies the signatures of modules, and keeps a signer's module from going back to an older version.
+
+use std::collections::BTreeMap;
+
+use runtime_bundle::Bundle;
+use runtime_model::builtins::Builtins;
+use runtime_model::digest::ComponentDigest;
+use runtime_policy::{Policy, Refusal};
+use runtime_signing::{ModuleMetadata, PublicKey, Version};
+use runtime_state::undo_logs::{read_json, write_json};
+
+use super::AdmissionError;
+use crate::error::NodeError;
+use crate::request::NodeRequest;
+
+/// File in the state directory, with the highest version of each `NAME KEY`.
+const VERSIONS_FILE: &str = "module-versions";
+
+/// The modules of a bundle that have a valid signature.
+pub struct SignedModules(BTreeMap<ComponentDigest, ModuleMetadata>);
+
+fn identity(module: &ModuleMetadata) -> String {
+    format!("{} {}", module.name, module.signer)
+}
+
+fn highest_versions(request: &NodeRequest) -> BTreeMap<String, Version> {
+    read_json(&request.state_dir.join(VERSIONS_FILE)).unwrap_or_default()
+}
+
+impl SignedModules {
+    /// Compiles nothing. Loading a module later checks that its metadata is true.
+    ///
+    /// # Errors
+    /// If a signature does not hold.
+    pub(crate) fn of(bundle: &Bundle, builtins: Builtins) -> Result<Self, AdmissionError> {
+        let mut signed = BTreeMap::new();
+        for digest in bundle.components().filter(|it| builtins.with_digest(it).is_none()) {
+            let metadata =
+                ModuleMetadata::verified(&bundle.component(digest)?).map_err(|error| {
+                    AdmissionError::Policy(vec![Refusal {
+                        reason: format!("the module {digest}: {error}"),
+                        row: None,
+                    }])
+                })?;
+            signed.extend(metadata.map(|it| (digest, it)));
+        }
+        Ok(Self(signed))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn signer(&self, digest: ComponentDigest) -> Option<&PublicKey> {
+        self.0.get(&digest).map(|it| &it.signer)
+    }
+
+    /// Forgets the modules that will not run. Nobody has checked their metadata.
+    pub(super) fn retain(&mut self, is_loaded: impl Fn(ComponentDigest) -> bool) {
+        self.0.retain(|digest, _| is_loaded(*digest));
+    }
+
+    /// Fails if the node has run a higher version of a module that the policy allows by its signer.
+    pub(crate) fn check_versions(
+        &self,
+        request: &NodeRequest,
+        policy: &Policy,
+    ) -> Result<(), NodeError> {
+        let by_signer =
+            self.0.iter().filter(|(digest, it)| !policy.has_digest_row(&it.name, **digest));
+        for (_, module) in by_signer.filter(|_| !request.allow_older) {
+            if let Some(highest) = highest_versions(request)
+                .remove(&identity(module))
+                .filter(|it| *it > module.version)
+            {
+                return Err(NodeError::OlderModule {
+                    name: module.name.clone(),
+                    version: module.version.to_string(),
+                    highest: highest.to_string(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn record_versions(&self, request: &NodeRequest) -> Result<(), NodeError> {
+        let mut versions = highest_versions(request);
+        let is_higher = |it: &&ModuleMetadata| versions.get(&identity(it)) < Some(&it.version);
+        let higher = Vec::from_iter(self.0.values().filter(is_higher));
+        if !higher.is_empty() {
+            versions.extend(higher.into_iter().map(|it| (identity(it), it.version.clone())));
+            write_json(&request.state_dir.join(VERSIONS_FILE), &versions)?;
+        }
+        Ok(())
+    }
+}

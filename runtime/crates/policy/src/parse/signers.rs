@@ -1,0 +1,73 @@
+//! Parses the rows `signer`.
+
+use std::collections::BTreeSet;
+
+use hcl_edit::Span;
+use hcl_edit::structure::Block;
+use host_access::text::escape;
+use runtime_language::diagnostic::PolicyProblem;
+use runtime_model::ids::OwnerName;
+
+use super::PolicyParser;
+use crate::signers::SignerRow;
+use crate::{ModuleRow, Policy};
+
+impl PolicyParser<'_> {
+    pub(super) fn signer(&mut self, block: &Block, policy: &mut Policy) {
+        let Some([name]) = self.reader.labels(block) else { return };
+        let (mut key, mut may, mut owners) = (None, BTreeSet::new(), BTreeSet::new());
+        for attribute in self.attributes(block, &["key", "may", "owners"]) {
+            if attribute.has_key("key") {
+                key =
+                    self.text(attribute).and_then(|(text, span)| self.parse_or_report(&text, span));
+                continue;
+            }
+            for (word, span) in self.texts(attribute) {
+                if attribute.has_key("owners") {
+                    let is_valid =
+                        word == "*" || self.parse_or_report::<OwnerName>(&word, span).is_some();
+                    owners.extend(is_valid.then_some(word));
+                } else if word == "assign" || word == "modules" {
+                    may.insert(word);
+                } else {
+                    self.report_problem(span, "`may` lists `assign` and `modules`", None);
+                }
+            }
+        }
+        let span = block.ident.span();
+        if !block.body.has_attribute("key") || may.is_empty() {
+            return self.report_problem(
+                span,
+                "`signer` needs `key` and `may`",
+                Some("write `may = [\"assign\"]` or `may = [\"modules\"]`"),
+            );
+        }
+        if may.contains("assign") == owners.is_empty() {
+            return self.report_problem(
+                span,
+                "`assign` and `owners` need each other",
+                Some("`owners` lists the manifests that the key may assign, or is `[\"*\"]`"),
+            );
+        }
+        let Some(key) = key else { return };
+        let row = SignerRow {
+            key,
+            signs_modules: may.contains("modules"),
+            owners,
+            line: self.line(span.clone()),
+        };
+        if policy.signers.insert(name.to_string(), row).is_some() {
+            self.report_problem(span, &format!("duplicate signer `{}`", name.as_str()), None);
+        }
+    }
+}
+
+/// Returns an error for each `module` row whose signer may sign no module.
+pub(super) fn problems(policy: &Policy) -> impl Iterator<Item = PolicyProblem> {
+    let problem = |row: &ModuleRow| {
+        let signer = row.signer.as_ref().filter(|it| policy.module_key(it).is_none())?;
+        let message = format!("no row `signer \"{}\"` has `modules` in `may`", escape(signer));
+        Some(PolicyProblem { line: row.line, column: 1, message, hint: None })
+    };
+    policy.modules.iter().filter_map(problem)
+}

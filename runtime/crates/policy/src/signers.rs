@@ -1,0 +1,226 @@
+//! Decides whose signatures count: for modules, and for the releases of manifests.
+
+use std::collections::BTreeSet;
+
+use host_access::text::escape;
+use runtime_language::edit::quoted;
+use runtime_model::description::Capability;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::{OwnerName, TypeName};
+use runtime_signing::PublicKey;
+
+use super::row::{aligned_block, quoted_list};
+use super::{Line, Policy, Reach, Refusal};
+
+/// `signer "NAME" { … }`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct SignerRow {
+    pub(super) key: PublicKey,
+    pub(super) signs_modules: bool,
+    /// Manifests that it may assign. `*` is all.
+    pub(super) owners: BTreeSet<String>,
+    pub(super) line: Line,
+}
+
+/// What a new `signer` row is for.
+pub enum SignerUse<'o> {
+    Modules,
+    /// Releases of these manifests.
+    Assign(&'o [String]),
+}
+
+/// Returns the text of a `signer` row.
+pub fn signer_row(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> String {
+    let mut settings = vec![("key", format!("\"{key}\""))];
+    match purpose {
+        SignerUse::Modules => settings.push(("may", "[\"modules\"]".to_owned())),
+        SignerUse::Assign(owners) => {
+            let owners = format!("[{}]", quoted_list(owners.iter().map(String::as_str)));
+            settings.extend([("may", "[\"assign\"]".to_owned()), ("owners", owners)]);
+        }
+    }
+    let block = aligned_block(&format!("signer {}", quoted(name)), &settings);
+    block.lines().map(|line| format!("{}\n", &line[2..])).collect()
+}
+
+/// Says how to allow all versions from `key`. `None` if the module can act as a user, since that would
+/// give the same power to all that its author ever publishes.
+pub fn signer_advice(key: &PublicKey, capabilities: &[Capability]) -> Option<String> {
+    Reach::of_requests(capabilities).is_ok_and(|reach| reach.is_contained()).then(|| {
+        let row = signer_row("author", key, &SignerUse::Modules);
+        format!("To allow later versions too, write `signer = \"author\"` in place of `digest`, and add:\n{row}")
+    })
+}
+
+impl Policy {
+    /// Returns the key of a row that may sign modules.
+    pub(super) fn module_key(&self, signer: &str) -> Option<&PublicKey> {
+        self.signers.get(signer).filter(|row| row.signs_modules).map(|row| &row.key)
+    }
+
+    /// Returns true if a row allows this very component, whatever its version.
+    pub fn has_digest_row(&self, name: &TypeName, digest: ComponentDigest) -> bool {
+        self.modules.iter().any(|row| row.name == *name && row.digest == Some(digest))
+    }
+
+    pub fn has_assigning_signer(&self) -> bool {
+        self.signers.values().any(|row| !row.owners.is_empty())
+    }
+
+    pub fn has_signer_named(&self, name: &str) -> bool {
+        self.signers.contains_key(name)
+    }
+
+    /// Returns the name of the row that lets `key` assign the manifest `owner`, or any manifest.
+    ///
+    /// # Errors
+    /// If there is none. The refusal has no row to copy, since the key comes from the release.
+    pub fn assigning_signer(
+        &self,
+        key: &PublicKey,
+        owner: Option<&OwnerName>,
+    ) -> Result<&str, Refusal> {
+        let refusal = |reason| Err(Refusal { reason, row: None });
+        if let Some(line) = self.deny.signers.get(key) {
+            return refusal(format!("the policy denies its key {key} in line {line}"));
+        }
+        let rows = Vec::from_iter(
+            self.signers.iter().filter(|(_, row)| row.key == *key && !row.owners.is_empty()),
+        );
+        let allows = |row: &SignerRow| {
+            owner.is_none_or(|it| row.owners.contains("*") || row.owners.contains(it.as_str()))
+        };
+        match (rows.iter().find(|(_, row)| allows(row)), rows.first().zip(owner)) {
+            (Some((name, _)), _) => Ok(name),
+            (None, Some(((name, row), owner))) => refusal(format!(
+                "the signer `{}` (line {} of the policy) may not assign the manifest `{owner}`",
+                escape(name),
+                row.line
+            )),
+            (None, None) => refusal(format!(
+                "it is signed by another key, {key}, which no `signer` row of the policy lets assign"
+            )),
+        }
+    }
+
+    /// Checks that the agent may apply what a source without signatures has.
+    ///
+    /// # Errors
+    /// If the policy has a `signer` row, and does not list the source.
+    pub fn check_unsigned_source(&self, source: &str) -> Result<(), Refusal> {
+        if self.signers.is_empty() || self.unsigned_sources.contains(source) {
+            return Ok(());
+        }
+        Err(Refusal {
+            reason: format!(
+                "the policy has a `signer` row, and nobody signs what `{}` has",
+                escape(source)
+            ),
+            row: Some(format!("agent {{ unsigned_sources = [{}] }}", quoted(source))),
+        })
+    }
+
+    pub(super) fn explain_signers(&self) -> impl Iterator<Item = String> {
+        let signer = |(name, row): (&String, &SignerRow)| {
+            let modules =
+                row.signs_modules.then(|| "  may sign the modules whose rows name it\n".to_owned());
+            let owners = match Vec::from_iter(row.owners.iter().map(String::as_str))[..] {
+                [] => None,
+                ref all if all.contains(&"*") => Some("  may assign any manifest\n".to_owned()),
+                ref names => Some(format!("  may assign the manifests `{}`\n", names.join("`, `"))),
+            };
+            format!(
+                "The signer `{}` ({})\n{}",
+                escape(name),
+                row.key,
+                String::from_iter(modules.into_iter().chain(owners))
+            )
+        };
+        let source = |source: &String| {
+            format!("The agent may apply `{}` without a signature.\n", escape(source))
+        };
+        self.signers.iter().map(signer).chain(self.unsigned_sources.iter().map(source))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Decision, ModuleIdentity, parse};
+
+    fn key(digit: char) -> PublicKey {
+        format!("RWQ{}", digit.to_string().repeat(53)).parse().unwrap()
+    }
+
+    fn policy(rows: &str) -> Result<Policy, String> {
+        let text = signer_row("acme", &key('1'), &SignerUse::Modules)
+            + &signer_row("ops", &key('2'), &SignerUse::Assign(&["site".into()]))
+            + rows;
+        parse(&text, Default::default()).map_err(|problems| problems[0].message.clone())
+    }
+
+    #[test]
+    fn signer_row_grants_only_its_key_and_name() {
+        let is_granted = |rows: &str, name: &str, signer: Option<PublicKey>| {
+            let (name, digest, required) =
+                (&name.parse().unwrap(), ComponentDigest::of(b""), &BTreeSet::new());
+            let module =
+                ModuleIdentity { name, digest, builtin: None, signer: signer.as_ref(), required };
+            matches!(policy(rows).unwrap().decide(&module), Decision::Granted { .. })
+        };
+        let row = "module \"a\" { signer = \"acme\" }\n";
+        assert!(is_granted(row, "a", Some(key('1'))));
+        assert!(
+            !is_granted(row, "a", Some(key('2')))
+                && !is_granted(row, "a", None)
+                && !is_granted(row, "b", Some(key('1')))
+        );
+        assert!(!is_granted(
+            &format!("{row}deny {{ signers = [\"{}\"] }}", key('1')),
+            "a",
+            Some(key('1'))
+        ));
+    }
+
+    #[test]
+    fn key_assigns_only_its_owners() {
+        let policy = policy("").unwrap();
+        let signer = |digit, owner: &str| {
+            policy.assigning_signer(&key(digit), Some(&owner.parse().unwrap())).ok()
+        };
+        assert_eq!(
+            [signer('2', "site"), signer('2', "base"), signer('1', "site")],
+            [Some("ops"), None, None]
+        );
+        assert!(policy.check_unsigned_source("git+file:///a#main:site.hcl").is_err());
+    }
+
+    #[test]
+    fn mistakes_in_signer_rows_are_errors() {
+        let digest = ComponentDigest::of(b"");
+        for (rows, message) in [
+            (
+                "module \"a\" { signer = \"ops\" }".to_owned(),
+                "no row `signer \"ops\"` has `modules` in `may`",
+            ),
+            (
+                format!("module \"a\" {{\n signer = \"acme\"\n digest = \"{digest}\"\n}}"),
+                "`digest` or `signer`, not both",
+            ),
+            (signer_row("ops", &key('3'), &SignerUse::Modules), "duplicate signer"),
+            (
+                signer_row("b", &key('3'), &SignerUse::Assign(&[])),
+                "`assign` and `owners` need each other",
+            ),
+            (
+                format!(
+                    "module \"a\" {{\n signer = \"acme\"\n files {{ write = [\"/srv/a\"] }}\n}}\n\
+                     module \"a\" {{\n digest = \"{digest}\"\n processes {{ run = [[\"/srv/a\"]] }}\n}}"
+                ),
+                "both may be the same file",
+            ),
+        ] {
+            assert!(policy(&rows).unwrap_err().contains(message), "{rows}");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Arguments of `runtime agent`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use runtime_signing::PublicKey;
+use serde::{Deserialize, Serialize};
+
+use super::{NodeOptions, StateOptions, parse};
+
+#[derive(Debug, Subcommand)]
+pub enum AgentCommand {
+    Enable(Box<AgentEnableArgs>),
+    Run(AgentRunArgs),
+    Status(AgentStatusArgs),
+    /// Stop and remove the timers of the agent
+    ///
+    /// Its settings, the policy and all managed objects stay.
+    #[command(after_long_help = "Example:\n  runtime agent disable")]
+    Disable,
+}
+
+/// Make this machine fetch and apply its configuration by itself
+///
+/// Writes /etc/runtime/agent.hcl, adds the signer to the policy, and starts a systemd timer and the first
+/// pass. It needs no network. Run it again with all options to change one.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime agent enable --from oci://registry.example.org/acme/site:stable --signer RWQ… --label web
+  runtime agent enable --from https://example.org/stable --signer RWQ… --report-only
+  runtime agent enable --from 'git+ssh://git@example.org/acme/infra#main:site.hcl'")]
+pub struct AgentEnableArgs {
+    #[command(flatten)]
+    pub settings: AgentSettings,
+    /// Public key whose releases the policy allows; can be repeated
+    #[arg(long = "signer", value_name = "KEY")]
+    pub signers: Vec<PublicKey>,
+    /// Name of a manifest that the signer may assign; can be repeated [default: any]
+    #[arg(long = "owner", value_name = "NAME", requires = "signers")]
+    pub owners: Vec<runtime_model::ids::OwnerName>,
+    /// Time between two passes. Each machine has its own fixed delay within it
+    #[arg(long, value_name = "TIME", default_value = "30m", value_parser = parse::interval)]
+    pub interval: Duration,
+    /// Run the health checks this often, and repair the machine if one fails
+    #[arg(long, value_name = "TIME", value_parser = parse::interval, conflicts_with = "report_only")]
+    pub health: Option<Duration>,
+}
+
+/// The options that /etc/runtime/agent.hcl keeps.
+#[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct AgentSettings {
+    /// `oci://REGISTRY/REPOSITORY:TAG`, `https://HOST/DIRECTORY`, `/DIRECTORY`, or
+    /// `git+ssh://HOST/REPOSITORY#BRANCH:MANIFEST`
+    #[arg(long, value_name = "ADDRESS")]
+    pub from: String,
+    /// Label of this machine, which selects bundles; can be repeated
+    #[arg(long = "label", value_name = "LABEL", value_delimiter = ',')]
+    pub labels: Vec<String>,
+    /// Name that a release must be signed for [default: REPOSITORY:TAG, or the name of the directory]
+    #[arg(long, value_name = "NAME")]
+    pub channel: Option<String>,
+    /// Only plan, and change nothing
+    #[arg(long)]
+    pub report_only: bool,
+    /// Stay with a new release that fails, instead of going back to the last good one
+    #[arg(long)]
+    pub no_undo: bool,
+    /// Write metrics to this file, for the node exporter of Prometheus
+    #[arg(long, value_name = "FILE.prom")]
+    pub metrics: Option<PathBuf>,
+    /// Trust the certificates in this file, in addition to those of the system
+    #[arg(long, value_name = "FILE.pem")]
+    pub ca_file: Option<PathBuf>,
+    /// With git: the entry of this machine in the repository's `hosts.hcl` [default: its hostname]
+    #[arg(long, value_name = "NAME")]
+    pub host: Option<String>,
+    /// With git: allow downloads from this `https` URL and everything below it; can be repeated
+    #[arg(long = "allow-url", value_name = "PREFIX")]
+    pub allow_urls: Vec<String>,
+}
+
+/// Fetch the newest release and apply it, once
+///
+/// If the source cannot be reached, or its release is refused or fails, the pass applies the last good
+/// release instead. The exit code is that of the worst step.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime agent run
+  runtime agent run --again")]
+pub struct AgentRunArgs {
+    /// Settings of the agent
+    #[arg(long, value_name = "FILE", default_value = "/etc/runtime/agent.hcl")]
+    pub config: PathBuf,
+    /// Fetch nothing, run the health checks, and apply only if one fails
+    #[arg(long)]
+    pub health_only: bool,
+    /// Try a release again that was taken back
+    #[arg(long, conflicts_with = "health_only")]
+    pub again: bool,
+    /// With git: accept a lower `serial`, or an older version of a module
+    #[arg(long, conflicts_with = "health_only")]
+    pub allow_older: bool,
+    /// With git: delete more than half of the objects of the manifest
+    #[arg(long, conflicts_with = "health_only")]
+    pub allow_removals: bool,
+    #[command(flatten)]
+    pub node: NodeOptions,
+}
+
+/// Show the release of this machine, and the result of the last pass
+#[derive(Debug, Args)]
+#[command(after_long_help = "Example:\n  runtime agent status")]
+pub struct AgentStatusArgs {
+    #[command(flatten)]
+    pub state: StateOptions,
+}

@@ -1,0 +1,130 @@
+//! `runtime bundle`: pushes, renews and pulls releases.
+
+use runtime_distribution::{AssignedBundle, Assignment, Carrier, DistributionError, PushOptions};
+use runtime_signing::SecretKey;
+use serde_json::json;
+
+use super::key;
+use crate::cli::args::{BundlePullArgs, BundlePushArgs, BundleRenewArgs, SigningOptions};
+use crate::cli::context::Environment;
+use crate::cli::error::CliError;
+use crate::cli::output::CommandResult;
+use crate::cli::render::table;
+
+fn push_options<'k>(options: &SigningOptions, key: &'k SecretKey) -> PushOptions<'k> {
+    PushOptions {
+        key,
+        validity: options.expires,
+        channel: options.channel.clone(),
+        number: options.number,
+    }
+}
+
+pub(super) fn push(
+    args: &BundlePushArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
+    let key = key::read(&args.signing.key.key, environment)?;
+    let carrier = Carrier::new(
+        args.address.clone(),
+        &environment.client(args.signing.carrier.ca_file.as_deref()),
+    );
+    let (assignment, dropped) =
+        carrier.push_release(&args.bundles, &push_options(&args.signing, &key), |it| {
+            (it.allow_older, it.allow_removals) = (args.allow_older, args.allow_removals);
+        })?;
+    let warning = |it: &AssignedBundle| {
+        format!(
+            "warning: the last release had a bundle of `{}` for {}, and this one has none\n",
+            it.owner,
+            it.nodes()
+        )
+    };
+    Ok(CommandResult {
+        remark: dropped.iter().map(warning).collect(),
+        ..answer("pushed", &assignment)
+    })
+}
+
+pub(super) fn renew(
+    args: &BundleRenewArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
+    let key = key::read(&args.signing.key.key, environment)?;
+    let carrier = Carrier::new(
+        args.address.clone(),
+        &environment.client(args.signing.carrier.ca_file.as_deref()),
+    );
+    let assignment =
+        carrier.renew_release(&push_options(&args.signing, &key), args.signer.as_ref())?;
+    Ok(answer(&format!("renewed the bundles of release {} as", assignment.pushed_as), &assignment))
+}
+
+pub(super) fn pull(
+    args: &BundlePullArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
+    let carrier =
+        Carrier::new(args.address.clone(), &environment.client(args.carrier.ca_file.as_deref()));
+    let (_, assignment) = carrier.assignment(None)?.expect("no assignment is known");
+    if assignment.signer != args.signer {
+        let message =
+            format!("{} is signed by another key, {}", assignment.title(), assignment.signer);
+        return Err(DistributionError::refused(message).into());
+    }
+    assignment.check_expiry()?;
+    let mut result = answer("verified", &assignment);
+    let channel = args.address.channel();
+    if ![assignment.channel.clone(), format!("{}-{}", assignment.channel, assignment.number)]
+        .contains(&channel)
+    {
+        result.remark = format!(
+            "warning: this is {}, not one of `{channel}`: an agent needs `--channel` for it\n",
+            assignment.title()
+        );
+    }
+    let Some(path) = &args.output else { return Ok(result) };
+    let is_selected = |it: &&AssignedBundle| {
+        args.owner.as_ref().is_none_or(|owner| *owner == it.owner)
+            && args.digest.as_ref().is_none_or(|start| {
+                it.digest.hex().starts_with(start.trim_start_matches("sha256:"))
+            })
+    };
+    let selected = Vec::from_iter(assignment.bundles.iter().filter(is_selected));
+    match selected.first().filter(|first| selected.iter().all(|it| it.digest == first.digest)) {
+        Some(bundle) => carrier.pull_bundle(bundle, path, crate::builtins::ALL, &[])?,
+        None => {
+            let message = format!(
+                "{} bundles fit:\n{}",
+                selected.len(),
+                bundle_lines(&assignment).trim_end()
+            );
+            return Err(CliError::Usage {
+                message,
+                hint: "select one with `--owner` or `--digest`".to_owned(),
+            });
+        }
+    }
+    result.remark += &format!("wrote `{}`\n", path.display());
+    Ok(result)
+}
+
+fn bundle_lines(assignment: &Assignment) -> String {
+    let row = |it: &AssignedBundle| {
+        vec![it.owner.to_string(), it.digest.short(), format!("for {}", it.nodes())]
+    };
+    table(&Vec::from_iter(assignment.bundles.iter().map(row)), "  ")
+        .into_iter()
+        .map(|line| line + "\n")
+        .collect()
+}
+
+fn answer(verb: &str, assignment: &Assignment) -> CommandResult {
+    let text = format!(
+        "{verb} {}, valid until {}\n{}",
+        assignment.title(),
+        assignment.expiry(),
+        bundle_lines(assignment)
+    );
+    CommandResult::data(text, json!({ "assignment": assignment }))
+}

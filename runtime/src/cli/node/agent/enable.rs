@@ -1,0 +1,260 @@
+//! `runtime agent enable` and `disable`: the settings, the row in the policy, and the units of systemd.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use runtime_distribution::DistributionError;
+use runtime_node::NodeError;
+use runtime_policy::{Policy, SignerUse, signer_row};
+use serde_json::json;
+
+use super::settings::{SETTINGS_PATH, Source};
+use crate::cli::args::AgentEnableArgs;
+use crate::cli::commands::files;
+use crate::cli::context::{Environment, POLICY_PATH};
+use crate::cli::error::CliError;
+use crate::cli::interrupts::Interrupts;
+use crate::cli::output::CommandResult;
+use crate::cli::program;
+
+const UNIT_DIRECTORY: &str = "/etc/systemd/system";
+
+/// Names of the services and their timers.
+const PASS_UNIT: &str = "runtime-agent";
+const HEALTH_UNIT: &str = "runtime-health";
+
+/// Start of a new policy. It allows what a node without a policy allows.
+const OPEN_POLICY: &str = r#"# Written by `runtime agent enable`. `runtime policy suggest` prints narrower rows.
+builtins { allow = ["*"] }
+health { run = [["**"]] }
+manifest { read = ["/", "/**"] }
+"#;
+
+const GIT_NOTICE: &str = "note: with git, this node compiles the manifest itself. It can read the whole repository, \
+    and nothing is signed: whoever can push to that branch decides what runs here\n";
+
+fn usage(message: impl Into<String>, hint: &str) -> CliError {
+    CliError::Usage { message: message.into(), hint: hint.to_owned() }
+}
+
+fn require_systemd(environment: &Environment) -> Result<(), CliError> {
+    if !environment.is_root {
+        Err(usage("only root can set up the agent", "run it with `sudo`"))
+    } else if !Path::new("/run/systemd/system").is_dir() {
+        Err(usage(
+            "this machine does not run systemd",
+            "write `/etc/runtime/agent.hcl`, and let cron start `runtime agent run`",
+        ))
+    } else {
+        Ok(())
+    }
+}
+
+pub(super) fn enable(
+    args: &AgentEnableArgs,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
+    let source =
+        args.settings.source().map_err(|reason| usage("invalid options for the agent", &reason))?;
+    require_systemd(environment)?;
+    let program = installed_program(environment)?;
+    let (policy, mut remark) = new_policy(args, &source, environment)?;
+    // Nothing is written before this point.
+    files::make_directory(Path::new("/etc/runtime"))?;
+    match policy {
+        Some(text) if environment.policy.is_some() => {
+            files::replace(Path::new(POLICY_PATH), &text)?
+        }
+        Some(text) => files::write(Path::new(POLICY_PATH), text.as_bytes())?,
+        None => {}
+    }
+    files::write(Path::new(SETTINGS_PATH), args.settings.to_text().as_bytes())?;
+    write_units(
+        PASS_UNIT,
+        "Fetch and apply the configuration of this machine",
+        &format!("{program} agent run"),
+        args.interval,
+    )?;
+    match args.health {
+        Some(interval) => write_units(
+            HEALTH_UNIT,
+            "Check the health of this machine",
+            &format!("{program} agent run --health-only"),
+            interval,
+        )?,
+        None => remove_units(HEALTH_UNIT)?,
+    }
+    systemctl(&["daemon-reload"])?;
+    for name in [PASS_UNIT].into_iter().chain(args.health.map(|_| HEALTH_UNIT)) {
+        systemctl(&["enable", &format!("{name}.timer")])?;
+        systemctl(&["restart", "--no-block", &format!("{name}.timer")])?;
+    }
+    // cloud-init runs during the boot, for which the pass may wait.
+    systemctl(&["start", "--no-block", &format!("{PASS_UNIT}.service")])?;
+    if Path::new(UNIT_DIRECTORY).join("timers.target.wants/runtime-apply.timer").exists() {
+        remark += "warning: `runtime-apply.timer` applies /etc/runtime/site.hcl too\n";
+    }
+    remark += "the agent is enabled, and its first pass has started: see `runtime agent status` and `journalctl -u runtime-agent`\n";
+    Ok(CommandResult::remark(remark, json!({ "settings": args.settings })))
+}
+
+pub(super) fn disable(environment: &Environment) -> Result<CommandResult, CliError> {
+    require_systemd(environment)?;
+    [PASS_UNIT, HEALTH_UNIT].into_iter().try_for_each(remove_units)?;
+    systemctl(&["daemon-reload"])?;
+    Ok(CommandResult::remark(
+        "the agent is disabled; a pass that has started goes on to its end\n".to_owned(),
+        json!({}),
+    ))
+}
+
+/// Returns the path of this program, if it can stay in a unit of root.
+fn installed_program(environment: &Environment) -> Result<String, CliError> {
+    let path = environment.program.clone().unwrap_or_default();
+    let is_safe = private_directory::check_ancestors(&path).is_ok()
+        && fs::metadata(&path).is_ok_and(|it| {
+            use std::os::unix::fs::MetadataExt as _;
+            it.uid() == 0 && it.mode() & 0o022 == 0
+        });
+    let is_temporary =
+        ["/tmp", "/var/tmp", "/var/cache", "/dev"].iter().any(|it| path.starts_with(it));
+    let text = path
+        .to_str()
+        .filter(|it| it.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+".contains(c)));
+    text.filter(|_| is_safe && !is_temporary).map(str::to_owned).ok_or_else(|| {
+        let message = format!(
+            "`{}` is in a temporary place, or others than root can change it",
+            path.display()
+        );
+        usage(message, "install it first: `install -m 755 runtime /usr/local/bin/`")
+    })
+}
+
+/// Returns the text of the policy if it must change, and what to tell the user.
+fn new_policy(
+    args: &AgentEnableArgs,
+    source: &Source,
+    environment: &Environment,
+) -> Result<(Option<String>, String), CliError> {
+    let builtins = crate::builtins::ALL;
+    let policy = environment
+        .policy
+        .as_ref()
+        .map_or(Ok(Policy::without_file(builtins)), |path| Policy::load(path, builtins));
+    let policy = policy.map_err(NodeError::from)?;
+    match source {
+        Source::Git(_) if !args.signers.is_empty() => {
+            return Err(usage("nothing in git is signed", "remove `--signer`"));
+        }
+        Source::Git(_) => {
+            let refused = |it: runtime_policy::Refusal| DistributionError::Refused {
+                hint: it.hint(),
+                message: it.reason,
+            };
+            policy.check_unsigned_source(&args.settings.from).map_err(refused)?;
+            return Ok((None, GIT_NOTICE.to_owned()));
+        }
+        Source::Releases { .. } if args.signers.is_empty() && !policy.has_assigning_signer() => {
+            return Err(usage(
+                "the policy lets no key assign releases",
+                "name the public key with `--signer`",
+            ));
+        }
+        Source::Releases { .. } => {}
+    }
+    let owners = match &args.owners[..] {
+        [] => vec!["*".to_owned()],
+        owners => owners.iter().map(ToString::to_string).collect(),
+    };
+    let mut names = (1..)
+        .map(
+            |number| if number == 1 { "releases".to_owned() } else { format!("releases_{number}") },
+        )
+        .filter(|it| !policy.has_signer_named(it));
+    let (mut rows, mut remark) = (String::new(), String::new());
+    for key in &args.signers {
+        // The owner of the node may have narrowed the row, so no second one widens it.
+        if let Ok(name) = policy.assigning_signer(key, None) {
+            remark += &format!(
+                "note: the policy has this key as the signer `{name}`, and stays as it is\n"
+            );
+        } else {
+            rows += &format!(
+                "\n{}",
+                signer_row(&names.next().unwrap_or_default(), key, &SignerUse::Assign(&owners))
+            );
+        }
+    }
+    if rows.is_empty() {
+        return Ok((None, remark));
+    }
+    let start = environment
+        .policy
+        .as_deref()
+        .map_or(Ok(OPEN_POLICY.to_owned()), runtime_controller::read_text)?;
+    Ok((Some(start + &rows), format!("{remark}added to `{POLICY_PATH}`:{rows}")))
+}
+
+/// Returns the times of a timer with this period.
+fn calendar(interval: Duration) -> String {
+    match interval.as_secs() {
+        86_400 => "daily".to_owned(),
+        3_600 => "hourly".to_owned(),
+        60 => "minutely".to_owned(),
+        seconds @ ..60 => format!("*:*:0/{seconds}"),
+        seconds @ ..3_600 => format!("*:0/{}", seconds / 60),
+        seconds => format!("0/{}:00", seconds / 3_600),
+    }
+}
+
+fn write_units(
+    name: &str,
+    description: &str,
+    command: &str,
+    interval: Duration,
+) -> Result<(), CliError> {
+    let head = format!("# Written by `runtime agent enable`.\n[Unit]\nDescription={description}\n");
+    // `User` sets $HOME, where the logins are. A stopped pass finishes its resources in progress.
+    let service = format!(
+        "{head}Wants=network-online.target\nAfter=network-online.target\n\n[Service]\nType=oneshot\nUser=root\n\
+         ExecStart={command}\nKillMode=mixed\nTimeoutStopSec=15min\nSuccessExitStatus=2 143\n"
+    );
+    let timer = format!(
+        "{head}\n[Timer]\nOnCalendar={}\nRandomizedDelaySec={}\nFixedRandomDelay=true\nAccuracySec=1\nPersistent=true\n\n\
+         [Install]\nWantedBy=timers.target\n",
+        calendar(interval),
+        interval.as_secs()
+    );
+    let write = |(kind, text): (&str, String)| {
+        files::write(&Path::new(UNIT_DIRECTORY).join(format!("{name}.{kind}")), text.as_bytes())
+    };
+    [("service", service), ("timer", timer)].into_iter().try_for_each(write)
+}
+
+fn remove_units(name: &str) -> Result<(), CliError> {
+    let [timer, service] =
+        ["timer", "service"].map(|kind| Path::new(UNIT_DIRECTORY).join(format!("{name}.{kind}")));
+    if timer.exists() {
+        systemctl(&["disable", "--now", &format!("{name}.timer")])?;
+    }
+    let remove = |path: std::path::PathBuf| {
+        fs::remove_file(&path).map_err(|source| CliError::Write { path, source })
+    };
+    [timer, service].into_iter().filter(|it| it.exists()).try_for_each(remove)
+}
+
+fn systemctl(arguments: &[&str]) -> Result<(), CliError> {
+    let mut command = Command::new("systemctl");
+    command.args(arguments).env("PATH", "/usr/bin:/bin");
+    let end = program::run(command, None, Duration::from_secs(120), &Interrupts::default());
+    end.failure.map_or(Ok(()), |reason| {
+        let source = std::io::Error::other(format!(
+            "`systemctl {}`: {reason}: {}",
+            arguments.join(" "),
+            end.output.trim()
+        ));
+        Err(CliError::Write { path: UNIT_DIRECTORY.into(), source })
+    })
+}

@@ -1,0 +1,174 @@
+//! A git repository as the source of a node. Nothing in it is signed: the node trusts it, and compiles.
+
+use std::fs;
+use std::path::{Component, Path};
+use std::process::Command;
+use std::str::FromStr;
+use std::time::Duration;
+
+use runtime_controller::manifest::LOCK_FILE;
+use runtime_controller::{export_commit, git_command, manifest_directory};
+use runtime_distribution::DistributionError;
+
+use super::pass::Pass;
+use super::state::Revision;
+use crate::cli::error::CliError;
+use crate::cli::interrupts::Interrupts;
+use crate::cli::program;
+
+const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// `git+URL#REFERENCE:MANIFEST`.
+pub(super) struct GitSource {
+    url: String,
+    /// Branch, tag or commit.
+    reference: String,
+    /// Path in the repository.
+    pub(super) manifest: String,
+}
+
+impl FromStr for GitSource {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parse = || {
+            let (url, rest) = text.strip_prefix("git+")?.split_once('#')?;
+            let (reference, manifest) = rest.split_once(':')?;
+            let (scheme, rest) = url.split_once("://")?;
+            let login = rest.split('/').next()?.rsplit_once('@').map(|(login, _)| login);
+            let is_valid = ["ssh", "https", "file"].contains(&scheme)
+                && login.is_none_or(|it| scheme == "ssh" && !it.contains(':'))
+                && reference.starts_with(char::is_alphanumeric)
+                && !reference.contains(['*', '?', '[', '^', '~', ' '])
+                && !manifest.is_empty()
+                && Path::new(manifest)
+                    .components()
+                    .all(|it| matches!(it, Component::Normal(_) | Component::CurDir));
+            let [url, reference, manifest] = [url, reference, manifest].map(str::to_owned);
+            is_valid.then_some(Self { url, reference, manifest })
+        };
+        parse().ok_or_else(|| "write `git+ssh://HOST/REPOSITORY#BRANCH:site.hcl`, or `git+https://` without a login".to_owned())
+    }
+}
+
+impl GitSource {
+    fn failed(&self, reason: &str) -> CliError {
+        DistributionError::Carrier {
+            message: format!("cannot fetch `{}`: {}", self.url, reason.trim()),
+            hint: None,
+        }
+        .into()
+    }
+
+    fn output(&self, command: Command, timeout: Duration) -> Result<String, CliError> {
+        let end = program::run(command, None, timeout, &Interrupts::default());
+        match end.failure {
+            Some(reason) => Err(self.failed(&format!("{reason}\n{}", end.output))),
+            None => Ok(end.output),
+        }
+    }
+
+    fn git(
+        &self,
+        pass: &Pass<'_>,
+        arguments: &[&str],
+        timeout: Duration,
+    ) -> Result<String, CliError> {
+        let mut command = git_command();
+        // A question of `ssh` would stop the pass.
+        command.env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "/bin/false");
+        command.envs(pass.settings.ca_file.iter().map(|it| ("GIT_SSL_CAINFO", it))).args(arguments);
+        self.output(command, timeout)
+    }
+
+    /// Returns what the server has for the reference.
+    pub(super) fn listing(&self, pass: &Pass<'_>) -> Result<String, CliError> {
+        let output =
+            self.git(pass, &["ls-remote", "--", &self.url, &self.reference], LISTING_TIMEOUT)?;
+        Ok(output.split_inclusive('\n').filter(|line| line.contains('\t')).collect())
+    }
+
+    /// Returns the newest commit. Its files are on the node, with the roles and modules of its lock file.
+    pub(super) fn fetch(&self, pass: &Pass<'_>) -> Result<Revision, CliError> {
+        let (listing, source) = (self.listing(pass)?, pass.settings.from.clone());
+        let is_known = |it: &&Revision| {
+            matches!(it, Revision::Commit { listing: known, source: same, .. } if *known == listing && *same == source)
+                && pass.directory.path_of(it).exists()
+        };
+        if let Some(known) = pass.state.revisions().find(is_known) {
+            return Ok(known.clone());
+        }
+        let write_failed = |source| CliError::Write { path: pass.directory.revisions(), source };
+        // A new repository each time has no stale lock, and never grows.
+        let staging = tempfile::tempdir_in(pass.directory.revisions()).map_err(write_failed)?;
+        let (repository, tree) = (staging.path().join("git"), staging.path().join("tree"));
+        let git_dir = format!("--git-dir={}", repository.display());
+        self.git(pass, &[&git_dir, "init", "--quiet", "--bare"], LISTING_TIMEOUT)?;
+        self.git(
+            pass,
+            &[
+                &git_dir,
+                "fetch",
+                "--quiet",
+                "--depth=1",
+                "--no-tags",
+                "--",
+                &self.url,
+                &self.reference,
+            ],
+            FETCH_TIMEOUT,
+        )?;
+        let id =
+            self.git(pass, &[&git_dir, "rev-parse", "FETCH_HEAD^{commit}"], LISTING_TIMEOUT)?;
+        let id = id.lines().last().filter(|it| it.bytes().all(|byte| byte.is_ascii_hexdigit()));
+        let id = id.ok_or_else(|| self.failed("it names no commit"))?.to_owned();
+        // A manifest in the top directory has the name of that directory, as in a clone.
+        let name = self
+            .url
+            .trim_end_matches('/')
+            .trim_end_matches("/.git")
+            .rsplit('/')
+            .next()
+            .unwrap_or_default();
+        let name = Path::new(name.trim_end_matches(".git").trim_start_matches('.'));
+        fs::create_dir(&tree).map_err(write_failed)?;
+        let left_out =
+            export_commit(&repository, &id, &tree.join(name)).map_err(|it| self.failed(&it))?;
+        // Any other file that is missing is an error of the manifest.
+        let is_found_by_name = |path: &&String| {
+            path.ends_with(".hcl")
+                || path.split('/').any(|it| ["group_vars", "host_vars"].contains(&it))
+        };
+        if let Some(path) = left_out.iter().find(is_found_by_name) {
+            let error = DistributionError::refused(format!(
+                "`{path}` in `{}` is a link or a submodule",
+                self.url
+            ));
+            return Err(error.with_hint("commit the files themselves").into());
+        }
+        let manifest = name.join(&self.manifest);
+        self.fetch_locked(pass, &tree.join(&manifest))?;
+        let revision = Revision::Commit { id, source, listing, manifest };
+        let path = pass.directory.path_of(&revision);
+        let synced = fs::File::open(&tree).and_then(|it| Ok(rustix::fs::syncfs(it)?));
+        let _ = fs::rename(&path, staging.path().join("old"));
+        synced.and_then(|()| fs::rename(&tree, &path)).map_err(write_failed)?;
+        Ok(revision)
+    }
+
+    /// Runs `runtime fetch` in a process of its own, so that it has a time limit.
+    fn fetch_locked(&self, pass: &Pass<'_>, manifest: &Path) -> Result<(), CliError> {
+        if !manifest_directory(manifest).join(LOCK_FILE).exists() {
+            return Ok(());
+        }
+        let mut command =
+            Command::new(pass.environment.program.as_deref().unwrap_or("runtime".as_ref()));
+        command
+            .arg("fetch")
+            .arg(manifest)
+            .args(pass.settings.allow_urls.iter().map(|it| format!("--allow-url={it}")));
+        command.args(pass.settings.ca_file.iter().map(|it| format!("--ca-file={}", it.display())));
+        self.output(command, FETCH_TIMEOUT).map(drop)
+    }
+}

@@ -1,0 +1,204 @@
+//! What the agent remembers between passes, in a directory of the node's state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use runtime_distribution::{Assignment, AssignmentDigest};
+use runtime_model::digest::BundleDigest;
+use runtime_model::ids::OwnerName;
+use runtime_model::report::Summary;
+use runtime_node::NodeError;
+use runtime_signing::PublicKey;
+use runtime_state::StoreError;
+use serde::{Deserialize, Serialize};
+
+use crate::cli::error::CliError;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct AgentState {
+    /// Highest number that was accepted, by channel and key.
+    pub(super) numbers: BTreeMap<String, BTreeMap<PublicKey, u64>>,
+    pub(super) accepted: Option<(AssignmentDigest, Assignment)>,
+    /// In the order in which they are applied.
+    pub(super) manifests: Vec<ManifestState>,
+    pub(super) last_pass: Option<PassRecord>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct PassRecord {
+    /// Seconds since 1970.
+    pub(super) ended: i64,
+    pub(super) exit: u8,
+    /// False if the source could not be read, or was refused.
+    pub(super) is_source_ok: bool,
+    pub(super) errors: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ManifestState {
+    /// Its owner, or its path in a repository.
+    pub(super) name: String,
+    /// What the source has named last.
+    pub(super) wanted: Revision,
+    /// True if `wanted` has failed here and was taken back, so that no pass tries it again.
+    pub(super) is_held: bool,
+    /// What the node keeps to.
+    pub(super) current: Option<Revision>,
+    pub(super) last_run: Option<RunRecord>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct RunRecord {
+    pub(super) owner: OwnerName,
+    pub(super) bundle: BundleDigest,
+    /// Seconds since 1970.
+    pub(super) ended: i64,
+    /// End of the last run that has succeeded.
+    pub(super) succeeded: Option<i64>,
+    pub(super) has_failed: bool,
+    pub(super) seconds: f64,
+    pub(super) counts: Summary,
+    pub(super) summary: String,
+}
+
+/// A version of a manifest that lies on the node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Revision {
+    Bundle {
+        digest: BundleDigest,
+        owner: OwnerName,
+        signer: PublicKey,
+        channel: String,
+        pushed_as: u64,
+        allow_older: bool,
+        allow_removals: bool,
+    },
+    Commit {
+        id: String,
+        source: String,
+        /// The answer of the server for the branch or tag.
+        listing: String,
+        /// Path below the directory of the commit.
+        manifest: PathBuf,
+    },
+}
+
+impl Revision {
+    /// Returns the name of its file or directory.
+    pub(super) fn file_name(&self) -> String {
+        match self {
+            Self::Bundle { digest, .. } => digest.hex(),
+            Self::Commit { id, .. } => id.clone(),
+        }
+    }
+
+    pub(super) fn has_same_content(&self, other: &Self) -> bool {
+        self.file_name() == other.file_name()
+    }
+
+    /// Returns true if `other` is this one, or a renewal of it.
+    fn is_same_push(&self, other: &Self) -> bool {
+        let push = |it: &Self| if let Self::Bundle { pushed_as, .. } = it { *pushed_as } else { 0 };
+        self.has_same_content(other) && push(self) == push(other)
+    }
+
+    pub(super) fn title(&self) -> String {
+        host_access::terminal::line(&match self {
+            Self::Bundle { channel, pushed_as, .. } => {
+                format!("release {pushed_as} of `{channel}`")
+            }
+            Self::Commit { id, .. } => format!("commit {}", &id[..id.len().min(12)]),
+        })
+    }
+}
+
+impl AgentState {
+    /// Replaces what the source wants. Returns the manifests that it no longer names.
+    pub(super) fn want(&mut self, wanted: Vec<(String, Revision)>) -> Vec<String> {
+        let mut earlier =
+            BTreeMap::from_iter(self.manifests.drain(..).map(|it| (it.name.clone(), it)));
+        for (name, wanted) in wanted {
+            self.manifests.push(match earlier.remove(&name) {
+                Some(it) => ManifestState {
+                    is_held: it.is_held && it.wanted.is_same_push(&wanted),
+                    // Another key may have signed the same bundle.
+                    current: it
+                        .current
+                        .map(|it| if it.has_same_content(&wanted) { wanted.clone() } else { it }),
+                    wanted,
+                    ..it
+                },
+                None => {
+                    ManifestState { name, wanted, is_held: false, current: None, last_run: None }
+                }
+            });
+        }
+        earlier.into_keys().collect()
+    }
+
+    pub(super) fn revisions(&self) -> impl Iterator<Item = &Revision> {
+        self.manifests.iter().flat_map(|it| it.current.iter().chain([&it.wanted]))
+    }
+}
+
+pub(super) struct AgentDirectory(PathBuf);
+
+impl AgentDirectory {
+    pub(super) fn of(state_directory: &Path) -> Self {
+        Self(state_directory.join("agent"))
+    }
+
+    /// Returns the directory of all bundles and commits.
+    pub(super) fn revisions(&self) -> PathBuf {
+        self.0.join("revisions")
+    }
+
+    pub(super) fn path_of(&self, revision: &Revision) -> PathBuf {
+        self.revisions().join(revision.file_name())
+    }
+
+    /// Creates the directory, and keeps other passes out while the file is open. `None` if another one runs.
+    pub(super) fn try_lock(&self) -> Result<Option<File>, CliError> {
+        private_directory::create_private(&self.revisions())
+            .map_err(|it| NodeError::from(StoreError::from(it)))?;
+        let path = self.0.join("lock");
+        let failed = |source| CliError::Write { path: path.clone(), source };
+        let file = File::create(&path).map_err(failed)?;
+        match file.try_lock() {
+            Ok(()) => Ok(Some(file)),
+            Err(fs::TryLockError::WouldBlock) => Ok(None),
+            Err(fs::TryLockError::Error(error)) => Err(failed(error)),
+        }
+    }
+
+    /// A damaged file is an error, since a new state would accept any older release.
+    pub(super) fn read_state(&self) -> Result<AgentState, CliError> {
+        let path = self.0.join("state.json");
+        match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(AgentState::default()),
+            Err(source) => Err(CliError::Read { path, source }),
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| CliError::InvalidFile {
+                path,
+                reason: format!("{error}; delete it to start anew"),
+            }),
+        }
+    }
+
+    pub(super) fn write_state(&self, state: &AgentState) -> Result<(), CliError> {
+        Ok(runtime_state::undo_logs::write_json(&self.0.join("state.json"), state)
+            .map_err(NodeError::from)?)
+    }
+
+    /// Deletes the revisions that the state does not name, and what a killed pass has left.
+    pub(super) fn prune(&self, state: &AgentState) {
+        let kept = BTreeSet::from_iter(state.revisions().map(|it| self.path_of(it)));
+        for entry in fs::read_dir(self.revisions()).into_iter().flatten().flatten() {
+            if !kept.contains(&entry.path()) {
+                let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
+            }
+        }
+    }
+}

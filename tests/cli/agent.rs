@@ -1,0 +1,357 @@
+//! Releases in a directory, and passes of the agent. `services::agent` has the servers and the timer.
+
+use std::fs;
+use std::path::PathBuf;
+
+use insta::assert_snapshot;
+use runtime_signing::{ModuleMetadata, Purpose, SecretKey, Version};
+use serde_json::Value as Json;
+use testkit::{ALLOW_BUILTINS, CommandOutput, TestNode, guests};
+
+use crate::cli::node;
+
+/// A node with the keys `ops` and `thief`. Its policy lets `ops` assign `site`.
+struct Agent(TestNode);
+
+impl std::ops::Deref for Agent {
+    type Target = TestNode;
+
+    fn deref(&self) -> &TestNode {
+        &self.0
+    }
+}
+
+fn motd(text: &str) -> String {
+    format!("resource \"file\" \"motd\" {{\n  path = \"/etc/motd\"\n  content = \"{text}\"\n}}\n")
+}
+
+impl Agent {
+    fn new() -> Self {
+        let agent = Self(node());
+        let _ = ["ops", "thief"].map(|name| agent.run(&["key", "new", name]).success());
+        agent.trust("ops", "");
+        agent.configure("");
+        agent
+    }
+
+    fn key(&self, name: &str) -> String {
+        self.read(&format!("{name}.pub")).lines().nth(1).unwrap().to_owned()
+    }
+
+    fn trust(&self, name: &str, rows: &str) {
+        let signer = format!(
+            "signer \"{name}\" {{\n key = \"{}\"\n may = [\"assign\", \"modules\"]\n owners = [\"site\"]\n}}",
+            self.key(name)
+        );
+        self.write("policy.hcl", format!("{ALLOW_BUILTINS}\n{signer}\n{rows}"));
+    }
+
+    fn configure(&self, settings: &str) {
+        self.write("agent.hcl", format!("from = {:?}\n{settings}\n", self.path("stable")));
+    }
+
+    fn typed(&self, line: &str) -> CommandOutput {
+        let mut output = self.run(&Vec::from_iter(line.split_whitespace()));
+        for name in ["ops", "thief"] {
+            [&mut output.stdout, &mut output.stderr]
+                .into_iter()
+                .for_each(|it| *it = it.replace(&self.key(name), &format!("[{name}]")));
+        }
+        output
+    }
+
+    #[track_caller]
+    fn push_with(&self, manifest: &str, options: &str) {
+        self.write("site.hcl", manifest);
+        let _ = self.typed("compile site.hcl -o site.tar").success();
+        let _ = self.typed(&format!("bundle push site.tar {options}")).success();
+    }
+
+    #[track_caller]
+    fn push(&self, manifest: &str) {
+        self.push_with(manifest, "./stable --key ops.key");
+    }
+
+    fn pass_with(&self, options: &str) -> CommandOutput {
+        self.typed(&format!("agent run --config agent.hcl --root root --state-dir state --policy policy.hcl {options}"))
+    }
+
+    fn pass(&self) -> CommandOutput {
+        self.pass_with("")
+    }
+
+    /// Checks that a pass exits with `code`, prints `reason`, and still repairs drift towards `motd`.
+    #[track_caller]
+    fn assert_keeps(&self, motd: &str, code: i32, reason: &str) {
+        self.write("root/etc/motd", "drift");
+        let output = self.pass().exits_with(code);
+        assert!(output.stderr.contains(reason), "{output}");
+        assert_eq!(self.read("root/etc/motd"), motd, "{output}");
+    }
+
+    /// Returns the file of the first blob whose media type has `word`.
+    fn blob(&self, word: &str) -> PathBuf {
+        let manifest: Json = serde_json::from_str(&self.read("stable/release.json")).unwrap();
+        let mut all = manifest["layers"].as_array().unwrap().iter().chain([&manifest["config"]]);
+        let found = all.find(|it| it["mediaType"].as_str().unwrap().contains(word)).unwrap();
+        self.path("stable/blobs").join(&found["digest"].as_str().unwrap()["sha256:".len()..])
+    }
+
+    /// Replaces the assignment, as somebody with access to the server could.
+    fn replace_assignment(&self, text: &str) {
+        let digest = runtime_bundle::PartDigest::of(text.as_bytes());
+        self.write(&format!("stable/blobs/{}", digest.hex()), text);
+        let mut manifest: Json = serde_json::from_str(&self.read("stable/release.json")).unwrap();
+        (manifest["config"]["digest"], manifest["config"]["size"]) =
+            (digest.to_string().into(), text.len().into());
+        self.write("stable/release.json", manifest.to_string());
+    }
+
+    /// Lets `ops` sign a changed assignment.
+    fn forge(&self, change: impl FnOnce(&mut Json)) {
+        let text = fs::read_to_string(self.blob("assignment")).unwrap();
+        let mut assignment = serde_json::from_str(text.lines().next().unwrap()).unwrap();
+        change(&mut assignment);
+        let line = format!("{assignment}\n");
+        self.replace_assignment(&format!(
+            "{line}{}",
+            self.secret_key().sign(Purpose::Assignment, line.as_bytes())
+        ));
+    }
+
+    fn secret_key(&self) -> SecretKey {
+        SecretKey::parse(&self.read("ops.key"), || None).unwrap()
+    }
+}
+
+#[test]
+fn release_is_pushed_applied_and_pulled() {
+    let agent = Agent::new();
+    agent.push(&motd("one"));
+    assert_snapshot!(agent.pass(), @r#"
+    exit 0
+    --- stdout
+    site: release 1 of `stable`
+    apply of site
+
+      + file.motd created
+          ensure = "file"
+
+    apply: 1 created
+    "#);
+    let pull = format!("bundle pull ./stable --signer {} -o pulled.tar", agent.key("ops"));
+    assert!(
+        agent
+            .typed(&pull)
+            .success()
+            .stdout
+            .starts_with("verified release 1 of `stable`, valid until")
+    );
+    assert_eq!(
+        fs::read(agent.path("pulled.tar")).unwrap(),
+        fs::read(agent.path("site.tar")).unwrap()
+    );
+    let _ =
+        agent.typed(&format!("bundle pull ./stable --signer {}", agent.key("thief"))).exits_with(4);
+    assert!(agent.typed("history").stdout.contains("agent (release 1)"));
+    assert!(
+        agent
+            .typed("agent status --state-dir state")
+            .stdout
+            .contains("site: keeps to release 1 of `stable`")
+    );
+
+    fs::remove_dir_all(agent.path("stable")).unwrap();
+    agent.assert_keeps("one", 74, "has no release");
+}
+
+#[test]
+fn hostile_carrier_only_delays() {
+    let agent = Agent::new();
+    agent.push(&motd("one"));
+    let first = agent.read("stable/release.json");
+    agent.push(&motd("two"));
+    let second = agent.read("stable/release.json");
+    let _ = agent.pass().success();
+    let refuses = |reason: &str| {
+        agent.assert_keeps("two", 4, reason);
+        agent.write("stable/release.json", &second);
+    };
+
+    agent.write("stable/release.json", &first);
+    refuses("release 1 of `stable` is older than release 2");
+    agent.write("stable/release.json", first);
+    agent.push(&motd("evil"));
+    refuses("differs from release 2");
+
+    agent.push(&motd("evil"));
+    let mut pack = fs::read(agent.blob("pack")).unwrap();
+    pack[20] ^= 1;
+    fs::write(agent.blob("pack"), &pack).unwrap();
+    agent.assert_keeps("two", 4, "a byte was changed");
+    fs::write(agent.blob("pack"), &pack[..pack.len() / 2]).unwrap();
+    refuses("ends in the middle");
+
+    agent.push(&motd("evil"));
+    agent.replace_assignment(
+        &fs::read_to_string(agent.blob("assignment"))
+            .unwrap()
+            .replace("\"number\":3", "\"number\":9"),
+    );
+    refuses("its signature does not match");
+    agent.push_with(&motd("evil"), "./stable --key thief.key");
+    assert!(
+        agent
+            .typed("bundle renew ./stable --key ops.key")
+            .exits_with(4)
+            .stderr
+            .contains("another key")
+    );
+    refuses("signed by another key, [thief]");
+    agent.push_with(&motd("evil"), "./stable --key ops.key --channel testing");
+    refuses("is not for this node, which follows `stable`");
+    agent.write("stable/release.json", "<html>");
+    refuses("no valid OCI manifest");
+
+    agent.push(&motd("evil"));
+    agent.forge(|it| it["expires"] = 1.into());
+    refuses("has expired");
+    agent.push(&format!("manifest {{ name = \"base\" }}\n{}", motd("evil")));
+    agent.assert_keeps("two", 4, "may not assign the manifest `base`");
+    agent.forge(|it| it["bundles"][0]["owner"] = "site".into());
+    refuses("is not the one that its release describes");
+
+    agent.assert_keeps("two", 0, "");
+}
+
+#[test]
+fn next_key_takes_over_from_a_stolen_one() {
+    let agent = Agent::new();
+    agent.trust("thief", "");
+    agent.push_with(&motd("stolen"), "./stable --key thief.key --number 9000000000");
+    let _ = agent.pass().success();
+    agent.trust("ops", "");
+    agent.assert_keeps("drift", 4, "another key");
+    assert!(
+        agent
+            .typed("bundle push site.tar ./stable --key ops.key")
+            .exits_with(4)
+            .stderr
+            .contains("--number")
+    );
+    agent.push_with(&motd("ours"), "./stable --key ops.key --number 2");
+    agent.assert_keeps("ours", 0, "");
+}
+
+#[test]
+fn failed_release_is_taken_back_and_not_tried_again() {
+    let agent = Agent::new();
+    let broken = motd("two")
+        + "resource \"file\" \"b\" {\n  path = \"/srv/b\"\n  content = file.motd.path\n}\n";
+    agent.push(&motd("one"));
+    let _ = agent.pass().success();
+    agent.push(&broken);
+    assert!(agent.pass().exits_with(1).stdout.contains("its changes are taken back"));
+    agent.assert_keeps("one", 3, "was taken back on this node");
+    let _ = agent.typed("bundle renew ./stable --key ops.key").success();
+    agent.assert_keeps("one", 3, "was taken back on this node");
+    agent.write("root/srv/.keep", "");
+    agent.push(&broken);
+    agent.assert_keeps("two", 0, "");
+
+    // The agent respects an undo by hand.
+    agent.push(&motd("three"));
+    let _ = agent.pass().success();
+    let _ = agent.typed("undo --policy policy.hcl").success();
+    agent.assert_keeps("drift", 3, "is held back");
+    let _ = agent.pass_with("--again").success();
+    assert_eq!(fs::read_dir(agent.path("state/agent/revisions")).unwrap().count(), 1);
+}
+
+#[test]
+fn labels_select_and_report_mode_changes_nothing() {
+    let agent = Agent::new();
+    for group in ["web", "db"] {
+        agent.write("site.hcl", motd(group));
+        let _ = agent.typed(&format!("compile site.hcl -o {group}.tar")).success();
+    }
+    let _ = agent.typed("bundle push web.tar db.tar ./stable --key ops.key").exits_with(64);
+    let _ = agent.typed("bundle push web=web.tar db=db.tar ./stable --key ops.key").success();
+    agent.assert_keeps("drift", 3, "has no bundle for the labels and facts of this node");
+    agent.configure("labels = [\"db\"]\nreport_only = true");
+    agent.assert_keeps("drift", 2, "");
+    agent.configure("labels = [\"db\"]");
+    agent.assert_keeps("db", 0, "");
+    agent.configure("labels = [\"db\", \"web\"]");
+    agent.assert_keeps("db", 4, "two bundles of `site` for this node");
+}
+
+#[test]
+fn bundle_with_a_secret_is_not_published() {
+    let agent = Agent::new();
+    agent.write("site.hcl", motd("${sensitive(\"hunter2\")}"));
+    let _ = agent.typed("compile site.hcl -o site.tar").success();
+    assert_snapshot!(agent.typed("bundle push site.tar ./stable --key ops.key"), @r#"
+    exit 4
+    --- stderr
+    refused: `site.tar` has sensitive values, such as `file.motd/content`, and every node can read a release
+    hint: put each secret into `/etc/runtime/secrets` on its nodes, and read it with `secret("NAME")`
+    "#);
+    assert!(!agent.path("stable").exists());
+}
+
+#[test]
+fn node_checks_signer_version_and_requests_of_a_module() {
+    const SITE: &str = "module \"refreshable\" { source = \"./it.wasm\" }\nresource \"refreshable\" \"a\" { path = \"/srv/a\" }\n";
+    let agent = Agent::new();
+    agent.write("root/srv/.keep", "");
+    agent.trust("ops", "module \"refreshable\" {\n signer = \"ops\"\n files {\n read = [\"/srv/**\"]\n write = [\"/srv/**\"]\n }\n}\n");
+    let push = |signing: &str, options: &str, text: &str| {
+        agent.write("it.wasm", guests::REFRESHABLE);
+        if !signing.is_empty() {
+            let _ = agent.typed(&format!("module sign it.wasm {signing}")).success();
+        }
+        agent.push_with(&(motd(text) + SITE), &format!("./stable --key ops.key {options}"));
+    };
+    push("1.1.0 --key ops.key", "", "one");
+    agent.assert_keeps("one", 0, "");
+    push("1.2.0 --key ops.key", "", "two");
+    agent.assert_keeps("two", 0, "");
+    assert!(agent.pass_with("-vv").success().stderr.contains("the catalog is not loaded"));
+    for (signing, reason) in [
+        ("1.1.0 --key ops.key", "has the version 1.1.0, but this node has already run 1.2.0"),
+        ("1.3.0 --key thief.key", "is signed by another key, [thief]"),
+        ("", "has no signature"),
+    ] {
+        push(signing, "", "evil");
+        agent.assert_keeps("two", 4, reason);
+    }
+
+    // No compiler of ours takes these modules, so the bundle is put together by hand.
+    let key = agent.secret_key();
+    let metadata = ModuleMetadata {
+        name: "refreshable".parse().unwrap(),
+        requests: [].into(),
+        signer: key.public_key(),
+        version: Version::new(2, 0, 0),
+    };
+    let lying = metadata.sign(guests::REFRESHABLE, &key);
+    let mut changed = lying.clone();
+    changed[1_000] ^= 1;
+    for (module, reason) in
+        [(lying, "is not true: it leaves out the request `files"), (changed, "a byte was changed")]
+    {
+        testkit::replace_component(
+            &agent.path("site.tar"),
+            &agent.path("forged.tar"),
+            guests::REFRESHABLE,
+            &module,
+        );
+        let _ = agent.typed("bundle push forged.tar ./stable --key ops.key").success();
+        agent.assert_keeps("two", 4, reason);
+        agent.write("it.wasm", module);
+        let _ = agent.typed("module inspect it.wasm").exits_with(4);
+    }
+    push("1.1.0 --key ops.key", "--allow-older", "back");
+    agent.assert_keeps("back", 0, "");
+}
