@@ -48,6 +48,10 @@ impl HostsFile {
         &self.path
     }
 
+    pub fn existing_path(&self) -> Option<PathBuf> {
+        self.path.exists().then(|| self.path.clone())
+    }
+
     pub fn is_of_ansible(&self) -> bool {
         self.path.extension().is_none_or(|extension| extension != "hcl")
     }

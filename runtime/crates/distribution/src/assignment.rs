@@ -23,7 +23,7 @@ pub fn unix_time() -> i64 {
 #[serde(deny_unknown_fields)]
 pub struct Assignment {
     pub(crate) assignment_version: u32,
-    /// Where it was published. A carrier cannot pass it off as the release of another channel.
+    /// Name of its place. A carrier cannot give it to the nodes of another channel.
     pub channel: String,
     /// It rises with each push and each renewal.
     pub number: u64,
@@ -58,7 +58,7 @@ pub struct AssignedBundle {
     pub(crate) blobs: Vec<Blob>,
 }
 
-/// What a node claims about itself. It selects bundles, and protects nothing.
+/// The labels and facts that a node claims. They select bundles, and protect nothing.
 pub struct NodeIdentity<'n> {
     pub labels: &'n [String],
     /// Returns the fact with a dotted path, or null.

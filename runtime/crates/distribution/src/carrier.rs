@@ -23,7 +23,7 @@ const MANIFEST_FILE: &str = "release.json";
 /// The limit of most registries, in bytes.
 const MAX_MANIFEST_BYTES: u64 = 4 << 20;
 
-/// What the command line and the environment say about connections.
+/// Settings of connections, from the command line and the environment.
 #[derive(Debug, Clone, Default)]
 pub struct ClientSettings {
     /// Certificates besides those of the system.
@@ -44,7 +44,7 @@ pub struct Carrier {
 
 enum Transport {
     Registry(Box<Registry>),
-    Web(HttpClient, Url),
+    Web(Box<HttpClient>, Url),
     Directory(PathBuf),
 }
 
@@ -60,7 +60,7 @@ impl Carrier {
             Address::Registry(it) => {
                 Transport::Registry(Box::new(Registry::new(it.clone(), client())))
             }
-            Address::Web(url) => Transport::Web(client(), url.clone()),
+            Address::Web(url) => Transport::Web(Box::new(client()), url.clone()),
             Address::Directory(path) => Transport::Directory(path.clone()),
         };
         Self { address, scratch: settings.scratch.clone(), transport }

@@ -5,7 +5,7 @@ use std::fmt;
 use host_access::text::escape;
 use serde::{Deserialize, Serialize};
 
-/// What the controller says about itself. A node records it, and checks nothing.
+/// The user and the commit, as the controller names them. A node records it, and checks nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RunAuthor {

@@ -22,7 +22,7 @@ pub(super) struct SignerRow {
     pub(super) line: Line,
 }
 
-/// What a new `signer` row is for.
+/// The right that a new `signer` row gives.
 pub enum SignerUse<'o> {
     Modules,
     /// Releases of these manifests.

@@ -40,7 +40,7 @@ pub enum SignatureError {
     Unreadable,
 }
 
-/// What a signature is for. One for a module is never valid for an assignment.
+/// The kind of file that is signed. A signature for a module is never valid for an assignment.
 #[derive(Debug, Clone, Copy)]
 pub enum Purpose {
     Module,

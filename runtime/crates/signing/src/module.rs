@@ -17,7 +17,7 @@ const SECTION_NAME: &str = "runtime-module";
 /// Start of the line with the metadata.
 const METADATA_PREFIX: &str = "\n# runtime-module: ";
 
-/// What the author of a module has signed besides its code.
+/// The statements that the author of a module signs with its code.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ModuleMetadata {

@@ -20,8 +20,7 @@ pub(super) fn run(
 ) -> Result<CommandResult, CliError> {
     let mut request = context::validate_request(&args.manifest, &args.options, environment)?;
     // An expression may read `hosts`, although the manifest does not.
-    request.hosts =
-        Some(request.hosts_file().path().to_owned()).filter(|it| it.exists()).or(request.hosts);
+    request.hosts = request.hosts_file().existing_path().or(request.hosts);
     let preparation = Preparation::new(&request)?;
     let mut values = Vec::new();
     let mut evaluate = |expression: &str| {

@@ -15,7 +15,7 @@ use crate::cli::error::CliError;
 
 pub(super) const SETTINGS_PATH: &str = "/etc/runtime/agent.hcl";
 
-/// Where a node finds its configuration.
+/// The origin of a node's configuration.
 pub(super) enum Source {
     Releases { address: Address, channel: String },
     Git(GitSource),

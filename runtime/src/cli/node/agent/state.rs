@@ -1,4 +1,4 @@
-//! What the agent remembers between passes, in a directory of the node's state.
+//! The agent's state between passes, in a directory of the node's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -40,11 +40,11 @@ pub(super) struct PassRecord {
 pub(super) struct ManifestState {
     /// Its owner, or its path in a repository.
     pub(super) name: String,
-    /// What the source has named last.
+    /// The newest revision from the source.
     pub(super) wanted: Revision,
     /// True if `wanted` has failed here and was taken back, so that no pass tries it again.
     pub(super) is_held: bool,
-    /// What the node keeps to.
+    /// The revision towards which the node repairs drift.
     pub(super) current: Option<Revision>,
     pub(super) last_run: Option<RunRecord>,
 }
