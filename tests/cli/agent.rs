@@ -180,7 +180,7 @@ fn hostile_carrier_only_delays() {
 
     agent.write("stable/release.json", &first);
     refuses("release 1 of `stable` is older than release 2");
-    agent.write("stable/release.json", first);
+    agent.write("stable/release.json", &first);
     agent.push(&motd("evil"));
     refuses("differs from release 2");
 
@@ -199,7 +199,7 @@ fn hostile_carrier_only_delays() {
             .replace("\"number\":3", "\"number\":9"),
     );
     refuses("its signature does not match");
-    agent.push_with(&motd("evil"), "./stable --key thief.key");
+    agent.push_with(&motd("evil"), "./stable --key thief.key --number 3");
     assert!(
         agent
             .typed("bundle renew ./stable --key ops.key")
@@ -208,11 +208,14 @@ fn hostile_carrier_only_delays() {
             .contains("another key")
     );
     refuses("signed by another key, [thief]");
-    agent.push_with(&motd("evil"), "./stable --key ops.key --channel testing");
+    agent.push_with(&motd("evil"), "./stable --key ops.key --channel testing --number 3");
     refuses("is not for this node, which follows `stable`");
     agent.write("stable/release.json", "<html>");
     refuses("no valid OCI manifest");
 
+    agent.write("stable/release.json", &first);
+    let _ = [0; 2].map(|_| agent.typed("bundle renew ./stable --key ops.key").success());
+    refuses("has bundles that were pushed before those of release 2");
     agent.push(&motd("evil"));
     agent.forge(|it| it["expires"] = 1.into());
     refuses("has expired");
@@ -263,9 +266,46 @@ fn failed_release_is_taken_back_and_not_tried_again() {
     agent.push(&motd("three"));
     let _ = agent.pass().success();
     let _ = agent.typed("undo --policy policy.hcl").success();
-    agent.assert_keeps("drift", 3, "is held back");
+    agent.push(&broken.replace("/srv/b", "/none/b"));
+    let _ = agent.pass().exits_with(1);
+    assert_eq!(agent.read("root/etc/motd"), "two");
+    agent.push(&motd("three"));
+    agent.assert_keeps("drift", 3, "was taken back on this node");
     let _ = agent.pass_with("--again").success();
     assert_eq!(fs::read_dir(agent.path("state/agent/revisions")).unwrap().count(), 1);
+}
+
+#[test]
+fn key_of_another_team_takes_no_manifest_away() {
+    let agent = Agent::new();
+    agent.trust(
+        "ops",
+        &format!(
+            "signer \"web\" {{\n key = \"{}\"\n may = [\"assign\"]\n owners = [\"web\"]\n}}",
+            agent.key("thief")
+        ),
+    );
+    let of_web = || {
+        agent.push_with(
+            "manifest { name = \"web\" }",
+            "./stable --key thief.key --number 9000000000",
+        )
+    };
+    of_web();
+    let _ = agent.pass().success();
+    fs::remove_dir_all(agent.path("stable")).unwrap();
+    agent.write("policy.hcl", agent.read("policy.hcl").replace("[\"site\"]", "[\"*\"]"));
+    agent.push(&motd("one"));
+    agent.assert_keeps("one", 0, "");
+    of_web();
+    agent.assert_keeps("one", 4, "may not assign the manifest `site`");
+
+    agent.push_with("manifest { name = \"web\" }", "./stable --key ops.key --number 2");
+    for _ in 0..2 {
+        agent.assert_keeps("drift", 3, "`site` is no longer assigned");
+    }
+    let _ = agent.typed("release site").success();
+    let _ = agent.pass().success();
 }
 
 #[test]
@@ -354,4 +394,7 @@ fn node_checks_signer_version_and_requests_of_a_module() {
     }
     push("1.1.0 --key ops.key", "--allow-older", "back");
     agent.assert_keeps("back", 0, "");
+    agent.write("state/module-versions", "{");
+    push("1.0.0 --key ops.key", "", "evil");
+    assert!(agent.pass().exits_with(74).stderr.contains("module-versions"));
 }

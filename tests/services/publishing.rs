@@ -214,6 +214,44 @@ fn failed_health_check_starts_a_repair() {
     wait_until(|| has_motd(&node, "one"));
     node.shell("systemctl stop runtime-agent.timer; systemctl start runtime-agent; echo broken > /srv/motd");
     wait_until(|| has_motd(&node, "one"));
+
+    let settings = node.read("/etc/runtime/agent.hcl");
+    assert_contains(
+        &typed(&node, "runtime agent enable --from /srv/other").exits_with(64),
+        "`interval`, `health`",
+    );
+    let _ = typed(&node, "runtime agent enable --signer $(runtime key new next); grep -f next.pub -F /etc/runtime/policy.hcl").success();
+    assert_eq!(node.read("/etc/runtime/agent.hcl"), settings);
+}
+
+#[test]
+fn killed_pass_is_taken_back_with_its_release() {
+    let node = ServiceTestMachine::without_init().machine;
+    let _ = typed(&node, "runtime key new ops").success();
+    let signer = format!(
+        "signer \"a\" {{\n key = \"{}\"\n may = [\"assign\"]\n owners = [\"*\"]\n}}",
+        typed(&node, "tail -1 ops.pub").stdout.trim()
+    );
+    node.write(
+        "/etc/runtime/policy.hcl",
+        format!("{}\n{signer}\nhealth {{ run = [[\"**\"]] }}", testkit::ALLOW_BUILTINS),
+    );
+    node.write("/etc/runtime/agent.hcl", "from = \"/srv/stable\"");
+    let _ = push(&node, &motd("one"), "/srv/stable").success();
+    node.shell("runtime agent run");
+    node.write(
+        "/root/check",
+        "[ -e /run/killed ] || { touch /run/killed; pkill -KILL -f '^runtime agent'; }\nexit 1",
+    );
+    let extra = resource(
+        "file",
+        "extra",
+        r#"path = "/srv/extra"; content = "a"; meta {; health { command = ["/bin/sh", "/root/check"] }; }"#,
+    );
+    let _ = push(&node, &(motd("one") + &extra), "/srv/stable").success();
+    node.shell("! runtime agent run && test -e /srv/extra");
+    let output = typed(&node, "runtime agent run").exits_with(1);
+    assert!(!node.has("/srv/extra"), "{output}");
 }
 
 #[test]
@@ -250,6 +288,9 @@ fn node_follows_a_repository_over_ssh() {
     let _ = keeps("two", 65);
     commit(&[("site.hcl", &site)]);
     let _ = keeps("two", 0);
+    // A tag does not take the place of the branch.
+    node.shell("git -C /root/work/infra tag main HEAD~3");
+    let _ = keeps("two", 0);
     node.shell("systemctl stop ssh");
     assert_contains(&keeps("two", 74), "cannot fetch");
 
@@ -277,7 +318,10 @@ fn module_reaches_a_stranger_and_is_upgraded_twice() {
         )
     };
     let stranger = |script: &str| {
-        typed(&machine, &format!("mkdir -p stranger /srv/notes; cd stranger; {script}"))
+        typed(
+            &machine,
+            &format!("mkdir -p stranger; install -d -o www-data /srv/notes; cd stranger; {script}"),
+        )
     };
     let key = typed(&machine, "runtime key new acme").stdout.trim().to_owned();
     let first = block(PUBLISHING, "hcl", "type \"note\"");

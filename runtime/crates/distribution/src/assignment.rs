@@ -29,6 +29,8 @@ pub struct Assignment {
     pub number: u64,
     /// The number of the push. A renewal keeps it.
     pub pushed_as: u64,
+    /// Time of the push, in milliseconds since 1970. It rises with each push, and a renewal keeps it.
+    pub pushed_at: i64,
     /// Seconds since 1970.
     pub expires: i64,
     pub signer: PublicKey,
@@ -198,6 +200,7 @@ mod tests {
             channel: "site:stable".into(),
             number: 1,
             pushed_as: 1,
+            pushed_at: 0,
             expires: 0,
             signer: key.public_key(),
             allow_older: false,

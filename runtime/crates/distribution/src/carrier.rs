@@ -10,9 +10,7 @@ use sha2::{Digest as _, Sha256};
 use ureq::http::{Request, header};
 use url::Url;
 
-use crate::http::{
-    Answer, BLOB_TIMEOUT, DOCUMENT_TIMEOUT, HttpClient, ProxySettings, follow_redirects,
-};
+use crate::http::{Answer, HttpClient, ProxySettings, deadline, follow_redirects};
 use crate::oci::{Blob, OciManifest};
 use crate::registry::Registry;
 use crate::{Address, DistributionError};
@@ -75,21 +73,20 @@ impl Carrier {
         &self,
         in_registry: &str,
         file: &str,
+        size: u64,
     ) -> Result<Option<Box<dyn Read>>, DistributionError> {
+        let deadline = deadline(size);
         match &self.transport {
-            Transport::Registry(registry) => Ok(registry.get(in_registry)?.map(body)),
+            Transport::Registry(registry) => Ok(registry.get(in_registry, deadline)?.map(body)),
             Transport::Web(client, base) => {
-                let (timeout, cache) = match file {
-                    MANIFEST_FILE => (DOCUMENT_TIMEOUT, "no-cache"),
-                    _ => (BLOB_TIMEOUT, "max-stale"),
-                };
+                let cache = if file == MANIFEST_FILE { "no-cache" } else { "max-stale" };
                 let request = || Request::builder().header(header::CACHE_CONTROL, cache);
                 let url = base.join(file).expect("the name is a relative address");
                 let answer =
-                    follow_redirects(&url, |url| client.send(url, request(), (), timeout))?;
+                    follow_redirects(&url, |url| client.send(url, request(), (), deadline))?;
                 Ok(answer.found()?.map(body))
             }
-            Transport::Directory(directory) => match File::open(directory.join(file)) {
+            Transport::Directory(directory) => match open_regular(&directory.join(file)) {
                 Ok(file) => Ok(Some(Box::new(file))),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
                 Err(error) => Err(DistributionError::io(format!("read `{}`", self.address))(error)),
@@ -99,7 +96,7 @@ impl Carrier {
 
     /// Returns the manifest with this tag. `None` if there is none.
     pub(crate) fn manifest(&self, tag: &str) -> Result<Option<OciManifest>, DistributionError> {
-        let Some(reader) = self.open(&format!("manifests/{tag}"), MANIFEST_FILE)? else {
+        let Some(reader) = self.open(&format!("manifests/{tag}"), MANIFEST_FILE, 0)? else {
             return Ok(None);
         };
         let mut bytes = Vec::new();
@@ -122,8 +119,11 @@ impl Carrier {
         output: &mut dyn Write,
     ) -> Result<(), DistributionError> {
         let subject = format!("{subject} ({}) from `{}`", blob.digest.short(), self.address);
-        let reader =
-            self.open(&format!("blobs/{}", blob.digest), &format!("blobs/{}", blob.digest.hex()))?;
+        let reader = self.open(
+            &format!("blobs/{}", blob.digest),
+            &format!("blobs/{}", blob.digest.hex()),
+            blob.size,
+        )?;
         let missing = || DistributionError::carrier(format!("{subject} is missing"));
         let mut reader = reader.ok_or_else(missing)?.take(blob.size);
         let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 64 << 10]);
@@ -217,6 +217,15 @@ impl Carrier {
         let path = directory.join(name);
         write_public(&path, content)
             .map_err(DistributionError::io(format!("write `{}`", path.display())))
+    }
+}
+
+/// Opening a pipe would wait for ever.
+fn open_regular(path: &Path) -> io::Result<File> {
+    if path.metadata()?.is_file() {
+        File::open(path)
+    } else {
+        Err(io::Error::other("it has something that is no file"))
     }
 }
 

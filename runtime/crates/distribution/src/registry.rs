@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::fs::File;
 use std::io::{Read as _, Seek as _};
 use std::net::IpAddr;
-use std::time::Duration;
+use std::time::Instant;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 use ureq::http::{Method, Request, header};
 use url::Url;
 
-use crate::http::{Answer, BLOB_TIMEOUT, DOCUMENT_TIMEOUT, HttpClient, follow_redirects};
+use crate::http::{Answer, HttpClient, deadline, follow_redirects};
 use crate::oci::{Blob, MANIFEST_TYPE};
 use crate::{DistributionError, Reference};
 
@@ -58,12 +58,11 @@ impl Registry {
         method: &Method,
         target: &str,
         payload: Payload<'_>,
+        deadline: Instant,
     ) -> Result<Answer, DistributionError> {
         let send = || {
             let url = self.base.borrow().join(target).expect("the target is an address or a path");
-            let timeout =
-                if url.path().contains("/blobs/") { BLOB_TIMEOUT } else { DOCUMENT_TIMEOUT };
-            follow_redirects(&url, |url| self.send(method, url, payload, timeout))
+            follow_redirects(&url, |url| self.send(method, url, payload, deadline))
         };
         let mut answer = send()?;
         // A registry on this computer may have TLS too.
@@ -77,7 +76,7 @@ impl Registry {
         }
         // A server behind a redirect must not choose who gets the password.
         if answer.status() == 401 && self.is_own(&answer.url) {
-            self.authorization.replace(Some(self.log_in(&answer)?));
+            self.authorization.replace(Some(self.log_in(&answer, deadline)?));
             answer = send()?;
         }
         match answer.status() {
@@ -95,25 +94,25 @@ impl Registry {
         method: &Method,
         url: &Url,
         payload: Payload<'_>,
-        timeout: Duration,
+        deadline: Instant,
     ) -> Result<Answer, DistributionError> {
         let mut request = Request::builder().method(method).header(header::ACCEPT, MANIFEST_TYPE);
         if let Some(value) = self.authorization.borrow().as_ref().filter(|_| self.is_own(url)) {
             request = request.header(header::AUTHORIZATION, value);
         }
         match payload {
-            Payload::None if method.is_safe() => self.client.send(url, request, (), timeout),
-            Payload::None => self.client.send(url, request, "", timeout),
+            Payload::None if method.is_safe() => self.client.send(url, request, (), deadline),
+            Payload::None => self.client.send(url, request, "", deadline),
             Payload::Manifest(bytes) => self.client.send(
                 url,
                 request.header(header::CONTENT_TYPE, MANIFEST_TYPE),
                 bytes,
-                timeout,
+                deadline,
             ),
             Payload::Blob(mut file) => {
                 file.rewind().map_err(DistributionError::io("read a temporary file"))?;
                 let request = request.header(header::CONTENT_TYPE, "application/octet-stream");
-                self.client.send(url, request, file, timeout)
+                self.client.send(url, request, file, deadline)
             }
         }
     }
@@ -151,7 +150,7 @@ impl Registry {
     }
 
     /// Returns the value of `Authorization` that answers a challenge.
-    fn log_in(&self, challenge: &Answer) -> Result<String, DistributionError> {
+    fn log_in(&self, challenge: &Answer, deadline: Instant) -> Result<String, DistributionError> {
         let credential = self.credential()?;
         let basic = match &credential {
             Some(DockerCredential::UsernamePassword(user, password)) => {
@@ -191,13 +190,13 @@ impl Registry {
             let request = Request::builder()
                 .method(Method::POST)
                 .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-            self.client.send(&url, request, form, DOCUMENT_TIMEOUT)?
+            self.client.send(&url, request, form, deadline)?
         } else {
             url.query_pairs_mut().extend_pairs(query);
             let request = basic
                 .iter()
                 .fold(Request::builder(), |it, value| it.header(header::AUTHORIZATION, value));
-            self.client.send(&url, request, (), DOCUMENT_TIMEOUT)?
+            self.client.send(&url, request, (), deadline)?
         };
         let answer = answer.success().map_err(|error| error.with_hint(self.login_hint()))?;
         let body = answer.response.into_body().into_reader().take(MAX_TOKEN_BYTES);
@@ -207,24 +206,36 @@ impl Registry {
     }
 
     /// Requests `manifests/TAG` or `blobs/DIGEST`. `None` if it does not exist.
-    pub(crate) fn get(&self, path: &str) -> Result<Option<Answer>, DistributionError> {
-        self.request(&Method::GET, path, Payload::None)?.found()
+    pub(crate) fn get(
+        &self,
+        path: &str,
+        deadline: Instant,
+    ) -> Result<Option<Answer>, DistributionError> {
+        self.request(&Method::GET, path, Payload::None, deadline)?.found()
     }
 
     pub(crate) fn put_blob(&self, blob: &Blob, content: &File) -> Result<(), DistributionError> {
         let path = format!("blobs/{}", blob.digest);
-        if self.request(&Method::HEAD, &path, Payload::None)?.found()?.is_some() {
+        if self.request(&Method::HEAD, &path, Payload::None, deadline(0))?.found()?.is_some() {
             return Ok(());
         }
-        let upload = self.request(&Method::POST, "blobs/uploads/", Payload::None)?.success()?;
+        let upload =
+            self.request(&Method::POST, "blobs/uploads/", Payload::None, deadline(0))?.success()?;
         let mut url = upload.location()?;
         url.query_pairs_mut().append_pair("digest", &blob.digest.to_string());
-        self.request(&Method::PUT, url.as_str(), Payload::Blob(content))?.success().map(drop)
+        self.request(&Method::PUT, url.as_str(), Payload::Blob(content), deadline(blob.size))?
+            .success()
+            .map(drop)
     }
 
     pub(crate) fn put_manifest(&self, tag: &str, manifest: &[u8]) -> Result<(), DistributionError> {
-        self.request(&Method::PUT, &format!("manifests/{tag}"), Payload::Manifest(manifest))?
-            .success()
-            .map(drop)
+        self.request(
+            &Method::PUT,
+            &format!("manifests/{tag}"),
+            Payload::Manifest(manifest),
+            deadline(0),
+        )?
+        .success()
+        .map(drop)
     }
 }

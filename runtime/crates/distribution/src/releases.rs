@@ -19,9 +19,6 @@ const PART_TYPE: &str = "application/vnd.runtime.part.v1";
 
 const MAX_ASSIGNMENT_BYTES: u64 = 1 << 20;
 
-/// Highest number that is taken over from another key. A stolen key may have signed any.
-const MAX_INHERITED_NUMBER: u64 = 1 << 31;
-
 /// Digest of the file with an assignment and its signature.
 pub type AssignmentDigest = PartDigest;
 
@@ -39,6 +36,8 @@ pub struct PushOptions<'k> {
     pub channel: Option<String>,
     /// Default: one more than the last.
     pub number: Option<u64>,
+    /// Other keys whose releases this one may follow.
+    pub other_signers: &'k [PublicKey],
 }
 
 impl Carrier {
@@ -48,8 +47,7 @@ impl Carrier {
         &self,
         known: Option<AssignmentDigest>,
     ) -> Result<Option<(AssignmentDigest, Assignment)>, DistributionError> {
-        let missing = || DistributionError::carrier(format!("`{}` has no release", self.address));
-        let manifest = self.manifest(self.tag())?.ok_or_else(missing)?;
+        let manifest = self.manifest(self.tag())?.ok_or_else(|| self.no_release())?;
         let digest = manifest.config.blob.digest;
         (known != Some(digest)).then(|| Ok((digest, self.read_assignment(&manifest)?))).transpose()
     }
@@ -89,15 +87,19 @@ impl Carrier {
             }
             opened.push((file, new));
         }
-        let last = match self
-            .manifest(self.tag())
-            .and_then(|it| it.map(|it| self.read_assignment(&it)).transpose())
-        {
+        if self.tag().rsplit_once('-').is_some_and(|(_, end)| end.parse::<u64>().is_ok()) {
+            let message = format!("a tag such as `{}` keeps an earlier release", self.tag());
+            return Err(DistributionError::Usage {
+                message,
+                hint: "choose a tag that does not end in a number".to_owned(),
+            });
+        }
+        let last = match self.last_release(options) {
             Err(DistributionError::Refused { .. }) if options.number.is_some() => None,
             Err(error @ DistributionError::Refused { .. }) => {
-                return Err(
-                    error.with_hint("to replace it, pass a `--number` above all earlier ones")
-                );
+                let hint = error.hint().map(|it| format!("{it}; or, ")).unwrap_or_default();
+                return Err(error
+                    .with_hint(format!("{hint}to replace it, pass a `--number` above your last")));
             }
             last => last?,
         };
@@ -110,6 +112,10 @@ impl Carrier {
             channel: self.channel(options),
             number,
             pushed_as: number,
+            // The clock of the last push may have been ahead.
+            pushed_at: jiff::Timestamp::now()
+                .as_millisecond()
+                .max(last.as_ref().map_or(0, |it| it.pushed_at.saturating_add(1))),
             expires: expiry(options),
             signer: options.key.public_key(),
             allow_older: false,
@@ -124,26 +130,40 @@ impl Carrier {
         Ok((self.publish(assignment, options.key)?, dropped))
     }
 
-    /// Signs the newest release again, with the next number and a new expiry. It must come from the key in
-    /// `options`, or from `earlier_signer`.
+    /// Signs the newest release again, with the next number and a new expiry.
     pub fn renew_release(
         &self,
         options: &PushOptions<'_>,
-        earlier_signer: Option<&PublicKey>,
     ) -> Result<Assignment, DistributionError> {
         self.require_writable()?;
-        let (_, last) = self.assignment(None)?.expect("no assignment is known");
-        let (signer, channel) = (options.key.public_key(), self.channel(options));
-        // Otherwise a hostile carrier would choose what this key signs.
-        if last.signer != signer && Some(&last.signer) != earlier_signer {
+        let last = self.last_release(options)?.ok_or_else(|| self.no_release())?;
+        let (number, signer) = (self.next_number(Some(&last), options)?, options.key.public_key());
+        self.publish(Assignment { number, expires: expiry(options), signer, ..last }, options.key)
+    }
+
+    fn no_release(&self) -> DistributionError {
+        DistributionError::carrier(format!("`{}` has no release", self.address))
+    }
+
+    /// Returns the release that the next one follows. A carrier must not choose its number or its bundles.
+    fn last_release(
+        &self,
+        options: &PushOptions<'_>,
+    ) -> Result<Option<Assignment>, DistributionError> {
+        let Some(manifest) = self.manifest(self.tag())? else { return Ok(None) };
+        let last = self.read_assignment(&manifest)?;
+        if last.signer != options.key.public_key() && !options.other_signers.contains(&last.signer)
+        {
             let error = DistributionError::refused(format!(
                 "{} is signed by another key, {}",
                 last.title(),
                 last.signer
             ));
-            return Err(error.with_hint("if that key is yours too, name it with `--signer`"));
+            return Err(
+                error.with_hint("if that key is yours or a colleague's, name it with `--signer`")
+            );
         }
-        if last.channel != channel {
+        if last.channel != self.channel(options) {
             let error = DistributionError::refused(format!(
                 "`{}` has {}, which is another channel",
                 self.address,
@@ -151,8 +171,7 @@ impl Carrier {
             ));
             return Err(error.with_hint("if that is right, name it with `--channel`"));
         }
-        let number = self.next_number(Some(&last), options)?;
-        self.publish(Assignment { number, expires: expiry(options), signer, ..last }, options.key)
+        Ok(Some(last))
     }
 
     fn channel(&self, options: &PushOptions<'_>) -> String {
@@ -164,19 +183,14 @@ impl Carrier {
         last: Option<&Assignment>,
         options: &PushOptions<'_>,
     ) -> Result<u64, DistributionError> {
-        let is_own = |it: &Assignment| it.signer == options.key.public_key();
         let refused = |message: String| {
-            Err(DistributionError::refused(message)
-                .with_hint("pass a `--number` above the last one that you have signed"))
+            Err(DistributionError::refused(message).with_hint("pass a `--number` above your last"))
         };
         let number = match (options.number, last) {
-            (Some(number), Some(last)) if is_own(last) && number <= last.number => {
+            (Some(number), Some(last)) if number <= last.number => {
                 return refused(format!("{} exists already", last.title()));
             }
             (Some(number), _) => return Ok(number),
-            (None, Some(last)) if !is_own(last) && last.number > MAX_INHERITED_NUMBER => {
-                return refused(format!("another key has signed {}", last.title()));
-            }
             (None, last) => last.map_or(1, |it| it.number.saturating_add(1)),
         };
         // Somebody may have moved the tag back, or deleted it.

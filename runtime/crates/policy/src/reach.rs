@@ -45,9 +45,9 @@ impl Reach {
         Ok(Self::of(&policy.grant(&module).map_err(|refusal| refusal.reason)?.0))
     }
 
-    /// Returns true if the module can act as no user.
+    /// Returns true if the module can act as no user, and read nothing as root.
     pub fn is_contained(&self) -> bool {
-        self.users.is_empty()
+        self.users.is_empty() && !self.reads_as_root && !self.reads_secret_files
     }
 
     pub(super) fn of(grant: &Grant) -> Self {

@@ -43,7 +43,7 @@ pub fn signer_row(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> Strin
     block.lines().map(|line| format!("{}\n", &line[2..])).collect()
 }
 
-/// Says how to allow all versions from `key`. `None` if the module can act as a user, since that would
+/// Says how to allow all versions from `key`. `None` if the module can act as a user or read secrets, since that would
 /// give the same power to all that its author ever publishes.
 pub fn signer_advice(key: &PublicKey, capabilities: &[Capability]) -> Option<String> {
     Reach::of_requests(capabilities).is_ok_and(|reach| reach.is_contained()).then(|| {
@@ -63,8 +63,15 @@ impl Policy {
         self.modules.iter().any(|row| row.name == *name && row.digest == Some(digest))
     }
 
-    pub fn has_assigning_signer(&self) -> bool {
-        self.signers.values().any(|row| !row.owners.is_empty())
+    /// Returns the manifests that any key may assign. `*` is all.
+    pub fn assigned_owners(&self) -> Vec<String> {
+        Vec::from_iter(BTreeSet::from_iter(
+            self.signers.values().flat_map(|row| row.owners.clone()),
+        ))
+    }
+
+    pub fn denies_key(&self, key: &PublicKey) -> bool {
+        self.deny.signers.contains_key(key)
     }
 
     pub fn has_signer_named(&self, name: &str) -> bool {

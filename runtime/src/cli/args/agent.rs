@@ -24,7 +24,8 @@ pub enum AgentCommand {
 /// Make this machine fetch and apply its configuration by itself
 ///
 /// Writes /etc/runtime/agent.hcl, adds the signer to the policy, and starts a systemd timer and the first
-/// pass. It needs no network. Run it again with all options to change one.
+/// pass. It needs no network. To change an option, run it again with all of them. With `--signer` alone,
+/// it only adds that key.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
@@ -37,15 +38,19 @@ pub struct AgentEnableArgs {
     /// Public key whose releases the policy allows; can be repeated
     #[arg(long = "signer", value_name = "KEY")]
     pub signers: Vec<PublicKey>,
-    /// Name of a manifest that the signer may assign; can be repeated [default: any]
+    /// Name of a manifest that the signer may assign; can be repeated [default: those of the
+    /// other signers, or any]
     #[arg(long = "owner", value_name = "NAME", requires = "signers")]
     pub owners: Vec<runtime_model::ids::OwnerName>,
-    /// Time between two passes. Each machine has its own fixed delay within it
-    #[arg(long, value_name = "TIME", default_value = "30m", value_parser = parse::interval)]
-    pub interval: Duration,
+    /// Time between two passes. Each machine has its own fixed delay within it [default: 30m]
+    #[arg(long, value_name = "TIME", value_parser = parse::interval)]
+    pub interval: Option<Duration>,
     /// Run the health checks this often, and repair the machine if one fails
     #[arg(long, value_name = "TIME", value_parser = parse::interval, conflicts_with = "report_only")]
     pub health: Option<Duration>,
+    /// Drop the earlier options that this command does not have
+    #[arg(long, requires = "from")]
+    pub replace: bool,
 }
 
 /// The options that /etc/runtime/agent.hcl keeps.
@@ -54,7 +59,7 @@ pub struct AgentEnableArgs {
 pub struct AgentSettings {
     /// `oci://REGISTRY/REPOSITORY:TAG`, `https://HOST/DIRECTORY`, `/DIRECTORY`, or
     /// `git+ssh://HOST/REPOSITORY#BRANCH:MANIFEST`
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
     pub from: String,
     /// Label of this machine, which selects bundles; can be repeated
     #[arg(long = "label", value_name = "LABEL", value_delimiter = ',')]

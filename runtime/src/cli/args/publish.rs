@@ -120,6 +120,9 @@ pub struct SigningOptions {
     /// Number of the release [default: one more than the last]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..1 << 53))]
     pub number: Option<u64>,
+    /// Another public key that may have signed the last release; can be repeated
+    #[arg(long = "signer", value_name = "KEY")]
+    pub signers: Vec<PublicKey>,
     #[command(flatten)]
     pub carrier: CarrierOptions,
 }
@@ -160,9 +163,6 @@ pub struct BundleRenewArgs {
     pub address: Address,
     #[command(flatten)]
     pub signing: SigningOptions,
-    /// Public key that has signed the release so far [default: that of `--key`]
-    #[arg(long, value_name = "KEY")]
-    pub signer: Option<PublicKey>,
 }
 
 /// Verify the newest release, and download one of its bundles

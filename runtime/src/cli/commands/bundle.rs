@@ -11,12 +11,13 @@ use crate::cli::error::CliError;
 use crate::cli::output::CommandResult;
 use crate::cli::render::table;
 
-fn push_options<'k>(options: &SigningOptions, key: &'k SecretKey) -> PushOptions<'k> {
+fn push_options<'k>(options: &'k SigningOptions, key: &'k SecretKey) -> PushOptions<'k> {
     PushOptions {
         key,
         validity: options.expires,
         channel: options.channel.clone(),
         number: options.number,
+        other_signers: &options.signers,
     }
 }
 
@@ -55,8 +56,7 @@ pub(super) fn renew(
         args.address.clone(),
         &environment.client(args.signing.carrier.ca_file.as_deref()),
     );
-    let assignment =
-        carrier.renew_release(&push_options(&args.signing, &key), args.signer.as_ref())?;
+    let assignment = carrier.renew_release(&push_options(&args.signing, &key))?;
     Ok(answer(&format!("renewed the bundles of release {} as", assignment.pushed_as), &assignment))
 }
 

@@ -6,7 +6,7 @@ mod trust;
 use std::cell::OnceCell;
 use std::io::Read as _;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub use proxy::ProxySettings;
 pub use trust::{CertificatesError, trusted_roots};
@@ -21,9 +21,12 @@ use crate::{ClientSettings, DistributionError};
 /// Timeout for connecting, and for each read and write.
 const IO_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Limit of a whole request for a document, and for a blob. A slow server must not hold up a node.
-pub(crate) const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(60);
-pub(crate) const BLOB_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// Returns when the transfer of this many bytes must have ended, with all its redirects and logins. A slow
+/// server must not hold up a node.
+pub(crate) fn deadline(bytes: u64) -> Instant {
+    const MIN_BYTES_PER_SECOND: u64 = 50_000;
+    Instant::now() + IO_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
+}
 
 /// Maximum size of the response headers, in bytes.
 const MAX_HEADER_BYTES: usize = 64 << 10;
@@ -78,7 +81,7 @@ impl HttpClient {
         url: &Url,
         request: Builder,
         body: impl AsSendBody,
-        timeout: Duration,
+        deadline: Instant,
     ) -> Result<Answer, DistributionError> {
         let failed = |reason: &dyn std::fmt::Display| {
             let origin = url.origin().ascii_serialization();
@@ -106,6 +109,8 @@ impl HttpClient {
         let proxy = proxy.filter(|_| url.scheme() == "https").map(ureq::Proxy::new).transpose();
         let proxy = proxy.map_err(|_| failed(&"the address of the proxy is invalid"))?;
         let request: Request<_> = request.uri(url.as_str()).body(body).map_err(|it| failed(&it))?;
+        let timeout =
+            deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
         let request = agent.configure_request(request).proxy(proxy).timeout_global(Some(timeout));
         let response = agent.run(request.build()).map_err(|error| failed(&error))?;
         Ok(Answer { url: url.clone(), response })
@@ -118,13 +123,16 @@ pub(crate) fn follow_redirects(
     send: impl Fn(&Url) -> Result<Answer, DistributionError>,
 ) -> Result<Answer, DistributionError> {
     let mut answer = send(url)?;
-    for _ in 0..MAX_REDIRECTS {
+    for _ in 0..=MAX_REDIRECTS {
         if !matches!(answer.status(), 301 | 302 | 303 | 307 | 308) {
-            break;
+            return Ok(answer);
         }
         answer = send(&answer.location()?)?;
     }
-    Ok(answer)
+    Err(DistributionError::carrier(format!(
+        "{} redirects too often",
+        url.origin().ascii_serialization()
+    )))
 }
 
 impl Answer {
@@ -142,7 +150,7 @@ impl Answer {
         let url = url.filter(|it| it.scheme() == "https" || it.scheme() == self.url.scheme());
         url.ok_or_else(|| {
             let origin = self.url.origin().ascii_serialization();
-            DistributionError::carrier(format!("{origin} refers to an address without TLS"))
+            DistributionError::carrier(format!("{origin} refers to an address that is not `https`"))
         })
     }
 
@@ -164,9 +172,13 @@ impl Answer {
         let mut message = format!("{origin}{} answers {status}", self.url.path());
         let body = self.response.into_body().into_reader().take(4096);
         let body: serde_json::Value = serde_json::from_reader(body).unwrap_or_default();
-        if let Some(reason) = body["errors"][0]["message"].as_str() {
-            message += &format!(": {}", host_access::terminal::line(reason));
-        }
+        // Any other text could repeat the login.
+        let is_code = |it: &&str| {
+            it.len() <= 40 && it.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_')
+        };
+        message.extend(
+            body["errors"][0]["code"].as_str().filter(is_code).map(|code| format!(" ({code})")),
+        );
         Err(DistributionError::carrier(message))
     }
 }

@@ -7,7 +7,7 @@ use runtime_model::builtins::Builtins;
 use runtime_model::digest::ComponentDigest;
 use runtime_policy::{Policy, Refusal};
 use runtime_signing::{ModuleMetadata, PublicKey, Version};
-use runtime_state::undo_logs::{read_json, write_json};
+use runtime_state::undo_logs::{failed, write_json};
 
 use super::AdmissionError;
 use crate::error::NodeError;
@@ -23,8 +23,16 @@ fn identity(module: &ModuleMetadata) -> String {
     format!("{} {}", module.name, module.signer)
 }
 
-fn highest_versions(request: &NodeRequest) -> BTreeMap<String, Version> {
-    read_json(&request.state_dir.join(VERSIONS_FILE)).unwrap_or_default()
+/// A damaged file is an error, since an empty one would allow every version.
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+fn highest_versions(request: &NodeRequest) -> Result<BTreeMap<String, Version>, NodeError> {
+    let path = request.state_dir.join(VERSIONS_FILE);
+    match std::fs::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+        bytes => Ok(bytes
+            .and_then(|it| Ok(serde_json::from_slice(&it)?))
+            .map_err(failed("read", &path))?),
+    }
 }
 
 impl SignedModules {
@@ -69,7 +77,7 @@ impl SignedModules {
         let by_signer =
             self.0.iter().filter(|(digest, it)| !policy.has_digest_row(&it.name, **digest));
         for (_, module) in by_signer.filter(|_| !request.allow_older) {
-            if let Some(highest) = highest_versions(request)
+            if let Some(highest) = highest_versions(request)?
                 .remove(&identity(module))
                 .filter(|it| *it > module.version)
             {
@@ -84,7 +92,10 @@ impl SignedModules {
     }
 
     pub(crate) fn record_versions(&self, request: &NodeRequest) -> Result<(), NodeError> {
-        let mut versions = highest_versions(request);
+        if self.is_empty() {
+            return Ok(());
+        }
+        let mut versions = highest_versions(request)?;
         let is_higher = |it: &&ModuleMetadata| versions.get(&identity(it)) < Some(&it.version);
         let higher = Vec::from_iter(self.0.values().filter(is_higher));
         if !higher.is_empty() {

@@ -11,7 +11,7 @@ use runtime_policy::{Policy, SignerUse, signer_row};
 use serde_json::json;
 
 use super::settings::{SETTINGS_PATH, Source};
-use crate::cli::args::AgentEnableArgs;
+use crate::cli::args::{AgentEnableArgs, AgentSettings, set_flags};
 use crate::cli::commands::files;
 use crate::cli::context::{Environment, POLICY_PATH};
 use crate::cli::error::CliError;
@@ -24,6 +24,8 @@ const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 /// Names of the services and their timers.
 const PASS_UNIT: &str = "runtime-agent";
 const HEALTH_UNIT: &str = "runtime-health";
+
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// Start of a new policy. It allows what a node without a policy allows.
 const OPEN_POLICY: &str = r#"# Written by `runtime agent enable`. `runtime policy suggest` prints narrower rows.
@@ -56,10 +58,27 @@ pub(super) fn enable(
     args: &AgentEnableArgs,
     environment: &Environment,
 ) -> Result<CommandResult, CliError> {
-    let source =
-        args.settings.source().map_err(|reason| usage("invalid options for the agent", &reason))?;
+    let is_given = !args.settings.from.is_empty();
+    let source = is_given
+        .then(|| {
+            args.settings.source().map_err(|reason| usage("invalid options for the agent", &reason))
+        })
+        .transpose()?;
     require_systemd(environment)?;
     let program = installed_program(environment)?;
+    let source = match source {
+        Some(source) => refuse_lost_settings(args).map(|()| source)?,
+        None if args.signers.is_empty()
+            || args.interval.or(args.health).is_some()
+            || !args.settings.values().is_empty() =>
+        {
+            return Err(usage(
+                "the source is missing",
+                "name it with `--from`; without it, `--signer` only adds a key",
+            ));
+        }
+        None => AgentSettings::read(Path::new(SETTINGS_PATH))?.1,
+    };
     let (policy, mut remark) = new_policy(args, &source, environment)?;
     // Nothing is written before this point.
     files::make_directory(Path::new("/etc/runtime"))?;
@@ -70,12 +89,15 @@ pub(super) fn enable(
         Some(text) => files::write(Path::new(POLICY_PATH), text.as_bytes())?,
         None => {}
     }
+    if !is_given {
+        return Ok(CommandResult::remark(remark, json!({ "settings": null })));
+    }
     files::write(Path::new(SETTINGS_PATH), args.settings.to_text().as_bytes())?;
     write_units(
         PASS_UNIT,
         "Fetch and apply the configuration of this machine",
         &format!("{program} agent run"),
-        args.interval,
+        args.interval.unwrap_or(DEFAULT_INTERVAL),
     )?;
     match args.health {
         Some(interval) => write_units(
@@ -108,6 +130,34 @@ pub(super) fn disable(environment: &Environment) -> Result<CommandResult, CliErr
         "the agent is disabled; a pass that has started goes on to its end\n".to_owned(),
         json!({}),
     ))
+}
+
+/// Fails if the node has a setting that the command leaves out. Without its label, it would get another
+/// bundle.
+fn refuse_lost_settings(args: &AgentEnableArgs) -> Result<(), CliError> {
+    if args.replace || !Path::new(SETTINGS_PATH).exists() {
+        return Ok(());
+    }
+    let (earlier, new) =
+        (AgentSettings::read(Path::new(SETTINGS_PATH))?.0.values(), args.settings.values());
+    let timer = |name: &str| {
+        fs::read_to_string(Path::new(UNIT_DIRECTORY).join(format!("{name}.timer"))).ok()
+    };
+    let has_interval = timer(PASS_UNIT)
+        .is_some_and(|it| !it.contains(&format!("={}\n", calendar(DEFAULT_INTERVAL))));
+    let of_timers = [
+        ("interval", has_interval && args.interval.is_none()),
+        ("health", timer(HEALTH_UNIT).is_some() && args.health.is_none()),
+    ];
+    let lost =
+        earlier.keys().filter(|name| !new.contains_key(*name)).cloned().chain(set_flags(of_timers));
+    match Vec::from_iter(lost).join("`, `") {
+        names if names.is_empty() => Ok(()),
+        names => Err(usage(
+            format!("this would drop the agent's setting of `{names}`"),
+            "pass all options again, or add `--replace`",
+        )),
+    }
 }
 
 /// Returns the path of this program, if it can stay in a unit of root.
@@ -156,7 +206,9 @@ fn new_policy(
             policy.check_unsigned_source(&args.settings.from).map_err(refused)?;
             return Ok((None, GIT_NOTICE.to_owned()));
         }
-        Source::Releases { .. } if args.signers.is_empty() && !policy.has_assigning_signer() => {
+        Source::Releases { .. }
+            if args.signers.is_empty() && policy.assigned_owners().is_empty() =>
+        {
             return Err(usage(
                 "the policy lets no key assign releases",
                 "name the public key with `--signer`",
@@ -165,7 +217,8 @@ fn new_policy(
         Source::Releases { .. } => {}
     }
     let owners = match &args.owners[..] {
-        [] => vec!["*".to_owned()],
+        [] if policy.assigned_owners().is_empty() => vec!["*".to_owned()],
+        [] => policy.assigned_owners(),
         owners => owners.iter().map(ToString::to_string).collect(),
     };
     let mut names = (1..)
@@ -175,6 +228,9 @@ fn new_policy(
         .filter(|it| !policy.has_signer_named(it));
     let (mut rows, mut remark) = (String::new(), String::new());
     for key in &args.signers {
+        if policy.denies_key(key) {
+            return Err(CliError::Refused(format!("`deny` in the policy lists the key {key}")));
+        }
         // The owner of the node may have narrowed the row, so no second one widens it.
         if let Ok(name) = policy.assigning_signer(key, None) {
             remark += &format!(

@@ -22,7 +22,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// `git+URL#REFERENCE:MANIFEST`.
 pub(super) struct GitSource {
     url: String,
-    /// Branch, tag or commit.
+    /// Full name of a branch or tag, or a commit. For a short name, git would prefer a tag.
     reference: String,
     /// Path in the repository.
     pub(super) manifest: String,
@@ -45,11 +45,18 @@ impl FromStr for GitSource {
                 && Path::new(manifest)
                     .components()
                     .all(|it| matches!(it, Component::Normal(_) | Component::CurDir));
-            let [url, reference, manifest] = [url, reference, manifest].map(str::to_owned);
+            let is_full = reference.starts_with("refs/") || is_commit_id(reference);
+            let reference =
+                if is_full { reference.to_owned() } else { format!("refs/heads/{reference}") };
+            let [url, manifest] = [url, manifest].map(str::to_owned);
             is_valid.then_some(Self { url, reference, manifest })
         };
         parse().ok_or_else(|| "write `git+ssh://HOST/REPOSITORY#BRANCH:site.hcl`, or `git+https://` without a login".to_owned())
     }
+}
+
+fn is_commit_id(text: &str) -> bool {
+    [40, 64].contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 impl GitSource {
@@ -82,18 +89,29 @@ impl GitSource {
         self.output(command, timeout)
     }
 
-    /// Returns what the server has for the reference.
-    pub(super) fn listing(&self, pass: &Pass<'_>) -> Result<String, CliError> {
+    /// Returns the id of the object that the reference names on the server.
+    pub(super) fn resolve(&self, pass: &Pass<'_>) -> Result<String, CliError> {
         let output =
             self.git(pass, &["ls-remote", "--", &self.url, &self.reference], LISTING_TIMEOUT)?;
-        Ok(output.split_inclusive('\n').filter(|line| line.contains('\t')).collect())
+        let found = output
+            .lines()
+            .filter_map(|line| line.split_once('\t'))
+            .find(|(_, name)| *name == self.reference);
+        let id =
+            Some(found.map_or(self.reference.as_str(), |(id, _)| id)).filter(|it| is_commit_id(it));
+        id.map(str::to_owned).ok_or_else(|| {
+            self.failed(&format!(
+                "it has no `{}`; for a tag, write `#refs/tags/NAME:`",
+                self.reference
+            ))
+        })
     }
 
     /// Returns the newest commit. Its files are on the node, with the roles and modules of its lock file.
     pub(super) fn fetch(&self, pass: &Pass<'_>) -> Result<Revision, CliError> {
-        let (listing, source) = (self.listing(pass)?, pass.settings.from.clone());
+        let (target, source) = (self.resolve(pass)?, pass.settings.from.clone());
         let is_known = |it: &&Revision| {
-            matches!(it, Revision::Commit { listing: known, source: same, .. } if *known == listing && *same == source)
+            matches!(it, Revision::Commit { target: known, source: same, .. } if *known == target && *same == source)
                 && pass.directory.path_of(it).exists()
         };
         if let Some(known) = pass.state.revisions().find(is_known) {
@@ -119,9 +137,12 @@ impl GitSource {
             ],
             FETCH_TIMEOUT,
         )?;
-        let id =
-            self.git(pass, &[&git_dir, "rev-parse", "FETCH_HEAD^{commit}"], LISTING_TIMEOUT)?;
-        let id = id.lines().last().filter(|it| it.bytes().all(|byte| byte.is_ascii_hexdigit()));
+        let id = self.git(
+            pass,
+            &[&git_dir, "rev-parse", &format!("{target}^{{commit}}")],
+            LISTING_TIMEOUT,
+        )?;
+        let id = id.lines().last().filter(|it| is_commit_id(it));
         let id = id.ok_or_else(|| self.failed("it names no commit"))?.to_owned();
         // A manifest in the top directory has the name of that directory, as in a clone.
         let name = self
@@ -149,7 +170,7 @@ impl GitSource {
         }
         let manifest = name.join(&self.manifest);
         self.fetch_locked(pass, &tree.join(&manifest))?;
-        let revision = Revision::Commit { id, source, listing, manifest };
+        let revision = Revision::Commit { id, source, target, manifest };
         let path = pass.directory.path_of(&revision);
         let synced = fs::File::open(&tree).and_then(|it| Ok(rustix::fs::syncfs(it)?));
         let _ = fs::rename(&path, staging.path().join("old"));

@@ -1,6 +1,7 @@
 //! Writes the state of the agent for the node exporter of Prometheus. No metric is about one resource.
 
 use std::fmt::{Display, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use serde_json::json;
@@ -10,6 +11,15 @@ use crate::cli::commands::files;
 use crate::cli::error::CliError;
 
 pub(super) fn write(path: &Path, state: &AgentState) -> Result<(), CliError> {
+    let is_foreign_link = |it: &&Path| {
+        let is_trusted = |owner| owner == 0 || owner == rustix::process::geteuid().as_raw();
+        it.symlink_metadata().is_ok_and(|it| it.is_symlink() && !is_trusted(it.uid()))
+    };
+    if let Some(link) = path.ancestors().skip(1).find(is_foreign_link) {
+        let source =
+            std::io::Error::other(format!("`{}` is a link of another user", link.display()));
+        return Err(CliError::Write { path: path.to_owned(), source });
+    }
     // The exporter may not be installed yet. Its package gives the directory to its user.
     path.parent().map_or(Ok(()), files::make_directory)?;
     files::write(path, render(state).as_bytes())
@@ -79,6 +89,7 @@ fn render(state: &AgentState) -> String {
         state
             .manifests
             .iter()
+            .filter(|it| it.is_assigned)
             .filter_map(|it| it.last_run.as_ref())
             .map(|it| (label("owner", &it.owner), it))
     };

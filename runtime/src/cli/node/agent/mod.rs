@@ -4,6 +4,7 @@
 //! good revision of each manifest, so that no pass needs the network to repair drift.
 #![allow(clippy::disallowed_methods, reason = "the agent's own settings, units, state and metrics")]
 
+mod apply;
 mod enable;
 mod git;
 mod metrics;
@@ -36,6 +37,13 @@ pub(super) fn run(
 }
 
 fn status(args: &AgentStatusArgs, environment: &Environment) -> Result<CommandResult, CliError> {
+    if !environment.is_root && args.state.root.is_none() && args.state.state_dir.is_none() {
+        let message = "only root can read the state of the agent".to_owned();
+        return Err(CliError::Usage {
+            message,
+            hint: "run it with `sudo`, or name a `--state-dir`".to_owned(),
+        });
+    }
     let state = AgentDirectory::of(&context::state_request(&args.state, environment)?.state_dir)
         .read_state()?;
     let time = |seconds: i64| {
@@ -65,9 +73,15 @@ fn status(args: &AgentStatusArgs, environment: &Environment) -> Result<CommandRe
             .iter()
             .map(|(_, it)| format!("accepted: {}, valid until {}", it.title(), it.expiry())),
     );
-    for ManifestState { name, wanted, current, last_run, .. } in &state.manifests {
+    for ManifestState { name, wanted, current, last_run, is_assigned, is_current_undone, .. } in
+        &state.manifests
+    {
         let current_title = current.as_ref().map_or("nothing yet".to_owned(), |it| it.title());
-        lines.push(format!("{name}: keeps to {current_title}"));
+        lines.push(match (is_assigned, is_current_undone) {
+            (false, _) => format!("{name}: no longer assigned"),
+            (_, true) => format!("{name}: {current_title} was taken back by hand"),
+            _ => format!("{name}: keeps to {current_title}"),
+        });
         lines.extend(
             current
                 .as_ref()

@@ -58,9 +58,16 @@ impl AgentSettings {
             .collect()
     }
 
-    pub(super) fn to_text(&self) -> String {
+    /// Returns the settings that differ from their defaults.
+    pub(super) fn values(&self) -> Map<String, Json> {
         let Json::Object(mut settings) = json!(self) else { unreachable!("it is a struct") };
-        settings.retain(|_, value| ![json!(null), json!(false), json!([])].contains(value));
+        settings
+            .retain(|_, value| ![json!(null), json!(false), json!([]), json!("")].contains(value));
+        settings
+    }
+
+    pub(super) fn to_text(&self) -> String {
+        let settings = self.values();
         let width = settings.keys().map(String::len).max().unwrap_or_default();
         let text = |it: &Json| it.as_str().map_or(it.to_string(), quoted);
         let line = |(name, value): (&String, &Json)| match value.as_array() {
@@ -88,7 +95,7 @@ impl AgentSettings {
         let real =
             private_directory::check_ancestors(path).map_err(|it| invalid(it.to_string()))?;
         private_directory::own_file(real.parent().unwrap_or(&real), &real)
-            .map_err(|it| invalid(it.to_string()))?;
+            .map_err(|it| invalid(format!("{it}; it must belong to root, with mode 0644")))?;
         let settings = Self::parse(runtime_controller::read_text(&real)?).map_err(invalid)?;
         let source = settings.source().map_err(invalid)?;
         Ok((settings, source))

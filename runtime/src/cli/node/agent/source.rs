@@ -1,13 +1,17 @@
 //! Finds out what the node should run, and brings it onto the node. Nothing is accepted in part.
 
+use std::cmp::Ordering;
+
 use runtime_bundle::{Bundle, PartSource};
 use runtime_distribution::{Assignment, Carrier, DistributionError, NodeIdentity};
+use runtime_model::ids::OwnerName;
 use runtime_policy::{Policy, Refusal};
+use runtime_signing::PublicKey;
 use serde_json::Value as Json;
 
 use super::pass::Pass;
 use super::settings::Source;
-use super::state::Revision;
+use super::state::{AssignmentPosition, Revision};
 use crate::cli::error::CliError;
 
 fn refused(subject: &str, refusal: &Refusal) -> CliError {
@@ -47,7 +51,7 @@ impl Pass<'_> {
     pub(super) fn reaches_source(&self) -> bool {
         match self.source {
             Source::Releases { address, .. } => self.carrier(address).assignment(None).is_ok(),
-            Source::Git(git) => git.listing(self).is_ok(),
+            Source::Git(git) => git.resolve(self).is_ok(),
         }
     }
 
@@ -76,10 +80,6 @@ impl Pass<'_> {
                 .with_hint("if it was copied here on purpose, name its channel with `--channel`")
                 .into());
         }
-        if is_new {
-            self.check_number(&assignment)?;
-        }
-        assignment.check_expiry()?;
         let facts = std::cell::LazyCell::new(|| runtime_node::facts(&self.request.root).ok());
         let fact = |path: &str| {
             facts
@@ -102,7 +102,23 @@ impl Pass<'_> {
                 allow_removals,
             }
         }));
-        revisions.iter().try_for_each(|it| authorize(it, &self.policy))?;
+        // A release also decides which manifests the node no longer gets.
+        let assigned = self.state.manifests.iter().filter(|it| it.is_assigned).filter_map(|it| {
+            match &it.wanted {
+                Revision::Bundle { owner, channel: same, .. }
+                    if same == channel && authorize(&it.wanted, &self.policy).is_ok() =>
+                {
+                    Some(owner)
+                }
+                _ => None,
+            }
+        });
+        let owners = Vec::from_iter(bundles.iter().map(|it| &it.owner).chain(assigned));
+        self.check_key(&signer, &owners).map_err(|it| refused(&assignment.title(), &it))?;
+        if is_new {
+            self.check_order(&assignment, &owners)?;
+        }
+        assignment.check_expiry()?;
         let earlier = std::cell::LazyCell::new(|| self.stored_parts());
         for (bundle, revision) in bundles.iter().zip(&revisions) {
             let path = self.directory.path_of(revision);
@@ -111,28 +127,48 @@ impl Pass<'_> {
             }
         }
         let wanted = bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect();
-        self.state.numbers.entry(channel.to_owned()).or_default().insert(signer, assignment.number);
+        let position =
+            AssignmentPosition { number: assignment.number, pushed_at: assignment.pushed_at };
+        self.state.positions.entry(channel.to_owned()).or_default().insert(signer, position);
         self.state.accepted = Some((digest, assignment));
         Ok(wanted)
     }
 
-    /// Refuses a number that is not above all earlier ones. Those of a key that the policy no longer has do
-    /// not count, so that a thief cannot shut out the next key.
-    fn check_number(&self, assignment: &Assignment) -> Result<(), DistributionError> {
-        let numbers = self.state.numbers.get(&assignment.channel).into_iter().flatten();
-        let trusted = numbers.filter(|(key, _)| self.policy.assigning_signer(key, None).is_ok());
-        match trusted.map(|(_, number)| *number).max() {
-            Some(highest) if highest >= assignment.number => {
-                let relation =
-                    if highest == assignment.number { "differs from" } else { "is older than" };
-                let error = DistributionError::refused(format!(
-                    "{} {relation} release {highest}, which this node has accepted",
-                    assignment.title()
-                ));
-                Err(error.with_hint(format!("to go back, push the earlier bundles as a new release, with a number above {highest}")))
-            }
-            _ => Ok(()),
+    fn check_key(&self, key: &PublicKey, owners: &[&OwnerName]) -> Result<(), Refusal> {
+        self.policy.assigning_signer(key, None)?;
+        owners.iter().try_for_each(|owner| self.policy.assigning_signer(key, Some(owner)).map(drop))
+    }
+
+    /// Refuses an assignment that does not follow all earlier ones. Only keys count that may assign these
+    /// `owners` now, so that neither a thief nor another team can shut out the right key.
+    fn check_order(
+        &self,
+        assignment: &Assignment,
+        owners: &[&OwnerName],
+    ) -> Result<(), DistributionError> {
+        let positions = self.state.positions.get(&assignment.channel).into_iter().flatten();
+        for (_, last) in positions.filter(|(key, _)| self.check_key(key, owners).is_ok()) {
+            let relation = match assignment.number.cmp(&last.number) {
+                Ordering::Less => "is older than",
+                Ordering::Equal => "differs from",
+                // A carrier has kept it back, or has had an old one renewed.
+                Ordering::Greater if assignment.pushed_at < last.pushed_at => {
+                    "has bundles that were pushed before those of"
+                }
+                Ordering::Greater => continue,
+            };
+            let message = format!(
+                "{} {relation} release {}, which this node has accepted",
+                assignment.title(),
+                last.number
+            );
+            let hint = format!(
+                "to go back, push the earlier bundles as a new release, with a number above {}",
+                last.number
+            );
+            return Err(DistributionError::refused(message).with_hint(hint));
         }
+        Ok(())
     }
 
     fn stored_parts(&self) -> Vec<PartSource> {

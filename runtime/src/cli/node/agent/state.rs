@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use runtime_distribution::{Assignment, AssignmentDigest};
 use runtime_model::digest::BundleDigest;
-use runtime_model::ids::OwnerName;
+use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::report::Summary;
 use runtime_node::NodeError;
 use runtime_signing::PublicKey;
@@ -18,12 +18,19 @@ use crate::cli::error::CliError;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct AgentState {
-    /// Highest number that was accepted, by channel and key.
-    pub(super) numbers: BTreeMap<String, BTreeMap<PublicKey, u64>>,
+    /// The last assignment that was accepted, by channel and key.
+    pub(super) positions: BTreeMap<String, BTreeMap<PublicKey, AssignmentPosition>>,
     pub(super) accepted: Option<(AssignmentDigest, Assignment)>,
     /// In the order in which they are applied.
     pub(super) manifests: Vec<ManifestState>,
     pub(super) last_pass: Option<PassRecord>,
+}
+
+/// The members of an assignment that give it its place in a channel.
+#[derive(Serialize, Deserialize)]
+pub(super) struct AssignmentPosition {
+    pub(super) number: u64,
+    pub(super) pushed_at: i64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -46,6 +53,12 @@ pub(super) struct ManifestState {
     pub(super) is_held: bool,
     /// The revision towards which the node repairs drift.
     pub(super) current: Option<Revision>,
+    /// True if somebody has taken `current` back, so that no pass applies it again.
+    pub(super) is_current_undone: bool,
+    /// False if the source no longer names it.
+    pub(super) is_assigned: bool,
+    /// Runs of a new revision whose passes were killed, the newest last.
+    pub(super) unfinished: Vec<RunId>,
     pub(super) last_run: Option<RunRecord>,
 }
 
@@ -79,8 +92,8 @@ pub(super) enum Revision {
     Commit {
         id: String,
         source: String,
-        /// The answer of the server for the branch or tag.
-        listing: String,
+        /// Id that the branch or tag has. That of a tag may differ from the commit's.
+        target: String,
         /// Path below the directory of the commit.
         manifest: PathBuf,
     },
@@ -116,8 +129,8 @@ impl Revision {
 }
 
 impl AgentState {
-    /// Replaces what the source wants. Returns the manifests that it no longer names.
-    pub(super) fn want(&mut self, wanted: Vec<(String, Revision)>) -> Vec<String> {
+    /// Replaces what the source wants.
+    pub(super) fn want(&mut self, wanted: Vec<(String, Revision)>) {
         let mut earlier =
             BTreeMap::from_iter(self.manifests.drain(..).map(|it| (it.name.clone(), it)));
         for (name, wanted) in wanted {
@@ -129,14 +142,23 @@ impl AgentState {
                         .current
                         .map(|it| if it.has_same_content(&wanted) { wanted.clone() } else { it }),
                     wanted,
+                    is_assigned: true,
                     ..it
                 },
-                None => {
-                    ManifestState { name, wanted, is_held: false, current: None, last_run: None }
-                }
+                None => ManifestState {
+                    name,
+                    wanted,
+                    is_held: false,
+                    current: None,
+                    is_current_undone: false,
+                    is_assigned: true,
+                    unfinished: Vec::new(),
+                    last_run: None,
+                },
             });
         }
-        earlier.into_keys().collect()
+        self.manifests
+            .extend(earlier.into_values().map(|it| ManifestState { is_assigned: false, ..it }));
     }
 
     pub(super) fn revisions(&self) -> impl Iterator<Item = &Revision> {

@@ -1,0 +1,333 @@
+//! Applies one manifest in a pass: tries its new revision, or repairs drift towards the current one.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use runtime_controller::{HostsFile, manifest_directory};
+use runtime_distribution::{DistributionError, unix_time};
+use runtime_model::author::{Commit, RunAuthor};
+use runtime_model::error_kind::ErrorKind;
+use runtime_model::report::{Report, RunMode, UNDONE_NOTE};
+use runtime_node::{NodeError, NodeRequest, UndoRequest};
+use runtime_report::ReportStyle;
+use runtime_state::journal::random_run_id;
+
+use super::context;
+use super::pass::{LOCK_RETRY_INTERVAL, LOCK_TIMEOUT, Pass};
+use super::source::authorize;
+use super::state::{Revision, RunRecord};
+use crate::cli::args::{AgentRunArgs, RunArgs};
+use crate::cli::context::OutputOptions;
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+use crate::cli::node::manifest::LocalManifest;
+use crate::cli::node::progress::RunProgress;
+use crate::cli::output::CommandOutput;
+
+impl Pass<'_> {
+    pub(super) fn apply_manifest(&mut self, index: usize) {
+        let manifest = &mut self.state.manifests[index];
+        if self.args.again {
+            (manifest.is_held, manifest.is_current_undone) = (false, false);
+        }
+        let (wanted, current) = (manifest.wanted.clone(), manifest.current.clone());
+        let needs_repair = if self.settings.report_only && !self.args.health_only {
+            self.converge(index, &wanted, |_| {});
+            false
+        } else if self.args.health_only {
+            !manifest.is_current_undone && current.as_ref().is_some_and(|it| self.is_unhealthy(it))
+        } else {
+            current.as_ref().is_some_and(|it| it.has_same_content(&wanted))
+                || self.try_new(index, &wanted)
+        };
+        if let Some(current) =
+            current.filter(|_| needs_repair && !self.request.interrupt.is_requested())
+        {
+            self.repair(index, &current);
+        }
+    }
+
+    /// Applies a revision that the node does not keep to yet. Returns true if it stays with the earlier one.
+    fn try_new(&mut self, index: usize, wanted: &Revision) -> bool {
+        if self.state.manifests[index].is_held {
+            self.report_undone(index, wanted);
+            return true;
+        }
+        let may_undo = !self.settings.no_undo && self.policy.undo_limits().runs > 0;
+        let undo_on_failure = self.is_worth_keeping(index) && may_undo;
+        let (allow_older, allow_removals) = match wanted {
+            Revision::Bundle { allow_older, allow_removals, .. } => (*allow_older, *allow_removals),
+            Revision::Commit { .. } => (false, false),
+        };
+        // If this pass is killed, a later one can take its run back.
+        let run = random_run_id();
+        self.state.manifests[index].unfinished.push(run.clone());
+        self.save();
+        let report = self.converge(index, wanted, |request| {
+            (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run));
+            request.allow_older |= allow_older;
+            request.allow_removals |= allow_removals;
+        });
+        let is_abandoned = report.as_ref().is_none_or(|it| undo_on_failure && has_failed(it));
+        if self.request.interrupt.is_requested() && !is_abandoned {
+            return false;
+        }
+        self.state.manifests[index].unfinished.pop();
+        let Some(report) = report else { return true };
+        let mut is_undone = report.notes.iter().any(|note| note.message.starts_with(UNDONE_NOTE));
+        let unfinished = std::mem::take(&mut self.state.manifests[index].unfinished);
+        for run in unfinished.iter().rev().filter(|_| is_abandoned) {
+            is_undone |= self.undo(run.as_str());
+        }
+        // A firewall may have cut the node off, which then takes the run back by itself.
+        let is_cut_off =
+            report.awaits_confirmation && !(self.reaches_source() && self.confirm(&report));
+        if is_cut_off {
+            self.log.not_converged(format!(
+                "the source is out of reach after {}, so the node takes it back",
+                wanted.title()
+            ));
+        }
+        let manifest = &mut self.state.manifests[index];
+        manifest.is_held = is_cut_off || is_undone;
+        if !is_cut_off && !is_abandoned {
+            (manifest.current, manifest.is_current_undone) = (Some(wanted.clone()), false);
+        }
+        is_abandoned && !is_cut_off
+    }
+
+    /// Returns true if the node is better off as it is than with a new revision that fails. If the current
+    /// one fails too, going back would keep out every mend.
+    fn is_worth_keeping(&mut self, index: usize) -> bool {
+        let manifest = &self.state.manifests[index];
+        let Some(current) = manifest.current.clone() else { return false };
+        // Applying another revision lifts the hold of an undo by hand, so it is noted first.
+        let plan = self.request_for(&current).and_then(|it| {
+            self.apply(&NodeRequest { mode: RunMode::Noop, allow_older: true, ..it })
+        });
+        self.state.manifests[index].is_current_undone |=
+            matches!(plan, Err(CliError::Node(NodeError::HeldBack { .. })));
+        let has_failed = |pass: &Self| {
+            pass.state.manifests[index].last_run.as_ref().is_some_and(|it| it.has_failed)
+        };
+        if self.state.manifests[index].is_current_undone
+            || plan.is_err()
+            || !self.state.manifests[index].unfinished.is_empty()
+        {
+            return self.state.manifests[index].is_current_undone || !has_failed(self);
+        }
+        if has_failed(self) {
+            // That failure may be over, and is no result of this pass.
+            let earlier = self.log.exits.len();
+            self.repair(index, &current);
+            self.log.exits.truncate(earlier);
+        }
+        !has_failed(self)
+    }
+
+    /// Takes back the run of a pass that was killed. Returns false if it has changed nothing.
+    fn undo(&mut self, run: &str) -> bool {
+        match runtime_node::undo_run(
+            &self.request,
+            &UndoRequest { run: Some(run.to_owned()), packages: false },
+        ) {
+            Err(NodeError::NoLog { .. }) => return false,
+            Err(error) => self.log.error(&error.into()),
+            Ok((_, report)) => self.show(&report),
+        }
+        true
+    }
+
+    fn show(&self, report: &Report) {
+        let output = self.log.output;
+        let style =
+            ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
+        output.text(&runtime_report::render(report, &style));
+    }
+
+    fn report_undone(&mut self, index: usize, revision: &Revision) {
+        let (name, title) = (&self.state.manifests[index].name, revision.title());
+        self.log.not_converged(format!("`{name}` of {title} was taken back on this node; publish a mend, or run `runtime agent run --again`"));
+    }
+
+    /// Applies the revision that the node keeps to. A run since may have had a higher `serial`.
+    fn repair(&mut self, index: usize, current: &Revision) {
+        if self.state.manifests[index].is_current_undone {
+            return self.report_undone(index, current);
+        }
+        let report = self.converge(index, current, |request| request.allow_older = true);
+        if let Some(report) = report.filter(|it| it.awaits_confirmation) {
+            self.confirm(&report);
+        }
+    }
+
+    fn confirm(&mut self, report: &Report) -> bool {
+        let run = report.run.as_ref().map(ToString::to_string).unwrap_or_default();
+        let confirmed = runtime_node::confirm_run(&self.request, &run)
+            .map_err(|error| self.log.error(&error.into()));
+        confirmed.inspect(|_| self.log.output.text(&format!("run {run} is confirmed\n"))).is_ok()
+    }
+
+    fn is_unhealthy(&mut self, current: &Revision) -> bool {
+        let request = self.request_for(current).map(|it| NodeRequest {
+            mode: RunMode::Noop,
+            health_only: true,
+            allow_older: true,
+            ..it
+        });
+        match request.and_then(|it| self.apply(&it)) {
+            Ok(report) if has_failed(&report) => {
+                let cause = runtime_report::cause(&report).map(|it| it.message).unwrap_or_default();
+                self.log
+                    .output
+                    .remark(&format!("warning: {}\n", host_access::terminal::line(&cause)));
+                true
+            }
+            Ok(_) => false,
+            Err(error) => {
+                self.log.error(&error);
+                false
+            }
+        }
+    }
+
+    /// Applies or plans a revision, and reports that. `None` if the run could not start.
+    fn converge(
+        &mut self,
+        index: usize,
+        revision: &Revision,
+        adjust: impl FnOnce(&mut NodeRequest),
+    ) -> Option<Report> {
+        let (output, started) = (self.log.output, Instant::now());
+        output.text(&format!("{}: {}\n", self.state.manifests[index].name, revision.title()));
+        let report = self.request_for(revision).and_then(|mut request| {
+            adjust(&mut request);
+            self.apply(&request)
+        });
+        let report = report.map_err(|error| self.on_error(index, revision, error)).ok()?;
+        self.show(&report);
+        let exit = Exit::of_report(&report, self.settings.report_only);
+        self.log.exits.push(exit);
+        self.log.runs.push(runtime_report::conclusion(&report));
+        let (last_run, ended) = (&mut self.state.manifests[index].last_run, unix_time());
+        *last_run = Some(RunRecord {
+            owner: report.owner.clone(),
+            bundle: report.bundle,
+            ended,
+            succeeded: matches!(exit, Exit::Done | Exit::Changed)
+                .then_some(ended)
+                .or(last_run.as_ref().and_then(|it| it.succeeded)),
+            has_failed: has_failed(&report),
+            seconds: started.elapsed().as_secs_f64(),
+            counts: report.summary(),
+            summary: runtime_report::summary(&report),
+        });
+        Some(report)
+    }
+
+    fn on_error(&mut self, index: usize, revision: &Revision, error: CliError) {
+        let CliError::Node(cause) = &error else { return self.log.error(&error) };
+        let option = match cause {
+            NodeError::HeldBack { .. } => {
+                let manifest = &mut self.state.manifests[index];
+                manifest.is_current_undone |= manifest.current.as_ref() == Some(revision);
+                return self.report_undone(index, revision);
+            }
+            // The disk has damaged the bundle, so the next pass fetches it again.
+            NodeError::Bundle(cause) if !cause.is_io() => {
+                let _ = std::fs::remove_file(self.directory.path_of(revision));
+                return self.log.error(&error);
+            }
+            NodeError::OlderSerial { .. } | NodeError::OlderModule { .. } => "--allow-older",
+            NodeError::TooManyRemovals { .. } => "--allow-removals",
+            _ => return self.log.error(&error),
+        };
+        let command =
+            if matches!(revision, Revision::Bundle { .. }) { "bundle push" } else { "agent run" };
+        let hint = format!("if that is right, run `runtime {command}` with `{option}`");
+        self.log.error(&DistributionError::refused(cause.to_string()).with_hint(hint).into());
+    }
+
+    fn apply(&self, request: &NodeRequest) -> Result<Report, CliError> {
+        let deadline = Instant::now() + LOCK_TIMEOUT;
+        let silent = CommandOutput::of_process(OutputOptions::default());
+        loop {
+            match runtime_node::apply(request, &RunProgress::new(&silent, "apply"), None) {
+                Err(error)
+                    if error.kind() == ErrorKind::Locked
+                        && Instant::now() < deadline
+                        && !request.interrupt.is_requested() =>
+                {
+                    std::thread::sleep(LOCK_RETRY_INTERVAL)
+                }
+                result => return Ok(result?),
+            }
+        }
+    }
+
+    /// Returns the request to apply a revision, if the policy allows its origin.
+    fn request_for(&self, revision: &Revision) -> Result<NodeRequest, CliError> {
+        authorize(revision, &self.policy)?;
+        let AgentRunArgs { again, allow_older, allow_removals, .. } = *self.args;
+        let path = self.directory.path_of(revision);
+        let mut request =
+            NodeRequest { again, allow_older, allow_removals, ..self.request.clone() };
+        let mut author = RunAuthor { user: "agent".to_owned(), commit: None };
+        match revision {
+            Revision::Bundle { pushed_as, .. } => {
+                author.user = format!("agent (release {pushed_as})");
+                request.bundle = Some(path.into());
+            }
+            Revision::Commit { id, manifest, .. } => {
+                author.commit = Some(Commit { id: id.clone(), is_modified: false });
+                let mut run = RunArgs {
+                    subject: path.join(manifest),
+                    node: self.args.node.clone(),
+                    ..RunArgs::default()
+                };
+                // Without its entry, the node would silently get the default of each variable.
+                let hosts = manifest_directory(&run.subject).join("hosts.hcl");
+                if hosts.exists() || self.settings.host.is_some() {
+                    let hostname = || {
+                        runtime_node::facts(&request.root)
+                            .ok()?
+                            .get(["hostname"])?
+                            .as_str()
+                            .map(str::to_owned)
+                    };
+                    run.inputs.host =
+                        Some(self.settings.host.clone().or_else(hostname).unwrap_or_default());
+                    check_host(&hosts, run.inputs.host.as_deref().unwrap_or_default())?;
+                    run.inputs.hosts = Some(hosts);
+                }
+                run.inputs.sources.allowed_addresses =
+                    self.settings.allowed_urls().unwrap_or_default();
+                run.inputs.sources.ca_file.clone_from(&self.settings.ca_file);
+                let compile = context::compile_here_request(&run, self.environment)?;
+                request.manifest =
+                    Some(Arc::new(LocalManifest::new(compile, OutputOptions::default())));
+            }
+        }
+        Ok(NodeRequest { author: Some(author), ..request })
+    }
+}
+
+fn has_failed(report: &Report) -> bool {
+    matches!(Exit::of_report(report, false), Exit::Failed | Exit::Unresolved)
+}
+
+fn check_host(hosts: &Path, name: &str) -> Result<(), CliError> {
+    if HostsFile::find(Some(hosts), None)
+        .read(&[], None)?
+        .hosts
+        .iter()
+        .any(|host| host.name == name)
+    {
+        return Ok(());
+    }
+    let reason = format!(
+        "it has no host `{name}`: add this node, or name its entry with `runtime agent enable --host`"
+    );
+    Err(CliError::InvalidFile { path: "hosts.hcl".into(), reason })
+}
