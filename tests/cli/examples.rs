@@ -63,6 +63,11 @@ const TESTED_ELSEWHERE: [&str; 23] = [
     "runtime recover --on web1",
 ];
 
+/// Commands whose examples need a registry, a password or systemd, so only their arguments are checked here.
+/// tests/services/publishing.rs runs them.
+const PUBLISHING_COMMANDS: [&str; 4] =
+    ["runtime agent ", "runtime bundle ", "runtime key ", "runtime module sign "];
+
 /// Returns every example with its exit code: the number at the start of its comment, or 0.
 fn examples(command: &clap::Command) -> Vec<(String, i32)> {
     let help = command.get_after_long_help().map(ToString::to_string).unwrap_or_default();
@@ -141,8 +146,15 @@ fn help_examples_exit_as_documented() {
     let node = prepared();
     let examples = examples(&CommandLine::described());
     assert!(examples.len() > 40, "{examples:?}");
+    let _ = run(&node, "runtime key new example");
+    let key = String::from_utf8(run(&node, "tail -n 1 example.pub").stdout).unwrap();
     for (line, code) in &examples {
         if TESTED_ELSEWHERE.contains(&line.as_str()) {
+            continue;
+        }
+        if line.contains("oci://") || PUBLISHING_COMMANDS.iter().any(|it| line.starts_with(it)) {
+            let help = run(&node, &format!("{} --help", line.replace("RWQ…", key.trim())));
+            assert!(help.status.success(), "`{line}`");
             continue;
         }
         let line = if line.contains(" RUN") {

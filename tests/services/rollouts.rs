@@ -51,6 +51,9 @@ fn no_request_fails_during_a_rollout() {
     web1.shell("touch /run/reboot-required");
     hosts.write("site.hcl", SITE.to_owned() + &resource("file", "boot", r#"path = "/etc/boot"; content = "a"; meta {; reboot = true; control { if = host.name == "web2" }; }"#));
     assert!(apply("--var version=2", 0).contains("reboot needed on web1, web2"));
+    hosts.write("other.hcl", resource("file", "a", r#"path = "/srv/a"; content = "a""#));
+    let (code, text) = hosts.typed("apply other.hcl --on web --reboot");
+    assert!(code == Some(4) && text.contains("`site` has the health checks"), "{text}");
     assert!(apply("--var version=2 --reboot", 0).contains("rebooted, and healthy"));
     assert!(web1.pid() != boots[0] && web2.pid() != boots[1]);
     assert!(apply("--var version=2 --reboot", 0).contains("3 hosts: 3 unchanged"));
@@ -63,8 +66,10 @@ fn no_request_fails_during_a_rollout() {
     let (_, text) = hosts.typed("apply site.hcl --on web2 --var version=4 --var status=500");
     assert!(text.contains("out of service") && in_service() == "1\n", "{text}");
     assert!(apply("--var version=2 --health-only", 1).contains("may be out of service"));
-    let text = apply("--var version=5 --only package.all", 3);
-    assert!(text.contains("stays out of service") && in_service() == "1\n", "{text}");
+    let (code, text) = hosts.typed("apply site.hcl --on web1 --var version=5");
+    assert!(code == Some(4) && text.contains("bring back web2 first"), "{text}");
+    let text = apply("--var version=5 --only package.all", 1);
+    assert!(text.contains("not healthy after its change") && in_service() == "1\n", "{text}");
     apply("--var version=5", 0);
     assert_eq!([page(web1), page(web2), in_service()], ["5", "5", "2\n"]);
 
@@ -92,7 +97,7 @@ fn saved_plan_is_applied_exactly() {
     let [web1, web2] = [0, 1].map(|index: usize| &hosts.machines[index].1);
     web2.write("/srv/other", "by hand\n");
     assert_snapshot!(hosts.typed("plan site.hcl --on web,nowhere.invalid --out site.plan").1.replace(" Temporary failure in name resolution", " Name or service not known"), @r"
-    on web1, web2 (as on web1):
+    on web1, web2 (as on web1, each with its own name):
       ~ file.motd will be updated
           content:
             @@ -1 +1 @@
@@ -164,6 +169,29 @@ fn kept_account_stops_no_other_host() {
 }
 
 #[test]
+fn access_of_a_skipped_resource_is_reported() {
+    let hosts = Hosts::new(&["web1"]);
+    let site = |meta: &str| {
+        let sudo = r#"path = "/etc/sudoers.d/eve"; content = "eve ALL=(ALL) ALL\n"; mode = "0440""#;
+        "manifest {\n name = \"site\"\n removed = \"delete\"\n}\n".to_owned()
+            + &motd("a")
+            + &resource("user", "eve", &format!(r#"name = "eve"; {meta}"#))
+            + &resource("file", "eve", &format!("{sudo}; {meta}"))
+    };
+    let apply = |meta: &str| {
+        hosts.write("site.hcl", site(meta));
+        hosts.typed("apply site.hcl --on web1")
+    };
+    assert_eq!(apply("").0, Some(0));
+    for _ in 0..2 {
+        let (code, text) = apply("meta {; control { if = false }; }");
+        assert!(code == Some(3) && text.matches("may still give access").count() == 2, "{text}");
+    }
+    assert_eq!(apply("for_each = []").0, Some(0));
+    hosts.machines[0].1.shell("! id eve && ! test -e /etc/sudoers.d/eve");
+}
+
+#[test]
 fn old_checkout_of_a_colleague_is_refused() {
     let hosts = Hosts::new(&["web1"]);
     let git = |line: &str| {
@@ -189,10 +217,17 @@ fn old_checkout_of_a_colleague_is_refused() {
     assert_eq!(apply("ann").0, Some(0));
     assert!(hosts.typed("history --on web1").1.contains("  ann@"));
     git("checkout HEAD~");
+    assert_eq!(hosts.typed("apply site.hcl --on web1 --only file.other").0, Some(0));
     let (code, text) = apply("bob");
     assert!(code == Some(4) && text.contains("which this checkout lacks"), "{text}");
     let (code, text) = apply("ann");
     assert!(code == Some(0) && text.contains("warning: ann@"), "{text}");
+
+    hosts.write("site.hcl", motd("hotfix"));
+    assert_eq!(apply("ann").0, Some(0));
+    git("checkout site.hcl");
+    let (code, text) = apply("bob");
+    assert!(code == Some(4) && text.contains("uncommitted changes"), "{text}");
 }
 
 #[test]
@@ -200,7 +235,7 @@ fn steps_keep_other_runs_away() {
     let hosts = Hosts::new(&["web1", "web2"]);
     let rollout = "rollout \"web\" {\nbefore \"drain\" { command = [\"sh\", \"-c\", \"touch begun; until [ -e go ]; do sleep 0.1; done\"] }\n}\n";
     hosts.write("site.hcl", motd("first") + rollout);
-    let mut first = hosts.command("apply", &["web"]).stdout(Stdio::null()).spawn().unwrap();
+    let mut first = hosts.command("apply", &["web1"]).stdout(Stdio::null()).spawn().unwrap();
     while !hosts.path("begun").exists() && first.try_wait().unwrap().is_none() {
         std::thread::sleep(std::time::Duration::from_millis(50));
     }

@@ -15,6 +15,11 @@ host "web2" {
 
 # One web server at a time leaves the balancer, changes, and returns.
 rollout "web" {
+  before "others" {
+    on      = "lb"
+    command = ["sh", "-c", "echo show stat | socat stdio /run/haproxy/admin.sock | grep -v '^web,${host.name},' | grep -E '^web,web.*,(UP|no check),'"]
+  }
+
   before "drain" {
     on      = "lb"
     command = ["socat", "stdio", "/run/haproxy/admin.sock"]

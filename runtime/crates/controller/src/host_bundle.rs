@@ -12,6 +12,7 @@ use serde_json::{Value as Json, json};
 
 use crate::error::ControllerError;
 use crate::manifest::HostStep;
+use crate::remote::protocol::Safeguards;
 
 /// The bundle of one host, with the steps around its change.
 pub struct HostBundle {
@@ -27,6 +28,13 @@ pub struct HostBundle {
 }
 
 impl HostBundle {
+    pub fn safeguards(&self) -> Safeguards {
+        Safeguards {
+            has_steps: !self.steps.is_empty(),
+            has_health_checks: self.catalog.resources.iter().any(|it| !it.health.is_empty()),
+        }
+    }
+
     /// Reads a finished bundle. It has no steps.
     pub fn open(bundle: &Bundle) -> Result<Self, ControllerError> {
         Ok(Self {

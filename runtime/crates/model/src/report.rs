@@ -155,6 +155,14 @@ pub struct ResourceReport {
     pub limits: Option<ReportedLimits>,
 }
 
+fn release_command(owner: &OwnerName, claim: &super::catalog::Claim) -> String {
+    let mut word = format!("{}:{}", claim.domain, claim.key);
+    if word.contains(|c: char| !c.is_alphanumeric() && !"/:._-@+,=".contains(c)) {
+        word = format!("'{}'", word.replace('\'', r"'\''"));
+    }
+    format!("runtime release {owner} {word}")
+}
+
 impl ResourceReport {
     /// Returns the report of an object that is no longer declared, and should have gone. `claim`
     /// names it for `runtime release`.
@@ -166,16 +174,26 @@ impl ResourceReport {
     ) -> Self {
         let way_out = match claim {
             Some(claim) => {
-                let mut word = format!("{}:{}", claim.domain, claim.key);
-                if word.contains(|c: char| !c.is_alphanumeric() && !"/:._-@+,=".contains(c)) {
-                    word = format!("'{}'", word.replace('\'', r"'\''"));
-                }
-                format!("remove it by hand, or keep it with `runtime release {owner} {word}`")
+                format!("remove it by hand, or keep it with `{}`", release_command(owner, claim))
             }
             None => "to keep it, declare it for one more run with `meta { removed = \"keep\" }`"
                 .to_owned(),
         };
         let reason = Some(format!("it is no longer declared, but {why}; {way_out}"));
+        Self { outcome: Outcome::Kept, action: Action::Skip, reason, ..Self::untouched(id) }
+    }
+
+    /// Returns the report of an account, key or rule of sudo that stays, because its `control` is false.
+    pub fn skipped_access(
+        id: ResourceId,
+        owner: &OwnerName,
+        claim: &super::catalog::Claim,
+    ) -> Self {
+        let reason = Some(format!(
+            "its `control` is false now, but it may still give access; to delete it, leave it out with \
+             `for_each` instead; to keep it, run `{}`",
+            release_command(owner, claim)
+        ));
         Self { outcome: Outcome::Kept, action: Action::Skip, reason, ..Self::untouched(id) }
     }
 

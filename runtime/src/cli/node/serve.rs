@@ -6,6 +6,7 @@
 
 mod parts;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, Write as _};
 use std::os::fd::AsRawFd as _;
@@ -16,6 +17,7 @@ use std::thread::{self, Scope};
 
 use runtime_controller::remote::protocol::{
     BootPhase, CommandInput, HostStatus, Invocation, PLAN_PREFIX, Reply, Request, STDOUT_PREFIX,
+    Safeguards,
 };
 use runtime_model::ids::OwnerName;
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -28,6 +30,9 @@ use crate::cli::output::CommandResult;
 
 /// Directory with a file for each manifest whose `after` steps are open. It outlasts a reboot.
 const OPEN_STEPS_DIRECTORY: &str = "/var/lib/runtime-steps";
+
+/// File with the [`Safeguards`] of each manifest that has any.
+const SAFEGUARDS_FILE: &str = "/var/lib/runtime-steps/.safeguards.json";
 
 const ROLLOUT_LOCK: &str = "/run/runtime-rollout.lock";
 
@@ -73,7 +78,10 @@ fn answer<'s>(
         Request::Bundle { owner, digest, size } => {
             *bundle = Some(ReceivedBundle::receive(&owner, digest, size, stdin)?);
         }
-        Request::Keep { except } => bundle.iter().try_for_each(|bundle| bundle.keep(&except))?,
+        Request::Keep { except, owner, safeguards } => {
+            record_safeguards(owner, safeguards)?;
+            bundle.iter().try_for_each(|bundle| bundle.keep(&except))?;
+        }
         Request::MarkSteps { owner, are_open } => {
             mark_steps(&owner, are_open).map_err(|error| {
                 io::Error::other(format!("cannot write to `{OPEN_STEPS_DIRECTORY}`: {error}"))
@@ -179,6 +187,23 @@ fn mark_steps(owner: &OwnerName, are_open: bool) -> io::Result<()> {
     File::open(OPEN_STEPS_DIRECTORY)?.sync_all()
 }
 
+fn read_safeguards() -> BTreeMap<OwnerName, Safeguards> {
+    let text = std::fs::read(SAFEGUARDS_FILE).unwrap_or_default();
+    serde_json::from_slice(&text).unwrap_or_default()
+}
+
+fn record_safeguards(owner: OwnerName, safeguards: Safeguards) -> io::Result<()> {
+    let mut all = read_safeguards();
+    if all.insert(owner, safeguards).unwrap_or_default() == safeguards {
+        return Ok(());
+    }
+    std::fs::create_dir_all(OPEN_STEPS_DIRECTORY)?;
+    let mut file = tempfile::NamedTempFile::new_in(OPEN_STEPS_DIRECTORY)?;
+    serde_json::to_writer(&mut file, &all)?;
+    file.as_file().sync_all()?;
+    Ok(file.persist(SAFEGUARDS_FILE).map(drop)?)
+}
+
 fn lock_rollout(holder: &str) -> io::Result<Reply> {
     let mut file = File::options().read(true).append(true).create(true).open(ROLLOUT_LOCK)?;
     if file.try_lock().is_err() {
@@ -196,9 +221,16 @@ fn status() -> io::Result<HostStatus> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         markers => markers?.collect::<io::Result<_>>()?,
     };
-    let open_steps =
-        markers.iter().filter_map(|it| it.file_name().to_str()?.parse().ok()).collect();
-    Ok(HostStatus { boot_id: host_functions::reboot::boot_id(), open_steps, phase: boot_phase() })
+    let open_steps = markers
+        .iter()
+        .filter_map(|it| it.file_name().to_str().filter(|it| !it.starts_with('.'))?.parse().ok())
+        .collect();
+    Ok(HostStatus {
+        boot_id: host_functions::reboot::boot_id(),
+        open_steps,
+        safeguards: read_safeguards(),
+        phase: boot_phase(),
+    })
 }
 
 /// Asks systemd. Any other system counts as running.

@@ -40,7 +40,7 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
     }
     let host = |(name, labels): (&str, Vec<String>)| {
         let mut variables = meta.hostvars.get(name).cloned().unwrap_or_default();
-        let address = address(name, &variables);
+        let (address, foreign_route) = (address(name, &variables), foreign_route(&variables));
         // Only Ansible can evaluate its templates, and it does not decrypt the values of `sops`.
         let is_raw = |value: &Json| {
             ["{{", "{%", "__ansible_vault", "ENC[AES256_GCM,"]
@@ -60,7 +60,7 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
             file: "the inventory".to_owned(),
         };
         let origins = variables.keys().map(|name| (name.clone(), vec![origin.clone()])).collect();
-        Host { address, labels, variables, origins, unreadable, ..Host::new(name) }
+        Host { address, labels, variables, origins, unreadable, foreign_route, ..Host::new(name) }
     };
     Ok(labels.into_iter().map(host).collect())
 }
@@ -79,18 +79,46 @@ fn members<'g>(groups: &'g BTreeMap<String, Group>, name: &'g str) -> BTreeSet<&
 
 /// Returns the destination for `ssh`.
 fn address(name: &str, variables: &Map<String, Json>) -> String {
-    let text = |name: &str| match variables.get(name)? {
+    let setting = |name: &str| {
+        variables.get(&format!("ansible_ssh_{name}")).or(variables.get(&format!("ansible_{name}")))
+    };
+    let text = |name: &str| match setting(name)? {
         Json::String(text) => Some(text.clone()),
         Json::Number(number) => Some(number.to_string()),
         _ => None,
     };
-    let host = text("ansible_host").unwrap_or_else(|| name.to_owned());
-    let user = text("ansible_user").map(|user| user + "@").unwrap_or_default();
-    match text("ansible_port") {
+    let host = text("host").unwrap_or_else(|| name.to_owned());
+    let user = text("user").map(|user| user + "@").unwrap_or_default();
+    match text("port") {
         Some(port) if host.contains(':') => format!("ssh://{user}[{host}]:{port}"),
         Some(port) => format!("ssh://{user}{host}:{port}"),
         None => format!("{user}{host}"),
     }
+}
+
+/// Returns a variable with which Ansible may reach another machine than `ssh` does at the address.
+fn foreign_route(variables: &Map<String, Json>) -> Option<String> {
+    const ROUTING_OPTIONS: [&str; 8] =
+        ["proxy", "hostname", "port", "user", "-j", "-f", "-p", "-l"];
+    let is_foreign = |(name, value): &(&String, &Json)| {
+        let text = value.as_str().map_or_else(|| value.to_string(), str::to_lowercase);
+        let is_template = ["{{", "{%", "__ansible_vault"].iter().any(|mark| text.contains(mark));
+        let words = || text.split([' ', '"', '\'', '=']).map(|it| it.trim_start_matches("-o"));
+        let is_routing = |word: &str| {
+            word != "userknownhostsfile" && ROUTING_OPTIONS.iter().any(|it| word.starts_with(it))
+        };
+        match name.strip_prefix("ansible_").map(|it| it.trim_start_matches("ssh_")) {
+            Some("connection") => !matches!(
+                text.trim_start_matches("ansible.builtin."),
+                "ssh" | "smart" | "paramiko" | "paramiko_ssh"
+            ),
+            Some("host" | "port" | "user") => is_template,
+            Some("args" | "common_args" | "extra_args") => is_template || words().any(is_routing),
+            Some("executable") => name.contains("ssh"),
+            _ => false,
+        }
+    };
+    variables.iter().find(is_foreign).map(|(name, _)| name.clone())
 }
 
 #[cfg(test)]
@@ -101,7 +129,7 @@ mod tests {
     const LIST: &str = r#"{
         "_meta": {
             "hostvars": {
-                "db1": { "ansible_host": "fd00::5", "ansible_port": 2222, "greeting": "Hello" },
+                "db1": { "ansible_host": "fd00::5", "ansible_ssh_port": 2222, "greeting": "Hello" },
                 "web1": { "ansible_user": "admin", "greeting": "Hello", "role": "front", "key": "ENC[AES256_GCM,data:a]", "url": "{{ base }}/a" }
             },
             "profile": "inventory_legacy"
@@ -112,6 +140,21 @@ mod tests {
         "ungrouped": { "hosts": ["mail"] },
         "web": { "hosts": ["web1"] }
     }"#;
+
+    #[test]
+    fn other_routes_are_found() {
+        for (name, value, is_foreign) in [
+            ("ansible_connection", "local", true),
+            ("ansible_connection", "ssh", false),
+            ("ansible_host", "{{ ip }}", true),
+            ("ansible_ssh_common_args", "-o ProxyJump=bastion", true),
+            ("ansible_ssh_extra_args", "-J bastion", true),
+            ("ansible_ssh_common_args", "-o UserKnownHostsFile=/dev/null", false),
+        ] {
+            let variables = Map::from_iter([(name.to_owned(), value.into())]);
+            assert_eq!(foreign_route(&variables).is_some(), is_foreign, "{name} = {value}");
+        }
+    }
 
     #[test]
     fn inventory_becomes_hosts() {

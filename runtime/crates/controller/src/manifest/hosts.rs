@@ -53,6 +53,8 @@ pub struct Host {
     pub origins: BTreeMap<String, Vec<VariableOrigin>>,
     /// Variables of an inventory that only Ansible can evaluate.
     pub unreadable: BTreeSet<String>,
+    /// Variable of an inventory with which Ansible may reach another machine than `address`.
+    pub foreign_route: Option<String>,
 }
 
 /// Omits the variables, which may be sensitive.
@@ -95,6 +97,7 @@ impl Host {
             variables: BTreeMap::new(),
             origins: BTreeMap::new(),
             unreadable: BTreeSet::new(),
+            foreign_route: None,
         }
     }
 

@@ -3,7 +3,7 @@
 //! The controller sends a [`Request`], and waits for its [`Reply`]. Only [`Request::Interrupt`] may
 //! come meanwhile. Both sides are the same version of the program.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runtime_bundle::PartDigest;
 use runtime_model::ids::OwnerName;
@@ -31,9 +31,12 @@ pub enum Request {
         digest: PartDigest,
         size: u64,
     },
-    /// Keeps the parts of the bundle for later sessions. The secrets layer is never kept.
+    /// Keeps the parts of the bundle for later sessions. The secrets layer is never kept. Also records the
+    /// safeguards of its manifest.
     Keep {
         except: BTreeSet<PartDigest>,
+        owner: OwnerName,
+        safeguards: Safeguards,
     },
     Run(Invocation),
     /// Sends SIGINT to the command that runs. It has no reply.
@@ -87,7 +90,16 @@ pub struct HostStatus {
     pub boot_id: String,
     /// Manifests whose steps are open. See [`Request::MarkSteps`].
     pub open_steps: BTreeSet<OwnerName>,
+    /// Safeguards of each manifest, as of its last apply.
+    pub safeguards: BTreeMap<OwnerName, Safeguards>,
     pub phase: BootPhase,
+}
+
+/// What a manifest has to keep a reboot of the host from causing an outage.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Safeguards {
+    pub has_steps: bool,
+    pub has_health_checks: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -99,7 +99,14 @@ impl Session {
     /// Lets the host keep the parts of its bundle that hold no secret.
     pub fn keep_parts(&mut self, bundle: &HostBundle, time: Duration) -> Result<(), RemoteError> {
         match std::mem::take(&mut self.has_new_parts) {
-            true => self.request_done(&Request::Keep { except: bundle.private_assets() }, time),
+            true => self.request_done(
+                &Request::Keep {
+                    except: bundle.private_assets(),
+                    owner: bundle.catalog.owner.clone(),
+                    safeguards: bundle.safeguards(),
+                },
+                time,
+            ),
             false => Ok(()),
         }
     }

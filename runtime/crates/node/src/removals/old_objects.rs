@@ -170,7 +170,7 @@ fn with_literals(mut last: Json, state: &CatalogState) -> Json {
 
 /// Returns the address for the old object of `id`. A name that is too long is replaced by its
 /// digest.
-fn old_object_address(id: &ResourceId, held: &Claim) -> Option<ResourceId> {
+pub(crate) fn old_object_address(id: &ResourceId, held: &Claim) -> Option<ResourceId> {
     let (group, key) = id.split_key().unwrap_or_else(|| (id.clone(), String::new()));
     let key = format!("{key} {} {}", held.key, held.qualifier);
     group

@@ -100,6 +100,11 @@ impl Estate {
     }
 
     pub(super) fn connect(&self, host: &Host, login: Login) -> Result<Session, RemoteError> {
+        if let Some(variable) = &host.foreign_route {
+            return Err(RemoteError::Connection(format!(
+                "only Ansible can follow `{variable}`; describe the way to this host in `~/.ssh/config` instead"
+            )));
+        }
         let on_copy = || self.progress.update(&host.name, "gets the program");
         self.connector.connect(&host.address, login, &on_copy).map_err(|error| match error {
             RemoteError::Connection(reason)

@@ -53,6 +53,21 @@ pub(super) struct RunSettings<'a> {
     pub(super) lock_holder: String,
 }
 
+impl RunSettings<'_> {
+    /// Keeps other rollouts from the host until the session ends. Waits for them as long as `--wait` says.
+    pub(super) fn lock(&self, host: &Host, session: &mut Session) -> Result<(), RemoteError> {
+        let deadline = Instant::now() + self.args.wait.unwrap_or_default();
+        let may_wait = || Instant::now() < deadline && self.estate.interrupts.sleep(LOGIN_INTERVAL);
+        while let Err(error) = session.lock(&self.lock_holder) {
+            self.estate.progress.update(&host.name, &message(&error));
+            if !(matches!(error, RemoteError::Locked(_)) && may_wait()) {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+}
+
 /// A host with its bundle.
 pub(super) struct HostRun<'a> {
     pub(super) settings: &'a RunSettings<'a>,
@@ -87,16 +102,7 @@ impl HostRun<'_> {
     /// Sends the bundle over this session, and uses it from now on.
     pub(super) fn attach(&mut self, mut session: Session) -> Result<(), RemoteError> {
         if self.settings.apply.is_some() && self.bundle.batch.is_some() {
-            let deadline = Instant::now() + self.settings.args.wait.unwrap_or_default();
-            let may_wait = || {
-                Instant::now() < deadline && self.settings.estate.interrupts.sleep(LOGIN_INTERVAL)
-            };
-            while let Err(error) = session.lock(&self.settings.lock_holder) {
-                self.show(&message(&error));
-                if !(matches!(error, RemoteError::Locked(_)) && may_wait()) {
-                    return Err(error);
-                }
-            }
+            self.settings.lock(self.host, &mut session)?;
         }
         self.show("gets the bundle");
         session.send_bundle(&self.bundle, self.timeout(PLAN_TIMEOUT))?;
@@ -220,13 +226,22 @@ impl HostRun<'_> {
         (result, serde_json::from_slice(&end.saved_plan).ok())
     }
 
-    pub(super) fn check_health(&mut self) -> HostResult {
+    /// Runs the health checks of the selected resources.
+    fn check_selected_health(&mut self) -> HostResult {
         self.converge("apply", vec!["--health-only".to_owned()], Invocation::default()).0
+    }
+
+    /// Runs all health checks, also in a partial run: each can show that the host does not serve.
+    pub(super) fn check_health(&mut self) -> HostResult {
+        let selection = std::mem::take(&mut self.selection);
+        let result = self.check_selected_health();
+        self.selection = selection;
+        result
     }
 
     /// Runs the health checks for `--health-only`. A host that a rollout has left out of service fails.
     pub(super) fn report_health(&mut self) -> HostResult {
-        let mut result = self.check_health();
+        let mut result = self.check_selected_health();
         match self.read_open_steps() {
             _ if !result.has_succeeded() => {}
             Err(error) => result.fail(Exit::Failed, message(&error)),
@@ -258,7 +273,8 @@ impl HostRun<'_> {
         self.is_settled = self.change.is_empty();
         self.has_drift = plan.summary().drifted > 0;
         let reboots = self.settings.may_reboot && plan.needs_reboot;
-        let checked = self.check_commit().and_then(|()| Ok(self.read_open_steps()?));
+        let checked = self.check_commits().and_then(|()| Ok(self.read_open_steps()?));
+        let checked = checked.and_then(|()| if reboots { self.check_safeguards() } else { Ok(()) });
         let extras = [("reboot", reboots), ("steps", !self.open_steps.is_empty())];
         set_flags(extras).for_each(|action| self.change.add(&action));
         result.notes.clone_from(&self.notes);
@@ -303,39 +319,84 @@ impl HostRun<'_> {
         }
     }
 
-    /// Refuses a change from a checkout that lacks what the last apply has brought.
-    fn check_commit(&mut self) -> Result<(), CliError> {
-        let RunSettings { args, checkout, author, .. } = self.settings;
-        if args.allow_older || self.change.is_empty() {
+    /// Refuses a reboot without the steps or the health checks that another manifest has for this host.
+    fn check_safeguards(&mut self) -> Result<(), CliError> {
+        let (own, others) = (self.bundle.safeguards(), self.status()?.safeguards);
+        let lacking = others.iter().filter(|(owner, _)| **owner != self.bundle.catalog.owner);
+        let mut lacking = lacking.filter_map(|(owner, other)| {
+            let kinds = [
+                ("steps", other.has_steps && !own.has_steps),
+                ("health checks", other.has_health_checks && !own.has_health_checks),
+            ];
+            Some((owner, set_flags(kinds).next()?))
+        });
+        lacking.next().map_or(Ok(()), |(owner, kind)| {
+            Err(CliError::Refused(format!(
+                "`{owner}` has the {kind} of this host: pass `--reboot` to an apply of that manifest instead"
+            )))
+        })
+    }
+
+    /// Refuses a change from a checkout that lacks what earlier applies have brought.
+    fn check_commits(&mut self) -> Result<(), CliError> {
+        if self.settings.args.allow_older || self.change.is_empty() {
             return Ok(());
         }
-        let history =
-            invocation(["--json", "history", &format!("--owner={}", self.bundle.catalog.owner)]);
+        let owner = format!("--owner={}", self.bundle.catalog.owner);
+        let history = invocation(["--json", "history", "--limit=100", &owner]);
         let (_, records) = self.with_session(|session| session.output(history, QUERY_TIMEOUT))?;
-        let last = records.lines().rev().find_map(|line| {
-            let run = serde_json::from_str::<Json>(line).ok()?["run"].take();
+        let (mut authors, mut newest) = (Vec::new(), None);
+        let runs = records.lines().rev().filter_map(|line| serde_json::from_str::<Json>(line).ok());
+        for record in runs {
+            let (run, counts) = (&record["run"], &record["run"]["counts"]);
+            let is_without_effect = counts["changed"] == 0 && counts["failed"] == 0;
+            if run["mode"] != "apply" || run["outcome"] == "refused" {
+                continue;
+            }
             let author = serde_json::from_value::<RunAuthor>(run["author"].clone()).ok();
-            author.filter(|_| run["mode"] == "apply" && run["outcome"] != "refused")
-        });
-        let Some(RunAuthor { user, commit: Some(commit) }) = last else { return Ok(()) };
-        let message = match checkout {
-            Some(checkout) if !checkout.lacks(&commit.id) => return Ok(()),
-            Some(_) => format!("{user} has applied the commit {commit}, which this checkout lacks"),
-            None => format!(
-                "{user} has applied the commit {commit}, and this run is not from a checkout"
-            ),
-        };
+            if is_without_effect {
+                newest = newest.or(author);
+                continue;
+            }
+            authors.extend(author.filter(|it| !authors.contains(it)));
+            // A partial run leaves the changes of earlier ones in place.
+            if counts["left_out"].is_null() {
+                newest = None;
+                break;
+            }
+        }
+        // The history may have lost the last change.
+        authors.into_iter().chain(newest).try_for_each(|author| self.check_commit(author))
+    }
+
+    fn check_commit(&mut self, earlier: RunAuthor) -> Result<(), CliError> {
+        let RunSettings { args, checkout, author, .. } = self.settings;
+        let RunAuthor { user, commit: Some(commit) } = earlier else { return Ok(()) };
         // People rebase and amend their own commits, and go back to earlier ones.
-        if user == author.user || !context::is_manifest(&args.subject) {
+        let is_own = user == author.user;
+        let (gap, is_certain) = match checkout {
+            None => ("and this run is not from a checkout", true),
+            Some(checkout) if checkout.lacks(&commit.id) => ("which this checkout lacks", true),
+            Some(_) if commit.is_modified && !is_own => (
+                "with uncommitted changes that this checkout may lack",
+                author.commit.as_ref().is_some_and(|own| own.id == commit.id),
+            ),
+            Some(_) => return Ok(()),
+        };
+        let message = format!("{user} has applied the commit {commit}, {gap}");
+        if is_own || !is_certain || !context::is_manifest(&args.subject) {
             self.notes.push(Note { severity: Severity::Warning, message, hint: None });
             return Ok(());
         }
-        Err(CliError::Refused(format!("{message}: get that commit, or pass `--allow-older`")))
+        Err(CliError::Refused(format!("{message}: get those changes, or pass `--allow-older`")))
+    }
+
+    pub(super) fn has_steps(&self) -> bool {
+        !self.change.is_empty() && !self.bundle.steps.is_empty()
     }
 
     /// Changes the host between its steps.
     pub(super) fn apply(&mut self) -> HostResult {
-        let has_steps = !self.change.is_empty() && !self.bundle.steps.is_empty();
         // The host may have gone while it has waited. A second try opens a new connection.
         let before = match self.change.is_empty() {
             true => None,
@@ -344,7 +405,7 @@ impl HostRun<'_> {
                 Err(error) => return HostResult::unreachable(&self.host.name, &error.into()),
             },
         };
-        if !has_steps {
+        if !self.has_steps() {
             return self.change_host(before.as_ref());
         }
         let (host, owner) = (&self.host.name, self.bundle.catalog.owner.clone());
@@ -359,7 +420,13 @@ impl HostRun<'_> {
                 (HostResult::not_run(host, INTERRUPTED), true)
             }
             Ok(()) => {
-                let result = self.change_host(before.as_ref());
+                let mut result = self.change_host(before.as_ref());
+                if result.has_succeeded() && !self.selection.is_everything() {
+                    let unhealthy = failure(self.check_health());
+                    unhealthy.into_iter().for_each(|cause| {
+                        result.fail(Exit::Failed, format!("not healthy after its change: {cause}"));
+                    });
+                }
                 let is_intact = self.is_as_before(&result) && self.check_health().has_succeeded();
                 (result, is_intact)
             }
@@ -587,19 +654,25 @@ impl HostRun<'_> {
                 .notes
                 .retain(|note| report.needs_reboot || !note.message.starts_with(REBOOT_NOTE));
         }
-        if !health.has_succeeded() {
-            let cause = health.report.as_ref().and_then(runtime_report::cause).map(|it| it.message);
+        if let Some(cause) = failure(health) {
             result.steps.push("rebooted".to_owned());
-            let cause = cause.or(health.error).unwrap_or_default();
             return Err(RemoteError::Failed(format!("not healthy after its reboot: {cause}")));
         }
         result.outcome = HostOutcome::WithChanges;
         result.exit = result
             .exit
             .map(|it| if self.settings.args.detailed_exitcode { Exit::Changed } else { it });
-        result.steps.push("rebooted, and healthy".to_owned());
+        let is_checked = self.bundle.safeguards().has_health_checks;
+        let step = if is_checked { "rebooted, and healthy" } else { "rebooted; no health check" };
+        result.steps.push(step.to_owned());
         Ok(())
     }
+}
+
+/// Returns the cause, if health checks have failed.
+fn failure(health: HostResult) -> Option<String> {
+    let cause = health.report.as_ref().and_then(runtime_report::cause).map(|it| it.message);
+    (!health.has_succeeded()).then(|| cause.or(health.error).unwrap_or_default())
 }
 
 fn open_steps_note(owner: &OwnerName) -> Note {

@@ -7,6 +7,7 @@ mod estate;
 mod host;
 pub(super) mod list;
 mod overview;
+mod peers;
 mod progress;
 pub(super) mod query;
 mod rollout;
@@ -208,7 +209,9 @@ pub(super) fn run(
             if !args.yes && approved.is_none() && question::can_ask(environment, output) {
                 run.ask(&planned)?;
             }
+            let peers = peers::lock_peers(&settings, &mut planned);
             run.roll_out(&mut planned);
+            map_parallel(peers, PARALLEL_HOSTS, drop);
         }
     }
     // Each connection waits a moment for its end.

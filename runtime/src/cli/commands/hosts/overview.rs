@@ -195,6 +195,8 @@ struct FoldedBlock<'r> {
     hosts: Vec<&'r str>,
     /// True if the lines of another host differ from these.
     has_variants: bool,
+    /// True if each host has its own name in the lines.
+    has_own_names: bool,
     lines: Vec<String>,
 }
 
@@ -212,12 +214,19 @@ fn sections(results: &[HostResult], style: &ReportStyle) -> Vec<(String, Vec<Str
     let folded = group_by(blocks).into_iter().map(|mut group| {
         let has_variants = group.iter().any(|(_, lines)| *lines != group[0].1);
         let hosts = Vec::from_iter(group.iter().map(|(host, _)| *host));
-        (hosts.clone(), FoldedBlock { hosts, has_variants, lines: group.swap_remove(0).1 })
+        let has_own_names =
+            has_variants && fold_key(&group[0].1, group[0].0).iter().any(|it| it.contains('\0'));
+        (
+            hosts.clone(),
+            FoldedBlock { hosts, has_variants, has_own_names, lines: group.swap_remove(0).1 },
+        )
     });
     let section = |blocks: Vec<FoldedBlock<'_>>| {
         let mut heading = format!("on {}", host_list(blocks[0].hosts.iter().copied()));
         if blocks.iter().any(|block| block.has_variants) {
-            heading += &format!(" (as on {})", line(blocks[0].hosts[0]));
+            let names = blocks.iter().any(|block| block.has_own_names);
+            let names = if names { ", each with its own name" } else { "" };
+            heading += &format!(" (as on {}{names})", line(blocks[0].hosts[0]));
         }
         (heading, blocks.into_iter().flat_map(|block| block.lines).collect())
     };
@@ -364,7 +373,7 @@ mod tests {
         };
         let results = Vec::from_iter((1..=40).map(result));
         insta::assert_snapshot!(render(&results, &ReportStyle::default()), @r#"
-        on n01, n02, n04..n40 (as on n01):
+        on n01, n02, n04..n40 (as on n01, each with its own name):
           ~ file.hosts will be updated
               content:
                 @@ -1,2 +1,2 @@
