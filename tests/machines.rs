@@ -3,6 +3,7 @@
 use testkit::machine::{Setup, System};
 
 mod accounts;
+mod fleets;
 mod packages;
 mod services;
 

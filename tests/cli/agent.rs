@@ -398,3 +398,90 @@ fn node_checks_signer_version_and_requests_of_a_module() {
     push("1.0.0 --key ops.key", "", "evil");
     assert!(agent.pass().exits_with(74).stderr.contains("module-versions"));
 }
+
+#[test]
+fn fetched_release_is_not_applied_once_it_is_refused() {
+    let agent = Agent::new();
+    agent.push(&motd("one"));
+    let _ = agent.pass().success();
+    agent.push(&motd("two"));
+    agent.configure("report_only = true");
+    let _ = agent.pass().exits_with(2);
+    agent.configure("channel = \"other\"");
+    agent.assert_keeps("one", 4, "is not for this node");
+}
+
+#[test]
+fn failed_release_is_taken_back_as_a_whole() {
+    let agent = Agent::new();
+    agent.write("policy.hcl", agent.read("policy.hcl").replace("[\"site\"]", "[\"*\"]"));
+    let push = |text: &str, path: &str| {
+        let second =
+            motd("b").replace("/etc/motd", "/etc/b").replace("\"b\"", &format!("\"{text}\""));
+        let last = format!(
+            "resource \"file\" \"c\" {{\n  path = \"{path}\"\n  content = file.motd.path\n}}\n"
+        );
+        agent.write("other.hcl", second + &last);
+        let _ = agent.typed("compile other.hcl -o other.tar").success();
+        agent.push_with(&motd(text), "all=other.tar ./stable --key ops.key");
+    };
+    push("one", "/etc/c");
+    let _ = agent.pass().success();
+    push("two", "/none/c");
+    let _ = agent.pass().exits_with(1);
+    assert_eq!([agent.read("root/etc/motd"), agent.read("root/etc/b")], ["one", "one"]);
+    agent.assert_keeps("one", 3, "was taken back on this node");
+    push("three", "/etc/c");
+    agent.assert_keeps("three", 0, "");
+}
+
+#[test]
+fn commit_is_refused_unless_it_is_whole_and_pinned() {
+    let agent = Agent::new();
+    agent.write("policy.hcl", ALLOW_BUILTINS);
+    let commit = |directory: &str, script: &str| {
+        let git =
+            "git init -qb main; git add -A; git -c user.name=a -c user.email=a@b commit -qm a";
+        let mut shell = std::process::Command::new("sh");
+        assert!(
+            shell
+                .args(["-ec", &format!("{script}; {git}")])
+                .current_dir(agent.path(directory))
+                .status()
+                .unwrap()
+                .success()
+        );
+    };
+    let named = |name: &str| format!("manifest {{ name = \"{name}\" }}\n{}", motd("one"));
+    agent.write("infra/site.hcl", named("site"));
+    commit("infra", "true");
+    agent.write(
+        "agent.hcl",
+        format!("from = \"git+file://{}#main:site.hcl\"", agent.path("infra").display()),
+    );
+    let _ = agent.pass().success();
+    commit("infra", "mkdir www; ln -s a www/b");
+    agent.assert_keeps("one", 4, "`www/b`");
+
+    agent.write("role/main.hcl", "");
+    commit("role", "true");
+    let role = format!(
+        "role \"a\" {{ source = \"git::file://{}?ref=main\" }}\n",
+        agent.path("role").display()
+    );
+    agent.write("infra/site.hcl", named("site") + &role);
+    commit("infra", r#"rm -r www; echo '{"roles":{}}' > runtime.lock"#);
+    agent.assert_keeps("one", 4, "does not pin");
+
+    agent.write("infra/site.hcl", named("renamed").replace("/etc/motd", "/etc/other"));
+    commit("infra", "rm runtime.lock");
+    assert!(agent.pass().exits_with(3).stderr.contains("`site` is no longer assigned"));
+}
+
+#[test]
+fn role_chooses_no_plain_registry() {
+    let agent = Agent::new();
+    agent.write("a/main.hcl", "module \"note\" { source = \"oci+http://127.0.0.1:9/note:1\" }");
+    agent.write("site.hcl", "role \"a\" { source = \"./a\" }");
+    assert!(agent.typed("fetch site.hcl").exits_with(4).stderr.contains("needs TLS"));
+}

@@ -64,9 +64,9 @@ const TESTED_ELSEWHERE: [&str; 23] = [
 ];
 
 /// Commands whose examples need a registry, a password or systemd, so only their arguments are checked here.
-/// tests/services/publishing.rs runs them.
-const PUBLISHING_COMMANDS: [&str; 4] =
-    ["runtime agent ", "runtime bundle ", "runtime key ", "runtime module sign "];
+/// tests/services/publishing.rs and tests/fleets run them.
+const PUBLISHING_COMMANDS: [&str; 5] =
+    ["runtime agent ", "runtime bundle ", "runtime fleet ", "runtime key ", "runtime module sign "];
 
 /// Returns every example with its exit code: the number at the start of its comment, or 0.
 fn examples(command: &clap::Command) -> Vec<(String, i32)> {
@@ -179,8 +179,11 @@ fn help_examples_exit_as_documented() {
 fn every_command_has_an_example() {
     fn without(command: &clap::Command, found: &mut Vec<String>) {
         let has_children = command.get_subcommands().next().is_some();
-        // Only a controller starts `serve`.
-        if !has_children && command.get_name() != "serve" && examples(command).is_empty() {
+        // Only a controller starts these.
+        if !has_children
+            && !["serve", "keys", "join"].contains(&command.get_name())
+            && examples(command).is_empty()
+        {
             found.push(command.get_name().to_owned());
         }
         command.get_subcommands().for_each(|child| without(child, found));

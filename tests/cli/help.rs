@@ -84,6 +84,7 @@ fn short_help_names_every_command() {
       agent     Let this machine fetch its configuration, and repair drift
       key       Make and show the keys that sign modules and releases
       bundle    Publish bundles as a signed release, and fetch them
+      fleet     Manage thousands of nodes through NATS: reports, rollouts in waves, and secrets
       module    Create, build, inspect, check and publish modules
 
     Options:
@@ -137,6 +138,7 @@ fn missing_command_is_usage_error() {
       agent     Let this machine fetch its configuration, and repair drift
       key       Make and show the keys that sign modules and releases
       bundle    Publish bundles as a signed release, and fetch them
+      fleet     Manage thousands of nodes through NATS: reports, rollouts in waves, and secrets
       module    Create, build, inspect, check and publish modules
 
     Options:

@@ -26,11 +26,11 @@ resource "group" "site" {
 
 const GUIDE: &str = include_str!("../../docs/guide.md");
 
-pub(super) struct Hosts {
-    pub(super) machines: Vec<(&'static str, Machine)>,
+pub(crate) struct Hosts {
+    pub(crate) machines: Vec<(&'static str, Machine)>,
     directory: tempfile::TempDir,
     /// Value of `RUNTIME_SSH`.
-    pub(super) ssh: String,
+    pub(crate) ssh: String,
 }
 
 impl Hosts {
@@ -39,7 +39,7 @@ impl Hosts {
     }
 
     /// Starts machines with `start`.
-    pub(super) fn with(names: &[&'static str], start: impl Fn(Setup) -> Machine) -> Self {
+    pub(crate) fn with(names: &[&'static str], start: impl Fn(Setup) -> Machine) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let at = |name: &str| directory.path().join(name);
         let run =
@@ -60,7 +60,7 @@ impl Hosts {
         Self { machines, directory, ssh }
     }
 
-    pub(super) fn path(&self, name: &str) -> std::path::PathBuf {
+    pub(crate) fn path(&self, name: &str) -> std::path::PathBuf {
         self.directory.path().join(name)
     }
 

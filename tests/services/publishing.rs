@@ -252,6 +252,34 @@ fn killed_pass_is_taken_back_with_its_release() {
     node.shell("! runtime agent run && test -e /srv/extra");
     let output = typed(&node, "runtime agent run").exits_with(1);
     assert!(!node.has("/srv/extra"), "{output}");
+
+    // So is one whose release is replaced by the earlier bundle.
+    let _ = push(&node, &(motd("two") + &extra), "/srv/stable").success();
+    node.shell("rm /run/killed; ! runtime agent run && test -e /srv/extra");
+    let _ = push(&node, &motd("one"), "/srv/stable").success();
+    node.shell("runtime agent run; ! test -e /srv/extra");
+}
+
+#[test]
+fn firewall_that_cuts_the_source_off_is_taken_back() {
+    const ADDRESS: &str = "oci+http://127.0.0.1:5000/site:stable";
+    let node = server("nftables");
+    let key = typed(&node, "tail -1 ops.pub").stdout;
+    let firewall = r#"resource "firewall" "f" {
+      name    = "t"
+      confirm = 5
+      rules   = "chain out {\n type filter hook output priority filter\n tcp dport ${path_exists("/run/cut") ? 5000 : 9} reject with tcp reset\n}"
+    }"#;
+    node.write("/root/work/other.hcl", motd("one"));
+    let _ = typed(&node, "runtime compile other.hcl -o other.tar").success();
+    let _ = push(&node, firewall, &format!("other.tar {ADDRESS}")).success();
+    let enable = format!(
+        "runtime agent enable --from {ADDRESS} --signer {key}\nruntime agent disable; runtime agent run"
+    );
+    let _ = typed(&node, &enable).success();
+    let output = typed(&node, "touch /run/cut; runtime agent run").exits_with(3);
+    assert!(output.stderr.contains("the source is out of reach"), "{output}");
+    wait_until(|| node.shell("nft list ruleset").contains("dport 9 "));
 }
 
 #[test]

@@ -1,14 +1,14 @@
 //! Measures the cost of runs on this computer.
 
 use crate::command::{self, built_directory, require_root};
-use crate::tools::{FOR_BENCHES, install};
+use crate::tools::{FOR_BENCHES, FOR_FLEETS, install};
 use crate::{Failure, package};
 
 /// Builds the program that people install and the one that measures it, and starts the latter with
 /// `arguments`. It prints Markdown tables on standard output.
 pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     require_root("the benches create containers", "bench")?;
-    install(&[FOR_BENCHES])?;
+    install(&[FOR_BENCHES, FOR_FLEETS])?;
     let program = package::program(package::own_target()?)?;
     command::run(&["cargo", "build", "--release", "--package", "bench"])?;
     let release_directory = built_directory()?.with_file_name("release");

@@ -44,6 +44,14 @@ pub(crate) fn run_with<S: AsRef<str>>(
     }
 }
 
+/// Like `run`, with the standard input of this process.
+pub(crate) fn run_interactive(command: &[String]) -> Result<(), Failure> {
+    match prepared(command).stdin(Stdio::inherit()).status() {
+        Ok(status) if status.success() => Ok(()),
+        end => Err(format!("`{}` has failed: {end:?}", display_command(command))),
+    }
+}
+
 /// Returns the output of a command without printing it, or `None` if the command fails.
 pub(crate) fn output<S: AsRef<str>>(command: &[S]) -> Option<String> {
     let output = prepared(command).stderr(Stdio::null()).output().ok()?;

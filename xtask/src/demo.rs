@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::command::{self, built_directory};
 use crate::files::{make_directory, recreate, text, write};
+use crate::tools::{FOR_FLEETS, install};
 use crate::{Failure, setup};
 
 const MANIFEST: &str = "docs/examples/motd/site.hcl";
@@ -21,6 +22,17 @@ pub(crate) fn run() -> Result<(), Failure> {
     show(&built.join("runtime"), &scratch)?;
     eprintln!("\nxtask: the second run changed nothing; see the result in {}", scratch.display());
     Ok(())
+}
+
+/// Starts a fleet on this computer, until the user presses Enter.
+pub(crate) fn fleet() -> Result<(), Failure> {
+    install(&[FOR_FLEETS])?;
+    setup::wasm()?;
+    command::run(&["cargo", "build", "--locked", "--package=runtime", "--package=test-fleet"])?;
+    let built = built_directory()?;
+    command::run_interactive(
+        &["fleet-demo", "runtime", "demo-cache"].map(|name| text(&built.join(name))),
+    )
 }
 
 /// Compiles the manifest, then plans and applies it in a scratch root. Applies it again, which

@@ -92,7 +92,7 @@ fn write_sources(directory: &Path) -> Result<Vec<String>, Failure> {
             if !workspace().join(&target).is_file() {
                 return Err(format!("{page} links to `{link}`, which is not a file"));
             }
-            if target.ends_with(".svg") {
+            if target.ends_with(".svg") || target.ends_with(".png") {
                 copy(&workspace().join(&target), &directory.join(&target))?;
                 continue;
             }

@@ -30,6 +30,7 @@ Usage: cargo xtask COMMAND
 
 Commands:
   demo        build, then compile, plan and apply an example in a scratch directory
+              fleet: roll releases out to 50 nodes through NATS, and serve their page
   test        run the tests; without root, only those that need none
               further arguments go to `cargo nextest run`: `cargo xtask test cli::plan`
   check       check format, lints, dependencies and documentation
@@ -61,6 +62,7 @@ fn main() -> ExitCode {
         ["setup"] => setup::wasm(),
         ["setup", "--all"] => setup::all(),
         ["demo"] => demo::run(),
+        ["demo", "fleet"] => demo::fleet(),
         ["test", rest @ ..] => test::run(rest),
         ["check"] => check::run(),
         ["docs"] => docs::run(),

@@ -147,6 +147,7 @@ fn installed_tree(directory: &Path, program: &Path, target: Target) -> Result<Pa
         "publishing.md",
         "agent.md",
         "alerts.yaml",
+        "fleet.md",
     ] {
         copy(
             &workspace().join("docs").join(guide),

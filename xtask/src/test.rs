@@ -5,7 +5,7 @@ use std::thread;
 
 use crate::command::{self, built_directory, is_root, output, workspace};
 use crate::files::failed;
-use crate::tools::{FOR_ROOT_TESTS, FOR_UNPRIVILEGED_TESTS, install};
+use crate::tools::{FOR_FLEETS, FOR_ROOT_TESTS, FOR_UNPRIVILEGED_TESTS, install};
 use crate::{Failure, package, setup};
 
 /// Selects the test that needs a Debian package of the program.
@@ -81,7 +81,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
 /// Installs what the tests need, and builds them. Creates the roots of test machines meanwhile, if
 /// the user is root.
 pub(crate) fn build() -> Result<(), Failure> {
-    install(&[FOR_UNPRIVILEGED_TESTS, if is_root() { FOR_ROOT_TESTS } else { &[] }])?;
+    let tools = [FOR_UNPRIVILEGED_TESTS, FOR_ROOT_TESTS, FOR_FLEETS];
+    install(if is_root() { &tools } else { &tools[..1] })?;
     setup::wasm()?;
     let build = [["cargo", "test", "--no-run"].map(str::to_owned).to_vec(), selection()?].concat();
     if !is_root() {

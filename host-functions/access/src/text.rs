@@ -48,6 +48,18 @@ pub fn truncate(text: impl AsRef<str>, limit: usize) -> String {
     format!("{}…", &text[..end])
 }
 
+/// Replaces `word` where it is no part of a longer one.
+pub fn replace_word(text: &str, word: &str, replacement: &str) -> String {
+    let (mut result, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once(word).filter(|_| !word.is_empty()) {
+        let is_whole =
+            !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric);
+        result.extend([before, if is_whole { replacement } else { word }]);
+        rest = after;
+    }
+    result + rest
+}
+
 /// Maximum size of a program's output in a message, in bytes.
 const MAX_QUOTED_OUTPUT_BYTES: usize = 800;
 

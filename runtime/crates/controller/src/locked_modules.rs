@@ -135,10 +135,11 @@ pub fn fetch_modules(
         let Some((ModuleSource::Registry(reference), _)) = &block.source else { continue };
         if !fetched.contains_key(&block.name) {
             let earlier = lock.modules.get(&block.name);
-            fetched.insert(
-                &block.name,
-                fetch_module(block, reference, earlier, &files, request, options)?,
-            );
+            let module = match manifest.modules.iter().any(|own| std::ptr::eq(own, block)) {
+                true => fetch_module(block, reference, earlier, &files, request, options),
+                false => fetch_module_of_role(block, reference, earlier, &files, request, options),
+            };
+            fetched.insert(&block.name, module?);
         }
         let (name, locked) = (&block.name, &fetched[&block.name].0.locked);
         if locked.source != reference.to_string() {
@@ -168,6 +169,30 @@ pub fn fetch_modules(
         write_lock(&directory, &lock).map_err(failed)?;
     }
     Ok(fetched.into_values().map(|(module, _)| module).collect())
+}
+
+/// A role can neither use the logins of the user, nor choose a connection without TLS.
+fn fetch_module_of_role(
+    block: &ModuleBlock,
+    reference: &Reference,
+    earlier: Option<&LockedModule>,
+    files: &ManifestDirectory,
+    request: &CompileRequest,
+    options: &ModuleFetchOptions<'_>,
+) -> Result<(FetchedModule, Vec<u8>), ControllerError> {
+    let hint = "a role gets no login and needs TLS; to allow more, copy its `module` block to the top manifest";
+    if reference.is_plain {
+        let message = format!("a role names `{reference}`");
+        return Err(DistributionError::refused(message).with_hint(hint).into());
+    }
+    let client = &ClientSettings { docker_config: None, ..options.client.clone() };
+    let options = ModuleFetchOptions { client, ..*options };
+    fetch_module(block, reference, earlier, files, request, &options).map_err(|error| match error {
+        ControllerError::Distribution(error) if error.to_string().contains("login") => {
+            error.with_hint(hint).into()
+        }
+        error => error,
+    })
 }
 
 fn fetch_module(

@@ -16,7 +16,7 @@ pub struct Reference {
     pub(crate) repository: String,
     pub tag: String,
     /// True for `oci+http://`.
-    pub(crate) is_plain: bool,
+    pub is_plain: bool,
 }
 
 impl FromStr for Reference {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::OwnerName;
-use runtime_signing::{PublicKey, Purpose, SecretKey, SignatureError};
+use runtime_signing::{PublicKey, Purpose, SignedDocument};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
@@ -40,6 +40,24 @@ pub struct Assignment {
     pub allow_removals: bool,
     /// In the order in which a node applies them.
     pub bundles: Vec<AssignedBundle>,
+    /// With this, a node takes the release only once a gate lets it pass.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<OpenRollout>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OpenRollout {
+    /// The last release that was for all nodes. A new node takes it until the gate lets it pass.
+    pub earlier: Option<Box<Assignment>>,
+}
+
+/// Names a push, and all its renewals.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseId {
+    pub number: u64,
+    /// Milliseconds since 1970.
+    pub pushed_at: i64,
 }
 
 /// A bundle, and the nodes that it is for. A node must meet all conditions.
@@ -71,9 +89,7 @@ impl AssignedBundle {
     fn is_for(&self, node: &NodeIdentity<'_>) -> bool {
         let is_name =
             |name: &String| ["hostname", "fqdn"].into_iter().any(|it| (node.fact)(it) == **name);
-        self.labels
-            .iter()
-            .all(|label| label == "all" || node.labels.contains(label) || is_name(label))
+        self.labels.iter().all(|label| node.labels.contains(label) || is_name(label))
             && (self.audience.is_empty() || self.audience.iter().any(is_name))
             && self.facts.iter().all(|(path, value)| (node.fact)(path) == *value)
     }
@@ -98,22 +114,21 @@ impl AssignedBundle {
     }
 }
 
-impl Assignment {
-    /// Returns one line of JSON, and the signature.
-    pub(crate) fn sign(&self, key: &SecretKey) -> String {
-        let line = serde_json::to_string(self).expect("an assignment has a JSON form") + "\n";
-        format!("{line}{}", key.sign(Purpose::Assignment, line.as_bytes()))
+impl SignedDocument for Assignment {
+    const PURPOSE: Purpose = Purpose::Assignment;
+
+    fn signer(&self) -> &PublicKey {
+        &self.signer
     }
 
-    /// Returns the assignment, if the key that it names has signed it.
-    pub(crate) fn verified(bytes: &[u8]) -> Result<Self, SignatureError> {
-        let size = bytes.len().checked_sub(Purpose::Assignment.signature_size());
-        let (line, signature) = bytes.split_at(size.ok_or(SignatureError::Missing)?);
-        let assignment = serde_json::from_slice::<Self>(line).ok();
-        let assignment = assignment.filter(|it| it.assignment_version == ASSIGNMENT_VERSION);
-        let assignment = assignment.ok_or(SignatureError::Unreadable)?;
-        assignment.signer.verify(Purpose::Assignment, line, &String::from_utf8_lossy(signature))?;
-        Ok(assignment)
+    fn is_readable(&self) -> bool {
+        self.assignment_version == ASSIGNMENT_VERSION
+    }
+}
+
+impl Assignment {
+    pub fn release(&self) -> ReleaseId {
+        ReleaseId { number: self.pushed_as, pushed_at: self.pushed_at }
     }
 
     /// Names it for messages: release 7 of `acme/site:stable`.
@@ -173,6 +188,7 @@ impl Assignment {
 #[cfg(test)]
 mod tests {
     use runtime_bundle::PartDigest;
+    use runtime_signing::SecretKey;
 
     use super::*;
 
@@ -206,6 +222,7 @@ mod tests {
             allow_older: false,
             allow_removals: false,
             bundles: bundles.iter().map(bundle).collect(),
+            rollout: None,
         }
     }
 

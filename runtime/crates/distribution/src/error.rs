@@ -23,7 +23,7 @@ pub enum DistributionError {
 }
 
 impl DistributionError {
-    pub(crate) fn carrier(message: impl Into<String>) -> Self {
+    pub fn carrier(message: impl Into<String>) -> Self {
         Self::Carrier { message: message.into(), hint: None }
     }
 
@@ -31,7 +31,7 @@ impl DistributionError {
         Self::Refused { message: message.into(), hint: None }
     }
 
-    pub(crate) fn io(action: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
+    pub fn io(action: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         move |source| Self::Io { action: action.into(), source }
     }
 

@@ -21,7 +21,7 @@ mod registry;
 mod releases;
 
 pub use address::{Address, Reference};
-pub use assignment::{AssignedBundle, Assignment, NodeIdentity, unix_time};
+pub use assignment::{AssignedBundle, Assignment, NodeIdentity, OpenRollout, ReleaseId, unix_time};
 pub use carrier::{Carrier, ClientSettings};
 pub use error::DistributionError;
 pub use modules::{ModuleInterfaces, SignedModule};

@@ -6,11 +6,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use runtime_bundle::{Bundle, PartDigest};
-use runtime_signing::{PublicKey, SecretKey};
+use runtime_signing::{PublicKey, SecretKey, SignedDocument as _};
 
 use crate::assignment::ASSIGNMENT_VERSION;
 use crate::oci::{Blob, OciManifest};
-use crate::{Address, AssignedBundle, Assignment, Carrier, DistributionError, unix_time};
+use crate::{
+    Address, AssignedBundle, Assignment, Carrier, DistributionError, OpenRollout, ReleaseId,
+    unix_time,
+};
 
 const RELEASE_TYPE: &str = "application/vnd.runtime.release.v1";
 const ASSIGNMENT_TYPE: &str = "application/vnd.runtime.assignment.v1";
@@ -38,6 +41,8 @@ pub struct PushOptions<'k> {
     pub number: Option<u64>,
     /// Other keys whose releases this one may follow.
     pub other_signers: &'k [PublicKey],
+    /// True if a push needs a gate.
+    pub has_rollout: bool,
 }
 
 impl Carrier {
@@ -121,6 +126,11 @@ impl Carrier {
             allow_older: false,
             allow_removals: false,
             bundles: opened.into_iter().map(store).collect::<Result<_, _>>()?,
+            rollout: options.has_rollout.then(|| OpenRollout {
+                earlier: last
+                    .clone()
+                    .and_then(|it| it.rollout.clone().map_or(Some(Box::new(it)), |it| it.earlier)),
+            }),
         };
         adjust(&mut assignment);
         let mut dropped = last.map(|it| it.bundles).unwrap_or_default();
@@ -139,6 +149,38 @@ impl Carrier {
         let last = self.last_release(options)?.ok_or_else(|| self.no_release())?;
         let (number, signer) = (self.next_number(Some(&last), options)?, options.key.public_key());
         self.publish(Assignment { number, expires: expiry(options), signer, ..last }, options.key)
+    }
+
+    /// Returns the newest assignment, if it still has this release.
+    pub fn require_release(
+        &self,
+        release: ReleaseId,
+        options: &PushOptions<'_>,
+    ) -> Result<Assignment, DistributionError> {
+        let last = self.last_release(options)?.ok_or_else(|| self.no_release())?;
+        if last.release() == release {
+            return Ok(last);
+        }
+        Err(DistributionError::refused(format!(
+            "`{}` has {}, not release {}",
+            self.address,
+            last.title(),
+            release.number
+        )))
+    }
+
+    /// Signs a release again without its rollout, so that every node takes it without a gate.
+    pub fn complete_release(
+        &self,
+        release: ReleaseId,
+        options: &PushOptions<'_>,
+    ) -> Result<Assignment, DistributionError> {
+        let last = self.require_release(release, options)?;
+        let (number, signer) = (self.next_number(Some(&last), options)?, options.key.public_key());
+        self.publish(
+            Assignment { number, expires: expiry(options), signer, rollout: None, ..last },
+            options.key,
+        )
     }
 
     fn no_release(&self) -> DistributionError {
@@ -227,9 +269,11 @@ impl Carrier {
         let config =
             self.put_blob(|file| file.write_all(signed.as_bytes()))?.with_type(ASSIGNMENT_TYPE);
         // A registry keeps and copies only the blobs that a manifest names.
-        let packs = assignment.bundles.iter().map(|it| it.pack.with_type(PACK_TYPE));
-        let parts =
-            assignment.bundles.iter().flat_map(|it| &it.blobs).map(|it| it.with_type(PART_TYPE));
+        let earlier =
+            assignment.rollout.iter().flat_map(|it| &it.earlier).flat_map(|it| &it.bundles);
+        let bundles = assignment.bundles.iter().chain(earlier);
+        let packs = bundles.clone().map(|it| it.pack.with_type(PACK_TYPE));
+        let parts = bundles.flat_map(|it| &it.blobs).map(|it| it.with_type(PART_TYPE));
         let layers = Vec::from_iter(BTreeSet::from_iter(packs.chain(parts)));
         let manifest = OciManifest { config, layers }.to_bytes(Some(RELEASE_TYPE));
         self.put_manifest(self.tag(), &manifest)?;
@@ -271,7 +315,11 @@ fn open(
         owner: catalog.owner,
         digest: bundle.digest(),
         // A bundle for one host may serve as that of its group.
-        labels: if labels.is_empty() { catalog.host.into_iter().collect() } else { labels.clone() },
+        labels: if labels.is_empty() {
+            catalog.host.into_iter().collect()
+        } else {
+            labels.iter().filter(|it| *it != "all").cloned().collect()
+        },
         audience: catalog.audience.into_iter().collect(),
         facts: catalog.target_facts,
         pack: Blob { digest: PartDigest::of(b""), size: 0 },

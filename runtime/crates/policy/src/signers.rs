@@ -17,6 +17,7 @@ use super::{Line, Policy, Reach, Refusal};
 pub(super) struct SignerRow {
     pub(super) key: PublicKey,
     pub(super) signs_modules: bool,
+    pub(super) signs_secrets: bool,
     /// Manifests that it may assign. `*` is all.
     pub(super) owners: BTreeSet<String>,
     pub(super) line: Line,
@@ -27,6 +28,8 @@ pub enum SignerUse<'o> {
     Modules,
     /// Releases of these manifests.
     Assign(&'o [String]),
+    /// Releases of these manifests, and sealed secrets.
+    Fleet(&'o [String]),
 }
 
 /// Returns the text of a `signer` row.
@@ -34,9 +37,14 @@ pub fn signer_row(name: &str, key: &PublicKey, purpose: &SignerUse<'_>) -> Strin
     let mut settings = vec![("key", format!("\"{key}\""))];
     match purpose {
         SignerUse::Modules => settings.push(("may", "[\"modules\"]".to_owned())),
-        SignerUse::Assign(owners) => {
+        SignerUse::Assign(owners) | SignerUse::Fleet(owners) => {
+            let may = if matches!(purpose, SignerUse::Fleet(_)) {
+                r#"["assign", "secrets"]"#
+            } else {
+                r#"["assign"]"#
+            };
             let owners = format!("[{}]", quoted_list(owners.iter().map(String::as_str)));
-            settings.extend([("may", "[\"assign\"]".to_owned()), ("owners", owners)]);
+            settings.extend([("may", may.to_owned()), ("owners", owners)]);
         }
     }
     let block = aligned_block(&format!("signer {}", quoted(name)), &settings);
@@ -72,6 +80,11 @@ impl Policy {
 
     pub fn denies_key(&self, key: &PublicKey) -> bool {
         self.deny.signers.contains_key(key)
+    }
+
+    pub fn may_sign_secrets(&self, key: &PublicKey) -> bool {
+        !self.denies_key(key)
+            && self.signers.values().any(|row| row.key == *key && row.signs_secrets)
     }
 
     pub fn has_signer_named(&self, name: &str) -> bool {
@@ -131,6 +144,8 @@ impl Policy {
         let signer = |(name, row): (&String, &SignerRow)| {
             let modules =
                 row.signs_modules.then(|| "  may sign the modules whose rows name it\n".to_owned());
+            let secrets =
+                row.signs_secrets.then(|| "  may set the secrets of this node\n".to_owned());
             let owners = match Vec::from_iter(row.owners.iter().map(String::as_str))[..] {
                 [] => None,
                 ref all if all.contains(&"*") => Some("  may assign any manifest\n".to_owned()),
@@ -140,7 +155,7 @@ impl Policy {
                 "The signer `{}` ({})\n{}",
                 escape(name),
                 row.key,
-                String::from_iter(modules.into_iter().chain(owners))
+                String::from_iter(modules.into_iter().chain(owners).chain(secrets))
             )
         };
         let source = |source: &String| {

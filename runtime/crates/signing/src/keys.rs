@@ -45,6 +45,8 @@ pub enum SignatureError {
 pub enum Purpose {
     Module,
     Assignment,
+    Gate,
+    Secret,
 }
 
 impl Purpose {
@@ -53,6 +55,8 @@ impl Purpose {
         match self {
             Self::Module => "runtime module",
             Self::Assignment => "runtime assignment",
+            Self::Gate => "runtime gate",
+            Self::Secret => "runtime secret",
         }
     }
 

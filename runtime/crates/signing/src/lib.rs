@@ -5,9 +5,11 @@
 //! signed bytes name their key. A valid signature so proves only who has signed. The lock file or the
 //! policy decides whether that key counts.
 
+mod document;
 mod keys;
 mod module;
 
+pub use document::SignedDocument;
 pub use keys::{KeyError, PublicKey, Purpose, SecretKey, SignatureError};
 pub use module::{ModuleMetadata, request_lines, unsigned_module};
 pub use semver::Version;

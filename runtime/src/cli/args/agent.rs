@@ -14,6 +14,13 @@ pub enum AgentCommand {
     Enable(Box<AgentEnableArgs>),
     Run(AgentRunArgs),
     Status(AgentStatusArgs),
+    Listen(AgentListenArgs),
+    /// Print the public keys of this node, for `fleet enrol`
+    #[command(hide = true)]
+    Keys,
+    /// Join the fleet that standard input describes, for `fleet enrol`
+    #[command(hide = true)]
+    Join,
     /// Stop and remove the timers of the agent
     ///
     /// Its settings, the policy and all managed objects stay.
@@ -51,6 +58,41 @@ pub struct AgentEnableArgs {
     /// Drop the earlier options that this command does not have
     #[arg(long, requires = "from")]
     pub replace: bool,
+    /// True if new signers may also set secrets.
+    #[arg(skip)]
+    pub signs_secrets: bool,
+}
+
+/// The input of `agent join`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct JoinRequest {
+    pub membership: runtime_fleet::Membership,
+    pub from: String,
+    pub signers: Vec<PublicKey>,
+    /// Text that replaces the policy.
+    pub policy: Option<String>,
+    pub metrics: Option<PathBuf>,
+    pub interval: Option<Duration>,
+    pub health: Option<Duration>,
+}
+
+/// Start a pass as soon as the fleet has a release or a secret for this node
+///
+/// `runtime fleet enrol` installs it as a service. Without it, the timer still starts each pass.
+#[derive(Debug, Args)]
+#[command(after_long_help = "Example:\n  runtime agent listen --systemd")]
+pub struct AgentListenArgs {
+    /// Let systemd run each pass, as runtime-agent.service
+    #[arg(long, conflicts_with_all = ["config", "secrets_dir", "root", "state_dir", "policy"])]
+    pub systemd: bool,
+    /// Settings of the agent
+    #[arg(long, value_name = "FILE", default_value = "/etc/runtime/agent.hcl")]
+    pub config: PathBuf,
+    /// Directory of the node's secrets [default: /etc/runtime/secrets]
+    #[arg(long, value_name = "DIR")]
+    pub secrets_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub node: NodeOptions,
 }
 
 /// The options that /etc/runtime/agent.hcl keeps.
@@ -112,6 +154,9 @@ pub struct AgentRunArgs {
     /// With git: delete more than half of the objects of the manifest
     #[arg(long, conflicts_with = "health_only")]
     pub allow_removals: bool,
+    /// Directory of the node's secrets [default: /etc/runtime/secrets]
+    #[arg(long, value_name = "DIR")]
+    pub secrets_dir: Option<PathBuf>,
     #[command(flatten)]
     pub node: NodeOptions,
 }

@@ -5,9 +5,16 @@
 
 use std::path::PathBuf;
 
-pub use agent::{AgentCommand, AgentEnableArgs, AgentRunArgs, AgentSettings, AgentStatusArgs};
+pub use agent::{
+    AgentCommand, AgentEnableArgs, AgentListenArgs, AgentRunArgs, AgentSettings, AgentStatusArgs,
+    JoinRequest,
+};
 use clap::{ArgAction, Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
+pub use fleet::{
+    FleetArgs, FleetCommand, FleetEnrolArgs, FleetInitArgs, FleetPageArgs, FleetPublishArgs,
+    FleetResumeArgs, FleetSecretArgs, FleetSecretCommand, RolloutOptions,
+};
 pub use inputs::{
     CompileArgs, CompileOptions, ConsoleArgs, FetchArgs, FormatArgs, GraphArgs, GraphFormat,
     InputOptions, InspectArgs, LanguageServerArgs, SourceOptions, TestArgs, ValidateArgs,
@@ -31,6 +38,7 @@ pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
 use super::exit::Exit;
 
 mod agent;
+mod fleet;
 mod inputs;
 mod module;
 mod node;
@@ -52,7 +60,7 @@ static VERSION: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
 /// `apply` corrects them. Everything that is not declared stays unchanged. Each resource type is a
 /// WebAssembly component, and the policy of the node limits what it can do.
 ///
-/// Commands for any computer: compile, validate, test, console, inspect, graph, hosts, key, bundle.
+/// Commands for any computer: compile, validate, test, console, inspect, graph, hosts, key, bundle, fleet.
 /// Commands for the node: plan, apply, run, accept, recover, history, show, why, release, facts, export,
 /// policy, agent. For authors of resource types: module.
 #[derive(Debug, Parser)]
@@ -146,6 +154,10 @@ pub enum CliCommand {
     /// agent`.
     #[command(subcommand)]
     Bundle(BundleCommand),
+    /// Manage thousands of nodes through NATS: reports, rollouts in waves, and secrets
+    ///
+    /// The nodes run the agent. They need neither the broker nor this command to repair drift.
+    Fleet(FleetArgs),
     /// Create, build, inspect, check and publish modules
     ///
     /// A module is a WebAssembly component that implements a resource type, or a provider of one.
@@ -291,6 +303,9 @@ impl NodeCommand {
             Self::Agent(AgentCommand::Enable(_)) => "agent enable",
             Self::Agent(AgentCommand::Run(_)) => "agent run",
             Self::Agent(AgentCommand::Status(_)) => "agent status",
+            Self::Agent(AgentCommand::Listen(_)) => "agent listen",
+            Self::Agent(AgentCommand::Keys) => "agent keys",
+            Self::Agent(AgentCommand::Join) => "agent join",
             Self::Agent(AgentCommand::Disable) => "agent disable",
             Self::Policy(PolicyCommand::Suggest(_)) => "policy suggest",
             Self::Policy(PolicyCommand::Check(_)) => "policy check",
@@ -326,6 +341,7 @@ impl CliCommand {
             Self::Bundle(BundleCommand::Push(_)) => "bundle push",
             Self::Bundle(BundleCommand::Renew(_)) => "bundle renew",
             Self::Bundle(BundleCommand::Pull(_)) => "bundle pull",
+            Self::Fleet(args) => args.command.name(),
             Self::Completions(_) => "completions",
             Self::Man(_) => "man",
         }

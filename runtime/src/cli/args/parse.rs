@@ -81,6 +81,11 @@ pub(super) fn time(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "expected a whole number with `s`, `m` or `h`, up to `24h`".to_owned())
 }
 
+pub(super) fn percent(text: &str) -> Result<u8, String> {
+    let number = text.trim_end_matches('%').parse().ok().filter(|it| *it <= 100);
+    number.ok_or_else(|| "expected a whole number from 0 to 100".to_owned())
+}
+
 /// Maximum duration, in milliseconds: 24 hours.
 const MAX_TIME_MS: u64 = 86_400_000;
 

@@ -18,6 +18,7 @@ fn push_options<'k>(options: &'k SigningOptions, key: &'k SecretKey) -> PushOpti
         channel: options.channel.clone(),
         number: options.number,
         other_signers: &options.signers,
+        has_rollout: false,
     }
 }
 
@@ -34,6 +35,10 @@ pub(super) fn push(
         carrier.push_release(&args.bundles, &push_options(&args.signing, &key), |it| {
             (it.allow_older, it.allow_removals) = (args.allow_older, args.allow_removals);
         })?;
+    Ok(CommandResult { remark: dropped_warnings(&dropped), ..answer("pushed", &assignment) })
+}
+
+pub(super) fn dropped_warnings(dropped: &[AssignedBundle]) -> String {
     let warning = |it: &AssignedBundle| {
         format!(
             "warning: the last release had a bundle of `{}` for {}, and this one has none\n",
@@ -41,10 +46,7 @@ pub(super) fn push(
             it.nodes()
         )
     };
-    Ok(CommandResult {
-        remark: dropped.iter().map(warning).collect(),
-        ..answer("pushed", &assignment)
-    })
+    dropped.iter().map(warning).collect()
 }
 
 pub(super) fn renew(
@@ -83,6 +85,9 @@ pub(super) fn pull(
             assignment.title()
         );
     }
+    if assignment.rollout.is_some() {
+        result.remark += "warning: the rollout of this release is not complete\n";
+    }
     let Some(path) = &args.output else { return Ok(result) };
     let is_selected = |it: &&AssignedBundle| {
         args.owner.as_ref().is_none_or(|owner| *owner == it.owner)
@@ -119,7 +124,7 @@ fn bundle_lines(assignment: &Assignment) -> String {
         .collect()
 }
 
-fn answer(verb: &str, assignment: &Assignment) -> CommandResult {
+pub(super) fn answer(verb: &str, assignment: &Assignment) -> CommandResult {
     let text = format!(
         "{verb} {}, valid until {}\n{}",
         assignment.title(),

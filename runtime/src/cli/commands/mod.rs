@@ -16,6 +16,7 @@ mod completions;
 mod console;
 mod fetch;
 pub(super) mod files;
+mod fleet;
 mod format;
 mod graph;
 mod hosts;
@@ -65,6 +66,7 @@ pub fn run(
         CliCommand::Bundle(BundleCommand::Push(args)) => bundle::push(args, environment),
         CliCommand::Bundle(BundleCommand::Renew(args)) => bundle::renew(args, environment),
         CliCommand::Bundle(BundleCommand::Pull(args)) => bundle::pull(args, environment),
+        CliCommand::Fleet(args) => fleet::run(args, environment, output),
         CliCommand::Completions(args) => Ok(completions::run(args)),
         CliCommand::Man(args) => man::run(args),
     }

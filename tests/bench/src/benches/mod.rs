@@ -3,6 +3,7 @@
 mod agent;
 mod declare;
 mod files;
+mod fleet;
 mod hosts;
 mod mixed;
 mod server;
@@ -19,11 +20,21 @@ pub(crate) enum Bench {
     Server,
     Hosts,
     Agent,
+    Fleet,
+    Fleet10k,
 }
 
 impl Bench {
-    pub(crate) const ALL: [Bench; 6] =
-        [Bench::Files, Bench::Files10k, Bench::Mixed, Bench::Server, Bench::Hosts, Bench::Agent];
+    pub(crate) const ALL: [Bench; 8] = [
+        Bench::Files,
+        Bench::Files10k,
+        Bench::Mixed,
+        Bench::Server,
+        Bench::Hosts,
+        Bench::Agent,
+        Bench::Fleet,
+        Bench::Fleet10k,
+    ];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -33,6 +44,8 @@ impl Bench {
             Bench::Server => "server",
             Bench::Hosts => "hosts",
             Bench::Agent => "agent",
+            Bench::Fleet => "fleet",
+            Bench::Fleet10k => "fleet-10k",
         }
     }
 
@@ -48,6 +61,8 @@ impl Bench {
             Bench::Server => "a new server with 60 packages, 80 files and 10 services: applied",
             Bench::Hosts => "40 hosts with 80 files that are as declared: applied over ssh",
             Bench::Agent => "a pass with nothing new, for the hardening example",
+            Bench::Fleet => "300 agents with 20 files: a good and a bad release, in waves",
+            Bench::Fleet10k => "10,000 connections to NATS: a gate, their reports, and the page",
         }
     }
 
@@ -63,6 +78,8 @@ impl Bench {
             Bench::Server => server::run(context),
             Bench::Hosts => hosts::run(context),
             Bench::Agent => agent::run(context),
+            Bench::Fleet => Ok(fleet::agents(context)),
+            Bench::Fleet10k => fleet::connections(context).map_err(|error| error.to_string()),
         }
     }
 }

@@ -13,7 +13,7 @@ pub use trust::{CertificatesError, trusted_roots};
 use ureq::http::request::Builder;
 use ureq::http::{Request, Response, header};
 use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
-use ureq::{Agent, AsSendBody, Body};
+use ureq::{Agent, AsSendBody, Body, ProxyProtocol};
 use url::Url;
 
 use crate::{ClientSettings, DistributionError};
@@ -108,6 +108,11 @@ impl HttpClient {
         let proxy = self.settings.proxy.proxy_for(url.host_str().unwrap_or_default());
         let proxy = proxy.filter(|_| url.scheme() == "https").map(ureq::Proxy::new).transpose();
         let proxy = proxy.map_err(|_| failed(&"the address of the proxy is invalid"))?;
+        let is_http =
+            |it: &ureq::Proxy| matches!(it.protocol(), ProxyProtocol::Http | ProxyProtocol::Https);
+        if !proxy.iter().all(is_http) {
+            return Err(failed(&"the proxy must be one for HTTP, not SOCKS"));
+        }
         let request: Request<_> = request.uri(url.as_str()).body(body).map_err(|it| failed(&it))?;
         let timeout =
             deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));

@@ -27,10 +27,14 @@ impl PolicyParser<'_> {
                     let is_valid =
                         word == "*" || self.parse_or_report::<OwnerName>(&word, span).is_some();
                     owners.extend(is_valid.then_some(word));
-                } else if word == "assign" || word == "modules" {
+                } else if ["assign", "modules", "secrets"].contains(&word.as_str()) {
                     may.insert(word);
                 } else {
-                    self.report_problem(span, "`may` lists `assign` and `modules`", None);
+                    self.report_problem(
+                        span,
+                        "`may` lists `assign`, `modules` and `secrets`",
+                        None,
+                    );
                 }
             }
         }
@@ -53,6 +57,7 @@ impl PolicyParser<'_> {
         let row = SignerRow {
             key,
             signs_modules: may.contains("modules"),
+            signs_secrets: may.contains("secrets"),
             owners,
             line: self.line(span.clone()),
         };

@@ -3,10 +3,11 @@
 //! A run has three phases. All hosts are connected and asked for their facts. Then each gets its
 //! bundle and plans. Only then does [`rollout`] let them apply.
 
+pub(super) mod enrol;
 mod estate;
 mod host;
 pub(super) mod list;
-mod overview;
+pub(super) mod overview;
 mod peers;
 mod progress;
 pub(super) mod query;

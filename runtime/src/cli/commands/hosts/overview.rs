@@ -139,7 +139,7 @@ pub(super) fn message(error: &dyn Error) -> String {
 }
 
 /// Returns a list such as `db1, web1..web4`. A range has every number in between.
-pub(super) fn host_list<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
+pub(in crate::cli::commands) fn host_list<'n>(names: impl IntoIterator<Item = &'n str>) -> String {
     let follows = |earlier: &&str, later: &&str| {
         let stem = earlier.trim_end_matches(|c: char| c.is_ascii_digit());
         let (number, width) = (earlier[stem.len()..].parse::<u32>(), earlier.len() - stem.len());
@@ -173,21 +173,10 @@ fn fold_key(lines: &[String], host: &str) -> Vec<String> {
         let inner = text.strip_prefix("        ");
         is_in_diff = inner.is_some_and(|inner| is_in_diff || inner.starts_with("@@"));
         if !(is_in_diff && inner.is_none_or(|inner| !inner.starts_with(['+', '-', '(']))) {
-            key.push(without_name(&text, host));
+            key.push(host_access::text::replace_word(&text, host, "\0"));
         }
     }
     key
-}
-
-fn without_name(text: &str, host: &str) -> String {
-    let (mut result, mut rest) = (String::new(), text);
-    while let Some((before, after)) = rest.split_once(host).filter(|_| !host.is_empty()) {
-        let is_word =
-            !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric);
-        result.extend([before, if is_word { "\0" } else { host }]);
-        rest = after;
-    }
-    result + rest
 }
 
 /// A block that several hosts share, with the lines of the first.

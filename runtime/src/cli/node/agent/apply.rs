@@ -2,13 +2,13 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use runtime_controller::{HostsFile, manifest_directory};
 use runtime_distribution::{DistributionError, unix_time};
 use runtime_model::author::{Commit, RunAuthor};
 use runtime_model::error_kind::ErrorKind;
-use runtime_model::report::{Report, RunMode, UNDONE_NOTE};
+use runtime_model::report::{Outcome, Report, RunMode, UNDONE_NOTE};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
 use runtime_report::ReportStyle;
 use runtime_state::journal::random_run_id;
@@ -16,7 +16,7 @@ use runtime_state::journal::random_run_id;
 use super::context;
 use super::pass::{LOCK_RETRY_INTERVAL, LOCK_TIMEOUT, Pass};
 use super::source::authorize;
-use super::state::{Revision, RunRecord};
+use super::state::{ManifestState, Revision, RunRecord};
 use crate::cli::args::{AgentRunArgs, RunArgs};
 use crate::cli::context::OutputOptions;
 use crate::cli::error::CliError;
@@ -24,6 +24,9 @@ use crate::cli::exit::Exit;
 use crate::cli::node::manifest::LocalManifest;
 use crate::cli::node::progress::RunProgress;
 use crate::cli::output::CommandOutput;
+
+/// Number of requests to the source before a node counts as cut off.
+const SOURCE_TRIES: u64 = 3;
 
 impl Pass<'_> {
     pub(super) fn apply_manifest(&mut self, index: usize) {
@@ -36,13 +39,22 @@ impl Pass<'_> {
             self.converge(index, &wanted, |_| {});
             false
         } else if self.args.health_only {
-            !manifest.is_current_undone && current.as_ref().is_some_and(|it| self.is_unhealthy(it))
+            let is_unhealthy = !manifest.is_current_undone
+                && current.as_ref().is_some_and(|it| self.is_unhealthy(it));
+            self.had_source = is_unhealthy && self.reaches_source();
+            is_unhealthy
+        } else if manifest.keeps_to_wanted() || authorize(&wanted, &self.policy).is_err() {
+            for run in std::mem::take(&mut manifest.unfinished).iter().rev() {
+                self.undo(run.as_str());
+            }
+            true
         } else {
-            current.as_ref().is_some_and(|it| it.has_same_content(&wanted))
-                || self.try_new(index, &wanted)
+            // Only the source can confirm that a revision still holds, unless its apply has begun.
+            let may_try = self.is_wanted_confirmed || !manifest.unfinished.is_empty();
+            !may_try || self.try_new(index, &wanted)
         };
-        if let Some(current) =
-            current.filter(|_| needs_repair && !self.request.interrupt.is_requested())
+        if let Some(current) = current
+            .filter(|_| needs_repair && !self.is_cut_off && !self.request.interrupt.is_requested())
         {
             self.repair(index, &current);
         }
@@ -65,7 +77,7 @@ impl Pass<'_> {
         self.state.manifests[index].unfinished.push(run.clone());
         self.save();
         let report = self.converge(index, wanted, |request| {
-            (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run));
+            (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run.clone()));
             request.allow_older |= allow_older;
             request.allow_removals |= allow_removals;
         });
@@ -80,21 +92,50 @@ impl Pass<'_> {
         for run in unfinished.iter().rev().filter(|_| is_abandoned) {
             is_undone |= self.undo(run.as_str());
         }
-        // A firewall may have cut the node off, which then takes the run back by itself.
-        let is_cut_off =
-            report.awaits_confirmation && !(self.reaches_source() && self.confirm(&report));
-        if is_cut_off {
+        self.confirm_unless_cut_off(&report, wanted);
+        let manifest = &mut self.state.manifests[index];
+        manifest.is_held = self.is_cut_off || is_undone;
+        if !self.is_cut_off && !is_abandoned {
+            let earlier = manifest.current.replace(wanted.clone());
+            manifest.is_current_undone = false;
+            self.applied.extend(earlier.filter(|_| undo_on_failure).map(|it| (index, it, run)));
+        } else if is_undone {
+            self.undo_release();
+        }
+        is_abandoned
+    }
+
+    /// Takes back the other manifests of a release that has failed, since an object may have moved between them.
+    fn undo_release(&mut self) {
+        for (index, earlier, run) in std::mem::take(&mut self.applied).into_iter().rev() {
+            self.undo(run.as_str());
+            self.state.manifests[index].current = Some(earlier.clone());
+            self.repair(index, &earlier);
+        }
+        for manifest in self.state.manifests.iter_mut().filter(|it| it.is_assigned) {
+            manifest.is_held = !manifest.keeps_to_wanted();
+        }
+    }
+
+    /// Confirms a run that asks for it. If a firewall has cut the node off, it takes the run back by itself
+    /// after this pass.
+    fn confirm_unless_cut_off(&mut self, report: &Report, revision: &Revision) {
+        if !report.awaits_confirmation {
+            return;
+        }
+        let mut tries = (0..SOURCE_TRIES).map(|number| {
+            std::thread::sleep(Duration::from_secs(2 * number));
+            self.reaches_source()
+        });
+        // A node without its source must still repair its firewall.
+        let has_lost_source = self.had_source && !tries.any(|is_reached| is_reached);
+        self.is_cut_off = has_lost_source || !self.confirm(report);
+        if self.is_cut_off {
             self.log.not_converged(format!(
                 "the source is out of reach after {}, so the node takes it back",
-                wanted.title()
+                revision.title()
             ));
         }
-        let manifest = &mut self.state.manifests[index];
-        manifest.is_held = is_cut_off || is_undone;
-        if !is_cut_off && !is_abandoned {
-            (manifest.current, manifest.is_current_undone) = (Some(wanted.clone()), false);
-        }
-        is_abandoned && !is_cut_off
     }
 
     /// Returns true if the node is better off as it is than with a new revision that fails. If the current
@@ -126,7 +167,7 @@ impl Pass<'_> {
         !has_failed(self)
     }
 
-    /// Takes back the run of a pass that was killed. Returns false if it has changed nothing.
+    /// Takes a run back. Returns false if it has changed nothing.
     fn undo(&mut self, run: &str) -> bool {
         match runtime_node::undo_run(
             &self.request,
@@ -157,9 +198,7 @@ impl Pass<'_> {
             return self.report_undone(index, current);
         }
         let report = self.converge(index, current, |request| request.allow_older = true);
-        if let Some(report) = report.filter(|it| it.awaits_confirmation) {
-            self.confirm(&report);
-        }
+        report.iter().for_each(|it| self.confirm_unless_cut_off(it, current));
     }
 
     fn confirm(&mut self, report: &Report) -> bool {
@@ -210,6 +249,21 @@ impl Pass<'_> {
         let exit = Exit::of_report(&report, self.settings.report_only);
         self.log.exits.push(exit);
         self.log.runs.push(runtime_report::conclusion(&report));
+        let changed = report.resources.iter().filter(|it| it.outcome == Outcome::Changed);
+        self.log.changes.extend(changed.map(|it| it.id.to_string()));
+        self.log.has_drift |= report.summary().drifted > 0;
+        let cause = runtime_report::cause(&report).map(|it| it.message);
+        self.note_failure(index, revision, cause);
+        // A manifest in git may get another name. Nothing repairs the objects of the old one.
+        let manifest = &mut self.state.manifests[index];
+        if let Some(last_run) = manifest.last_run.take_if(|it| it.owner != report.owner) {
+            let renamed = ManifestState::new(last_run.owner.to_string(), revision.clone());
+            self.state.manifests.push(ManifestState {
+                is_assigned: false,
+                last_run: Some(last_run),
+                ..renamed
+            });
+        }
         let (last_run, ended) = (&mut self.state.manifests[index].last_run, unix_time());
         *last_run = Some(RunRecord {
             owner: report.owner.clone(),
@@ -226,7 +280,15 @@ impl Pass<'_> {
         Some(report)
     }
 
+    fn note_failure(&mut self, index: usize, revision: &Revision, failure: Option<String>) {
+        let manifest = &mut self.state.manifests[index];
+        if manifest.wanted.has_same_content(revision) {
+            manifest.failure = failure;
+        }
+    }
+
     fn on_error(&mut self, index: usize, revision: &Revision, error: CliError) {
+        self.note_failure(index, revision, Some(host_access::text::error_chain(&error)));
         let CliError::Node(cause) = &error else { return self.log.error(&error) };
         let option = match cause {
             NodeError::HeldBack { .. } => {
@@ -256,6 +318,7 @@ impl Pass<'_> {
             match runtime_node::apply(request, &RunProgress::new(&silent, "apply"), None) {
                 Err(error)
                     if error.kind() == ErrorKind::Locked
+                        && !self.is_cut_off
                         && Instant::now() < deadline
                         && !request.interrupt.is_requested() =>
                 {

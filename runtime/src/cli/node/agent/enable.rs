@@ -11,19 +11,25 @@ use runtime_policy::{Policy, SignerUse, signer_row};
 use serde_json::json;
 
 use super::settings::{SETTINGS_PATH, Source};
-use crate::cli::args::{AgentEnableArgs, AgentSettings, set_flags};
+use crate::cli::args::{AgentEnableArgs, AgentSettings, JoinRequest, set_flags};
 use crate::cli::commands::files;
 use crate::cli::context::{Environment, POLICY_PATH};
 use crate::cli::error::CliError;
 use crate::cli::interrupts::Interrupts;
 use crate::cli::output::CommandResult;
-use crate::cli::program;
+use crate::cli::{program, stdin};
 
 const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 
 /// Names of the services and their timers.
-const PASS_UNIT: &str = "runtime-agent";
+pub(super) const PASS_UNIT: &str = "runtime-agent";
 const HEALTH_UNIT: &str = "runtime-health";
+
+const LISTEN_UNIT: &str = "runtime-listen.service";
+
+/// Places of the program from a package, and of one that `runtime fleet enrol` installs.
+const PACKAGED_PROGRAM: &str = "/usr/bin/runtime";
+const INSTALLED_PROGRAM: &str = "/usr/local/bin/runtime";
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
@@ -118,12 +124,98 @@ pub(super) fn enable(
     if Path::new(UNIT_DIRECTORY).join("timers.target.wants/runtime-apply.timer").exists() {
         remark += "warning: `runtime-apply.timer` applies /etc/runtime/site.hcl too\n";
     }
+    if environment.variable(&["https_proxy", "all_proxy"]).is_some() {
+        remark += "warning: the timer does not use your proxy; set `https_proxy` with `systemctl edit runtime-agent`\n";
+    }
     remark += "the agent is enabled, and its first pass has started: see `runtime agent status` and `journalctl -u runtime-agent`\n";
     Ok(CommandResult::remark(remark, json!({ "settings": args.settings })))
 }
 
+/// Makes this machine a member of the fleet that standard input describes, and enables the agent.
+pub(super) fn join(environment: &Environment) -> Result<CommandResult, CliError> {
+    require_systemd(environment)?;
+    let request: JoinRequest = serde_json::from_str(&stdin::text()?).map_err(|error| {
+        usage(error.to_string(), "only `runtime fleet enrol` runs this command")
+    })?;
+    let environment =
+        &Environment { program: Some(install_program()?.into()), ..environment.clone() };
+    let earlier =
+        Path::new(SETTINGS_PATH).exists().then(|| AgentSettings::read(Path::new(SETTINGS_PATH)));
+    let earlier = earlier.transpose()?.map(|(settings, _)| settings).unwrap_or_default();
+    let settings = AgentSettings {
+        from: request.from,
+        labels: request.membership.labels.iter().cloned().collect(),
+        metrics: request.metrics.or(earlier.metrics),
+        ..earlier
+    };
+    let (signers, owners, interval, health) =
+        (request.signers, Vec::new(), request.interval, request.health);
+    let args = AgentEnableArgs {
+        settings,
+        signers,
+        owners,
+        interval,
+        health,
+        replace: false,
+        signs_secrets: true,
+    };
+    args.settings.source().map_err(|reason| usage("invalid options for the agent", &reason))?;
+    refuse_lost_settings(&args)?;
+    let mut environment = environment.clone();
+    if let Some(policy) = &request.policy {
+        files::make_directory(Path::new("/etc/runtime"))?;
+        files::write(Path::new(POLICY_PATH), policy.as_bytes())?;
+        environment.policy = Some(POLICY_PATH.into());
+    }
+    super::fleet::join(&request.membership, &environment)?;
+    // The pass has a unit of its own, so these limits hold only for what talks to the broker all day.
+    let unit = format!(
+        "# Written by `runtime fleet enrol`.\n[Unit]\nDescription=Start a pass when the fleet has news\n\
+         After=network.target\nStartLimitIntervalSec=0\n\n[Service]\nExecStart={} agent listen --systemd\n\
+         Restart=always\nRestartSec=10\nMemoryMax=200M\n\n[Install]\nWantedBy=multi-user.target\n",
+        installed_program(&environment)?
+    );
+    files::write(&Path::new(UNIT_DIRECTORY).join(LISTEN_UNIT), unit.as_bytes())?;
+    let enabled = enable(&args, &environment)?;
+    systemctl(&["enable", LISTEN_UNIT])?;
+    systemctl(&["restart", "--no-block", LISTEN_UNIT])?;
+    Ok(enabled)
+}
+
+/// Returns the path of a lasting copy of this program. Only a package manager changes the program of a package.
+fn install_program() -> Result<&'static str, CliError> {
+    let own = fs::read("/proc/self/exe")
+        .map_err(|source| CliError::Read { path: "/proc/self/exe".into(), source })?;
+    let is_same = |path| fs::read(path).is_ok_and(|it| it == own);
+    if Path::new(PACKAGED_PROGRAM).exists() {
+        let other = || {
+            usage(
+                format!("`{PACKAGED_PROGRAM}` is another version of the program"),
+                "install the same one first",
+            )
+        };
+        return is_same(PACKAGED_PROGRAM).then_some(PACKAGED_PROGRAM).ok_or_else(other);
+    }
+    let install = || {
+        let mut staged = tempfile::NamedTempFile::new_in("/usr/local/bin")?;
+        std::io::Write::write_all(&mut staged, &own)?;
+        staged.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+        staged.as_file().sync_all()?;
+        Ok(staged.persist(INSTALLED_PROGRAM).map(drop)?)
+    };
+    if !is_same(INSTALLED_PROGRAM) {
+        install().map_err(|source| CliError::Write { path: INSTALLED_PROGRAM.into(), source })?;
+    }
+    Ok(INSTALLED_PROGRAM)
+}
+
 pub(super) fn disable(environment: &Environment) -> Result<CommandResult, CliError> {
     require_systemd(environment)?;
+    let listener = Path::new(UNIT_DIRECTORY).join(LISTEN_UNIT);
+    if listener.exists() {
+        systemctl(&["disable", "--now", LISTEN_UNIT])?;
+        fs::remove_file(&listener).map_err(|source| CliError::Write { path: listener, source })?;
+    }
     [PASS_UNIT, HEALTH_UNIT].into_iter().try_for_each(remove_units)?;
     systemctl(&["daemon-reload"])?;
     Ok(CommandResult::remark(
@@ -221,6 +313,8 @@ fn new_policy(
         [] => policy.assigned_owners(),
         owners => owners.iter().map(ToString::to_string).collect(),
     };
+    let signer_use =
+        if args.signs_secrets { SignerUse::Fleet(&owners) } else { SignerUse::Assign(&owners) };
     let mut names = (1..)
         .map(
             |number| if number == 1 { "releases".to_owned() } else { format!("releases_{number}") },
@@ -236,11 +330,14 @@ fn new_policy(
             remark += &format!(
                 "note: the policy has this key as the signer `{name}`, and stays as it is\n"
             );
+            if args.signs_secrets && !policy.may_sign_secrets(key) {
+                remark += &format!(
+                    "warning: the signer `{name}` lacks `secrets` in `may`, so the node refuses its secrets\n"
+                );
+            }
         } else {
-            rows += &format!(
-                "\n{}",
-                signer_row(&names.next().unwrap_or_default(), key, &SignerUse::Assign(&owners))
-            );
+            rows +=
+                &format!("\n{}", signer_row(&names.next().unwrap_or_default(), key, &signer_use));
         }
     }
     if rows.is_empty() {

@@ -1,7 +1,7 @@
 //! A git repository as the source of a node. Nothing in it is signed: the node trusts it, and compiles.
 
 use std::fs;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 use std::str::FromStr;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use runtime_controller::manifest::LOCK_FILE;
 use runtime_controller::{export_commit, git_command, manifest_directory};
 use runtime_distribution::DistributionError;
+use serde_json::Value as Json;
 
 use super::pass::Pass;
 use super::state::Revision;
@@ -156,17 +157,21 @@ impl GitSource {
         fs::create_dir(&tree).map_err(write_failed)?;
         let left_out =
             export_commit(&repository, &id, &tree.join(name)).map_err(|it| self.failed(&it))?;
-        // Any other file that is missing is an error of the manifest.
-        let is_found_by_name = |path: &&String| {
-            path.ends_with(".hcl")
+        // A `tree` or a pattern would silently lack it.
+        let directory = Path::new(&self.manifest).parent().unwrap_or(Path::new(""));
+        let directory =
+            PathBuf::from_iter(directory.components().filter(|it| *it != Component::CurDir));
+        let may_be_read = |path: &&String| {
+            Path::new(path).starts_with(&directory)
+                || path.ends_with(".hcl")
                 || path.split('/').any(|it| ["group_vars", "host_vars"].contains(&it))
         };
-        if let Some(path) = left_out.iter().find(is_found_by_name) {
+        if let Some(path) = left_out.iter().find(may_be_read) {
             let error = DistributionError::refused(format!(
                 "`{path}` in `{}` is a link or a submodule",
                 self.url
             ));
-            return Err(error.with_hint("commit the files themselves").into());
+            return Err(error.with_hint("commit the files themselves, or move the manifest to a directory without links").into());
         }
         let manifest = name.join(&self.manifest);
         self.fetch_locked(pass, &tree.join(&manifest))?;
@@ -180,9 +185,13 @@ impl GitSource {
 
     /// Runs `runtime fetch` in a process of its own, so that it has a time limit.
     fn fetch_locked(&self, pass: &Pass<'_>, manifest: &Path) -> Result<(), CliError> {
-        if !manifest_directory(manifest).join(LOCK_FILE).exists() {
+        let path = manifest_directory(manifest).join(LOCK_FILE);
+        if !path.exists() {
             return Ok(());
         }
+        let read =
+            || serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
+        let committed: Json = read();
         let mut command =
             Command::new(pass.environment.program.as_deref().unwrap_or("runtime".as_ref()));
         command
@@ -190,6 +199,17 @@ impl GitSource {
             .arg(manifest)
             .args(pass.settings.allow_urls.iter().map(|it| format!("--allow-url={it}")));
         command.args(pass.settings.ca_file.iter().map(|it| format!("--ca-file={}", it.display())));
-        self.output(command, FETCH_TIMEOUT).map(drop)
+        self.output(command, FETCH_TIMEOUT)?;
+        let fetched = read();
+        for (kind, pins) in fetched.as_object().into_iter().flatten() {
+            let mut pins = pins.as_object().into_iter().flatten();
+            if let Some((name, _)) = pins.find(|(name, pin)| committed[kind][name] != **pin) {
+                let message =
+                    format!("`{LOCK_FILE}` does not pin `{}`", host_access::text::escape(name));
+                let hint = "run `runtime fetch`, and commit that file";
+                return Err(DistributionError::refused(message).with_hint(hint).into());
+            }
+        }
+        Ok(())
     }
 }

@@ -10,7 +10,11 @@ use super::state::{AgentState, RunRecord};
 use crate::cli::commands::files;
 use crate::cli::error::CliError;
 
-pub(super) fn write(path: &Path, state: &AgentState) -> Result<(), CliError> {
+pub(super) fn write(
+    path: &Path,
+    state: &AgentState,
+    unsent_reports: usize,
+) -> Result<(), CliError> {
     let is_foreign_link = |it: &&Path| {
         let is_trusted = |owner| owner == 0 || owner == rustix::process::geteuid().as_raw();
         it.symlink_metadata().is_ok_and(|it| it.is_symlink() && !is_trusted(it.uid()))
@@ -22,7 +26,7 @@ pub(super) fn write(path: &Path, state: &AgentState) -> Result<(), CliError> {
     }
     // The exporter may not be installed yet. Its package gives the directory to its user.
     path.parent().map_or(Ok(()), files::make_directory)?;
-    files::write(path, render(state).as_bytes())
+    files::write(path, render(state, unsent_reports).as_bytes())
 }
 
 #[derive(Default)]
@@ -51,7 +55,7 @@ fn label(name: &str, value: impl Display) -> String {
     )
 }
 
-fn render(state: &AgentState) -> String {
+fn render(state: &AgentState, unsent_reports: usize) -> String {
     let (mut all, none) = (Exposition::default(), String::new);
     all.gauge(
         "build_info",
@@ -130,6 +134,11 @@ fn render(state: &AgentState) -> String {
         "open_intents",
         "Interrupted changes that are not recovered.",
         [(none(), runs().map(|(_, it)| it.counts.unresolved).sum::<usize>())],
+    );
+    all.gauge(
+        "reports_unsent",
+        "Reports that wait for the broker of its fleet.",
+        [(none(), unsent_reports)],
     );
     all.0
 }

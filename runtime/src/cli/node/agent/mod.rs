@@ -6,6 +6,7 @@
 
 mod apply;
 mod enable;
+mod fleet;
 mod git;
 mod metrics;
 mod pass;
@@ -32,6 +33,9 @@ pub(super) fn run(
         AgentCommand::Enable(args) => enable::enable(args, environment),
         AgentCommand::Disable => enable::disable(environment),
         AgentCommand::Run(args) => pass::run(args, environment, output),
+        AgentCommand::Listen(args) => fleet::listen(args, environment, output),
+        AgentCommand::Keys => fleet::keys(environment),
+        AgentCommand::Join => enable::join(environment),
         AgentCommand::Status(args) => status(args, environment),
     }
 }
@@ -73,6 +77,10 @@ fn status(args: &AgentStatusArgs, environment: &Environment) -> Result<CommandRe
             .iter()
             .map(|(_, it)| format!("accepted: {}, valid until {}", it.title(), it.expiry())),
     );
+    let accepted = state.accepted.as_ref().map(|(_, it)| it.release());
+    if accepted.is_some() && accepted != state.taken.map(|it| it.id) {
+        lines.push("  its rollout has not reached this node".to_owned());
+    }
     for ManifestState { name, wanted, current, last_run, is_assigned, is_current_undone, .. } in
         &state.manifests
     {

@@ -3,14 +3,16 @@
 use std::time::{Duration, Instant};
 
 use runtime_distribution::unix_time;
+use runtime_fleet::{Gate, Member};
+use runtime_model::ids::RunId;
 use runtime_model::report::RunMode;
 use runtime_node::{NodeError, NodeRequest, ReleaseRequest, StateRequest};
 use runtime_policy::Policy;
 use serde_json::{Value as Json, json};
 
 use super::settings::Source;
-use super::state::{AgentDirectory, AgentState, ManifestState, PassRecord};
-use super::{context, metrics};
+use super::state::{AgentDirectory, AgentState, ManifestState, PassRecord, Revision};
+use super::{context, fleet, metrics};
 use crate::cli::args::{AgentRunArgs, AgentSettings};
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
@@ -34,14 +36,27 @@ pub(super) struct Pass<'a> {
     /// A request without a bundle.
     pub(super) request: NodeRequest,
     pub(super) log: PassLog<'a>,
+    /// True if the source has named the wanted revisions in this pass.
+    pub(super) is_wanted_confirmed: bool,
+    /// True if the source has answered before the first change.
+    pub(super) had_source: bool,
+    /// True once a run stays unconfirmed. Its undo waits for the end of the pass.
+    pub(super) is_cut_off: bool,
+    /// Manifests that have a new revision since this pass, with the earlier one and the run.
+    pub(super) applied: Vec<(usize, Revision, RunId)>,
+    /// The gate of the node's fleet, if it lets the node pass.
+    pub(super) gate: Option<Gate>,
 }
 
 /// Shows the steps of a pass as they end, and keeps their results.
 pub(super) struct PassLog<'a> {
     pub(super) output: &'a CommandOutput,
     pub(super) exits: Vec<Exit>,
-    errors: Vec<String>,
+    pub(super) errors: Vec<String>,
     pub(super) runs: Vec<Json>,
+    /// Addresses of the changed resources.
+    pub(super) changes: Vec<String>,
+    pub(super) has_drift: bool,
 }
 
 impl PassLog<'_> {
@@ -71,6 +86,10 @@ pub(super) fn run(
     let (settings, source) = AgentSettings::read(&args.config)?;
     let mode = if settings.report_only { RunMode::Noop } else { RunMode::Apply };
     let request = context::node_request(None, &args.node, mode, environment)?;
+    let request = NodeRequest {
+        secrets_dir: args.secrets_dir.clone().unwrap_or(request.secrets_dir),
+        ..request
+    };
     let (directory, deadline) =
         (AgentDirectory::of(&request.state_dir), Instant::now() + LOCK_TIMEOUT);
     let _lock = loop {
@@ -80,13 +99,27 @@ pub(super) fn run(
             None => return Err(CliError::OtherPass),
         }
     };
-    let mut state = directory.read_state()?;
-    let mut log = PassLog { output, exits: Vec::new(), errors: Vec::new(), runs: Vec::new() };
+    let mut state = directory.read_state().inspect_err(|error| {
+        let last_pass = Some(PassRecord {
+            exit: error.exit().code(),
+            ended: unix_time(),
+            ..PassRecord::default()
+        });
+        let state = AgentState { last_pass, ..AgentState::default() };
+        let _ = settings.metrics.as_ref().map(|path| metrics::write(path, &state, 0));
+    })?;
+    let (exits, errors, runs, changes, has_drift) = Default::default();
+    let mut log = PassLog { output, exits, errors, runs, changes, has_drift };
+    let member = Member::open(&directory.fleet()).unwrap_or_else(|error| {
+        log.error(&error.into());
+        None
+    });
+    let root = request.root.clone();
     let policy =
         request.policy.as_ref().map_or(Ok(Policy::without_file(request.builtins)), |path| {
             Policy::load(path, request.builtins)
         });
-    let mut is_source_ok = false;
+    let (mut is_source_ok, mut source_errors) = (false, None);
     match policy {
         Err(error) => log.error(&NodeError::from(error).into()),
         Ok(policy) => {
@@ -101,25 +134,39 @@ pub(super) fn run(
                 policy,
                 request,
                 log,
+                is_wanted_confirmed: false,
+                had_source: false,
+                is_cut_off: false,
+                applied: Vec::new(),
+                gate: None,
             };
-            is_source_ok = !args.health_only && pass.update();
+            if !args.health_only {
+                member.iter().for_each(|it| pass.ask_broker(it));
+                is_source_ok = pass.update();
+                source_errors = Some(pass.log.errors.clone());
+            }
             pass.apply_all().unwrap_or_else(|error| pass.log.error(&error));
             (state, log) = (pass.state, pass.log);
         }
     }
+    let (ended, exit, errors) = (unix_time(), log.exit().code(), log.errors.clone());
     if !args.health_only {
-        state.last_pass = Some(PassRecord {
-            ended: unix_time(),
-            exit: log.exit().code(),
-            is_source_ok,
-            errors: log.errors.clone(),
-        });
+        let source_errors = source_errors.unwrap_or_else(|| errors.clone());
+        state.last_pass = Some(PassRecord { ended, exit, is_source_ok, errors, source_errors });
+    } else if let Some(last_pass) = state.last_pass.as_mut().filter(|_| exit != 0) {
+        (last_pass.exit, last_pass.errors) = (exit, errors);
     }
     match directory.write_state(&state) {
         Ok(()) => directory.prune(&state),
         Err(error) => log.error(&error),
     }
-    if let Some(Err(error)) = settings.metrics.as_ref().map(|path| metrics::write(path, &state)) {
+    if let Some(member) = member.as_ref().filter(|_| !args.health_only || !log.exits.is_empty()) {
+        fleet::report(member, fleet::node_state(&state, &log, &settings, &root), &mut log);
+    }
+    let unsent = member.as_ref().map_or(0, Member::unsent_reports);
+    if let Some(Err(error)) =
+        settings.metrics.as_ref().map(|path| metrics::write(path, &state, unsent))
+    {
         log.error(&error);
     }
     Ok(CommandResult {
@@ -131,8 +178,11 @@ pub(super) fn run(
 impl Pass<'_> {
     /// Asks the source what the node should run. Returns false if it keeps to what it had.
     fn update(&mut self) -> bool {
-        let wanted = match self.fetch() {
-            Ok(wanted) => wanted,
+        let fetched = self.fetch();
+        self.had_source = !fetched.as_ref().is_err_and(|it| it.exit() == Exit::Io);
+        let wanted = match fetched {
+            Ok(Some(wanted)) => wanted,
+            Ok(None) => return true,
             Err(error) => {
                 self.log.error(&error);
                 return false;
@@ -146,6 +196,7 @@ impl Pass<'_> {
         }
         let earlier = Vec::from_iter(self.state.revisions().cloned());
         self.state.want(wanted);
+        self.is_wanted_confirmed = true;
         // A pass that is killed in its apply must not forget which number it has accepted.
         if !self.state.revisions().eq(&earlier) {
             self.save();
@@ -161,7 +212,7 @@ impl Pass<'_> {
         let signals =
             Interruptions::forward_to(&self.request.interrupt).map_err(NodeError::Thread)?;
         for index in 0..self.state.manifests.len() {
-            if self.state.manifests[index].is_assigned {
+            if self.state.manifests[index].is_assigned && !self.is_cut_off {
                 self.apply_manifest(index);
             }
             if let Some(exit) = signals.exit() {

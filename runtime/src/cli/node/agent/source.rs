@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 
 use super::pass::Pass;
 use super::settings::Source;
-use super::state::{AssignmentPosition, Revision};
+use super::state::{AssignmentPosition, Revision, TakenRelease};
 use crate::cli::error::CliError;
 
 fn refused(subject: &str, refusal: &Refusal) -> CliError {
@@ -31,8 +31,9 @@ pub(super) fn authorize(revision: &Revision, policy: &Policy) -> Result<(), CliE
 }
 
 impl Pass<'_> {
-    /// Returns the revision of each manifest that the source has for this node.
-    pub(super) fn fetch(&mut self) -> Result<Vec<(String, Revision)>, CliError> {
+    /// Returns the revision of each manifest that the source has for this node. `None` if a rollout has not
+    /// reached the node, so that it keeps to what it has.
+    pub(super) fn fetch(&mut self) -> Result<Option<Vec<(String, Revision)>>, CliError> {
         match self.source {
             Source::Releases { address, channel } => {
                 self.fetch_release(&self.carrier(address), channel)
@@ -41,8 +42,8 @@ impl Pass<'_> {
                 self.policy
                     .check_unsigned_source(&self.settings.from)
                     .map_err(|it| refused("git", &it))?;
-                self.state.accepted = None;
-                Ok(vec![(git.manifest.clone(), git.fetch(self)?)])
+                (self.state.accepted, self.state.taken) = (None, None);
+                Ok(Some(vec![(git.manifest.clone(), git.fetch(self)?)]))
             }
         }
     }
@@ -63,7 +64,7 @@ impl Pass<'_> {
         &mut self,
         carrier: &Carrier,
         channel: &str,
-    ) -> Result<Vec<(String, Revision)>, CliError> {
+    ) -> Result<Option<Vec<(String, Revision)>>, CliError> {
         let newer = carrier.assignment(self.state.accepted.as_ref().map(|(digest, _)| *digest))?;
         let is_new = newer.is_some();
         let (digest, assignment) =
@@ -87,9 +88,12 @@ impl Pass<'_> {
                 .and_then(|it| it.get(path.split('.').filter(|_| !path.is_empty())))
                 .unwrap_or(Json::Null)
         };
+        let due = self.due_release(&assignment);
+        let release = due.unwrap_or(&assignment);
         let bundles =
-            assignment.bundles_for(&NodeIdentity { labels: &self.settings.labels, fact: &fact })?;
-        let Assignment { signer, pushed_as, allow_older, allow_removals, .. } = assignment.clone();
+            release.bundles_for(&NodeIdentity { labels: &self.settings.labels, fact: &fact })?;
+        let Assignment { pushed_as, allow_older, allow_removals, .. } = *release;
+        let signer = assignment.signer.clone();
         let revisions = Vec::from_iter(bundles.iter().map(|it| {
             let (owner, signer, channel) = (it.owner.clone(), signer.clone(), channel.to_owned());
             Revision::Bundle {
@@ -120,18 +124,52 @@ impl Pass<'_> {
         }
         assignment.check_expiry()?;
         let earlier = std::cell::LazyCell::new(|| self.stored_parts());
-        for (bundle, revision) in bundles.iter().zip(&revisions) {
+        for (bundle, revision) in bundles.iter().zip(&revisions).filter(|_| due.is_some()) {
             let path = self.directory.path_of(revision);
             if !path.exists() {
                 carrier.pull_bundle(bundle, &path, self.request.builtins, &earlier)?;
             }
         }
-        let wanted = bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect();
+        let is_known = |new: &Revision| {
+            self.state
+                .manifests
+                .iter()
+                .any(|it| it.current.as_ref().is_some_and(|it| it.has_same_content(new)))
+        };
+        let taken = due.map(|it| TakenRelease {
+            id: it.release(),
+            has_changes: !revisions.iter().all(is_known),
+        });
+        let wanted =
+            due.map(|_| bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect());
+        drop(earlier);
+        if taken.is_some_and(|new| self.state.taken.is_none_or(|it| it.id != new.id)) {
+            self.state.taken = taken;
+        }
         let position =
             AssignmentPosition { number: assignment.number, pushed_at: assignment.pushed_at };
         self.state.positions.entry(channel.to_owned()).or_default().insert(signer, position);
         self.state.accepted = Some((digest, assignment));
         Ok(wanted)
+    }
+
+    /// Returns the release that holds for this node: that of the assignment, or the one before its rollout.
+    fn due_release<'r>(&self, assignment: &'r Assignment) -> Option<&'r Assignment> {
+        let Some(rollout) = &assignment.rollout else { return Some(assignment) };
+        let taken = self.state.taken.map(|it| it.id);
+        let owners = Vec::from_iter(assignment.bundles.iter().map(|it| &it.owner));
+        let is_open = self.gate.as_ref().is_some_and(|gate| {
+            (&gate.channel, gate.release) == (&assignment.channel, assignment.release())
+                && (gate.signer == assignment.signer
+                    || self.check_key(&gate.signer, &owners).is_ok())
+        });
+        if is_open || taken == Some(assignment.release()) {
+            return Some(assignment);
+        }
+        rollout
+            .earlier
+            .as_deref()
+            .filter(|earlier| taken.is_none_or(|it| it.pushed_at <= earlier.pushed_at))
     }
 
     fn check_key(&self, key: &PublicKey, owners: &[&OwnerName]) -> Result<(), Refusal> {

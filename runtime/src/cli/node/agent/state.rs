@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use runtime_distribution::{Assignment, AssignmentDigest};
+use runtime_distribution::{Assignment, AssignmentDigest, ReleaseId};
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::report::Summary;
@@ -21,9 +21,18 @@ pub(super) struct AgentState {
     /// The last assignment that was accepted, by channel and key.
     pub(super) positions: BTreeMap<String, BTreeMap<PublicKey, AssignmentPosition>>,
     pub(super) accepted: Option<(AssignmentDigest, Assignment)>,
+    /// The release of the wanted revisions. During a rollout, it may be older than the accepted one.
+    pub(super) taken: Option<TakenRelease>,
     /// In the order in which they are applied.
     pub(super) manifests: Vec<ManifestState>,
     pub(super) last_pass: Option<PassRecord>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct TakenRelease {
+    pub(super) id: ReleaseId,
+    /// True if it has brought another bundle.
+    pub(super) has_changes: bool,
 }
 
 /// The members of an assignment that give it its place in a channel.
@@ -33,7 +42,8 @@ pub(super) struct AssignmentPosition {
     pub(super) pushed_at: i64,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct PassRecord {
     /// Seconds since 1970.
     pub(super) ended: i64,
@@ -41,6 +51,8 @@ pub(super) struct PassRecord {
     /// False if the source could not be read, or was refused.
     pub(super) is_source_ok: bool,
     pub(super) errors: Vec<String>,
+    /// The errors before the first run.
+    pub(super) source_errors: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,6 +72,31 @@ pub(super) struct ManifestState {
     /// Runs of a new revision whose passes were killed, the newest last.
     pub(super) unfinished: Vec<RunId>,
     pub(super) last_run: Option<RunRecord>,
+    /// Reason why the last run of `wanted` has not converged.
+    pub(super) failure: Option<String>,
+}
+
+impl ManifestState {
+    pub(super) fn new(name: String, wanted: Revision) -> Self {
+        let (is_held, current, is_current_undone, unfinished, last_run, failure) =
+            Default::default();
+        let is_assigned = true;
+        Self {
+            name,
+            wanted,
+            is_held,
+            current,
+            is_current_undone,
+            is_assigned,
+            unfinished,
+            last_run,
+            failure,
+        }
+    }
+
+    pub(super) fn keeps_to_wanted(&self) -> bool {
+        self.current.as_ref().is_some_and(|it| it.has_same_content(&self.wanted))
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -109,7 +146,11 @@ impl Revision {
     }
 
     pub(super) fn has_same_content(&self, other: &Self) -> bool {
-        self.file_name() == other.file_name()
+        let manifest = |it: &Self| match it {
+            Self::Bundle { .. } => None,
+            Self::Commit { manifest, .. } => Some(manifest.clone()),
+        };
+        self.file_name() == other.file_name() && manifest(self) == manifest(other)
     }
 
     /// Returns true if `other` is this one, or a renewal of it.
@@ -134,8 +175,19 @@ impl AgentState {
         let mut earlier =
             BTreeMap::from_iter(self.manifests.drain(..).map(|it| (it.name.clone(), it)));
         for (name, wanted) in wanted {
-            self.manifests.push(match earlier.remove(&name) {
+            // A manifest may move within a repository, or between git and releases.
+            let is_moved = |it: &&ManifestState| match wanted {
+                Revision::Bundle { .. } => {
+                    it.last_run.as_ref().is_some_and(|run| run.owner.as_str() == name)
+                }
+                Revision::Commit { .. } => it.is_assigned,
+            };
+            let key =
+                earlier.get(&name).or(earlier.values().find(is_moved)).map(|it| it.name.clone());
+            self.manifests.push(match key.and_then(|it| earlier.remove(&it)) {
                 Some(it) => ManifestState {
+                    name,
+                    failure: it.failure.filter(|_| it.wanted.has_same_content(&wanted)),
                     is_held: it.is_held && it.wanted.is_same_push(&wanted),
                     // Another key may have signed the same bundle.
                     current: it
@@ -145,16 +197,7 @@ impl AgentState {
                     is_assigned: true,
                     ..it
                 },
-                None => ManifestState {
-                    name,
-                    wanted,
-                    is_held: false,
-                    current: None,
-                    is_current_undone: false,
-                    is_assigned: true,
-                    unfinished: Vec::new(),
-                    last_run: None,
-                },
+                None => ManifestState::new(name, wanted),
             });
         }
         self.manifests
@@ -171,6 +214,11 @@ pub(super) struct AgentDirectory(PathBuf);
 impl AgentDirectory {
     pub(super) fn of(state_directory: &Path) -> Self {
         Self(state_directory.join("agent"))
+    }
+
+    /// Returns the directory with the keys and reports of a member of a fleet.
+    pub(super) fn fleet(&self) -> PathBuf {
+        self.0.join("fleet")
     }
 
     /// Returns the directory of all bundles and commits.

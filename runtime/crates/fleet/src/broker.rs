@@ -1,0 +1,328 @@
+//! The connection to NATS, and the requests to JetStream.
+//!
+//! Nothing here makes a consumer: a stream allows only 1,000 of them. Readers use direct gets.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_nats::{AuthError, Client, ConnectOptions, HeaderMap, Message, StatusCode};
+use futures_util::StreamExt as _;
+use nkeys::KeyPair;
+use runtime_distribution::DistributionError;
+use serde_json::{Value as Json, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{NodeId, Result, ServerAddress, random_u64};
+
+/// Each of these is followed by the id of a node, or by a key.
+pub(crate) const REPORT_SUBJECT: &str = "rt.report";
+pub(crate) const GET_ROLLOUT: &str = "rt.get.rollout";
+pub(crate) const GET_SECRETS: &str = "rt.get.secrets";
+
+const REPORT_STREAM: &str = "RT_REPORTS";
+pub(crate) const MAX_REPORT_BYTES: usize = 32 << 10;
+
+/// Number of reports of each node that the stream keeps, and that wait on the node.
+pub(crate) const MAX_REPORTS: usize = 100;
+
+/// Number of messages in one answer. NATS allows 1,024 subjects in a request.
+pub(crate) const BATCH_SIZE: usize = 1000;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Time for which a request is repeated. A cluster elects a new leader within it.
+const RETRY_TIME: Duration = Duration::from_secs(30);
+
+const MAX_RECONNECT_DELAY_MS: u64 = 60_000;
+
+/// Code of JetStream for a write whose expected revision is not the last.
+const WRONG_REVISION: u64 = 10_071;
+const STREAM_NOT_FOUND: u64 = 10_059;
+
+/// A key-value bucket.
+#[derive(Clone, Copy)]
+pub(crate) struct Bucket(&'static str);
+
+/// Has the keys `gate` and `hold`.
+pub(crate) const ROLLOUT: Bucket = Bucket("rt_rollout");
+
+/// Has a key for each node, with all its secrets.
+pub(crate) const SECRETS: Bucket = Bucket("rt_secrets");
+
+impl Bucket {
+    pub(crate) fn subject(self, key: &str) -> String {
+        format!("$KV.{}.{key}", self.0)
+    }
+
+    pub(crate) fn get_subject(self, key: &str) -> String {
+        format!("$JS.API.DIRECT.GET.KV_{}.{}", self.0, self.subject(key))
+    }
+}
+
+pub(crate) fn inbox_prefix(user: &str) -> String {
+    format!("_INBOX_{user}")
+}
+
+/// A stored message.
+#[derive(Default)]
+pub(crate) struct Entry {
+    pub(crate) subject: String,
+    /// Its number in the stream. 0 for a key without a value.
+    pub(crate) revision: u64,
+    pub(crate) value: Vec<u8>,
+}
+
+impl Entry {
+    fn of(message: &Message) -> Self {
+        let header = |name| Some(message.headers.as_ref()?.get(name)?.as_str());
+        Self {
+            subject: header(async_nats::header::NATS_SUBJECT).unwrap_or_default().to_owned(),
+            revision: header(async_nats::header::NATS_SEQUENCE)
+                .and_then(|it| it.parse().ok())
+                .unwrap_or(0),
+            value: message.payload.to_vec(),
+        }
+    }
+}
+
+/// What a node or an operator needs to connect.
+#[derive(Clone)]
+pub struct Login {
+    servers: Vec<String>,
+    ca_file: PathBuf,
+    token: String,
+    key: Arc<KeyPair>,
+}
+
+fn failed(reason: impl std::fmt::Display) -> DistributionError {
+    let reason = host_access::text::truncate(reason.to_string(), 300);
+    DistributionError::carrier(format!("NATS: {}", host_access::terminal::line(&reason)))
+}
+
+impl Login {
+    pub(crate) fn new(
+        servers: &[ServerAddress],
+        ca_file: PathBuf,
+        token: String,
+        seed: &str,
+    ) -> Result<Self> {
+        let key = KeyPair::from_seed(seed);
+        let key =
+            Arc::new(key.map_err(|_| DistributionError::refused("the key for NATS is damaged"))?);
+        Ok(Self {
+            servers: servers.iter().cloned().map(String::from).collect(),
+            ca_file,
+            token,
+            key,
+        })
+    }
+
+    pub(crate) fn options(&self) -> ConnectOptions {
+        let key = Arc::clone(&self.key);
+        // A server chooses the nonce, and must not get a signature of a report that way.
+        let sign = move |nonce: Vec<u8>| {
+            let signature = key.sign(&nonce).ok().filter(|_| !nonce.starts_with(b"{"));
+            std::future::ready(signature.ok_or_else(|| AuthError::new("invalid nonce")))
+        };
+        let delay = |attempts: usize| match attempts {
+            ..=1 => Duration::ZERO,
+            _ => Duration::from_millis(
+                random_u64() % (250 << attempts.min(8)).min(MAX_RECONNECT_DELAY_MS),
+            ),
+        };
+        ConnectOptions::with_jwt(self.token.clone(), sign)
+            .require_tls(true)
+            .add_root_certificates(self.ca_file.clone())
+            .ignore_discovered_servers()
+            .custom_inbox_prefix(inbox_prefix(&self.key.public_key()))
+            .request_timeout(Some(REQUEST_TIMEOUT))
+            .subscription_capacity(2 * BATCH_SIZE)
+            .ping_interval(Duration::from_secs(20))
+            .reconnect_delay_callback(delay)
+    }
+
+    /// Connects to one of the servers.
+    pub async fn connect(&self) -> Result<Broker> {
+        self.connect_with(self.options()).await
+    }
+
+    pub(crate) async fn connect_with(&self, options: ConnectOptions) -> Result<Broker> {
+        let client = options.connect(&self.servers).await.map_err(|error| {
+            failed(format!("cannot connect to {}: {error}", self.servers.join(", ")))
+        })?;
+        Ok(Broker { client, retry_time: RETRY_TIME })
+    }
+}
+
+#[derive(Clone)]
+pub struct Broker {
+    pub client: Client,
+    pub(crate) retry_time: Duration,
+}
+
+impl Broker {
+    async fn retried<T, F: Future<Output = Result<T>>>(
+        &self,
+        request: impl Fn() -> F,
+    ) -> Result<T> {
+        let deadline = Instant::now() + self.retry_time;
+        loop {
+            match request().await {
+                Err(error) if Instant::now() < deadline => tracing::info!(%error, "trying again"),
+                result => return result,
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Returns the answer of JetStream. It has an `error` only with the code `expected`.
+    async fn call(
+        &self,
+        subject: &str,
+        headers: HeaderMap,
+        body: &[u8],
+        expected: u64,
+    ) -> Result<Json> {
+        self.retried(|| async {
+            let request = self.client.request_with_headers(
+                subject.to_owned(),
+                headers.clone(),
+                body.to_vec().into(),
+            );
+            let answer: Json =
+                serde_json::from_slice(&request.await.map_err(failed)?.payload).map_err(failed)?;
+            match &answer["error"] {
+                error if error.is_null() || error["err_code"] == expected => Ok(answer),
+                error => Err(failed(error["description"].as_str().unwrap_or_default())),
+            }
+        })
+        .await
+    }
+
+    async fn stream_state(&self, name: &str) -> Result<Json> {
+        let subject = format!("$JS.API.STREAM.INFO.{name}");
+        Ok(self
+            .call(&subject, HeaderMap::new(), b"", STREAM_NOT_FOUND)
+            .await?
+            .get("state")
+            .cloned()
+            .unwrap_or_default())
+    }
+
+    pub(crate) async fn create_streams(&self, replicas: usize) -> Result<()> {
+        const SECOND: u64 = 1_000_000_000;
+        let bucket = |it: Bucket| json!({ "name": format!("KV_{}", it.0), "subjects": [it.subject(">")], "max_msgs_per_subject": 1 });
+        let reports = json!({
+            "name": REPORT_STREAM, "subjects": [format!("{REPORT_SUBJECT}.*")], "max_msgs_per_subject": MAX_REPORTS,
+            "max_age": 30 * 86_400 * SECOND, "max_msg_size": MAX_REPORT_BYTES, "duplicate_window": 3_600 * SECOND,
+        });
+        for mut stream in [bucket(ROLLOUT), bucket(SECRETS), reports] {
+            (stream["num_replicas"], stream["allow_direct"]) = (replicas.into(), true.into());
+            let name = stream["name"].as_str().unwrap_or_default();
+            if self.stream_state(name).await?.is_null() {
+                let subject = format!("$JS.API.STREAM.CREATE.{name}");
+                self.call(&subject, HeaderMap::new(), stream.to_string().as_bytes(), 0).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a key through the subject of a direct get.
+    pub(crate) async fn get(&self, subject: &str) -> Result<Entry> {
+        self.retried(|| async {
+            let message =
+                self.client.request(subject.to_owned(), "".into()).await.map_err(failed)?;
+            match message.status {
+                None => Ok(Entry::of(&message)),
+                Some(StatusCode::NOT_FOUND) => Ok(Entry::default()),
+                Some(status) => Err(failed(format!("status {status}"))),
+            }
+        })
+        .await
+    }
+
+    /// Writes a key, and returns its new revision. `None` if its revision is not the `expected` one.
+    pub(crate) async fn put(
+        &self,
+        subject: &str,
+        value: &[u8],
+        expected: Option<u64>,
+    ) -> Result<Option<u64>> {
+        let mut headers = HeaderMap::new();
+        headers.insert(async_nats::header::NATS_MESSAGE_ID, random_u64().to_string());
+        if let Some(revision) = expected {
+            headers.insert(
+                async_nats::header::NATS_EXPECTED_LAST_SUBJECT_SEQUENCE,
+                revision.to_string(),
+            );
+        }
+        let answer = self.call(subject, headers, value, WRONG_REVISION).await?;
+        Ok(answer["seq"].as_u64().filter(|_| answer["error"].is_null()))
+    }
+
+    /// Stores a signed report once, however often it is sent within an hour.
+    pub async fn store_report(&self, node: &NodeId, signed: &[u8]) -> Result<()> {
+        // All nodes share the ids. No other node can guess this one, and use it first.
+        let id = runtime_model::digest::BundleDigest::of(signed).hex();
+        let mut headers = HeaderMap::new();
+        headers.insert(async_nats::header::NATS_MESSAGE_ID, &id[..32]);
+        self.call(&report_subject(node), headers, signed, 0).await.map(drop)
+    }
+
+    /// Returns the number of the newest message with a report.
+    pub(crate) async fn last_report_revision(&self) -> Result<u64> {
+        Ok(self.stream_state(REPORT_STREAM).await?["last_seq"].as_u64().unwrap_or_default())
+    }
+
+    /// Returns the newest report of each of at most [`BATCH_SIZE`] nodes.
+    pub(crate) async fn last_reports(
+        &self,
+        nodes: impl Iterator<Item = &NodeId>,
+    ) -> Result<Vec<Entry>> {
+        self.read_reports(json!({ "multi_last": Vec::from_iter(nodes.map(report_subject)) })).await
+    }
+
+    /// Returns the next reports after a revision, of one node or of all.
+    pub(crate) async fn reports_after(
+        &self,
+        revision: u64,
+        node: Option<&NodeId>,
+    ) -> Result<Vec<Entry>> {
+        let subject = node.map_or(format!("{REPORT_SUBJECT}.*"), report_subject);
+        self.read_reports(json!({ "seq": revision.saturating_add(1), "batch": BATCH_SIZE, "next_by_subj": subject })).await
+    }
+
+    async fn read_reports(&self, request: Json) -> Result<Vec<Entry>> {
+        self.retried(|| async {
+            let (subject, inbox) =
+                (format!("$JS.API.DIRECT.GET.{REPORT_STREAM}"), self.client.new_inbox());
+            let mut answers = self.client.subscribe(inbox.clone()).await.map_err(failed)?;
+            self.client
+                .publish_with_reply(subject, inbox, request.to_string().into())
+                .await
+                .map_err(failed)?;
+            let mut entries = Vec::new();
+            while let Some(message) =
+                timeout(REQUEST_TIMEOUT, answers.next()).await.map_err(failed)?
+            {
+                match message.status.map(|it| it.as_u16()) {
+                    None if entries.len() < BATCH_SIZE
+                        && message.payload.len() <= MAX_REPORT_BYTES =>
+                    {
+                        entries.push(Entry::of(&message));
+                    }
+                    Some(204 | 404) => return Ok(entries),
+                    _ => break,
+                }
+            }
+            Err(failed("cannot read the reports; the server must be 2.11 or newer"))
+        })
+        .await
+    }
+}
+
+fn report_subject(node: &NodeId) -> String {
+    format!("{REPORT_SUBJECT}.{}", node.as_str())
+}

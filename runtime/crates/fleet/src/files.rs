@@ -1,0 +1,83 @@
+//! Reads and writes the files of a fleet's directory, and those of a member.
+#![allow(clippy::disallowed_methods, reason = "the program's own files")]
+
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+
+use runtime_distribution::DistributionError;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use zeroize::Zeroizing;
+
+use crate::Result;
+
+pub(crate) const PRIVATE: u32 = 0o600;
+pub(crate) const PUBLIC: u32 = 0o644;
+
+fn failed(verb: &str, path: &Path) -> impl FnOnce(std::io::Error) -> DistributionError + use<> {
+    DistributionError::io(format!("{verb} `{}`", path.display()))
+}
+
+/// Returns `None` if the file does not exist.
+pub(crate) fn read(path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>> {
+    match std::fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        bytes => Ok(Some(bytes.map_err(failed("read", path))?.into())),
+    }
+}
+
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
+    // The message of the parser may repeat a key.
+    let invalid = |error: serde_json::Error| {
+        failed("read", path)(std::io::Error::other(format!("line {} is invalid", error.line())))
+    };
+    read(path)?.map(|bytes| serde_json::from_slice(&bytes).map_err(invalid)).transpose()
+}
+
+/// Replaces a file as a whole, and creates its directory. Both outlast a power cut.
+#[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix has modes"))]
+pub(crate) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
+    let directory = path.parent().unwrap_or(path);
+    let write = || {
+        std::fs::create_dir_all(directory)?;
+        let mut builder = tempfile::Builder::new();
+        #[cfg(unix)]
+        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(mode));
+        let mut file = builder.tempfile_in(directory)?;
+        file.write_all(bytes).and_then(|()| file.as_file().sync_all())?;
+        file.persist(path)?;
+        #[cfg(unix)]
+        std::fs::File::open(directory)?.sync_all()?;
+        Ok(())
+    };
+    write().map_err(failed("write", path))
+}
+
+pub(crate) fn write_json(path: &Path, value: &impl Serialize, mode: u32) -> Result<()> {
+    let text = serde_json::to_string_pretty(value).expect("it is plain data") + "\n";
+    write(path, Zeroizing::new(text).as_bytes(), mode)
+}
+
+pub(crate) fn remove(path: &Path) -> Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        result => result.map_err(failed("delete", path)),
+    }
+}
+
+/// Returns the sorted entries of a directory that may be missing, without hidden ones.
+pub(crate) fn list(directory: &Path) -> Result<Vec<PathBuf>> {
+    let entries = match directory.read_dir() {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.and_then(Iterator::collect::<std::io::Result<Vec<_>>>),
+    };
+    let entries = entries.map_err(failed("read", directory))?.into_iter();
+    let visible = entries.filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
+    let mut paths = Vec::from_iter(visible.map(|it| it.path()));
+    paths.sort();
+    Ok(paths)
+}
+
+pub(crate) fn modified(path: &Path) -> Option<std::time::SystemTime> {
+    path.metadata().ok()?.modified().ok()
+}

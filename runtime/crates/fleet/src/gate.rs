@@ -1,0 +1,153 @@
+//! The gate says how far a rollout is open. Each node finds by itself whether that includes it.
+
+use std::collections::BTreeSet;
+
+use runtime_distribution::{ReleaseId, unix_time};
+use runtime_signing::{PublicKey, Purpose, SecretKey, SignedDocument};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::broker::ROLLOUT;
+use crate::{Broker, NodeId, Result};
+
+/// Label of the nodes that take a release first.
+pub(crate) const CANARY_LABEL: &str = "canary";
+
+pub(crate) const GATE_KEY: &str = "gate";
+pub(crate) const HOLD_KEY: &str = "hold";
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RolloutSettings {
+    /// Share of all nodes that each wave reaches, in percent. It rises to 100. 0 has only the canaries.
+    pub waves: Vec<u8>,
+    /// Seconds for which a complete wave must stay good.
+    pub soak: u64,
+    /// Seconds after which a node without a report counts as failed.
+    pub timeout: u64,
+    /// Share of the changed nodes that may fail, in percent.
+    pub max_failed: u8,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Gate {
+    pub channel: String,
+    pub release: ReleaseId,
+    pub signer: PublicKey,
+    pub settings: RolloutSettings,
+    /// Index of the open wave.
+    pub wave: usize,
+    /// The canaries pass, and the nodes whose position is below this.
+    pub threshold: u64,
+    /// Positions of one node of each kind. They pass in the first wave after the canaries.
+    pub first: BTreeSet<u32>,
+    /// Seconds over which the nodes of this wave spread their start.
+    pub spread: u64,
+    /// Number of failed nodes that an operator has accepted.
+    pub accepted_failures: usize,
+    /// Seconds since 1970.
+    pub opened: i64,
+    pub expires: i64,
+    /// True once the release holds for all nodes, without a gate.
+    pub is_complete: bool,
+}
+
+impl SignedDocument for Gate {
+    const PURPOSE: Purpose = Purpose::Gate;
+
+    fn signer(&self) -> &PublicKey {
+        &self.signer
+    }
+}
+
+/// Stops a rollout. It has no signature, since a broker could withhold the gate anyway.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Hold {
+    pub release: ReleaseId,
+    pub reason: String,
+}
+
+impl Hold {
+    pub(crate) fn of(value: &[u8], gate: &Gate) -> Option<Self> {
+        let hold =
+            serde_json::from_slice::<Self>(value).ok().filter(|it| it.release == gate.release)?;
+        Some(Self { reason: crate::report::printable(&hold.reason), ..hold })
+    }
+}
+
+impl Gate {
+    /// Returns a gate that lets nobody pass.
+    pub fn closed(
+        channel: String,
+        release: ReleaseId,
+        signer: PublicKey,
+        settings: RolloutSettings,
+    ) -> Self {
+        let (wave, threshold, first, spread, accepted_failures, opened, expires, is_complete) =
+            Default::default();
+        Self {
+            channel,
+            release,
+            signer,
+            settings,
+            wave,
+            threshold,
+            first,
+            spread,
+            accepted_failures,
+            opened,
+            expires,
+            is_complete,
+        }
+    }
+
+    /// Returns the place of a node in this rollout. Each release has another order.
+    pub(crate) fn position(&self, node: &NodeId) -> u32 {
+        let hash = Sha256::digest(format!("{} {}", node.as_str(), self.release.pushed_at));
+        u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]])
+    }
+
+    pub fn reaches(&self, node: &NodeId, labels: &BTreeSet<String>) -> bool {
+        let position = self.position(node);
+        labels.contains(CANARY_LABEL)
+            || u64::from(position) < self.threshold
+            || (self.percent() > 0 && self.first.contains(&position))
+    }
+
+    pub fn has_expired(&self) -> bool {
+        unix_time() >= self.expires
+    }
+
+    pub(crate) fn percent(&self) -> u8 {
+        self.settings.waves.get(self.wave).copied().unwrap_or_default()
+    }
+
+    /// Describes the open wave: `wave 2 of 4 (10 %)`.
+    pub fn wave_title(&self) -> String {
+        let count = self.settings.waves.len();
+        format!("wave {} of {count} ({})", self.wave.saturating_add(1), wave_name(self.percent()))
+    }
+}
+
+pub(crate) fn wave_name(percent: u8) -> String {
+    if percent == 0 { "canaries".to_owned() } else { format!("{percent} %") }
+}
+
+impl Broker {
+    /// Stops the rollout of a release, or with `None` lets it go on.
+    pub async fn set_hold(&self, hold: Option<&Hold>) -> Result<()> {
+        let value = serde_json::to_vec(&hold).expect("it is plain data");
+        self.put(&ROLLOUT.subject(HOLD_KEY), &value, None).await.map(drop)
+    }
+
+    /// Writes the gate, and returns its revision. `None` if somebody else has written one after `expected`.
+    pub async fn set_gate(
+        &self,
+        gate: &Gate,
+        key: &SecretKey,
+        expected: Option<u64>,
+    ) -> Result<Option<u64>> {
+        self.put(&ROLLOUT.subject(GATE_KEY), gate.sign(key).as_bytes(), expected).await
+    }
+}

@@ -1,0 +1,225 @@
+//! The HTML of the page. `maud` escapes every value, and each list has a limit. Links are relative, for a proxy.
+
+use maud::{DOCTYPE, Markup, html};
+use runtime_distribution::unix_time;
+
+use crate::gate::wave_name;
+use crate::rollout::WaveProgress;
+use crate::{FleetView, Gate, NodeReport, NodeStatus, NodeView, Result, age};
+
+const MAX_CAUSES: usize = 30;
+const NAMES_PER_CAUSE: usize = 4;
+const NODES_PER_PAGE: usize = 100;
+
+/// Age of the view in seconds at which the page warns.
+const MAX_VIEW_AGE: i64 = 10;
+
+fn link(path: &str, fields: &[(&str, &str)]) -> String {
+    let fields = fields.iter().filter(|(_, value)| !value.is_empty());
+    format!(
+        "{path}?{}",
+        url::form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
+    )
+}
+
+fn node_link(name: &str) -> Markup {
+    html! { a href=(link("node", &[("name", name)])) { (name) } }
+}
+
+fn badge(status: NodeStatus) -> Markup {
+    html! { span.badge.(status.as_str()) { (status.as_str()) } }
+}
+
+fn node_count(count: usize) -> String {
+    format!("{count} node{}", if count == 1 { "" } else { "s" })
+}
+
+fn layout(view: &FleetView, title: &str, query: Option<&str>, content: &Markup) -> Markup {
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · runtime fleet" }
+                link rel="stylesheet" href="style.css";
+                @if query.is_none() { meta http-equiv="refresh" content="10"; }
+            }
+            body {
+                header {
+                    a.home href="." { "runtime fleet" }
+                    span.quiet { (view.fleet.settings.from) }
+                    @if let Some(query) = query {
+                        form action="nodes" role="search" {
+                            input type="search" name="q" value=(query) aria-label="Search nodes"
+                                placeholder="web debian, label=db, release=7, drift";
+                            button { "Search" }
+                        }
+                    } @else {
+                        a.search href="nodes" { "Search nodes" }
+                    }
+                }
+                main {
+                    @if unix_time() - view.refreshed > MAX_VIEW_AGE {
+                        p.alert role="alert" { "The broker does not answer. This is the state of " (age(view.refreshed)) "." }
+                    }
+                    (content)
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn overview(view: &FleetView, token: &str) -> Markup {
+    let causes = view.causes();
+    let content = html! {
+        nav.counts aria-label="Nodes by status" {
+            @for status in NodeStatus::ALL {
+                @let count = view.count(status);
+                a.(if count > 0 { status.as_str() } else { "none" }) href=(link("nodes", &[("q", &format!("status={}", status.as_str()))])) {
+                    strong { (count) } (status.as_str())
+                }
+            }
+        }
+        h1 { "What needs you" }
+        @if causes.is_empty() {
+            p.quiet { "Nothing. " (node_count(view.nodes.len())) " report, and none has a problem." }
+        }
+        ul.causes {
+            @for cause in causes.iter().take(MAX_CAUSES) {
+                li {
+                    (badge(cause.status))
+                    div {
+                        p.message { (cause.message) }
+                        p.names {
+                            a href=(link("nodes", &[("cause", cause.message)])) { strong { (node_count(cause.nodes.len())) } }
+                            @for name in cause.nodes.iter().take(NAMES_PER_CAUSE) { (node_link(name)) }
+                            @if cause.nodes.len() > NAMES_PER_CAUSE { "…" }
+                        }
+                    }
+                }
+            }
+        }
+        @if causes.len() > MAX_CAUSES { p.quiet { (causes.len() - MAX_CAUSES) " rarer causes are not shown." } }
+        h1 { "Rollout" }
+        @match &view.gate {
+            Some((gate, _)) => (rollout(view, gate, token)),
+            None => p.quiet { "None yet. Start one with " code { "runtime fleet publish" } "." },
+        }
+    };
+    layout(view, "Overview", None, &content)
+}
+
+fn rollout(view: &FleetView, gate: &Gate, token: &str) -> Markup {
+    let (release, progress) = (gate.release.number, WaveProgress::of(gate, view));
+    let open_class = if view.hold.is_some() { "held" } else { "open" };
+    html! {
+        section.rollout {
+            h2 {
+                a href=(link("nodes", &[("q", &format!("release={release}"))])) { "Release " (release) }
+                @if gate.is_complete { " is complete" }
+                @else if view.hold.is_some() { " has stopped in " (gate.wave_title()) }
+                @else { " is in " (gate.wave_title()) }
+            }
+            ol.waves {
+                @for (index, percent) in gate.settings.waves.iter().enumerate() {
+                    @let is_done = gate.is_complete || index < gate.wave;
+                    li.(if is_done { "done" } else if index == gate.wave { open_class } else { "closed" }) { (wave_name(*percent)) }
+                }
+            }
+            p { (progress.summary()) ", of " (node_count(view.nodes.len())) ". The wave opened " (age(gate.opened)) "." }
+            @if let Some(hold) = view.hold.as_ref().filter(|_| !gate.is_complete) {
+                p.alert { (hold.reason) }
+                p.quiet { "Publish a mend, or go on with " code { "runtime fleet resume" } "." }
+            } @else if !gate.is_complete {
+                p.quiet {
+                    @if progress.waiting > 0 { "It waits for the reports of " (node_count(progress.waiting)) "." }
+                    @else { "It goes on after a soak of " (gate.settings.soak) " s, if " code { "publish" } " or " code { "resume" } " still runs." }
+                }
+                form method="post" action="stop" {
+                    input type="hidden" name="token" value=(token);
+                    input type="hidden" name="release" value=(gate.release.pushed_at);
+                    button #stop { "Stop" }
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn nodes(view: &FleetView, query: &str, cause: &str, page: usize) -> Markup {
+    let mut found = view.search(query);
+    found.retain(|node| cause.is_empty() || node.causes.iter().any(|it| it == cause));
+    let pages = found.len().div_ceil(NODES_PER_PAGE).max(1);
+    let page = page.clamp(1, pages);
+    let page_link =
+        |page: usize| link("nodes", &[("q", query), ("cause", cause), ("page", &page.to_string())]);
+    let content = html! {
+        h1 { (node_count(found.len())) }
+        @if !cause.is_empty() { p.message { (cause) } }
+        table {
+            thead { tr { @for heading in ["Node", "Status", "Release", "Last report", "Labels", "Cause"] { th { (heading) } } } }
+            tbody {
+                @for node in found.iter().skip((page - 1) * NODES_PER_PAGE).take(NODES_PER_PAGE) {
+                    tr {
+                        td { (node_link(node.name())) }
+                        td { (badge(node.status)) }
+                        td { (node.release_text()) }
+                        td { (node.report.as_ref().map_or("never".to_owned(), |it| age(it.time))) }
+                        td { (labels(node)) }
+                        td.message { @if let Some(cause) = node.causes.first() { (cause) } }
+                    }
+                }
+            }
+        }
+        @if pages > 1 {
+            p.names {
+                @if page > 1 { a href=(page_link(page - 1)) { "Previous" } }
+                span { "Page " (page) " of " (pages) }
+                @if page < pages { a href=(page_link(page + 1)) { "Next" } }
+            }
+        }
+    };
+    layout(view, "Nodes", Some(query), &content)
+}
+
+fn labels(node: &NodeView) -> Markup {
+    html! {
+        @for label in &node.enrolment.labels {
+            a.label href=(link("nodes", &[("q", &format!("label={label}"))])) { (label) } " "
+        }
+    }
+}
+
+pub(super) fn node(view: &FleetView, node: &NodeView, timeline: Result<Vec<NodeReport>>) -> Markup {
+    let content = html! {
+        h1 { (node.name()) " " (badge(node.status)) }
+        p {
+            (labels(node))
+            @if let Some(report) = &node.report { (report.state.system) ", runtime " (report.state.version) }
+        }
+        @for cause in node.causes.iter().filter(|_| node.status == NodeStatus::Silent) { p.alert { "It " (cause) "." } }
+        @match timeline {
+            Err(error) => p.alert { (error) },
+            Ok(reports) => ol.timeline { @for report in &reports { (timeline_entry(report)) } },
+        }
+        p.quiet { "Diffs stay on the node: " code { "runtime show --on " (node.name()) } }
+    };
+    layout(view, node.name(), Some(""), &content)
+}
+
+fn timeline_entry(NodeReport { time, state, .. }: &NodeReport) -> Markup {
+    let exact = jiff::Timestamp::from_second(*time).map(|it| it.to_string()).unwrap_or_default();
+    html! {
+        li.(state.status().as_str()) {
+            p {
+                time datetime=(exact) title=(exact) { (age(*time)) }
+                @if let Some(release) = state.release { strong { "release " (release.number) } }
+                (state.summaries.join("; "))
+            }
+            @for cause in state.failures.iter().chain(&state.source_errors) { p.message { (cause) } }
+            @if !state.changes.is_empty() {
+                p.quiet { (if state.has_drift { "Repaired drift: " } else { "Changed: " }) (state.changes.join(", ")) }
+            }
+        }
+    }
+}

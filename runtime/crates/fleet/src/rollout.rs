@@ -1,0 +1,389 @@
+//! Opens wave after wave while the reports are good. Its only state is the gate, so any operator can go on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use runtime_distribution::{Assignment, DistributionError, unix_time};
+use runtime_signing::SecretKey;
+use serde::Serialize;
+
+use crate::gate::CANARY_LABEL;
+use crate::{Broker, FleetView, Gate, Hold, NodeStatus, NodeView, Result, RolloutSettings};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Seconds for which a gate holds after the time that its wave may take.
+const GATE_VALIDITY: u64 = 86_400;
+
+/// Number of nodes that start each second. Each fetches from the registry.
+const STARTS_PER_SECOND: usize = 50;
+
+/// Number of kinds of nodes of which the first wave has one each.
+const MAX_KINDS: usize = 32;
+
+const SILENCE: &str = "has not reported since its wave has opened";
+
+/// The nodes that the gate has reached. Those that were silent before the release do not count.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct WaveProgress {
+    pub good: usize,
+    /// Number of nodes that may still report.
+    pub waiting: usize,
+    /// Number of nodes that have failed, or have not reported in time.
+    pub failed: usize,
+    /// Number of nodes that may fail.
+    pub tolerated: usize,
+    /// The most common reason of a failure.
+    pub cause: Option<String>,
+}
+
+impl WaveProgress {
+    pub fn of(gate: &Gate, view: &FleetView) -> Self {
+        Self::at(gate, &view.nodes, view.fleet.settings.silent_after, view.refreshed)
+    }
+
+    fn at(gate: &Gate, nodes: &[NodeView], silent_after: u64, now: i64) -> Self {
+        let (mut progress, mut affected, mut causes) =
+            (Self::default(), 0, BTreeMap::<&str, usize>::new());
+        let is_late = now
+            >= gate
+                .opened
+                .saturating_add_unsigned(gate.settings.timeout.saturating_add(gate.spread));
+        let live_since = (gate.release.pushed_at / 1000).saturating_sub_unsigned(silent_after);
+        for node in nodes {
+            let Some(report) =
+                node.report.as_ref().filter(|it| it.time >= live_since && !it.state.is_report_only)
+            else {
+                continue;
+            };
+            let has_release = report.state.release == Some(gate.release);
+            let cause = match node.causes.first().map(String::as_str) {
+                _ if !has_release && !gate.reaches(node.enrolment.id(), &node.enrolment.labels) => {
+                    continue;
+                }
+                cause
+                    if has_release
+                        && matches!(node.status, NodeStatus::Failed | NodeStatus::Silent) =>
+                {
+                    cause
+                }
+                _ if has_release => {
+                    progress.good += 1;
+                    affected += usize::from(report.state.is_affected);
+                    continue;
+                }
+                _ if !is_late => {
+                    progress.waiting += 1;
+                    continue;
+                }
+                cause => cause.filter(|_| report.time >= gate.opened),
+            };
+            progress.failed += 1;
+            *causes.entry(cause.unwrap_or(SILENCE)).or_default() += 1;
+        }
+        // Nodes that the release leaves as they are prove nothing.
+        let share = (affected + progress.failed) * usize::from(gate.settings.max_failed) / 100;
+        progress.tolerated = share.saturating_add(gate.accepted_failures);
+        progress.cause =
+            causes.into_iter().max_by_key(|(_, count)| *count).map(|(cause, _)| cause.to_owned());
+        progress
+    }
+
+    /// Returns the reason to halt, if the wave cannot become good.
+    fn halt_reason(&self, gate: &Gate) -> Option<String> {
+        let hope = (self.waiting * usize::from(gate.settings.max_failed)).div_ceil(100);
+        let Self { good, failed, waiting, .. } = *self;
+        match &self.cause {
+            Some(cause) if failed > self.tolerated.saturating_add(hope.min(good)) => {
+                Some(format!("{failed} of {} nodes have failed: {cause}", good + failed + waiting))
+            }
+            _ if good + waiting == 0 && gate.accepted_failures == 0 => {
+                Some("no node of the wave works".to_owned())
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns `12 good, 1 failed, 3 waiting`.
+    pub fn summary(&self) -> String {
+        let counts =
+            [(self.failed, "failed"), (self.waiting, "waiting")].into_iter().filter(|it| it.0 > 0);
+        let counts = [(self.good, "good")].into_iter().chain(counts);
+        Vec::from_iter(counts.map(|(count, word)| format!("{count} {word}"))).join(", ")
+    }
+}
+
+fn is_live(node: &NodeView) -> bool {
+    node.status != NodeStatus::Silent
+        && node.report.as_ref().is_some_and(|it| !it.state.is_report_only)
+}
+
+fn is_canary(node: &&NodeView) -> bool {
+    node.enrolment.labels.contains(CANARY_LABEL)
+}
+
+/// Fails if the reports of the first waves would prove nothing.
+pub fn check_start(view: &FleetView) -> Result<()> {
+    let live = view.nodes.iter().filter(|it| is_live(it)).count();
+    let canaries = Vec::from_iter(view.nodes.iter().filter(is_canary));
+    let message = if live == 0 || view.count(NodeStatus::Silent) > live {
+        format!("only {live} of {} nodes report and apply", view.nodes.len())
+    } else if !canaries.is_empty() && !canaries.into_iter().any(is_live) {
+        "no canary reports and applies".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(DistributionError::refused(message)
+        .with_hint("`runtime fleet status` names the silent nodes, and `runtime fleet remove` takes out those that are gone"))
+}
+
+/// Fails if the rollout would halt again at once. Lifting its hold would let more nodes take the release.
+pub fn check_resume(gate: &Gate, view: &FleetView) -> Result<()> {
+    let reopened = Gate { opened: view.refreshed, ..gate.clone() };
+    WaveProgress::of(&reopened, view).halt_reason(gate).map_or(Ok(()), |reason| {
+        Err(DistributionError::refused(reason)
+            .with_hint("publish a mend, or add `--accept-failures`"))
+    })
+}
+
+/// Returns the gate of a new release, with only the waves that add nodes.
+pub fn first_gate(
+    assignment: &Assignment,
+    mut settings: RolloutSettings,
+    nodes: &[NodeView],
+) -> Gate {
+    if nodes.iter().any(|it| is_canary(&it)) {
+        settings.waves.insert(0, 0);
+    }
+    let mut gate = Gate::closed(
+        assignment.channel.clone(),
+        assignment.release(),
+        assignment.signer.clone(),
+        settings,
+    );
+    let selecting = BTreeSet::from_iter(assignment.bundles.iter().flat_map(|it| &it.labels));
+    let mut kinds = BTreeMap::<_, Vec<_>>::new();
+    for node in nodes.iter().filter(|it| is_live(it)) {
+        let labels =
+            Vec::from_iter(node.enrolment.labels.iter().filter(|it| selecting.contains(it)));
+        let rank =
+            (!is_canary(&node), node.status != NodeStatus::Ok, gate.position(node.enrolment.id()));
+        kinds
+            .entry((labels, node.report.as_ref().map(|it| &it.state.system)))
+            .or_default()
+            .push(rank);
+    }
+    let mut kinds = Vec::from_iter(kinds.into_values());
+    kinds.sort_by_key(|it| std::cmp::Reverse(it.len()));
+    gate.first = kinds.iter().take(MAX_KINDS).filter_map(|it| Some(it.iter().min()?.2)).collect();
+    let sizes = wave_sizes(&gate, nodes);
+    let adds_nodes = |index: usize| sizes[index] > index.checked_sub(1).map_or(0, |it| sizes[it]);
+    let waves = gate.settings.waves.iter().enumerate().filter(|(index, _)| adds_nodes(*index));
+    gate.settings.waves = waves.map(|(_, percent)| *percent).collect();
+    open_wave(&gate, 0, nodes)
+}
+
+/// Returns the number of members that the gate reaches with each wave.
+pub fn wave_sizes(gate: &Gate, nodes: &[NodeView]) -> Vec<usize> {
+    (0..gate.settings.waves.len()).map(|wave| reached(&at_wave(gate, wave, nodes), nodes)).collect()
+}
+
+fn reached(gate: &Gate, nodes: &[NodeView]) -> usize {
+    nodes.iter().filter(|it| gate.reaches(it.enrolment.id(), &it.enrolment.labels)).count()
+}
+
+/// Returns the gate with a threshold that lets the share of a wave pass.
+fn at_wave(gate: &Gate, wave: usize, nodes: &[NodeView]) -> Gate {
+    let gate = Gate { wave, threshold: 0, ..gate.clone() };
+    let others = nodes.iter().filter(|it| !gate.reaches(it.enrolment.id(), &it.enrolment.labels));
+    let mut positions = Vec::from_iter(others.map(|it| gate.position(it.enrolment.id())));
+    positions.sort_unstable();
+    let share = (nodes.len() * usize::from(gate.percent())).div_ceil(100);
+    let missing = share.saturating_sub(nodes.len() - positions.len());
+    let threshold = match positions.get(missing) {
+        _ if missing == 0 => 0,
+        Some(position) => u64::from(*position),
+        None => 1 << u32::BITS,
+    };
+    Gate { threshold, ..gate }
+}
+
+/// Returns the gate that opens a wave now.
+pub fn open_wave(gate: &Gate, wave: usize, nodes: &[NodeView]) -> Gate {
+    let next = at_wave(gate, wave, nodes);
+    let next = Gate { threshold: next.threshold.max(gate.threshold), ..next };
+    let has_release = |it: &&NodeView| {
+        it.report.as_ref().is_some_and(|it| it.state.release == Some(gate.release))
+    };
+    let starting = reached(&next, nodes).saturating_sub(nodes.iter().filter(has_release).count());
+    let (opened, RolloutSettings { soak, timeout, .. }) = (unix_time(), &gate.settings);
+    let expires = opened.saturating_add_unsigned(GATE_VALIDITY + soak + timeout);
+    Gate { spread: (starting / STARTS_PER_SECOND).min(300) as u64, opened, expires, ..next }
+}
+
+pub enum RolloutEvent<'a> {
+    Opened(&'a Gate),
+    Progress(&'a WaveProgress),
+    /// All nodes of the wave have reported, and its soak begins.
+    Soaking(&'a Gate, &'a WaveProgress),
+}
+
+pub enum RolloutEnd {
+    /// All waves are good.
+    Done,
+    /// The rollout has halted, or somebody has stopped it.
+    Held(Hold),
+}
+
+pub struct Rollout<'a> {
+    pub broker: &'a Broker,
+    pub view: FleetView,
+    pub key: &'a SecretKey,
+    pub gate: Gate,
+    /// Revision of the gate that the next write replaces. `None` for any.
+    pub revision: Option<u64>,
+}
+
+fn taken_over() -> DistributionError {
+    DistributionError::refused("somebody else has taken over the rollout, or has started another")
+        .with_hint("`runtime fleet status` shows it")
+}
+
+impl Rollout<'_> {
+    pub async fn write_gate(&mut self) -> Result<()> {
+        self.gate.signer = self.key.public_key();
+        self.revision = Some(
+            self.broker
+                .set_gate(&self.gate, self.key, self.revision)
+                .await?
+                .ok_or_else(taken_over)?,
+        );
+        Ok(())
+    }
+
+    /// Opens the wave of the gate, and then the others.
+    pub async fn run(&mut self, mut observe: impl FnMut(RolloutEvent<'_>)) -> Result<RolloutEnd> {
+        loop {
+            self.write_gate().await?;
+            observe(RolloutEvent::Opened(&self.gate));
+            match self.watch_wave(&mut observe).await? {
+                RolloutEnd::Done if self.gate.wave + 1 < self.gate.settings.waves.len() => {
+                    self.gate = open_wave(&self.gate, self.gate.wave + 1, &self.view.nodes);
+                }
+                end => return Ok(end),
+            }
+        }
+    }
+
+    async fn watch_wave(
+        &mut self,
+        observe: &mut impl FnMut(RolloutEvent<'_>),
+    ) -> Result<RolloutEnd> {
+        let (mut complete_since, mut shown) = (None, None);
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.view.refresh(self.broker).await?;
+            if self.view.gate.as_ref().is_some_and(|(_, revision)| Some(*revision) > self.revision)
+            {
+                return Err(taken_over());
+            }
+            if let Some(hold) = self.view.hold.clone().filter(|it| it.release == self.gate.release)
+            {
+                return Ok(RolloutEnd::Held(hold));
+            }
+            let progress = WaveProgress::of(&self.gate, &self.view);
+            if shown.replace(progress.clone()).as_ref() != Some(&progress) {
+                observe(RolloutEvent::Progress(&progress));
+            }
+            if let Some(reason) = progress.halt_reason(&self.gate) {
+                let hold = Hold { release: self.gate.release, reason };
+                return self.broker.set_hold(Some(&hold)).await.map(|()| RolloutEnd::Held(hold));
+            }
+            if progress.waiting == 0 {
+                // After the last wave, none is left that a soak could protect.
+                if self.gate.wave + 1 >= self.gate.settings.waves.len() {
+                    return Ok(RolloutEnd::Done);
+                }
+                let since = complete_since.get_or_insert_with(|| {
+                    observe(RolloutEvent::Soaking(&self.gate, &progress));
+                    Instant::now()
+                });
+                if since.elapsed().as_secs() >= self.gate.settings.soak {
+                    return Ok(RolloutEnd::Done);
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_distribution::ReleaseId;
+
+    use super::*;
+    use crate::{Enrolment, NodeKeys, NodeReport, NodeState};
+
+    const NOW: i64 = 1_000_000;
+    const RELEASE: ReleaseId = ReleaseId { number: 2, pushed_at: NOW * 1000 };
+
+    fn gate(waves: &[u8]) -> Gate {
+        let signer = format!("RWQ{}", "1".repeat(53)).parse().unwrap();
+        let settings =
+            RolloutSettings { waves: waves.to_vec(), soak: 0, timeout: 60, max_failed: 10 };
+        Gate {
+            threshold: 1 << 32,
+            opened: NOW,
+            ..Gate::closed(String::new(), RELEASE, signer, settings)
+        }
+    }
+
+    /// `g` is good, `u` unaffected, `f` failed, `w` waiting, and `d` was down before the release.
+    fn nodes(letters: &str) -> Vec<NodeView> {
+        let node = |letter| {
+            let keys = NodeKeys {
+                id: nkeys::KeyPair::new_user().public_key().try_into().unwrap(),
+                recipient: String::new(),
+            };
+            let state = NodeState {
+                release: "guf".contains(letter).then_some(RELEASE),
+                is_affected: letter != 'u',
+                failures: Vec::from_iter((letter == 'f').then(|| "broken".to_owned())),
+                ..NodeState::default()
+            };
+            let report = NodeReport {
+                node: keys.id.clone(),
+                count: 1,
+                time: if letter == 'd' { 0 } else { NOW - 1 },
+                state,
+            };
+            let mut node =
+                NodeView::new(Enrolment { name: "a".into(), labels: BTreeSet::new(), keys });
+            node.report = Some(report);
+            node.assess(NOW, 3_600, true);
+            node
+        };
+        letters.chars().map(node).collect()
+    }
+
+    #[test]
+    fn failures_and_silence_halt() {
+        let gate = gate(&[100]);
+        let halts = |letters: &str, elapsed| {
+            WaveProgress::at(&gate, &nodes(letters), 3_600, NOW + elapsed).halt_reason(&gate)
+        };
+        assert_eq!(halts("ggww", 59), None);
+        assert_eq!(halts("ggdd", 60), None);
+        assert_eq!(halts("gggggggggf", 0), None);
+        assert_eq!(halts("fwwwwwwwwwww", 0).unwrap(), "1 of 12 nodes have failed: broken");
+        assert!(halts("uuuuuuuugf", 0).is_some());
+        assert!(halts("ggww", 60).unwrap().ends_with(SILENCE));
+        assert_eq!(halts("dd", 0).unwrap(), "no node of the wave works");
+    }
+
+    #[test]
+    fn waves_have_their_share() {
+        let mut nodes = nodes(&"w".repeat(300));
+        std::sync::Arc::make_mut(&mut nodes[7].enrolment).labels.insert(CANARY_LABEL.into());
+        assert_eq!(wave_sizes(&gate(&[0, 1, 10, 50, 100]), &nodes), [1, 3, 30, 150, 300]);
+    }
+}

@@ -1,0 +1,225 @@
+//! Secrets that are sealed to one node with age, and signed by an operator.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use runtime_distribution::DistributionError;
+use runtime_model::ids::SecretName;
+use runtime_signing::{PublicKey, Purpose, SecretKey, SignedDocument};
+use serde::{Deserialize, Serialize};
+
+use crate::broker::{GET_SECRETS, SECRETS};
+use crate::files::{self, PRIVATE};
+use crate::{Broker, Enrolment, Member, NodeId, Result};
+
+/// Limit of all sealed secrets of a node, in bytes. A message of NATS has at most 1 MiB.
+const MAX_SEALED_BYTES: usize = 1_000_000;
+
+/// File of a member with the secrets that it has accepted, still sealed.
+const ACCEPTED_FILE: &str = "secrets.json";
+
+/// Number of writes that may meet one of another operator.
+const MAX_WRITES: usize = 10;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SealedSecret {
+    pub node: NodeId,
+    pub name: SecretName,
+    /// It rises with each value: the time in milliseconds, or one more than the last.
+    pub number: i64,
+    /// A file of age, in Base64. `None` takes the secret away.
+    pub sealed: Option<String>,
+    pub signer: PublicKey,
+}
+
+impl SignedDocument for SealedSecret {
+    const PURPOSE: Purpose = Purpose::Secret;
+
+    fn signer(&self) -> &PublicKey {
+        &self.signer
+    }
+}
+
+/// The signed text of each secret of a node.
+type SignedSecrets = BTreeMap<SecretName, String>;
+
+pub struct SecretUpdate<'a> {
+    pub name: &'a SecretName,
+    /// `None` takes the secret away.
+    pub value: Option<&'a [u8]>,
+    pub key: &'a SecretKey,
+    /// Keys whose earlier values this one follows.
+    pub signers: &'a [PublicKey],
+}
+
+impl Broker {
+    /// Seals a value to a node, and stores it beside the other secrets of that node.
+    pub async fn put_secret(&self, node: &Enrolment, update: &SecretUpdate<'_>) -> Result<()> {
+        let refused =
+            |reason: &str| DistributionError::refused(format!("`{}`: {reason}", node.name));
+        let seal = |value| {
+            let recipient: age::pq::Recipient = node.keys.recipient.parse().ok()?;
+            Some(BASE64_STANDARD.encode(age::encrypt(&recipient, value).ok()?))
+        };
+        let sealed =
+            update.value.map(|it| seal(it).ok_or_else(|| refused("its key for age is invalid")));
+        let (sealed, id) = (sealed.transpose()?, node.id().as_str());
+        for _ in 0..MAX_WRITES {
+            let entry = self.get(&SECRETS.get_subject(id)).await?;
+            let mut secrets: SignedSecrets =
+                serde_json::from_slice(&entry.value).unwrap_or_default();
+            let last =
+                secrets.get(update.name).and_then(|it| SealedSecret::verified(it.as_bytes()).ok());
+            let last =
+                last.filter(|it| update.signers.contains(&it.signer)).map_or(0, |it| it.number);
+            let secret = SealedSecret {
+                node: node.id().clone(),
+                name: update.name.clone(),
+                number: jiff::Timestamp::now().as_millisecond().max(last.saturating_add(1)),
+                sealed: sealed.clone(),
+                signer: update.key.public_key(),
+            };
+            secrets.insert(update.name.clone(), secret.sign(update.key));
+            let value = serde_json::to_vec(&secrets).expect("it is plain data");
+            if value.len() > MAX_SEALED_BYTES {
+                return Err(refused("its sealed secrets would exceed 1 MB"));
+            }
+            if self.put(&SECRETS.subject(id), &value, Some(entry.revision)).await?.is_some() {
+                return Ok(());
+            }
+        }
+        Err(DistributionError::carrier(format!(
+            "others keep changing the secrets of `{}`",
+            node.name
+        )))
+    }
+
+    /// Deletes the sealed secrets of a node from the broker. The node keeps what it has.
+    pub async fn forget_secrets(&self, node: &NodeId) -> Result<()> {
+        self.put(&SECRETS.subject(node.as_str()), b"{}", None).await.map(drop)
+    }
+}
+
+impl Member {
+    /// Returns what the broker has for [`Self::install_secrets`].
+    pub async fn fetch_secrets(&self, broker: &Broker) -> Result<Vec<u8>> {
+        Ok(broker.get(&format!("{GET_SECRETS}.{}", self.id().as_str())).await?.value)
+    }
+
+    /// Returns true if `fetched` has a secret that this node has not accepted.
+    pub(crate) fn has_other_secrets(&self, fetched: &[u8]) -> bool {
+        let accepted: SignedSecrets =
+            files::read_json(&self.path(ACCEPTED_FILE)).ok().flatten().unwrap_or_default();
+        let offered: SignedSecrets = serde_json::from_slice(fetched).unwrap_or_default();
+        offered.iter().any(|(name, signed)| accepted.get(name) != Some(signed))
+    }
+
+    /// Accepts the newer secrets in `fetched`, and makes the files in `directory` equal to all accepted ones.
+    /// Returns an error for each secret that it refuses. `may_sign` asks the policy.
+    pub fn install_secrets(
+        &self,
+        fetched: &[u8],
+        directory: &Path,
+        may_sign: impl Fn(&PublicKey) -> bool,
+    ) -> Result<Vec<DistributionError>> {
+        let record = self.path(ACCEPTED_FILE);
+        let mut accepted: SignedSecrets = files::read_json(&record)?.unwrap_or_default();
+        let offered = match fetched {
+            [] => None,
+            _ => Some(
+                serde_json::from_slice::<SignedSecrets>(fetched)
+                    .ok()
+                    .filter(|_| fetched.len() <= MAX_SEALED_BYTES),
+            ),
+        };
+        let mut errors = Vec::new();
+        errors.extend(
+            matches!(offered, Some(None))
+                .then(|| DistributionError::refused("the broker has no valid list of secrets")),
+        );
+        let before = accepted.clone();
+        for (name, signed) in offered.flatten().unwrap_or_default() {
+            let last = before.get(&name);
+            if last != Some(&signed) {
+                match self.check_secret(&name, &signed, last, directory, &may_sign) {
+                    Ok(SealedSecret { sealed, .. }) => {
+                        // Only once: a person may put a file there later.
+                        if sealed.is_none() {
+                            files::remove(&directory.join(name.as_str()))?;
+                        }
+                        accepted.insert(name, signed);
+                    }
+                    Err(reason) => errors
+                        .push(DistributionError::refused(format!("the secret `{name}` {reason}"))),
+                }
+            }
+        }
+        // The record comes first, so that a killed pass leaves no file of unknown origin.
+        if accepted != before {
+            files::write_json(&record, &accepted, PRIVATE)?;
+        }
+        for (name, signed) in &accepted {
+            let Ok(secret) = SealedSecret::verified(signed.as_bytes()) else { continue };
+            let (path, value) =
+                (directory.join(name.as_str()), self.unseal(&secret).ok().flatten());
+            match value {
+                _ if !may_sign(&secret.signer) => {}
+                Some(value) if files::read(&path)?.as_ref() != Some(&value) => {
+                    private_directory::create_private(directory)
+                        .map_err(|error| DistributionError::refused(error.to_string()))?;
+                    files::write(&path, &value, PRIVATE)?;
+                }
+                _ => {}
+            }
+        }
+        Ok(errors)
+    }
+
+    fn check_secret(
+        &self,
+        name: &SecretName,
+        signed: &str,
+        last: Option<&String>,
+        directory: &Path,
+        may_sign: impl Fn(&PublicKey) -> bool,
+    ) -> std::result::Result<SealedSecret, String> {
+        let secret = SealedSecret::verified(signed.as_bytes())
+            .map_err(|error| format!("is forged: {error}"))?;
+        let last = last.and_then(|it| SealedSecret::verified(it.as_bytes()).ok());
+        if !may_sign(&secret.signer) {
+            return Err(format!(
+                "is signed by {}, which no `signer` row lets sign secrets",
+                secret.signer
+            ));
+        } else if secret.node != *self.id() || secret.name != *name {
+            return Err("is signed for another node or name".to_owned());
+        // The number of a key that has lost its row shuts out no other.
+        } else if last.as_ref().is_some_and(|it| may_sign(&it.signer) && it.number >= secret.number)
+        {
+            return Err("is older than the one that this node has accepted".to_owned());
+        }
+        let (value, path) = (self.unseal(&secret)?, directory.join(name.as_str()));
+        let existing = files::read(&path).map_err(|error| error.to_string())?;
+        if last.is_none_or(|it| it.sealed.is_none()) && existing.is_some() && existing != value {
+            return Err(format!(
+                "differs from `{}`, which somebody else has put there; delete that file",
+                path.display()
+            ));
+        }
+        Ok(secret)
+    }
+
+    fn unseal(
+        &self,
+        secret: &SealedSecret,
+    ) -> std::result::Result<Option<zeroize::Zeroizing<Vec<u8>>>, String> {
+        let unseal = |sealed: &String| {
+            age::decrypt(&self.identity, &BASE64_STANDARD.decode(sealed).ok()?).ok()
+        };
+        let value = secret.sealed.as_ref().map(|it| unseal(it).ok_or("is not sealed to this node"));
+        Ok(value.transpose()?.map(Into::into))
+    }
+}

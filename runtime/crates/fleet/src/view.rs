@@ -1,0 +1,290 @@
+//! The newest report of each member, and the rollout. It lives in memory, and the broker can give all of it again.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use runtime_distribution::unix_time;
+use runtime_signing::SignedDocument as _;
+use serde::Serialize;
+
+use crate::broker::{BATCH_SIZE, Entry, ROLLOUT};
+use crate::gate::{GATE_KEY, HOLD_KEY};
+use crate::{Broker, Enrolment, FleetDirectory, Gate, Hold, NodeReport, Result};
+
+/// Time after which a view reads the newest report of each node again, since a stream may have been replaced.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(300);
+
+/// Number of answers that one refresh reads, so that no flood of reports holds it up.
+const MAX_BATCHES: usize = 30;
+
+/// A report from further in the future than this number of seconds shows a wrong clock.
+const MAX_CLOCK_LEAD: i64 = 600;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeStatus {
+    Failed,
+    /// It has sent no report lately.
+    Silent,
+    /// It keeps to its release, and may miss a newer one.
+    Stale,
+    Ok,
+}
+
+impl NodeStatus {
+    pub const ALL: [Self; 4] = [Self::Failed, Self::Silent, Self::Stale, Self::Ok];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Silent => "silent",
+            Self::Stale => "stale",
+            Self::Ok => "ok",
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct NodeView {
+    pub enrolment: Arc<Enrolment>,
+    pub report: Option<NodeReport>,
+    /// As of the last refresh.
+    pub status: NodeStatus,
+    /// Reasons for a status other than ok, without the name of the node.
+    pub causes: Vec<String>,
+    /// Revision of the newest message on its subject.
+    revision: u64,
+    /// All that a search finds, in lower case, with a line break around each value.
+    search_text: String,
+}
+
+/// One reason for which nodes need a person.
+#[derive(Debug, Serialize)]
+pub struct Cause<'v> {
+    pub status: NodeStatus,
+    pub message: &'v str,
+    pub nodes: Vec<&'v str>,
+}
+
+#[derive(Clone)]
+pub struct FleetView {
+    pub fleet: FleetDirectory,
+    /// In the order of their names.
+    pub nodes: Vec<NodeView>,
+    /// The newest gate of a signer of the fleet, and its revision.
+    pub gate: Option<(Gate, u64)>,
+    pub hold: Option<Hold>,
+    /// Seconds since 1970.
+    pub refreshed: i64,
+    indices: HashMap<String, usize>,
+    /// Revision up to which all reports are read.
+    cursor: u64,
+    loaded: Option<(Instant, Option<SystemTime>)>,
+}
+
+/// Returns the time since a moment: `5 min ago`.
+pub fn age(time: i64) -> String {
+    match unix_time().saturating_sub(time) {
+        ..-60 => "in the future".to_owned(),
+        seconds @ ..120 => format!("{} s ago", seconds.max(0)),
+        seconds @ ..7_200 => format!("{} min ago", seconds / 60),
+        seconds @ ..172_800 => format!("{} h ago", seconds / 3_600),
+        seconds => format!("{} days ago", seconds / 86_400),
+    }
+}
+
+impl NodeView {
+    pub(crate) fn new(enrolment: Enrolment) -> Self {
+        let (report, causes, revision, search_text) = Default::default();
+        Self {
+            enrolment: Arc::new(enrolment),
+            report,
+            status: NodeStatus::Silent,
+            causes,
+            revision,
+            search_text,
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.enrolment.name
+    }
+
+    pub fn release_text(&self) -> String {
+        let release = self.report.as_ref().and_then(|it| it.state.release);
+        release.map_or("no release".to_owned(), |it| format!("release {}", it.number))
+    }
+
+    /// Returns true if each word is its status or a label, or is a part of its name, system or causes.
+    /// `name=`, `label=`, `release=` and `status=` compare the whole value.
+    pub fn matches(&self, query: &str) -> bool {
+        query.split_whitespace().all(|word| match word.split_once('=') {
+            Some(("name" | "label" | "release" | "status", _)) => {
+                self.search_text.contains(&format!("\t{word}\n"))
+            }
+            _ => self.search_text.contains(word),
+        })
+    }
+
+    /// Sets the status. `has_changed` is true after a new report.
+    pub(crate) fn assess(&mut self, now: i64, silent_after: u64, has_changed: bool) {
+        let (status, causes) = match &self.report {
+            None => (NodeStatus::Silent, &vec!["has never reported".to_owned()]),
+            Some(it) if it.time > now + MAX_CLOCK_LEAD => {
+                (NodeStatus::Silent, &vec!["has a clock that is ahead".to_owned()])
+            }
+            Some(it) if it.time.saturating_add_unsigned(silent_after) < now => {
+                (NodeStatus::Silent, &vec!["has stopped reporting".to_owned()])
+            }
+            Some(it) if !it.state.failures.is_empty() => (NodeStatus::Failed, &it.state.failures),
+            Some(it) if !it.state.source_errors.is_empty() => {
+                (NodeStatus::Stale, &it.state.source_errors)
+            }
+            Some(_) => (NodeStatus::Ok, &Vec::new()),
+        };
+        if status == self.status && !has_changed && !self.search_text.is_empty() {
+            return;
+        }
+        self.causes = causes
+            .iter()
+            .map(|it| host_access::text::replace_word(it, self.name(), "NODE"))
+            .collect();
+        self.causes.dedup();
+        self.status = status;
+        let state = self.report.as_ref().map(|it| &it.state);
+        let release = state.and_then(|it| it.release).map(|it| format!("\trelease={}", it.number));
+        let drift = state.filter(|it| it.has_drift).map(|_| "drift".to_owned());
+        let values = [format!("\tname={}", self.name()), format!("\tstatus={}", status.as_str())]
+            .into_iter()
+            .chain(self.enrolment.labels.iter().map(|it| format!("\tlabel={it}")))
+            .chain(release.into_iter().chain(drift))
+            .chain(state.into_iter().flat_map(|it| [it.system.clone(), it.version.clone()]))
+            .chain(self.causes.iter().cloned());
+        self.search_text = values.map(|it| it.to_lowercase() + "\n").collect();
+    }
+}
+
+impl FleetView {
+    pub async fn load(fleet: FleetDirectory, broker: &Broker) -> Result<Self> {
+        let (nodes, gate, hold, refreshed, indices, cursor, loaded) = Default::default();
+        let mut view = Self { fleet, nodes, gate, hold, refreshed, indices, cursor, loaded };
+        view.refresh(broker).await.map(|()| view)
+    }
+
+    /// Reads what has happened since the last call.
+    pub async fn refresh(&mut self, broker: &Broker) -> Result<()> {
+        let modified = self.fleet.nodes_modified();
+        if self
+            .loaded
+            .is_none_or(|(time, known)| time.elapsed() > RELOAD_INTERVAL || known != modified)
+        {
+            self.reload(broker).await?;
+            self.loaded = Some((Instant::now(), modified));
+        }
+        for _ in 0..MAX_BATCHES {
+            let entries = broker.reports_after(self.cursor, None).await?;
+            self.cursor = entries.iter().map(|it| it.revision).fold(self.cursor, u64::max);
+            entries.iter().for_each(|it| self.add(it));
+            if entries.len() < BATCH_SIZE {
+                break;
+            }
+        }
+        let entry = broker.get(&ROLLOUT.get_subject(GATE_KEY)).await?;
+        let gate = Gate::verified(&entry.value)
+            .ok()
+            .filter(|it| self.fleet.settings.signers.contains(&it.signer));
+        self.gate = gate.map(|it| (it, entry.revision));
+        let hold = broker.get(&ROLLOUT.get_subject(HOLD_KEY)).await?.value;
+        self.hold = self.gate.as_ref().and_then(|(gate, _)| Hold::of(&hold, gate));
+        self.refreshed = unix_time();
+        let (now, silent_after) = (self.refreshed, self.fleet.settings.silent_after);
+        self.nodes.iter_mut().for_each(|it| it.assess(now, silent_after, false));
+        Ok(())
+    }
+
+    async fn reload(&mut self, broker: &Broker) -> Result<()> {
+        let enrolments = self.fleet.nodes()?;
+        let mut earlier = HashMap::<_, _>::from_iter(
+            self.nodes.drain(..).map(|it| (it.enrolment.id().clone(), it.report)),
+        );
+        let node = |it: Enrolment| NodeView {
+            report: earlier.remove(it.id()).flatten(),
+            ..NodeView::new(it)
+        };
+        self.nodes = enrolments.into_iter().map(node).collect();
+        let ids = Vec::from_iter(self.nodes.iter().map(|it| it.enrolment.id().clone()));
+        self.indices =
+            ids.iter().enumerate().map(|(index, id)| (id.as_str().to_owned(), index)).collect();
+        self.cursor = broker.last_report_revision().await?;
+        for chunk in ids.chunks(BATCH_SIZE) {
+            let entries = broker.last_reports(chunk.iter()).await?;
+            // The server that has answered may be behind the others.
+            let newest = entries.iter().map(|it| it.revision).max();
+            self.cursor = newest.map_or(self.cursor, |it| it.min(self.cursor));
+            entries.iter().for_each(|it| self.add(it));
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, entry: &Entry) {
+        let index = entry.subject.rsplit('.').next().and_then(|id| self.indices.get(id));
+        let Some(node) =
+            index.map(|it| &mut self.nodes[*it]).filter(|it| it.revision < entry.revision)
+        else {
+            return;
+        };
+        node.revision = entry.revision;
+        let report = NodeReport::verified(&entry.value, node.enrolment.id());
+        if let Some(report) =
+            report.filter(|new| node.report.as_ref().is_none_or(|it| new.follows(it)))
+        {
+            node.report = Some(report);
+            node.assess(unix_time(), self.fleet.settings.silent_after, true);
+        }
+    }
+
+    pub fn node(&self, name: &str) -> Option<&NodeView> {
+        self.nodes.iter().find(|it| it.name() == name)
+    }
+
+    pub fn search(&self, query: &str) -> Vec<&NodeView> {
+        let query = query.to_lowercase();
+        self.nodes.iter().filter(|it| it.matches(&query)).collect()
+    }
+
+    pub fn count(&self, status: NodeStatus) -> usize {
+        self.nodes.iter().filter(|it| it.status == status).count()
+    }
+
+    /// Returns each cause once, the worst and most common first.
+    pub fn causes(&self) -> Vec<Cause<'_>> {
+        let mut nodes = BTreeMap::<_, Vec<_>>::new();
+        for node in &self.nodes {
+            node.causes.iter().for_each(|it| {
+                nodes.entry((node.status, it.as_str())).or_default().push(node.name())
+            });
+        }
+        let mut causes =
+            Vec::from_iter(nodes.into_iter().map(|((status, message), nodes)| Cause {
+                status,
+                message,
+                nodes,
+            }));
+        causes.sort_by_key(|it| (it.status, std::cmp::Reverse(it.nodes.len())));
+        causes
+    }
+}
+
+impl Broker {
+    /// Returns the stored reports of a node, the newest first.
+    pub async fn timeline(&self, node: &Enrolment) -> Result<Vec<NodeReport>> {
+        let mut reports = Vec::<NodeReport>::new();
+        for entry in self.reports_after(0, Some(node.id())).await? {
+            let report = NodeReport::verified(&entry.value, node.id());
+            reports.extend(report.filter(|new| reports.last().is_none_or(|it| new.follows(it))));
+        }
+        reports.reverse();
+        Ok(reports)
+    }
+}

@@ -1,0 +1,244 @@
+//! Arguments of `runtime fleet`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use runtime_distribution::{Address, BundleToPush};
+use runtime_fleet::ServerAddress;
+use runtime_model::ids::SecretName;
+use runtime_signing::PublicKey;
+
+use super::publish::{CarrierOptions, KeyOption};
+use super::{ConnectionOptions, parse};
+
+#[derive(Debug, Args)]
+pub struct FleetArgs {
+    /// Directory of the fleet
+    #[arg(long = "fleet", value_name = "DIR", default_value = "fleet", global = true)]
+    pub directory: PathBuf,
+    #[command(subcommand)]
+    pub command: FleetCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum FleetCommand {
+    Init(FleetInitArgs),
+    Enrol(FleetEnrolArgs),
+    /// Take nodes out of the fleet
+    ///
+    /// Their reports no longer count, and they get no further secret. They keep those that they have.
+    #[command(after_long_help = "Example:\n  runtime fleet remove web7")]
+    Remove {
+        #[arg(value_name = "NODE", required = true)]
+        names: Vec<String>,
+    },
+    Publish(FleetPublishArgs),
+    /// Stop the rollout; this needs no signing key
+    ///
+    /// No further node takes the release. Those that have it keep it.
+    #[command(after_long_help = "Example:\n  runtime fleet hold 'the error rate is rising'")]
+    Hold {
+        /// Reason that others see
+        #[arg(default_value = "somebody has run `runtime fleet hold`")]
+        reason: String,
+    },
+    Resume(FleetResumeArgs),
+    /// Show the rollout and the causes that need you, or find nodes
+    ///
+    /// The exit code is 3 if a node is not ok or the rollout has stopped. Words find the nodes that have all
+    /// of them in their name, labels, system or causes. `name=`, `label=`, `release=` and `status=` compare
+    /// the whole value.
+    #[command(
+        after_long_help = "Examples:\n  runtime fleet status\n  runtime fleet status label=web status=silent"
+    )]
+    Status {
+        #[arg(value_name = "WORD")]
+        words: Vec<String>,
+    },
+    /// Show the reports of a node
+    #[command(after_long_help = "Example:\n  runtime fleet show web7")]
+    Show {
+        #[arg(value_name = "NODE")]
+        name: String,
+    },
+    /// Give nodes a secret, or take it away
+    #[command(subcommand)]
+    Secret(FleetSecretCommand),
+    Page(FleetPageArgs),
+}
+
+impl FleetCommand {
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Init(_) => "fleet init",
+            Self::Enrol(_) => "fleet enrol",
+            Self::Remove { .. } => "fleet remove",
+            Self::Publish(_) => "fleet publish",
+            Self::Hold { .. } => "fleet hold",
+            Self::Resume(_) => "fleet resume",
+            Self::Status { .. } => "fleet status",
+            Self::Show { .. } => "fleet show",
+            Self::Secret(FleetSecretCommand::Put(_)) => "fleet secret put",
+            Self::Secret(FleetSecretCommand::Remove(_)) => "fleet secret remove",
+            Self::Page(_) => "fleet page",
+        }
+    }
+}
+
+/// Make the keys of a fleet, and the configuration of its NATS servers
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Example:
+  runtime fleet init tls://nats1.example.org --from oci://registry.example.org/acme/site:stable --signer RWQ…")]
+pub struct FleetInitArgs {
+    /// `tls://HOST[:PORT]` of one, three or five servers
+    #[arg(value_name = "SERVER", required = true)]
+    pub servers: Vec<ServerAddress>,
+    /// Place of the releases: `oci://REGISTRY/REPOSITORY:TAG`, or a `/DIRECTORY` that all nodes have
+    #[arg(long, value_name = "ADDRESS")]
+    pub from: Address,
+    /// Public key that signs releases and secrets; can be repeated
+    #[arg(long = "signer", value_name = "KEY", required = true)]
+    pub signers: Vec<PublicKey>,
+    /// Time without a report after which a node is silent
+    #[arg(long, value_name = "TIME", default_value = "75m", value_parser = parse::validity)]
+    pub silent_after: Duration,
+}
+
+/// Make machines members of the fleet, over `ssh`
+///
+/// Each makes its own keys, and gets this program, the agent and the listener. No secret travels. Run it again
+/// to change the labels, the signers or the program of a node.
+#[derive(Debug, Args)]
+#[command(
+    after_long_help = "Examples:\n  runtime fleet enrol all\n  runtime fleet enrol root@web7 --label web,canary"
+)]
+pub struct FleetEnrolArgs {
+    /// Hosts, as for `--on`
+    #[arg(value_name = "HOST", required = true)]
+    pub selectors: Vec<String>,
+    /// File of hosts [default: hosts.hcl in the working directory, if it exists]
+    #[arg(long, value_name = "FILE")]
+    pub hosts: Option<PathBuf>,
+    /// Label besides those in the file of hosts; `canary` nodes take each release first
+    #[arg(long = "label", value_name = "LABEL", value_delimiter = ',')]
+    pub labels: Vec<String>,
+    /// Drop the earlier labels that this command does not have, and accept new keys of a known node
+    #[arg(long)]
+    pub replace: bool,
+    /// Replace the policy of each node with this file, and add the signers that it lacks
+    #[arg(long, value_name = "FILE")]
+    pub policy: Option<PathBuf>,
+    /// Time between two passes [default: 30m]
+    #[arg(long, value_name = "TIME", value_parser = parse::interval)]
+    pub interval: Option<Duration>,
+    /// Run the health checks this often, and repair the node if one fails
+    #[arg(long, value_name = "TIME", value_parser = parse::interval)]
+    pub health: Option<Duration>,
+    /// Write metrics to this file on each node
+    #[arg(long, value_name = "FILE.prom")]
+    pub metrics: Option<PathBuf>,
+    #[command(flatten)]
+    pub connection: ConnectionOptions,
+}
+
+#[derive(Debug, Args)]
+pub struct RolloutOptions {
+    #[command(flatten)]
+    pub key: KeyOption,
+    /// Time for which nodes accept the release, in `s`, `m`, `h` or `d`
+    #[arg(long, value_name = "TIME", default_value = "30d", value_parser = parse::validity)]
+    pub expires: Duration,
+    #[command(flatten)]
+    pub carrier: CarrierOptions,
+}
+
+/// Push bundles as the next release, and roll it out in waves
+///
+/// The canaries come first. The next wave opens when all nodes of this one have reported, and have stayed good
+/// for the soak. Too many failures halt the rollout, with exit code 1. A node that does not report has failed.
+/// After Ctrl-C the rollout stays in its wave, until `runtime fleet resume`.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime fleet publish site.wasm.tar --key ops.key
+  runtime fleet publish base.wasm.tar web=web.wasm.tar --key ops.key --waves 5,50 --soak 1h")]
+pub struct FleetPublishArgs {
+    /// Bundles, as for `bundle push`
+    #[arg(value_name = "[LABELS=]BUNDLE", required = true, value_parser = parse::bundle_to_push)]
+    pub bundles: Vec<BundleToPush>,
+    #[command(flatten)]
+    pub rollout: RolloutOptions,
+    /// Percent of the nodes that each wave reaches; a last one reaches all
+    #[arg(long, value_name = "PERCENT", value_delimiter = ',', default_value = "1,10,50", value_parser = parse::percent)]
+    pub waves: Vec<u8>,
+    /// Time for which a wave must stay good
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse::time)]
+    pub soak: Duration,
+    /// Time after which a node without a report has failed
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse::time)]
+    pub timeout: Duration,
+    /// Percent of the changed nodes that may fail
+    #[arg(long, value_name = "PERCENT", default_value = "2", value_parser = parse::percent)]
+    pub max_failed: u8,
+    /// Let the nodes go back to a lower `serial`, or to an older version of a module
+    #[arg(long)]
+    pub allow_older: bool,
+    /// Let the nodes delete more than half of the objects of a manifest
+    #[arg(long)]
+    pub allow_removals: bool,
+}
+
+/// Go on with a rollout that has stopped
+#[derive(Debug, Args)]
+#[command(after_long_help = "Example:\n  runtime fleet resume --key ops.key")]
+pub struct FleetResumeArgs {
+    #[command(flatten)]
+    pub rollout: RolloutOptions,
+    /// Tolerate as many more failed nodes as there are now
+    #[arg(long)]
+    pub accept_failures: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum FleetSecretCommand {
+    /// Seal standard input to each selected node, which keeps it in /etc/runtime/secrets
+    ///
+    /// Only the names and labels of the enrolment select a node. One that is enrolled later needs another `put`.
+    #[command(
+        after_long_help = "Example:\n  runtime fleet secret put db_password --to db --key ops.key"
+    )]
+    Put(FleetSecretArgs),
+    /// Make the selected nodes delete a secret
+    #[command(
+        after_long_help = "Example:\n  runtime fleet secret remove db_password --to db3 --key ops.key"
+    )]
+    Remove(FleetSecretArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct FleetSecretArgs {
+    /// Name for `secret("NAME")`
+    pub name: SecretName,
+    /// Names, labels, patterns and exclusions, as for `--on`
+    #[arg(long, value_name = "NODES", required = true)]
+    pub to: Vec<String>,
+    #[command(flatten)]
+    pub key: KeyOption,
+}
+
+/// Serve a web page with the causes that need you, the rollout, and the nodes
+///
+/// It has no login. Whoever reaches it can read it, and can stop a rollout.
+#[derive(Debug, Args)]
+#[command(after_long_help = "Example:\n  runtime fleet page")]
+pub struct FleetPageArgs {
+    /// Address and port
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8080")]
+    pub listen: SocketAddr,
+    /// Name under which a proxy offers the page; can be repeated
+    #[arg(long = "name", value_name = "HOST")]
+    pub names: Vec<String>,
+}

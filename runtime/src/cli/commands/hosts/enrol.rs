@@ -1,0 +1,144 @@
+//! `runtime fleet enrol`: each host makes its keys, and gets its membership.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
+use runtime_controller::HostsFile;
+use runtime_controller::manifest::Host;
+use runtime_controller::remote::protocol::{CommandInput, Invocation};
+use runtime_controller::remote::{Login, RemoteError, Session};
+use runtime_fleet::{Enrolment, FleetDirectory, NodeId, NodeKeys};
+use serde_json::json;
+
+use super::estate::{Estate, PARALLEL_HOSTS, QUERY_TIMEOUT, invocation, map_parallel};
+use super::overview::{conclusion, group_by, host_list, message, safe_text};
+use crate::cli::args::{FleetEnrolArgs, JoinRequest};
+use crate::cli::context::Environment;
+use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
+use crate::cli::output::{CommandOutput, CommandResult};
+
+struct Enrolling<'a> {
+    args: &'a FleetEnrolArgs,
+    fleet: &'a FleetDirectory,
+    policy: Option<String>,
+    /// The key and the name of each member.
+    members: Mutex<Vec<(NodeId, String)>>,
+}
+
+pub(in crate::cli::commands) fn run(
+    args: &FleetEnrolArgs,
+    fleet: &FleetDirectory,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
+    let inventory = HostsFile::find(args.hosts.as_deref(), None).read(&[], None)?;
+    let hosts = inventory.select(&args.selectors)?;
+    if args.interval.is_some_and(|it| 2 * it.as_secs() > fleet.settings.silent_after) {
+        let message = "with this `--interval`, the nodes would count as silent".to_owned();
+        let hint =
+            "raise `silent_after` in `fleet.json` to more than twice as many seconds".to_owned();
+        return Err(CliError::Usage { message, hint });
+    }
+    let policy = args.policy.as_deref().map(runtime_controller::read_text).transpose()?;
+    if let Some((path, text)) = args.policy.as_ref().zip(policy.as_ref()) {
+        runtime_policy::parse(text, crate::builtins::ALL).map_err(|problems| {
+            CliError::InvalidFile {
+                path: path.clone(),
+                reason: format!("line {}: {}", problems[0].line, problems[0].message),
+            }
+        })?;
+    }
+    // The first report of a node needs the streams.
+    runtime_fleet::block_on(fleet.connect())?;
+    let members = Mutex::new(fleet.nodes()?.into_iter().map(|it| (it.keys.id, it.name)).collect());
+    let enrolling = Enrolling { args, fleet, policy, members };
+    let estate = Estate::open(inventory, &args.connection, environment, output)?;
+    let enrol = |host: &Host| {
+        let enrolled =
+            estate.progress.track(&host.name, "connects", || match estate.is_interrupted() {
+                true => Err(RemoteError::Interrupted.into()),
+                false => enrolling.enrol(host, &mut estate.connect(host, Login::MayShare)?),
+            });
+        enrolled.map_or_else(|error| (error.exit(), message(&error)), |text| (Exit::Done, text))
+    };
+    let results = estate
+        .progress
+        .show(("enrol", hosts.len()), output, || map_parallel(&hosts, PARALLEL_HOSTS, enrol));
+    let named = || hosts.iter().map(|it| it.name.as_str()).zip(&results);
+    let line = |group: Vec<(&str, &String)>| {
+        format!("{}: {}", host_list(group.iter().map(|it| it.0)), safe_text(group[0].1))
+    };
+    let text = group_by(named().map(|(name, (_, text))| (text, (name, text))))
+        .into_iter()
+        .map(line)
+        .collect();
+    let (exit, data) = conclusion(named().map(|(name, (exit, _))| (name, Some(*exit))));
+    Ok(CommandResult { exit, ..CommandResult::data(text, data) })
+}
+
+/// Returns the standard output and the standard error of a command of the agent.
+fn ask(
+    session: &mut Session,
+    command: &str,
+    stdin: String,
+) -> Result<(String, String), RemoteError> {
+    let invocation =
+        Invocation { stdin: CommandInput::Text(stdin), ..invocation(["agent", command]) };
+    match session.output(invocation, QUERY_TIMEOUT)? {
+        (end, stdout) if end.code == Some(0) => Ok((stdout, end.stderr)),
+        (end, _) => Err(RemoteError::Failed(end.stderr)),
+    }
+}
+
+impl Enrolling<'_> {
+    fn enrol(&self, host: &Host, session: &mut Session) -> Result<String, CliError> {
+        let is_unlisted = host.name == host.address;
+        let name = if is_unlisted { host.network_address() } else { &host.name }.to_owned();
+        let labels = host.labels.iter().chain(&self.args.labels).filter(|it| *it != "all").cloned();
+        let (earlier, labels) = (self.fleet.node(&name)?, BTreeSet::from_iter(labels));
+        let keys = serde_json::from_str::<NodeKeys>(&ask(session, "keys", String::new())?.0);
+        let node = Enrolment { name, labels, keys: keys.map_err(|_| RemoteError::Invalid)? };
+        self.check(&node, earlier.as_ref())?;
+        let settings = &self.fleet.settings;
+        let request = JoinRequest {
+            membership: self.fleet.membership(&node)?,
+            from: settings.from.clone(),
+            signers: settings.signers.clone(),
+            policy: self.policy.clone(),
+            metrics: self.args.metrics.clone(),
+            interval: self.args.interval,
+            health: self.args.health,
+        };
+        let (_, stderr) = ask(session, "join", json!(request).to_string())?;
+        self.fleet.add(&node)?;
+        let labels = Vec::from_iter(node.labels).join(", ");
+        let outcome =
+            if labels.is_empty() { "enrolled".to_owned() } else { format!("enrolled as {labels}") };
+        let warnings = stderr.lines().filter(|it| it.starts_with("warning: "));
+        Ok(Vec::from_iter([outcome.as_str()].into_iter().chain(warnings)).join("\n"))
+    }
+
+    fn check(&self, node: &Enrolment, earlier: Option<&Enrolment>) -> Result<(), CliError> {
+        let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let twin = members.iter().find(|(id, name)| id == node.id() && *name != node.name);
+        let earlier = earlier.filter(|_| !self.args.replace);
+        let reason = if let Some((_, twin)) = twin {
+            format!(
+                "it has the keys of `{twin}`; on a copy of that machine, delete `/var/lib/runtime/agent` first"
+            )
+        } else if earlier.is_some_and(|it| it.keys != node.keys) {
+            format!(
+                "`{}` is enrolled with other keys; if this machine replaces it, add `--replace`",
+                node.name
+            )
+        } else if let Some(label) = earlier.and_then(|it| it.labels.difference(&node.labels).next())
+        {
+            format!("this would drop its label `{label}`; pass it again, or add `--replace`")
+        } else {
+            members.push((node.id().clone(), node.name.clone()));
+            return Ok(());
+        };
+        Err(CliError::Refused(reason))
+    }
+}

@@ -1,0 +1,201 @@
+//! A thief with the keys of a node, and a hostile broker.
+
+use std::time::Duration;
+
+use async_nats::HeaderMap;
+use futures_util::StreamExt as _;
+use runtime_distribution::unix_time;
+use runtime_fleet::{FleetView, Gate, NodeState, SealedSecret, block_on};
+use runtime_signing::{SecretKey, SignedDocument as _};
+use serde_json::{Value as Json, json};
+use test_fleet::{Fleet, Outcome, site};
+
+use super::{PUBLISH, converged};
+
+fn put_secret(fleet: &Fleet, value: &str) {
+    Outcome::of(&mut fleet.command("fleet secret put token --to all --key ops.key"), value)
+        .expect(0, "");
+}
+
+/// Sends a request with all rights, as the broker itself could.
+fn as_broker(fleet: &Fleet, subject: &str, body: &str) -> String {
+    let answer = block_on(async {
+        Ok(fleet
+            .directory()
+            .connect()
+            .await?
+            .client
+            .request(subject.to_owned(), body.to_owned().into())
+            .await)
+    });
+    String::from_utf8(answer.unwrap().unwrap().payload.into()).unwrap()
+}
+
+fn stored(fleet: &Fleet, bucket: &str, key: &str) -> String {
+    as_broker(fleet, &format!("$JS.API.DIRECT.GET.KV_{bucket}.$KV.{bucket}.{key}"), "")
+}
+
+/// Returns a fleet without listeners, whose rollout has halted before any node.
+fn halted() -> Fleet {
+    let mut fleet = converged(2);
+    fleet.listeners.fill_with(|| None);
+    fleet.compile(&site("two", 0, false));
+    fleet.run(&format!("{PUBLISH} --timeout 1s")).expect(1, "");
+    fleet
+}
+
+#[test]
+fn stolen_key_changes_and_reads_nothing_of_others() {
+    let fleet = halted();
+    put_secret(&fleet, "a");
+    let (thief, victim) = (fleet.member(1), fleet.member(0));
+    let (own, other) = (thief.id().as_str(), victim.id().as_str());
+    let state = || {
+        let of_stream = |name| {
+            serde_json::from_str::<Json>(&as_broker(
+                &fleet,
+                &format!("$JS.API.STREAM.INFO.{name}"),
+                "",
+            ))
+            .unwrap()["state"]["last_seq"]
+                .clone()
+        };
+        let report =
+            as_broker(&fleet, &format!("$JS.API.DIRECT.GET.RT_REPORTS.rt.report.{other}"), "");
+        (["KV_rt_rollout", "KV_rt_secrets"].map(of_stream), report)
+    };
+    let before = state();
+    let forged = thief
+        .sign_report(999, NodeState { failures: vec!["forged".into()], ..NodeState::default() });
+    let targets = [
+        "$KV.rt_rollout.gate".to_owned(),
+        "$KV.rt_rollout.hold".to_owned(),
+        format!("$KV.rt_secrets.{other}"),
+        format!("$KV.rt_secrets.{own}"),
+        format!("rt.report.{other}"),
+        format!("rt.get.secrets.{other}"),
+        format!("$JS.API.DIRECT.GET.KV_rt_secrets.$KV.rt_secrets.{other}"),
+        "$JS.API.STREAM.PURGE.RT_REPORTS".to_owned(),
+        "$JS.API.STREAM.DELETE.KV_rt_rollout".to_owned(),
+    ];
+    let heard = block_on(async {
+        let client = thief.connect().await?.client;
+        let mut subscriptions = Vec::new();
+        let inbox = client.new_inbox();
+        for subject in [
+            ">",
+            "$KV.rt_secrets.*",
+            &targets[2],
+            "rt.report.*",
+            "_INBOX.>",
+            &format!("_INBOX_{other}.>"),
+            &inbox,
+        ] {
+            subscriptions.push(client.subscribe(subject.to_owned()).await.unwrap());
+        }
+        let header = |name: &str, value: &str| {
+            HeaderMap::from_iter([(name.parse().unwrap(), value.parse().unwrap())])
+        };
+        for target in targets.clone() {
+            client.publish_with_reply(target.clone(), inbox.clone(), "".into()).await.unwrap();
+            client.publish(target.clone(), forged.clone().into()).await.unwrap();
+            for allowed in [
+                "rt.get.rollout.gate".to_owned(),
+                format!("rt.get.secrets.{own}"),
+                format!("rt.report.{own}"),
+            ] {
+                client
+                    .publish_with_reply(allowed.clone(), target.clone(), "".into())
+                    .await
+                    .unwrap();
+                for headers in [header("Nats-Trace-Dest", &target), header("Nats-Rollup", "all")] {
+                    client.publish_with_headers(allowed.clone(), headers, "".into()).await.unwrap();
+                }
+            }
+        }
+        let query = json!({ "last_by_subj": targets[2] }).to_string();
+        client
+            .publish_with_reply(format!("rt.get.secrets.{own}"), inbox.clone(), query.into())
+            .await
+            .unwrap();
+        put_secret(&fleet, "b");
+        victim.fetch_secrets(&victim.connect().await?).await?;
+        assert!(
+            !thief.fetch_secrets(&thief.connect().await?).await?.is_empty(),
+            "what is allowed works"
+        );
+        let heard = futures_util::stream::select_all(subscriptions)
+            .take_until(tokio::time::sleep(Duration::from_secs(2)));
+        Ok(heard.filter(|it| std::future::ready(!it.payload.is_empty())).collect::<Vec<_>>().await)
+    });
+    assert!(heard.as_ref().unwrap().is_empty(), "{heard:?}");
+    let (after, mut expected) = (state(), before);
+    expected.0[1] = (expected.0[1].as_u64().unwrap() + 2).into();
+    assert_eq!(after, expected);
+
+    // Not even the broker can report for another node.
+    as_broker(&fleet, &format!("rt.report.{other}"), std::str::from_utf8(&forged).unwrap());
+    let view = block_on(async {
+        FleetView::load(fleet.directory(), &fleet.directory().connect().await?).await
+    })
+    .unwrap();
+    assert!(view.search("forged").is_empty());
+}
+
+#[test]
+fn hostile_broker_only_delays() {
+    let fleet = halted();
+    fleet.run("key new thief").expect(0, "");
+    let [ops, thief] =
+        ["ops.key", "thief.key"].map(|it| SecretKey::parse(&fleet.read(it), || None).unwrap());
+    let [other, own] = [0, 1].map(|it| fleet.member(it).id().as_str().to_owned());
+    put_secret(&fleet, "old");
+    let old = stored(&fleet, "rt_secrets", &own);
+    put_secret(&fleet, "new");
+    let new = stored(&fleet, "rt_secrets", &own);
+    fleet.pass(1).expect(0, "");
+    let signed = serde_json::from_str::<Json>(&new).unwrap()["token"].as_str().unwrap().to_owned();
+    let stolen = SealedSecret {
+        signer: thief.public_key(),
+        number: i64::MAX,
+        ..SealedSecret::verified(signed.as_bytes()).unwrap()
+    };
+    for (value, reason) in [
+        (old, "is older than"),
+        (stored(&fleet, "rt_secrets", &other), "for another node or name"),
+        (new.replacen("token", "other", 1), "for another node or name"),
+        (new.replace(r#"number\":1"#, r#"number\":2"#), "is forged"),
+        (json!({ "token": stolen.sign(&thief) }).to_string(), "no `signer` row"),
+        (json!({ "../a": signed }).to_string(), "no valid list"),
+    ] {
+        as_broker(&fleet, &format!("$KV.rt_secrets.{own}"), &value);
+        fleet.write("n001/root/etc/motd", "drift");
+        fleet.pass(1).expect(4, reason);
+        assert_eq!(
+            [fleet.read("n001/secrets/token"), fleet.read("n001/root/etc/motd")],
+            ["new", "one"]
+        );
+    }
+    as_broker(&fleet, &format!("$KV.rt_secrets.{own}"), "{}");
+
+    as_broker(&fleet, "$KV.rt_rollout.hold", "null");
+    let closed = stored(&fleet, "rt_rollout", "gate");
+    let open = Gate { threshold: 1 << 32, ..Gate::verified(closed.as_bytes()).unwrap() };
+    let earlier = runtime_distribution::ReleaseId { pushed_at: 1, ..open.release };
+    for (gate, motd) in [
+        (closed.replace(r#""threshold":0"#, r#""threshold":4294967296"#), "one"),
+        (Gate { signer: thief.public_key(), ..open.clone() }.sign(&thief), "one"),
+        (Gate { expires: unix_time() - 1, ..open.clone() }.sign(&ops), "one"),
+        (Gate { release: earlier, ..open.clone() }.sign(&ops), "one"),
+        (Gate { channel: "testing".into(), ..open.clone() }.sign(&ops), "one"),
+        (open.sign(&ops), "two"),
+    ] {
+        as_broker(&fleet, "$KV.rt_rollout.gate", &gate);
+        let outcome = fleet.pass(1);
+        assert_eq!(
+            [fleet.read("n001/root/etc/motd"), fleet.read("n001/secrets/token")],
+            [motd, "new"],
+            "{gate}{outcome:?}"
+        );
+    }
+}

@@ -1,0 +1,71 @@
+//! `fleet enrol` over `ssh`, for booted machines.
+
+use test_fleet::{Fleet, FleetSetup, Outcome, wait_until};
+use testkit::machine::{Machine, Setup, System, ssh};
+
+use super::PUBLISH;
+use crate::services::fixture::resource;
+use crate::services::hosts::Hosts;
+
+#[test]
+fn enrolled_machines_take_releases_and_secrets() {
+    let hosts = Hosts::with(&["web1", "web2"], Setup::boot);
+    let switch = Machine::enter(System::Debian);
+    let machines = Vec::from_iter(hosts.machines.iter().map(|(name, machine)| (*name, machine)));
+    ssh::network(&switch, &machines);
+    switch.shell("ip link set lo up");
+    let (program, cache) = (&hosts.path("program"), &testkit::code_cache::filled_directory());
+    let fleet = Fleet::start(FleetSetup {
+        program,
+        cache,
+        servers: 1,
+        network: Some((switch.network(), "10.0.0.1")),
+    });
+    let [web1, web2] = [0, 1].map(|index: usize| machines[index].1);
+    fleet.write(
+        "hosts.hcl",
+        "host \"web1\" { labels = [\"web\"] }\nhost \"web2\" { labels = [\"web\"] }\n",
+    );
+    let page = include_str!("../../docs/fleet.md");
+    let policy = testkit::markdown::blocks(page).into_iter().find(|it| it.info == "hcl").unwrap();
+    fleet.write("policy.hcl", &policy.lines.join("\n"));
+    let enrol = |line: &str| {
+        Outcome::of(
+            fleet.command(&format!("fleet enrol {line}")).env("RUNTIME_SSH", &hosts.ssh),
+            "",
+        )
+    };
+    enrol("all --policy policy.hcl").expect(0, "web1, web2: enrolled as web\n");
+    enrol("web1 --label canary").expect(0, "web1: enrolled as canary, web\n");
+    enrol("web1").expect(4, "would drop its label `canary`");
+    wait_until(|| fleet.run("fleet status never").text == "0 nodes\n");
+
+    Outcome::of(
+        &mut fleet.command("fleet secret put db_password --to web --key ops.key"),
+        "hunter2",
+    )
+    .expect(0, "");
+    fleet.compile(&resource(
+        "file",
+        "a",
+        r#"path = "/srv/a"; content = secret("db_password"); mode = "0600""#,
+    ));
+    fleet.run(PUBLISH).expect(0, "is complete: 2 good");
+    assert_eq!([web1.read("/srv/a"), web2.read("/srv/a")], ["hunter2", "hunter2"]);
+
+    // A release that cuts the canary off halts the rollout.
+    let cut = resource(
+        "exec",
+        "cut",
+        r#"shell = "ip link set eth0 down; touch /srv/cut"; creates = "/srv/cut""#,
+    );
+    fleet.compile(&cut);
+    fleet
+        .run(&format!("{PUBLISH} --timeout 10s"))
+        .expect(1, "has not reported since its wave has opened");
+    wait_until(|| web1.has("/srv/cut"));
+    web1.shell("ip link set eth0 up");
+    wait_until(|| fleet.run("fleet show web1").text.contains("exec.cut"));
+    assert!(!web2.has("/srv/cut"));
+    web2.shell("/usr/local/bin/runtime agent disable; ! systemctl is-active runtime-listen");
+}

@@ -1,0 +1,129 @@
+//! Waves, halts, and secrets.
+
+use std::process::Stdio;
+
+use insta::assert_snapshot;
+use test_fleet::{Outcome, Process, site, wait_until};
+
+use super::{PUBLISH, converged};
+
+/// Leaves out what depends on time.
+fn stable(text: &str) -> String {
+    let lines = text
+        .lines()
+        .filter(|it| !it.starts_with("  ") || it.contains("soak") || it.contains("node"));
+    Vec::from_iter(lines.map(|it| it.split(", valid until").next().unwrap())).join("\n")
+}
+
+#[test]
+fn good_release_reaches_all_and_bad_one_halts() {
+    let mut fleet = converged(12);
+    fleet.compile(&site("two", 0, false));
+    assert_snapshot!(stable(&fleet.run(PUBLISH).expect(0, "")), @r"
+    pushed release 2 of `acme/site:stable`
+    wave 1 of 4 (canaries): open for 1 node
+      1 good; the soak of 1 s begins
+    wave 2 of 4 (10 %): open for 2 nodes
+      2 good; the soak of 1 s begins
+    wave 3 of 4 (50 %): open for 6 nodes
+      6 good; the soak of 1 s begins
+    wave 4 of 4 (100 %): open for 12 nodes
+    release 2 is complete: 12 good
+    ");
+    assert_eq!(fleet.count_with("/etc/motd", "two"), 12);
+    assert_snapshot!(fleet.run("fleet status").expect(0, ""), @"");
+
+    fleet.compile(&site("bad", 0, true));
+    fleet.run(PUBLISH).expect(
+        1,
+        "has stopped in wave 1 of 4 (canaries): 1 of 1 nodes have failed: `file.config`",
+    );
+    // Neither a timer nor a new node gets past the halt.
+    let new = fleet.enrol(&["canary"]);
+    fleet.pass_all();
+    assert_eq!(fleet.count_with("/etc/motd", "two"), 13);
+    assert_snapshot!(fleet.run("fleet status").expect(3, ""), @"");
+    fleet.run("fleet status release=4").expect(3, "\n1 node\n");
+    fleet.run("fleet show n000").expect(0, "~ file.motd");
+    fleet.run("fleet resume --key ops.key").expect(4, "--accept-failures");
+
+    fleet.listen(new);
+    fleet.compile(&site("three", 0, false));
+    fleet.run(&format!("{PUBLISH} --waves 100")).expect(0, "is complete: 13 good");
+    fleet.run("fleet hold").expect(64, "no rollout is open");
+}
+
+#[test]
+fn silent_canary_halts() {
+    let mut fleet = converged(3);
+    fleet.listeners[0] = None;
+    fleet.compile(&site("two", 0, false));
+    fleet
+        .run(&format!("{PUBLISH} --timeout 2s"))
+        .expect(1, "has not reported since its wave has opened");
+    fleet.pass_all();
+    assert_eq!(fleet.count_with("/etc/motd", "one"), 3);
+
+    // A node that has lost the broker takes the release once it is complete.
+    fleet.run("fleet remove n000").expect(0, "");
+    fleet.run("fleet resume --key ops.key").expect(4, "no node of the wave works");
+    fleet.run(PUBLISH).expect(0, "is complete: 2 good");
+    fleet.kill_server(0);
+    fleet.pass(0).expect(74, "the report waits on this node");
+    assert_eq!(fleet.count_with("/etc/motd", "two"), 3);
+}
+
+#[test]
+fn held_rollout_goes_on_from_another_process() {
+    let fleet = converged(3);
+    fleet.compile(&site("two", 0, false));
+    let mut publish = Process(
+        fleet
+            .command(&PUBLISH.replace("1s", "8s --waves 100"))
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap(),
+    );
+    wait_until(|| fleet.count_with("/etc/motd", "two") == 1);
+    fleet.run("fleet hold lunch").expect(0, "");
+    assert_eq!(publish.0.wait().unwrap().code(), Some(1));
+    fleet.run("fleet status").expect(3, "(canaries): lunch");
+    fleet.run("key new other").expect(0, "");
+    fleet.run("fleet resume --key other.key").expect(4, "no signer of this fleet");
+    fleet.run("fleet resume --key ops.key").expect(0, "is complete: 3 good");
+}
+
+#[test]
+fn secret_reaches_only_its_nodes() {
+    let fleet = converged(3);
+    let put = |value: &str, to: &str| {
+        Outcome::of(
+            &mut fleet.command(&format!("fleet secret put token --to {to} --key ops.key")),
+            value,
+        )
+    };
+    fleet.write("n002/secrets/token", "by hand");
+    std::fs::set_permissions(
+        fleet.path("n002/secrets"),
+        std::os::unix::fs::PermissionsExt::from_mode(0o700),
+    )
+    .unwrap();
+    put("", "db").expect(64, "empty");
+    put("a", "nobody").expect(64, "selects no host");
+    put("hunter2\n", "db,n002").expect(0, "`token` is sealed to 2 nodes: n000, n002");
+    wait_until(|| fleet.read("n000/secrets/token") == "hunter2\n");
+    fleet.pass(2).expect(4, "somebody else has put there");
+
+    fleet.write("db.hcl", "manifest { name = \"site\" }\nresource \"file\" \"token\" {\n path = \"/etc/token\"\n content = secret(\"token\")\n mode = \"0600\"\n}\n");
+    fleet.run("compile db.hcl -o db.tar").expect(0, "");
+    fleet.run(&PUBLISH.replace("site.tar", "site.tar db=db.tar")).expect(0, "");
+    put("rotated", "db").expect(0, "");
+    wait_until(|| fleet.count_with("/etc/token", "rotated") == 1);
+    assert!(!fleet.path("n001/secrets").exists());
+    let mut search = std::process::Command::new("grep");
+    search.args(["-r", "-e", "hunter2", "-e", "rotated"]).arg(fleet.path("fleet"));
+    assert_eq!(search.status().unwrap().code(), Some(1), "the broker has no clear text");
+
+    fleet.run("fleet secret remove token --to db --key ops.key").expect(0, "");
+    wait_until(|| !fleet.path("n000/secrets/token").exists());
+}
