@@ -31,7 +31,10 @@ fn good_release_reaches_all_and_bad_one_halts() {
     release 2 is complete: 12 good
     ");
     assert_eq!(fleet.count_with("/etc/motd", "two"), 12);
-    assert_snapshot!(fleet.run("fleet status").expect(0, ""), @"");
+    assert_snapshot!(fleet.run("fleet status").expect(0, ""), @r"
+    the rollout of release 2 is complete
+    12 nodes: 12 ok
+    ");
 
     fleet.compile(&site("bad", 0, true));
     fleet.run(PUBLISH).expect(
@@ -42,7 +45,12 @@ fn good_release_reaches_all_and_bad_one_halts() {
     let new = fleet.enrol(&["canary"]);
     fleet.pass_all();
     assert_eq!(fleet.count_with("/etc/motd", "two"), 13);
-    assert_snapshot!(fleet.run("fleet status").expect(3, ""), @"");
+    assert_snapshot!(fleet.run("fleet status").expect(3, ""), @r"
+    failed: `file.config` failed: the parent directory does not exist
+      1 node: n000
+    release 4 has stopped in wave 1 of 4 (canaries): 1 of 1 nodes have failed: `file.config` failed: the parent directory does not exist
+    13 nodes: 1 failed, 12 ok
+    ");
     fleet.run("fleet status release=4").expect(3, "\n1 node\n");
     fleet.run("fleet show n000").expect(0, "~ file.motd");
     fleet.run("fleet resume --key ops.key").expect(4, "--accept-failures");

@@ -131,7 +131,11 @@ fn linux_5_10_confines_programs() {
 fn one_run_has_two_architectures() {
     let hosts = Hosts::new(&["web1", "web2"]);
     let arm = &hosts.machines[1].1;
-    arm.copy_in("/usr/bin/qemu-aarch64-static".as_ref(), "/usr/bin");
+    let path = std::env::var_os("PATH").unwrap();
+    let emulator = std::env::split_paths(&path)
+        .map(|it| it.join("qemu-aarch64-backport"))
+        .find(|it| it.exists());
+    arm.copy_in(&emulator.unwrap(), "/usr/bin");
     arm.write("/usr/local/bin/uname", "#!/bin/sh\necho Linux aarch64\n");
     // A user namespace has entries of its own, so those of this computer stay as they are.
     arm.write("/usr/local/bin/sudo", EMULATING_SUDO);
@@ -156,6 +160,6 @@ const EMULATING_SUDO: &str = r#"#!/bin/sh
 shift 2
 exec /usr/bin/sudo -n unshare --map-root-user --mount sh -ec '
 mount -t binfmt_misc none /mnt
-printf %s ":arm64:M:18:\\xb7\\x00::/usr/bin/qemu-aarch64-static:F" > /mnt/register
+printf %s ":arm64:M:18:\\xb7\\x00::/usr/bin/qemu-aarch64-backport:F" > /mnt/register
 exec "$@"' sh "$@"
 "#;

@@ -2,7 +2,7 @@
 //! minutes.
 
 use crate::command::require_root;
-use crate::tools::{FOR_SLOW_TESTS, install};
+use crate::tools::{FOR_EMULATED_HOSTS, FOR_SLOW_TESTS, install};
 use crate::{Failure, cross, fuzz, package, test};
 
 type Part = (&'static str, fn() -> Result<(), Failure>);
@@ -60,6 +60,7 @@ fn static_package() -> Result<(), Failure> {
 
 /// Builds the program for arm64, and manages an emulated host with it beside a native one.
 fn arm64() -> Result<(), Failure> {
+    install(&[FOR_EMULATED_HOSTS])?;
     let program = package::program(package::ARM64)?;
     test::build()?;
     let arguments = ["--run-ignored", "only", "--filterset", ARM64_FILTER];

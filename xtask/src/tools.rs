@@ -4,7 +4,9 @@ use std::path::Path;
 
 use component_build::{Environment, FORCE_VARIABLE, Target, Toolchain};
 
-use self::ToolSource::{CondaForge, CondaForgeOnly, Crate, Debian, PyPi, RustTarget, Unpacked};
+use self::ToolSource::{
+    Backport, CondaForge, CondaForgeOnly, Crate, Debian, PyPi, RustTarget, Unpacked,
+};
 use crate::Failure;
 use crate::command::{is_root, output, run, run_with, tools_directory};
 
@@ -21,6 +23,8 @@ enum ToolSource {
     Debian(&'static str),
     /// A Debian package with a server. It is only unpacked, since its installation would start a service.
     Unpacked(&'static str),
+    /// One program of a package in the backports of Debian 12. Its name gets the ending `-backport`.
+    Backport(&'static str, &'static str),
     /// A package of PyPI with a program, and its version.
     PyPi(&'static str, &'static str),
     /// A target of rustup.
@@ -157,6 +161,13 @@ pub(crate) const FOR_OTHER_PROCESSOR: &[Tool] = &[
     ),
 ];
 
+/// The emulator of Debian 12 lacks `openat2`.
+pub(crate) const FOR_EMULATED_HOSTS: &[Tool] = &[tool!(
+    Backport("qemu-user", "qemu-aarch64"),
+    "a host with another processor",
+    ["qemu-aarch64-backport", "--version"]
+)];
+
 pub(crate) const FOR_CHECKS: &[Tool] = &[tool!(
     CondaForge("cargo-deny", "0.19.0"),
     "the check of dependencies",
@@ -211,6 +222,12 @@ pub(crate) fn install(groups: &[&[Tool]]) -> Result<(), Failure> {
             Debian(_) => {}
             Unpacked(name) => install_program(&format!(
                 "apt-get download {name} || {{ apt-get update -qq; apt-get download {name}; }}; dpkg-deb -x *.deb .; mv usr/bin bin"
+            ))?,
+            Backport(name, program) => install_program(&format!(
+                "echo 'deb http://deb.debian.org/debian bookworm-backports main' > a.list; mkdir -p lists/partial bin; \
+                 for command in 'update -qq' 'download {name}/bookworm-backports'; do apt-get -o Dir::Etc::SourceList=$PWD/a.list \
+                 -o Dir::Etc::SourceParts=- -o Dir::State::Lists=$PWD/lists -o Dir::Cache=$PWD $command; done; \
+                 dpkg-deb -x *.deb .; mv usr/bin/{program} bin/{program}-backport"
             ))?,
             PyPi(name, version) => install_program(&format!(
                 "python3 -m pip install --quiet --target . {name}=={version}"
@@ -268,6 +285,7 @@ fn describe_missing(tools: &[&Tool]) -> Failure {
     for tool in tools {
         let (Debian(name)
         | Unpacked(name)
+        | Backport(name, _)
         | PyPi(name, _)
         | RustTarget(name)
         | CondaForge(name, _)
