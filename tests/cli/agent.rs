@@ -454,14 +454,20 @@ fn commit_is_refused_unless_it_is_whole_and_pinned() {
     };
     let named = |name: &str| format!("manifest {{ name = \"{name}\" }}\n{}", motd("one"));
     agent.write("infra/site.hcl", named("site"));
-    commit("infra", "true");
+    commit("infra", "git init -qb main --object-format=sha256");
     agent.write(
         "agent.hcl",
         format!("from = \"git+file://{}#main:site.hcl\"", agent.path("infra").display()),
     );
     let _ = agent.pass().success();
+    let settings = agent.read("agent.hcl");
+    agent.write("agent.hcl", settings.replace("site.hcl", "typo.hcl"));
+    agent.assert_keeps("one", 74, "typo.hcl");
+    agent.write("agent.hcl", settings);
     commit("infra", "mkdir www; ln -s a www/b");
     agent.assert_keeps("one", 4, "`www/b`");
+    commit("infra", "rm www/b; echo version https://git-lfs.github.com/spec/v1 > www/c");
+    agent.assert_keeps("one", 4, "`www/c`");
 
     agent.write("role/main.hcl", "");
     commit("role", "true");
@@ -484,4 +490,62 @@ fn role_chooses_no_plain_registry() {
     agent.write("a/main.hcl", "module \"note\" { source = \"oci+http://127.0.0.1:9/note:1\" }");
     agent.write("site.hcl", "role \"a\" { source = \"./a\" }");
     assert!(agent.typed("fetch site.hcl").exits_with(4).stderr.contains("needs TLS"));
+}
+
+#[test]
+fn release_with_many_manifests_is_never_applied_in_part() {
+    let agent = Agent::new();
+    let policy = agent.read("policy.hcl").replace("[\"site\"]", "[\"*\"]");
+    agent.write("policy.hcl", policy + "undo { runs = 1 }\ndeny { files = [\"/etc/denied\"] }");
+    let push = |manifests: &[(&str, &str)]| {
+        for (name, file) in manifests {
+            agent.write(
+                &format!("{name}.hcl"),
+                motd(file).replace("/etc/motd", &format!("/etc/{file}")),
+            );
+            let _ = agent.typed(&format!("compile {name}.hcl -o {name}.tar")).success();
+        }
+        let bundles = String::from_iter(manifests.iter().map(|(name, _)| format!("{name}.tar ")));
+        let _ = agent.typed(&format!("bundle push {bundles} ./stable --key ops.key")).success();
+    };
+    push(&[("a", "a1"), ("b", "b1"), ("c", "c1"), ("site", "motd")]);
+    let _ = agent.pass().success();
+    for manifests in
+        [[("a", "a2"), ("b", "b2"), ("new", "denied")], [("c", "denied"), ("a", "a3"), ("b", "b3")]]
+    {
+        push(&manifests);
+        for _ in 0..2 {
+            agent.write("root/etc/motd", "drift");
+            let output = agent.pass();
+            let has_new_file =
+                ["a2", "b2", "a3", "b3"].iter().any(|it| agent.path("root/etc").join(it).exists());
+            assert!(!has_new_file && agent.read("root/etc/motd") == "motd", "{output}");
+        }
+    }
+    push(&[("a", "a1"), ("b", "b1"), ("c", "c1")]);
+    assert!(agent.pass().exits_with(3).stderr.contains("`site` is no longer assigned"));
+}
+
+#[test]
+fn repair_respects_what_a_person_has_done() {
+    let agent = Agent::new();
+    agent.push(&motd("one"));
+    let _ = agent.pass().success();
+    let _ = agent.typed("undo --policy policy.hcl").success();
+    let _ = agent.pass().exits_with(3);
+    let _ = agent.typed("apply site.tar --again --policy policy.hcl").success();
+    agent.assert_keeps("one", 0, "");
+    agent.write("site.hcl", "manifest { serial = 5 }\n".to_owned() + &motd("hotfix"));
+    let _ = agent.typed("apply site.hcl --policy policy.hcl").success();
+    agent.assert_keeps("drift", 4, "--allow-older");
+}
+
+#[test]
+fn output_replaces_no_key() {
+    let agent = Agent::new();
+    agent.push(&motd("one"));
+    let _ = agent.typed("compile site.hcl -o ops.key").exits_with(64);
+    let _ = agent
+        .typed(&format!("bundle pull ./stable --signer {} -o ops.key", agent.key("ops")))
+        .exits_with(64);
 }

@@ -133,6 +133,32 @@ fn stolen_key_changes_and_reads_nothing_of_others() {
     expected.0[1] = (expected.0[1].as_u64().unwrap() + 2).into();
     assert_eq!(after, expected);
 
+    // Headers that the server sets on its answers do not pass for those.
+    block_on(async {
+        let mut view =
+            FleetView::load(fleet.directory(), &fleet.directory().connect().await?).await?;
+        let mut headers = HeaderMap::new();
+        headers.insert("Nats-Sequence", "9999999999");
+        headers.insert("Nats-Subject", targets[4].as_str());
+        thief
+            .connect()
+            .await?
+            .client
+            .request_with_headers(format!("rt.report.{own}"), headers, "x".into())
+            .await
+            .unwrap();
+        let (broker, failed) = (
+            fleet.directory().connect().await?,
+            NodeState { failures: vec!["real".into()], ..NodeState::default() },
+        );
+        view.refresh(&broker).await?;
+        broker.store_report(victim.id(), &victim.sign_report(9, failed)).await?;
+        view.refresh(&broker).await?;
+        assert_eq!(view.search("real").len(), 1);
+        Ok(())
+    })
+    .unwrap();
+
     // Not even the broker can report for another node.
     as_broker(&fleet, &format!("rt.report.{other}"), std::str::from_utf8(&forged).unwrap());
     let view = block_on(async {

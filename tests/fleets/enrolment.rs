@@ -53,6 +53,16 @@ fn enrolled_machines_take_releases_and_secrets() {
     fleet.run(PUBLISH).expect(0, "is complete: 2 good");
     assert_eq!([web1.read("/srv/a"), web2.read("/srv/a")], ["hunter2", "hunter2"]);
 
+    // A canary whose health check fails during the soak takes the release back, even if a repair would help.
+    let check = r#"path = "/srv/b"; content = "b"; meta {; health { command = ["/usr/bin/test", "-s", "/srv/b"] }; }"#;
+    fleet.compile(&resource("file", "b", check));
+    let mut publish =
+        test_fleet::Process(fleet.command(&PUBLISH.replace("1s", "10m")).spawn().unwrap());
+    wait_until(|| fleet.run("fleet status").text.contains("1 good"));
+    web1.shell(": > /srv/b; ! /usr/local/bin/runtime agent run --health-only");
+    assert_eq!(publish.0.wait().unwrap().code(), Some(1));
+    web1.shell("/usr/local/bin/runtime agent status | grep 'keeps to release 1'");
+
     // A release that cuts the canary off halts the rollout.
     let cut = resource(
         "exec",

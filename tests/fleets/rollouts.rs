@@ -1,9 +1,10 @@
 //! Waves, halts, and secrets.
 
+use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
 use insta::assert_snapshot;
-use test_fleet::{Outcome, Process, site, wait_until};
+use test_fleet::{Fleet, Outcome, Process, site, wait_until};
 
 use super::{PUBLISH, converged};
 
@@ -49,6 +50,7 @@ fn good_release_reaches_all_and_bad_one_halts() {
     failed: `file.config` failed: the parent directory does not exist
       1 node: n000
     release 4 has stopped in wave 1 of 4 (canaries): 1 of 1 nodes have failed: `file.config` failed: the parent directory does not exist
+    release 4 on 1, release 2 on 12
     13 nodes: 1 failed, 12 ok
     ");
     fleet.run("fleet status release=4").expect(3, "\n1 node\n");
@@ -103,7 +105,7 @@ fn held_rollout_goes_on_from_another_process() {
 
 #[test]
 fn secret_reaches_only_its_nodes() {
-    let fleet = converged(3);
+    let mut fleet = converged(3);
     let put = |value: &str, to: &str| {
         Outcome::of(
             &mut fleet.command(&format!("fleet secret put token --to {to} --key ops.key")),
@@ -132,6 +134,37 @@ fn secret_reaches_only_its_nodes() {
     search.args(["-r", "-e", "hunter2", "-e", "rotated"]).arg(fleet.path("fleet"));
     assert_eq!(search.status().unwrap().code(), Some(1), "the broker has no clear text");
 
-    fleet.run("fleet secret remove token --to db --key ops.key").expect(0, "");
+    fleet.run("fleet secret remove tokn --to db --key ops.key").expect(3, "has no `tokn`");
+    fleet.listeners[0] = None;
+    fleet
+        .run("fleet secret remove token --to db --key ops.key")
+        .expect(0, "keep the `token` that they have: n002");
+    fleet.run("fleet remove n000").expect(0, "");
+    fleet.listen(0);
     wait_until(|| !fleet.path("n000/secrets/token").exists());
+    fleet.enrol(&["n001"]);
+    fleet.run("fleet secret put token --to n001 --key ops.key").expect(64, "and a label of others");
+}
+
+#[test]
+fn canary_that_fails_during_its_soak_halts() {
+    let mut fleet = converged(2);
+    let publish = |fleet: &Fleet, motd: &str| {
+        fleet.compile(&site(motd, 0, false));
+        let mut publish = fleet.command(&PUBLISH.replace("1s", "6s --timeout 10s"));
+        let mut publish = Process(publish.stdout(Stdio::piped()).spawn().unwrap());
+        let mut lines =
+            BufReader::new(publish.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+        lines.find(|it| it.contains("soak")).unwrap();
+        move || (String::from_iter(lines), publish.0.wait().unwrap().code())
+    };
+    let end = publish(&fleet, "two");
+    fleet.listeners[0] = None;
+    let (text, code) = end();
+    assert!(code == Some(1) && text.contains("has not reported"), "{text}");
+
+    fleet.listen(0);
+    fleet.run(&format!("bundle push site.tar {} --key ops.key", fleet.releases())).expect(0, "");
+    fleet.pass_all();
+    assert!(!fleet.run("fleet status").expect(0, "").contains("stopped"));
 }

@@ -46,6 +46,7 @@ fn request() -> NodeRequest {
         save_plan: None,
         approved: None,
         again: false,
+        keeps_undo_logs: false,
         undo_on_failure: false,
         confirm_within: None,
         selection: Default::default(),

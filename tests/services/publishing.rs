@@ -280,6 +280,10 @@ fn firewall_that_cuts_the_source_off_is_taken_back() {
     let output = typed(&node, "touch /run/cut; runtime agent run").exits_with(3);
     assert!(output.stderr.contains("the source is out of reach"), "{output}");
     wait_until(|| node.shell("nft list ruleset").contains("dport 9 "));
+
+    // No open policy takes the place of a lost one.
+    let output = typed(&node, &format!("rm /etc/runtime/policy.hcl; {enable}")).exits_with(4);
+    assert!(output.stderr.contains("policy file of earlier runs"), "{output}");
 }
 
 #[test]

@@ -258,6 +258,7 @@ impl InProcessNode {
             full: false,
             save_plan: None,
             approved: None,
+            keeps_undo_logs: false,
             again: false,
             undo_on_failure: false,
             confirm_within: None,

@@ -232,7 +232,14 @@ fn open_regular(path: &Path) -> io::Result<File> {
 /// Replaces a file with one rename. A web server can read it.
 fn write_public(path: &Path, mut content: impl Read) -> io::Result<()> {
     let directory = path.parent().unwrap_or(path);
+    #[cfg(unix)]
+    let missing = Vec::from_iter(directory.ancestors().take_while(|it| !it.exists()));
     fs::create_dir_all(directory)?;
+    // The user of a web server must get in, whatever the umask.
+    #[cfg(unix)]
+    for created in missing.iter().filter(|it| it.exists()) {
+        fs::set_permissions(created, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+    }
     let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory)?;
     io::copy(&mut content, &mut staged)?;
     #[cfg(unix)]

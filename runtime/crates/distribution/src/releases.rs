@@ -20,6 +20,8 @@ const ASSIGNMENT_TYPE: &str = "application/vnd.runtime.assignment.v1";
 const PACK_TYPE: &str = "application/vnd.runtime.pack.v1+gzip";
 const PART_TYPE: &str = "application/vnd.runtime.part.v1";
 
+const READ_BACK_DELAY: Duration = Duration::from_millis(500);
+
 const MAX_ASSIGNMENT_BYTES: u64 = 1 << 20;
 
 /// Digest of the file with an assignment and its signature.
@@ -232,7 +234,7 @@ impl Carrier {
             (Some(number), Some(last)) if number <= last.number => {
                 return refused(format!("{} exists already", last.title()));
             }
-            (Some(number), _) => return Ok(number),
+            (Some(number), _) => number,
             (None, last) => last.map_or(1, |it| it.number.saturating_add(1)),
         };
         // Somebody may have moved the tag back, or deleted it.
@@ -268,6 +270,7 @@ impl Carrier {
         }
         let config =
             self.put_blob(|file| file.write_all(signed.as_bytes()))?.with_type(ASSIGNMENT_TYPE);
+        let digest = config.blob.digest;
         // A registry keeps and copies only the blobs that a manifest names.
         let earlier =
             assignment.rollout.iter().flat_map(|it| &it.earlier).flat_map(|it| &it.bundles);
@@ -279,6 +282,13 @@ impl Carrier {
         self.put_manifest(self.tag(), &manifest)?;
         if matches!(self.address, Address::Registry(_)) {
             self.put_manifest(&self.numbered_tag(assignment.number), &manifest)?;
+        }
+        // No carrier can compare and swap. Of two pushes at the same time, the one that was replaced fails.
+        std::thread::sleep(READ_BACK_DELAY);
+        if self.manifest(self.tag())?.is_none_or(|it| it.config.blob.digest != digest) {
+            let message = format!("another push has replaced {}", assignment.title());
+            return Err(DistributionError::refused(message)
+                .with_hint("push again, if yours is the newer one"));
         }
         Ok(assignment)
     }

@@ -1,17 +1,18 @@
 //! The connection to NATS, and the requests to JetStream.
 //!
-//! Nothing here makes a consumer: a stream allows only 1,000 of them. Readers use direct gets.
+//! Nothing here makes a consumer: a stream allows only 1,000 of them. Readers ask for single messages.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::{AuthError, Client, ConnectOptions, HeaderMap, Message, StatusCode};
-use futures_util::StreamExt as _;
+use async_nats::{AuthError, Client, ConnectOptions, HeaderMap, StatusCode};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use nkeys::KeyPair;
 use runtime_distribution::DistributionError;
 use serde_json::{Value as Json, json};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::{NodeId, Result, ServerAddress, random_u64};
 
@@ -26,8 +27,8 @@ pub(crate) const MAX_REPORT_BYTES: usize = 32 << 10;
 /// Number of reports of each node that the stream keeps, and that wait on the node.
 pub(crate) const MAX_REPORTS: usize = 100;
 
-/// Number of messages in one answer. NATS allows 1,024 subjects in a request.
-pub(crate) const BATCH_SIZE: usize = 1000;
+/// Number of requests that wait for their answers at once.
+pub(crate) const PARALLEL_REQUESTS: usize = 64;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -39,6 +40,7 @@ const MAX_RECONNECT_DELAY_MS: u64 = 60_000;
 
 /// Code of JetStream for a write whose expected revision is not the last.
 const WRONG_REVISION: u64 = 10_071;
+const MESSAGE_NOT_FOUND: u64 = 10_037;
 const STREAM_NOT_FOUND: u64 = 10_059;
 
 /// A key-value bucket.
@@ -72,19 +74,6 @@ pub(crate) struct Entry {
     /// Its number in the stream. 0 for a key without a value.
     pub(crate) revision: u64,
     pub(crate) value: Vec<u8>,
-}
-
-impl Entry {
-    fn of(message: &Message) -> Self {
-        let header = |name| Some(message.headers.as_ref()?.get(name)?.as_str());
-        Self {
-            subject: header(async_nats::header::NATS_SUBJECT).unwrap_or_default().to_owned(),
-            revision: header(async_nats::header::NATS_SEQUENCE)
-                .and_then(|it| it.parse().ok())
-                .unwrap_or(0),
-            value: message.payload.to_vec(),
-        }
-    }
 }
 
 /// What a node or an operator needs to connect.
@@ -138,7 +127,6 @@ impl Login {
             .ignore_discovered_servers()
             .custom_inbox_prefix(inbox_prefix(&self.key.public_key()))
             .request_timeout(Some(REQUEST_TIMEOUT))
-            .subscription_capacity(2 * BATCH_SIZE)
             .ping_interval(Duration::from_secs(20))
             .reconnect_delay_callback(delay)
     }
@@ -235,7 +223,14 @@ impl Broker {
             let message =
                 self.client.request(subject.to_owned(), "".into()).await.map_err(failed)?;
             match message.status {
-                None => Ok(Entry::of(&message)),
+                None => {
+                    let revision = message
+                        .headers
+                        .as_ref()
+                        .and_then(|it| it.get_last(async_nats::header::NATS_SEQUENCE));
+                    let revision = revision.and_then(|it| it.as_str().parse().ok()).unwrap_or(0);
+                    Ok(Entry { revision, value: message.payload.into(), ..Entry::default() })
+                }
                 Some(StatusCode::NOT_FOUND) => Ok(Entry::default()),
                 Some(status) => Err(failed(format!("status {status}"))),
             }
@@ -276,50 +271,34 @@ impl Broker {
         Ok(self.stream_state(REPORT_STREAM).await?["last_seq"].as_u64().unwrap_or_default())
     }
 
-    /// Returns the newest report of each of at most [`BATCH_SIZE`] nodes.
-    pub(crate) async fn last_reports(
-        &self,
-        nodes: impl Iterator<Item = &NodeId>,
-    ) -> Result<Vec<Entry>> {
-        self.read_reports(json!({ "multi_last": Vec::from_iter(nodes.map(report_subject)) })).await
+    pub(crate) async fn last_report(&self, node: &NodeId) -> Result<Option<Entry>> {
+        self.read_report(json!({ "last_by_subj": report_subject(node) })).await
     }
 
-    /// Returns the next reports after a revision, of one node or of all.
-    pub(crate) async fn reports_after(
-        &self,
-        revision: u64,
-        node: Option<&NodeId>,
-    ) -> Result<Vec<Entry>> {
-        let subject = node.map_or(format!("{REPORT_SUBJECT}.*"), report_subject);
-        self.read_reports(json!({ "seq": revision.saturating_add(1), "batch": BATCH_SIZE, "next_by_subj": subject })).await
+    pub(crate) async fn report_at(&self, revision: u64) -> Result<Option<Entry>> {
+        self.read_report(json!({ "seq": revision })).await
     }
 
-    async fn read_reports(&self, request: Json) -> Result<Vec<Entry>> {
-        self.retried(|| async {
-            let (subject, inbox) =
-                (format!("$JS.API.DIRECT.GET.{REPORT_STREAM}"), self.client.new_inbox());
-            let mut answers = self.client.subscribe(inbox.clone()).await.map_err(failed)?;
-            self.client
-                .publish_with_reply(subject, inbox, request.to_string().into())
-                .await
-                .map_err(failed)?;
-            let mut entries = Vec::new();
-            while let Some(message) =
-                timeout(REQUEST_TIMEOUT, answers.next()).await.map_err(failed)?
-            {
-                match message.status.map(|it| it.as_u16()) {
-                    None if entries.len() < BATCH_SIZE
-                        && message.payload.len() <= MAX_REPORT_BYTES =>
-                    {
-                        entries.push(Entry::of(&message));
-                    }
-                    Some(204 | 404) => return Ok(entries),
-                    _ => break,
-                }
-            }
-            Err(failed("cannot read the reports; the server must be 2.11 or newer"))
-        })
+    pub(crate) async fn report_after(&self, revision: u64, node: &NodeId) -> Result<Option<Entry>> {
+        self.read_report(
+            json!({ "seq": revision.saturating_add(1), "next_by_subj": report_subject(node) }),
+        )
         .await
+    }
+
+    /// A direct get would mix the headers of the server with those that the node has sent.
+    async fn read_report(&self, request: Json) -> Result<Option<Entry>> {
+        let subject = format!("$JS.API.STREAM.MSG.GET.{REPORT_STREAM}");
+        let answer = self
+            .call(&subject, HeaderMap::new(), request.to_string().as_bytes(), MESSAGE_NOT_FOUND)
+            .await?;
+        let message = &answer["message"];
+        let data = message["data"].as_str().filter(|it| it.len() <= 2 * MAX_REPORT_BYTES);
+        Ok(message["seq"].as_u64().map(|revision| Entry {
+            subject: message["subject"].as_str().unwrap_or_default().to_owned(),
+            revision,
+            value: data.and_then(|it| BASE64_STANDARD.decode(it).ok()).unwrap_or_default(),
+        }))
     }
 }
 

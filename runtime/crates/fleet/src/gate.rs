@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::broker::ROLLOUT;
-use crate::{Broker, NodeId, Result};
+use crate::{Broker, NodeId, NodeState, Result};
 
 /// Label of the nodes that take a release first.
 pub(crate) const CANARY_LABEL: &str = "canary";
@@ -44,10 +44,14 @@ pub struct Gate {
     pub first: BTreeSet<u32>,
     /// Seconds over which the nodes of this wave spread their start.
     pub spread: u64,
-    /// Number of failed nodes that an operator has accepted.
-    pub accepted_failures: usize,
-    /// Seconds since 1970.
+    /// Failures that an operator has accepted: the position of each node, and whether it had taken the release.
+    pub accepted_failures: BTreeSet<(u32, bool)>,
+    /// Number of the reached nodes that were silent before the release.
+    pub excused: usize,
+    /// Seconds since 1970. It rises with each gate.
     pub opened: i64,
+    /// Each reached node must answer a gate that was opened at this time or later. So no old report counts.
+    pub roll_call: i64,
     pub expires: i64,
     /// True once the release holds for all nodes, without a gate.
     pub is_complete: bool,
@@ -84,8 +88,18 @@ impl Gate {
         signer: PublicKey,
         settings: RolloutSettings,
     ) -> Self {
-        let (wave, threshold, first, spread, accepted_failures, opened, expires, is_complete) =
-            Default::default();
+        let (
+            wave,
+            threshold,
+            first,
+            spread,
+            accepted_failures,
+            excused,
+            opened,
+            roll_call,
+            expires,
+            is_complete,
+        ) = Default::default();
         Self {
             channel,
             release,
@@ -96,7 +110,9 @@ impl Gate {
             first,
             spread,
             accepted_failures,
+            excused,
             opened,
+            roll_call,
             expires,
             is_complete,
         }
@@ -113,6 +129,11 @@ impl Gate {
         labels.contains(CANARY_LABEL)
             || u64::from(position) < self.threshold
             || (self.percent() > 0 && self.first.contains(&position))
+    }
+
+    /// Returns true if a node with this state has answered the last roll call.
+    pub(crate) fn is_answered_by(&self, state: &NodeState) -> bool {
+        state.release == Some(self.release) && state.answered_gate >= Some(self.roll_call)
     }
 
     pub fn has_expired(&self) -> bool {

@@ -294,9 +294,15 @@ impl Member {
     }
 
     fn is_behind(&self, hints: &Hints) -> bool {
-        let taken = self.last_report().and_then(|it| it.state.release);
+        let state = self.last_report().map(|it| it.state).unwrap_or_default();
         hints.gate.as_ref().is_some_and(|gate| {
-            self.is_reached_by(gate) && taken.is_none_or(|it| it.pushed_at < gate.release.pushed_at)
+            let has_newer = state.release.is_some_and(|it| it.pushed_at > gate.release.pushed_at);
+            let is_done = if gate.is_complete {
+                state.release == Some(gate.release)
+            } else {
+                gate.is_answered_by(&state)
+            };
+            self.is_reached_by(gate) && !has_newer && !is_done
         })
     }
 }

@@ -32,6 +32,8 @@ pub struct NodeState {
     pub system: String,
     /// The newest release that it has taken, whether or not that works.
     pub release: Option<ReleaseId>,
+    /// [`Gate::opened`](crate::Gate::opened) of the newest gate that has let it pass.
+    pub answered_gate: Option<i64>,
     /// True if that release has brought it another bundle.
     pub is_affected: bool,
     /// Reasons why it is not in the state of that release.

@@ -33,6 +33,11 @@ pub struct WaveProgress {
     pub failed: usize,
     /// Number of nodes that may fail.
     pub tolerated: usize,
+    /// Number of nodes whose failure an operator has accepted.
+    pub accepted: usize,
+    /// The position of each failed node, and whether it has taken the release.
+    #[serde(skip)]
+    pub failures: BTreeSet<(u32, bool)>,
     /// The most common reason of a failure.
     pub cause: Option<String>,
 }
@@ -49,41 +54,46 @@ impl WaveProgress {
             >= gate
                 .opened
                 .saturating_add_unsigned(gate.settings.timeout.saturating_add(gate.spread));
-        let live_since = (gate.release.pushed_at / 1000).saturating_sub_unsigned(silent_after);
-        for node in nodes {
-            let Some(report) =
-                node.report.as_ref().filter(|it| it.time >= live_since && !it.state.is_report_only)
-            else {
+        let (is_counted, mut absent) = (counts_for(gate, silent_after), 0);
+        for node in nodes.iter().filter(|it| gate.reaches(it.enrolment.id(), &it.enrolment.labels))
+        {
+            let report = node.report.as_ref().filter(|_| is_counted(node));
+            absent += usize::from(report.is_none());
+            // A broker can hide all reports of a node.
+            if report.is_none() && absent <= gate.excused {
                 continue;
-            };
-            let has_release = report.state.release == Some(gate.release);
-            let cause = match node.causes.first().map(String::as_str) {
-                _ if !has_release && !gate.reaches(node.enrolment.id(), &node.enrolment.labels) => {
-                    continue;
-                }
-                cause
-                    if has_release
-                        && matches!(node.status, NodeStatus::Failed | NodeStatus::Silent) =>
-                {
-                    cause
-                }
-                _ if has_release => {
-                    progress.good += 1;
-                    affected += usize::from(report.state.is_affected);
-                    continue;
-                }
-                _ if !is_late => {
-                    progress.waiting += 1;
-                    continue;
-                }
-                cause => cause.filter(|_| report.time >= gate.opened),
-            };
-            progress.failed += 1;
-            *causes.entry(cause.unwrap_or(SILENCE)).or_default() += 1;
+            }
+            let has_release = node.release() == Some(gate.release);
+            let is_failed = has_release && node.status == NodeStatus::Failed;
+            if let Some(report) = report.filter(|it| {
+                !is_failed && node.status != NodeStatus::Silent && gate.is_answered_by(&it.state)
+            }) {
+                progress.good += 1;
+                affected += usize::from(report.state.is_affected);
+                continue;
+            }
+            let failure = (gate.position(node.enrolment.id()), is_failed);
+            if gate.accepted_failures.contains(&failure) {
+                progress.accepted += 1;
+            } else if !is_failed && !is_late {
+                progress.waiting += 1;
+            } else {
+                let has_reported = is_failed || report.is_some_and(|it| it.time >= gate.opened);
+                let other = if has_reported && !has_release {
+                    "has reported another release"
+                } else {
+                    SILENCE
+                };
+                let cause =
+                    node.causes.first().filter(|_| has_reported).map_or(other, String::as_str);
+                progress.failed += 1;
+                progress.failures.insert(failure);
+                *causes.entry(cause).or_default() += 1;
+            }
         }
         // Nodes that the release leaves as they are prove nothing.
-        let share = (affected + progress.failed) * usize::from(gate.settings.max_failed) / 100;
-        progress.tolerated = share.saturating_add(gate.accepted_failures);
+        progress.tolerated =
+            (affected + progress.failed) * usize::from(gate.settings.max_failed) / 100;
         progress.cause =
             causes.into_iter().max_by_key(|(_, count)| *count).map(|(cause, _)| cause.to_owned());
         progress
@@ -97,7 +107,7 @@ impl WaveProgress {
             Some(cause) if failed > self.tolerated.saturating_add(hope.min(good)) => {
                 Some(format!("{failed} of {} nodes have failed: {cause}", good + failed + waiting))
             }
-            _ if good + waiting == 0 && gate.accepted_failures == 0 => {
+            _ if good + waiting == 0 && self.accepted == 0 => {
                 Some("no node of the wave works".to_owned())
             }
             _ => None,
@@ -106,11 +116,18 @@ impl WaveProgress {
 
     /// Returns `12 good, 1 failed, 3 waiting`.
     pub fn summary(&self) -> String {
-        let counts =
-            [(self.failed, "failed"), (self.waiting, "waiting")].into_iter().filter(|it| it.0 > 0);
+        let counts = [(self.failed + self.accepted, "failed"), (self.waiting, "waiting")]
+            .into_iter()
+            .filter(|it| it.0 > 0);
         let counts = [(self.good, "good")].into_iter().chain(counts);
         Vec::from_iter(counts.map(|(count, word)| format!("{count} {word}"))).join(", ")
     }
+}
+
+/// Returns a test for the nodes that were applying releases when this one was pushed, or have begun since.
+fn counts_for(gate: &Gate, silent_after: u64) -> impl Fn(&NodeView) -> bool {
+    let since = (gate.release.pushed_at / 1000).saturating_sub_unsigned(silent_after);
+    move |node| node.report.as_ref().is_some_and(|it| it.time >= since && !it.state.is_report_only)
 }
 
 fn is_live(node: &NodeView) -> bool {
@@ -150,8 +167,9 @@ pub fn check_resume(gate: &Gate, view: &FleetView) -> Result<()> {
 pub fn first_gate(
     assignment: &Assignment,
     mut settings: RolloutSettings,
-    nodes: &[NodeView],
+    view: &FleetView,
 ) -> Gate {
+    let nodes = &view.nodes;
     if nodes.iter().any(|it| is_canary(&it)) {
         settings.waves.insert(0, 0);
     }
@@ -180,7 +198,7 @@ pub fn first_gate(
     let adds_nodes = |index: usize| sizes[index] > index.checked_sub(1).map_or(0, |it| sizes[it]);
     let waves = gate.settings.waves.iter().enumerate().filter(|(index, _)| adds_nodes(*index));
     gate.settings.waves = waves.map(|(_, percent)| *percent).collect();
-    open_wave(&gate, 0, nodes)
+    open_wave(&gate, 0, view)
 }
 
 /// Returns the number of members that the gate reaches with each wave.
@@ -209,16 +227,32 @@ fn at_wave(gate: &Gate, wave: usize, nodes: &[NodeView]) -> Gate {
 }
 
 /// Returns the gate that opens a wave now.
-pub fn open_wave(gate: &Gate, wave: usize, nodes: &[NodeView]) -> Gate {
-    let next = at_wave(gate, wave, nodes);
-    let next = Gate { threshold: next.threshold.max(gate.threshold), ..next };
-    let has_release = |it: &&NodeView| {
-        it.report.as_ref().is_some_and(|it| it.state.release == Some(gate.release))
-    };
-    let starting = reached(&next, nodes).saturating_sub(nodes.iter().filter(has_release).count());
-    let (opened, RolloutSettings { soak, timeout, .. }) = (unix_time(), &gate.settings);
+fn open_wave(gate: &Gate, wave: usize, view: &FleetView) -> Gate {
+    let next = at_wave(gate, wave, &view.nodes);
+    let mut next = Gate { threshold: next.threshold.max(gate.threshold), ..next };
+    let is_counted = counts_for(gate, view.fleet.settings.silent_after);
+    let reached =
+        view.nodes.iter().filter(|it| next.reaches(it.enrolment.id(), &it.enrolment.labels));
+    next.excused = reached.filter(|it| !is_counted(it)).count();
+    reopen(next, &view.nodes)
+}
+
+/// Returns the gate that asks each node of its wave for a new report.
+pub fn call_roll(gate: &Gate, view: &FleetView) -> Gate {
+    let gate = reopen(gate.clone(), &view.nodes);
+    Gate { roll_call: gate.opened, ..gate }
+}
+
+fn reopen(gate: Gate, nodes: &[NodeView]) -> Gate {
+    let (opened, RolloutSettings { soak, timeout, .. }) =
+        (unix_time().max(gate.opened.saturating_add(1)), &gate.settings);
     let expires = opened.saturating_add_unsigned(GATE_VALIDITY + soak + timeout);
-    Gate { spread: (starting / STARTS_PER_SECOND).min(300) as u64, opened, expires, ..next }
+    Gate {
+        spread: (reached(&gate, nodes) / STARTS_PER_SECOND).min(300) as u64,
+        opened,
+        expires,
+        ..gate
+    }
 }
 
 pub enum RolloutEvent<'a> {
@@ -266,17 +300,27 @@ impl Rollout<'_> {
         loop {
             self.write_gate().await?;
             observe(RolloutEvent::Opened(&self.gate));
-            match self.watch_wave(&mut observe).await? {
-                RolloutEnd::Done if self.gate.wave + 1 < self.gate.settings.waves.len() => {
-                    self.gate = open_wave(&self.gate, self.gate.wave + 1, &self.view.nodes);
-                }
-                end => return Ok(end),
+            // After the last wave, none is left that a soak could protect.
+            let is_last = self.gate.wave + 1 >= self.gate.settings.waves.len();
+            let soak = (!is_last).then_some(self.gate.settings.soak);
+            let end = self.watch_wave(soak, &mut observe).await?;
+            if is_last || matches!(end, RolloutEnd::Held(_)) {
+                return Ok(end);
             }
+            // A node may have lost its network during the soak.
+            self.gate = call_roll(&self.gate, &self.view);
+            self.write_gate().await?;
+            if let end @ RolloutEnd::Held(_) = self.watch_wave(None, &mut observe).await? {
+                return Ok(end);
+            }
+            self.gate = open_wave(&self.gate, self.gate.wave + 1, &self.view);
         }
     }
 
+    /// Waits for the reports of the wave, and then for `soak` seconds.
     async fn watch_wave(
         &mut self,
+        soak: Option<u64>,
         observe: &mut impl FnMut(RolloutEvent<'_>),
     ) -> Result<RolloutEnd> {
         let (mut complete_since, mut shown) = (None, None);
@@ -300,15 +344,12 @@ impl Rollout<'_> {
                 return self.broker.set_hold(Some(&hold)).await.map(|()| RolloutEnd::Held(hold));
             }
             if progress.waiting == 0 {
-                // After the last wave, none is left that a soak could protect.
-                if self.gate.wave + 1 >= self.gate.settings.waves.len() {
-                    return Ok(RolloutEnd::Done);
-                }
+                let Some(soak) = soak else { return Ok(RolloutEnd::Done) };
                 let since = complete_since.get_or_insert_with(|| {
                     observe(RolloutEvent::Soaking(&self.gate, &progress));
                     Instant::now()
                 });
-                if since.elapsed().as_secs() >= self.gate.settings.soak {
+                if since.elapsed().as_secs() >= soak {
                     return Ok(RolloutEnd::Done);
                 }
             }
@@ -333,11 +374,13 @@ mod tests {
         Gate {
             threshold: 1 << 32,
             opened: NOW,
+            roll_call: NOW,
+            excused: 2,
             ..Gate::closed(String::new(), RELEASE, signer, settings)
         }
     }
 
-    /// `g` is good, `u` unaffected, `f` failed, `w` waiting, and `d` was down before the release.
+    /// `g` is good, `u` unaffected, `f` failed, `w` waiting, `o` has answered an older gate, and `d` was down before the release.
     fn nodes(letters: &str) -> Vec<NodeView> {
         let node = |letter| {
             let keys = NodeKeys {
@@ -345,7 +388,8 @@ mod tests {
                 recipient: String::new(),
             };
             let state = NodeState {
-                release: "guf".contains(letter).then_some(RELEASE),
+                release: "gufo".contains(letter).then_some(RELEASE),
+                answered_gate: Some(if letter == 'o' { NOW - 1 } else { NOW }),
                 is_affected: letter != 'u',
                 failures: Vec::from_iter((letter == 'f').then(|| "broken".to_owned())),
                 ..NodeState::default()
@@ -359,7 +403,7 @@ mod tests {
             let mut node =
                 NodeView::new(Enrolment { name: "a".into(), labels: BTreeSet::new(), keys });
             node.report = Some(report);
-            node.assess(NOW, 3_600, true);
+            node.assess(NOW, 3_600, None);
             node
         };
         letters.chars().map(node).collect()
@@ -378,6 +422,20 @@ mod tests {
         assert!(halts("uuuuuuuugf", 0).is_some());
         assert!(halts("ggww", 60).unwrap().ends_with(SILENCE));
         assert_eq!(halts("dd", 0).unwrap(), "no node of the wave works");
+        assert!(halts("go", 60).is_some() && halts("gddd", 60).is_some());
+    }
+
+    #[test]
+    fn only_reached_nodes_and_accepted_failures_count() {
+        let (mut gate, nodes) = (gate(&[100]), nodes("gf"));
+        let [good, failed] = [0, 1].map(|index: usize| gate.position(nodes[index].enrolment.id()));
+        let halts =
+            |gate: &Gate| WaveProgress::at(gate, &nodes, 3_600, NOW).halt_reason(gate).is_some();
+        assert!(!halts(&Gate { threshold: 0, first: [good].into(), ..gate.clone() }));
+        gate.accepted_failures.extend([(good, true), (failed, false)]);
+        assert!(halts(&gate));
+        gate.accepted_failures.insert((failed, true));
+        assert!(!halts(&gate));
     }
 
     #[test]

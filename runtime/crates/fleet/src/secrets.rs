@@ -1,16 +1,17 @@
 //! Secrets that are sealed to one node with age, and signed by an operator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use runtime_distribution::DistributionError;
 use runtime_model::ids::SecretName;
 use runtime_signing::{PublicKey, Purpose, SecretKey, SignedDocument};
 use serde::{Deserialize, Serialize};
 
-use crate::broker::{GET_SECRETS, SECRETS};
+use crate::broker::{GET_SECRETS, PARALLEL_REQUESTS, SECRETS};
 use crate::files::{self, PRIVATE};
 use crate::{Broker, Enrolment, Member, NodeId, Result};
 
@@ -45,6 +46,10 @@ impl SignedDocument for SealedSecret {
 
 /// The signed text of each secret of a node.
 type SignedSecrets = BTreeMap<SecretName, String>;
+
+fn has_value(signed: &str) -> bool {
+    SealedSecret::verified(signed.as_bytes()).is_ok_and(|it| it.sealed.is_some())
+}
 
 pub struct SecretUpdate<'a> {
     pub name: &'a SecretName,
@@ -97,9 +102,35 @@ impl Broker {
         )))
     }
 
-    /// Deletes the sealed secrets of a node from the broker. The node keeps what it has.
+    async fn stored_secrets(&self, node: &NodeId) -> Result<SignedSecrets> {
+        Ok(serde_json::from_slice(&self.get(&SECRETS.get_subject(node.as_str())).await?.value)
+            .unwrap_or_default())
+    }
+
+    /// Returns the names of those nodes for which the broker has a value of a secret.
+    pub async fn holders<'n>(
+        &self,
+        name: &SecretName,
+        nodes: &'n [Enrolment],
+    ) -> Result<BTreeSet<&'n str>> {
+        let holder = |node: &'n Enrolment| async move {
+            Ok(self
+                .stored_secrets(node.id())
+                .await?
+                .get(name)
+                .filter(|it| has_value(it))
+                .map(|_| node.name.as_str()))
+        };
+        let holders = stream::iter(nodes).map(holder).buffered(PARALLEL_REQUESTS);
+        holders.try_filter_map(|it| std::future::ready(Ok(it))).try_collect().await
+    }
+
+    /// Deletes the values of a node from the broker. The node keeps what it has, and still gets its removals.
     pub async fn forget_secrets(&self, node: &NodeId) -> Result<()> {
-        self.put(&SECRETS.subject(node.as_str()), b"{}", None).await.map(drop)
+        let mut secrets = self.stored_secrets(node).await?;
+        secrets.retain(|_, signed| !has_value(signed));
+        let value = serde_json::to_vec(&secrets).expect("it is plain data");
+        self.put(&SECRETS.subject(node.as_str()), &value, None).await.map(drop)
     }
 }
 
@@ -146,8 +177,8 @@ impl Member {
             if last != Some(&signed) {
                 match self.check_secret(&name, &signed, last, directory, &may_sign) {
                     Ok(SealedSecret { sealed, .. }) => {
-                        // Only once: a person may put a file there later.
-                        if sealed.is_none() {
+                        // A file of a person stays.
+                        if sealed.is_none() && last.is_some_and(|it| has_value(it)) {
                             files::remove(&directory.join(name.as_str()))?;
                         }
                         accepted.insert(name, signed);
@@ -203,7 +234,11 @@ impl Member {
         }
         let (value, path) = (self.unseal(&secret)?, directory.join(name.as_str()));
         let existing = files::read(&path).map_err(|error| error.to_string())?;
-        if last.is_none_or(|it| it.sealed.is_none()) && existing.is_some() && existing != value {
+        if last.is_none_or(|it| it.sealed.is_none())
+            && value.is_some()
+            && existing.is_some()
+            && existing != value
+        {
             return Err(format!(
                 "differs from `{}`, which somebody else has put there; delete that file",
                 path.display()

@@ -4,19 +4,20 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use runtime_distribution::unix_time;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use runtime_distribution::{ReleaseId, unix_time};
 use runtime_signing::SignedDocument as _;
 use serde::Serialize;
 
-use crate::broker::{BATCH_SIZE, Entry, ROLLOUT};
+use crate::broker::{Entry, MAX_REPORTS, PARALLEL_REQUESTS, ROLLOUT};
 use crate::gate::{GATE_KEY, HOLD_KEY};
 use crate::{Broker, Enrolment, FleetDirectory, Gate, Hold, NodeReport, Result};
 
 /// Time after which a view reads the newest report of each node again, since a stream may have been replaced.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Number of answers that one refresh reads, so that no flood of reports holds it up.
-const MAX_BATCHES: usize = 30;
+/// Number of releases that an overview names.
+const MAX_RELEASES: usize = 8;
 
 /// A report from further in the future than this number of seconds shows a wrong clock.
 const MAX_CLOCK_LEAD: i64 = 600;
@@ -55,7 +56,7 @@ pub struct NodeView {
     pub causes: Vec<String>,
     /// Revision of the newest message on its subject.
     revision: u64,
-    /// All that a search finds, in lower case, with a line break around each value.
+    /// All that a search finds, in lower case, with a line break after each value. Empty after a new report.
     search_text: String,
 }
 
@@ -111,9 +112,12 @@ impl NodeView {
         &self.enrolment.name
     }
 
+    pub fn release(&self) -> Option<ReleaseId> {
+        self.report.as_ref()?.state.release
+    }
+
     pub fn release_text(&self) -> String {
-        let release = self.report.as_ref().and_then(|it| it.state.release);
-        release.map_or("no release".to_owned(), |it| format!("release {}", it.number))
+        self.release().map_or("no release".to_owned(), |it| format!("release {}", it.number))
     }
 
     /// Returns true if each word is its status or a label, or is a part of its name, system or causes.
@@ -127,8 +131,8 @@ impl NodeView {
         })
     }
 
-    /// Sets the status. `has_changed` is true after a new report.
-    pub(crate) fn assess(&mut self, now: i64, silent_after: u64, has_changed: bool) {
+    /// Sets the status. `complete` is a release that all nodes should have.
+    pub(crate) fn assess(&mut self, now: i64, silent_after: u64, complete: Option<ReleaseId>) {
         let (status, causes) = match &self.report {
             None => (NodeStatus::Silent, &vec!["has never reported".to_owned()]),
             Some(it) if it.time > now + MAX_CLOCK_LEAD => {
@@ -141,9 +145,12 @@ impl NodeView {
             Some(it) if !it.state.source_errors.is_empty() => {
                 (NodeStatus::Stale, &it.state.source_errors)
             }
+            Some(_) if self.release().map(|it| it.pushed_at) < complete.map(|it| it.pushed_at) => {
+                (NodeStatus::Stale, &vec!["has not taken the last complete release".to_owned()])
+            }
             Some(_) => (NodeStatus::Ok, &Vec::new()),
         };
-        if status == self.status && !has_changed && !self.search_text.is_empty() {
+        if status == self.status && !self.search_text.is_empty() {
             return;
         }
         self.causes = causes
@@ -174,32 +181,41 @@ impl FleetView {
 
     /// Reads what has happened since the last call.
     pub async fn refresh(&mut self, broker: &Broker) -> Result<()> {
-        let modified = self.fleet.nodes_modified();
-        if self
+        let (modified, last) = (self.fleet.nodes_modified(), broker.last_report_revision().await?);
+        let is_current = self
             .loaded
-            .is_none_or(|(time, known)| time.elapsed() > RELOAD_INTERVAL || known != modified)
+            .is_some_and(|(time, known)| time.elapsed() < RELOAD_INTERVAL && known == modified);
+        // No flood of reports takes longer to read than one of each node.
+        if is_current
+            && last
+                .checked_sub(self.cursor)
+                .is_some_and(|new| new <= (self.nodes.len() + MAX_REPORTS) as u64)
         {
+            self.add_all((self.cursor..last).map(|it| broker.report_at(it + 1))).await?;
+        } else {
             self.reload(broker).await?;
             self.loaded = Some((Instant::now(), modified));
         }
-        for _ in 0..MAX_BATCHES {
-            let entries = broker.reports_after(self.cursor, None).await?;
-            self.cursor = entries.iter().map(|it| it.revision).fold(self.cursor, u64::max);
-            entries.iter().for_each(|it| self.add(it));
-            if entries.len() < BATCH_SIZE {
-                break;
-            }
-        }
+        self.cursor = last;
         let entry = broker.get(&ROLLOUT.get_subject(GATE_KEY)).await?;
         let gate = Gate::verified(&entry.value)
             .ok()
             .filter(|it| self.fleet.settings.signers.contains(&it.signer));
-        self.gate = gate.map(|it| (it, entry.revision));
+        let (now, silent_after) = (unix_time(), self.fleet.settings.silent_after);
+        let complete = gate.as_ref().filter(|it| it.is_complete).map(|it| it.release);
+        self.nodes.iter_mut().for_each(|it| it.assess(now, silent_after, complete));
+        // `bundle push` writes no gate.
+        let is_replaced = |gate: &Gate| {
+            let mut reporting =
+                self.nodes.iter().filter(|it| it.status != NodeStatus::Silent).peekable();
+            reporting.peek().is_some()
+                && reporting
+                    .all(|it| it.release().is_some_and(|it| it.pushed_at > gate.release.pushed_at))
+        };
+        self.gate = gate.filter(|it| !is_replaced(it)).map(|it| (it, entry.revision));
         let hold = broker.get(&ROLLOUT.get_subject(HOLD_KEY)).await?.value;
         self.hold = self.gate.as_ref().and_then(|(gate, _)| Hold::of(&hold, gate));
-        self.refreshed = unix_time();
-        let (now, silent_after) = (self.refreshed, self.fleet.settings.silent_after);
-        self.nodes.iter_mut().for_each(|it| it.assess(now, silent_after, false));
+        self.refreshed = now;
         Ok(())
     }
 
@@ -216,13 +232,16 @@ impl FleetView {
         let ids = Vec::from_iter(self.nodes.iter().map(|it| it.enrolment.id().clone()));
         self.indices =
             ids.iter().enumerate().map(|(index, id)| (id.as_str().to_owned(), index)).collect();
-        self.cursor = broker.last_report_revision().await?;
-        for chunk in ids.chunks(BATCH_SIZE) {
-            let entries = broker.last_reports(chunk.iter()).await?;
-            // The server that has answered may be behind the others.
-            let newest = entries.iter().map(|it| it.revision).max();
-            self.cursor = newest.map_or(self.cursor, |it| it.min(self.cursor));
-            entries.iter().for_each(|it| self.add(it));
+        self.add_all(ids.iter().map(|it| broker.last_report(it))).await
+    }
+
+    async fn add_all(
+        &mut self,
+        requests: impl Iterator<Item = impl Future<Output = Result<Option<Entry>>>>,
+    ) -> Result<()> {
+        let mut entries = stream::iter(requests).buffered(PARALLEL_REQUESTS);
+        while let Some(entry) = entries.try_next().await? {
+            entry.iter().for_each(|it| self.add(it));
         }
         Ok(())
     }
@@ -240,7 +259,7 @@ impl FleetView {
             report.filter(|new| node.report.as_ref().is_none_or(|it| new.follows(it)))
         {
             node.report = Some(report);
-            node.assess(unix_time(), self.fleet.settings.silent_after, true);
+            node.search_text.clear();
         }
     }
 
@@ -255,6 +274,21 @@ impl FleetView {
 
     pub fn count(&self, status: NodeStatus) -> usize {
         self.nodes.iter().filter(|it| it.status == status).count()
+    }
+
+    /// Describes which releases the nodes have, the newest first: `release 7 on 3, release 5 on 297`.
+    pub fn releases(&self) -> String {
+        let mut counts = BTreeMap::<_, usize>::new();
+        self.nodes
+            .iter()
+            .filter_map(NodeView::release)
+            .for_each(|it| *counts.entry(it.number).or_default() += 1);
+        let mut counts = Vec::from_iter(counts);
+        counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        counts.truncate(MAX_RELEASES);
+        counts.sort_by_key(|(number, _)| std::cmp::Reverse(*number));
+        Vec::from_iter(counts.iter().map(|(number, count)| format!("release {number} on {count}")))
+            .join(", ")
     }
 
     /// Returns each cause once, the worst and most common first.
@@ -280,7 +314,10 @@ impl Broker {
     /// Returns the stored reports of a node, the newest first.
     pub async fn timeline(&self, node: &Enrolment) -> Result<Vec<NodeReport>> {
         let mut reports = Vec::<NodeReport>::new();
-        for entry in self.reports_after(0, Some(node.id())).await? {
+        let mut revision = 0;
+        for _ in 0..2 * MAX_REPORTS {
+            let Some(entry) = self.report_after(revision, node.id()).await? else { break };
+            revision = entry.revision;
             let report = NodeReport::verified(&entry.value, node.id());
             reports.extend(report.filter(|new| reports.last().is_none_or(|it| new.follows(it))));
         }

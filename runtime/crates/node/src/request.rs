@@ -72,6 +72,8 @@ pub struct NodeRequest {
     pub approved: Option<Arc<SavedPlan>>,
     /// True to apply a release that an undo has taken back.
     pub again: bool,
+    /// True to keep all undo logs, beyond the limits of the policy. The caller may take several runs back.
+    pub keeps_undo_logs: bool,
     /// True to take the run back if a resource or a health check fails.
     pub undo_on_failure: bool,
     /// Time after the run in which somebody must confirm it, or the node takes it back.
@@ -105,6 +107,13 @@ impl NodeRequest {
     /// Returns true if the run manages the running system, and not an image.
     pub(crate) fn is_for_system(&self) -> bool {
         self.root == Path::new("/")
+    }
+
+    /// Fails if the policy file of earlier runs is missing.
+    pub fn check_policy(&self) -> Result<(), NodeError> {
+        self.require_policy(
+            runtime_state::StateSnapshot::open(&self.location(), &self.scratch)?.view(),
+        )
     }
 
     /// Fails if this run has no policy file, but earlier ones had. An image never had one: its

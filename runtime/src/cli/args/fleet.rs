@@ -197,7 +197,7 @@ pub struct FleetPublishArgs {
 pub struct FleetResumeArgs {
     #[command(flatten)]
     pub rollout: RolloutOptions,
-    /// Tolerate as many more failed nodes as there are now
+    /// Go on without the nodes that have failed so far
     #[arg(long)]
     pub accept_failures: bool,
 }

@@ -74,13 +74,16 @@ pub(super) fn pull(
             format!("{} is signed by another key, {}", assignment.title(), assignment.signer);
         return Err(DistributionError::refused(message).into());
     }
-    assignment.check_expiry()?;
     let mut result = answer("verified", &assignment);
-    let channel = args.address.channel();
-    if ![assignment.channel.clone(), format!("{}-{}", assignment.channel, assignment.number)]
-        .contains(&channel)
-    {
-        result.remark = format!(
+    let (channel, numbered) =
+        (args.address.channel(), format!("{}-{}", assignment.channel, assignment.number));
+    match assignment.check_expiry() {
+        // Whoever names the number wants an earlier release.
+        Err(error) if channel == numbered => result.remark = format!("warning: {error}\n"),
+        checked => checked?,
+    }
+    if channel != assignment.channel && channel != numbered {
+        result.remark += &format!(
             "warning: this is {}, not one of `{channel}`: an agent needs `--channel` for it\n",
             assignment.title()
         );
@@ -89,6 +92,7 @@ pub(super) fn pull(
         result.remark += "warning: the rollout of this release is not complete\n";
     }
     let Some(path) = &args.output else { return Ok(result) };
+    key::refuse_as_output(path)?;
     let is_selected = |it: &&AssignedBundle| {
         args.owner.as_ref().is_none_or(|owner| *owner == it.owner)
             && args.digest.as_ref().is_none_or(|start| {

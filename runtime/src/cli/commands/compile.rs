@@ -21,6 +21,7 @@ pub(super) fn run(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
+    super::key::refuse_as_output(&args.output)?;
     let request = context::compile_request(args, environment)?;
     let summary =
         runtime_controller::compile(&request, Arc::new(DownloadBar::new(output.options())))?;

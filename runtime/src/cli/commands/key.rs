@@ -53,6 +53,18 @@ fn answer(key: &PublicKey) -> CommandResult {
     CommandResult::data(format!("{key}\n"), json!({ "key": key }))
 }
 
+/// Fails if an output would replace a key.
+pub(super) fn refuse_as_output(path: &Path) -> Result<(), CliError> {
+    if path.is_file() && read_file(path).is_ok_and(|it| it.starts_with("untrusted comment:")) {
+        let message = format!("`{}` is a key", path.display());
+        return Err(CliError::Usage {
+            message,
+            hint: "name another file for the output".to_owned(),
+        });
+    }
+    Ok(())
+}
+
 /// Reads a secret key, and asks for its password if it has one.
 pub(super) fn read(path: &Path, environment: &Environment) -> Result<SecretKey, CliError> {
     parse(&read_file(path)?, path, environment)

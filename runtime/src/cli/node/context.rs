@@ -94,6 +94,7 @@ pub fn node_request(
         save_plan: None,
         approved: None,
         again: false,
+        keeps_undo_logs: false,
         undo_on_failure: false,
         confirm_within: None,
         selection: Default::default(),

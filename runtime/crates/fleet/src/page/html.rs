@@ -102,6 +102,7 @@ pub(super) fn overview(view: &FleetView, token: &str) -> Markup {
         }
         @if causes.len() > MAX_CAUSES { p.quiet { (causes.len() - MAX_CAUSES) " rarer causes are not shown." } }
         h1 { "Rollout" }
+        p.quiet { (view.releases()) }
         @match &view.gate {
             Some((gate, _)) => (rollout(view, gate, token)),
             None => p.quiet { "None yet. Start one with " code { "runtime fleet publish" } "." },

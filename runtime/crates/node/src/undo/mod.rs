@@ -149,7 +149,8 @@ impl Work for Undoing<'_> {
                 )
             }
         };
-        let limits = session.context.policy.undo_limits();
+        let (limits, keeps_logs) =
+            (session.context.policy.undo_limits(), session.request.keeps_undo_logs);
         let (recorder, logged_run, path) =
             (session.context.node.recorder(), header.run.clone(), log_directory.clone());
         recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
@@ -177,7 +178,11 @@ impl Work for Undoing<'_> {
         )?;
         let report = selection.report(Some(id.clone()), &undo.steps, started.clone());
         UndoLogs::end_undo(&log_directory, report.summary().failed == 0)?;
-        store.keep_inverse_of(&directory.prune(UndoLimits { runs: limits.runs + 1, ..limits })?)?;
+        if !keeps_logs {
+            store.keep_inverse_of(
+                &directory.prune(UndoLimits { runs: limits.runs + 1, ..limits })?,
+            )?;
+        }
         Ok(report)
     }
 }
@@ -308,7 +313,9 @@ pub(crate) fn end_log(
     if let Some(log) = own.filter(|_| !has_changes) {
         UndoLogs::remove(&log.directory)?;
     }
-    store.keep_inverse_of(&logs.prune(context.policy.undo_limits())?)?;
+    if !request.keeps_undo_logs {
+        store.keep_inverse_of(&logs.prune(context.policy.undo_limits())?)?;
+    }
     Ok(has_changes)
 }
 

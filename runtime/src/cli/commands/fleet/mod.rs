@@ -20,6 +20,7 @@ use crate::cli::args::{
 };
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
+use crate::cli::exit::Exit;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
@@ -132,7 +133,24 @@ fn set_secret(
 ) -> Result<CommandResult, CliError> {
     let key = key::read(&args.key.key, environment)?;
     fleet.check_signer(&key.public_key())?;
-    let mut nodes = fleet.nodes()?;
+    let all = fleet.nodes()?;
+    let is_ambiguous = |word: &&str| {
+        all.iter().any(|it| it.name == *word)
+            && all.iter().any(|it| it.name != *word && it.labels.contains(*word))
+    };
+    if let Some(word) = args
+        .to
+        .iter()
+        .flat_map(|it| it.split(','))
+        .map(|it| it.trim().trim_start_matches('!'))
+        .find(is_ambiguous)
+    {
+        return Err(usage(
+            format!("`{word}` is the name of a node, and a label of others"),
+            "enrol one of them with another name or label",
+        ));
+    }
+    let mut nodes = all.clone();
     let host = |it: &Enrolment| Host {
         labels: it.labels.iter().cloned().collect(),
         ..Host::new(&it.name)
@@ -150,22 +168,39 @@ fn set_secret(
         key: &key,
         signers: &fleet.settings.signers,
     };
-    block_on(async {
+    let holders = block_on(async {
         let broker = fleet.connect().await?;
+        let holders = broker.holders(&args.name, &all).await?;
         for (done, node) in nodes.iter().enumerate() {
             let hint = format!("{done} of {} nodes have it; run the command again", nodes.len());
             broker.put_secret(node, &update).await.map_err(|it| it.with_hint(hint))?;
         }
-        Ok(())
+        Ok(holders)
     })?;
-    let action = if has_value { "is sealed to" } else { "is taken from" };
-    let text = format!(
-        "`{}` {action} {}: {}\n",
-        args.name,
-        count(nodes.len(), "node"),
-        host_list(names.iter().map(String::as_str))
-    );
-    Ok(CommandResult::data(text, json!({ "nodes": names })))
+    let (selected, others): (Vec<_>, Vec<_>) =
+        holders.into_iter().partition(|it| names.contains(*it));
+    let (action, changed) = match has_value {
+        true => ("is sealed to", Vec::from_iter(names.iter().map(String::as_str))),
+        false => ("is taken from", selected),
+    };
+    let name = &args.name;
+    let text = match changed.len() {
+        0 => format!("the broker has no `{name}` for any of these nodes\n"),
+        number => format!(
+            "`{name}` {action} {}: {}\n",
+            count(number, "node"),
+            host_list(changed.iter().copied())
+        ),
+    };
+    let remark = (!others.is_empty()).then(|| {
+        format!("warning: these keep the `{name}` that they have: {}\n", host_list(others))
+    });
+    let exit = if changed.is_empty() { Exit::NotConverged } else { Exit::Done };
+    Ok(CommandResult {
+        exit,
+        remark: remark.unwrap_or_default(),
+        ..CommandResult::data(text, json!({ "nodes": changed }))
+    })
 }
 
 fn page(

@@ -86,7 +86,8 @@ impl<'a> Publisher<'a> {
                 self.carrier.complete_release(release, &self.push_options()).map_err(resumable)?;
                 rollout.gate.is_complete = true;
                 rollout.write_gate().await.map_err(resumable)?;
-                let silent = rollout.view.nodes.len() - progress.good - progress.failed;
+                let silent =
+                    rollout.view.nodes.len() - progress.good - progress.failed - progress.accepted;
                 let silent = (silent > 0)
                     .then(|| format!("; {silent} had no part, and take it with their next pass"));
                 let text = format!(
@@ -138,7 +139,7 @@ pub(super) fn publish(
             })?;
         output.text(&bundle::answer("pushed", &assignment).text);
         output.remark(&bundle::dropped_warnings(&dropped));
-        let gate = rollout::first_gate(&assignment, settings, &view.nodes);
+        let gate = rollout::first_gate(&assignment, settings, &view);
         publisher
             .roll_out(Rollout { broker: &broker, view, key: &publisher.key, gate, revision: None })
             .await
@@ -168,12 +169,13 @@ pub(super) fn resume(
         let (mut gate, revision) = open_gate(&view)?;
         publisher.carrier.require_release(gate.release, &publisher.push_options())?;
         if args.accept_failures {
-            gate.accepted_failures = WaveProgress::of(&gate, &view).failed;
+            let failures = WaveProgress::of(&gate, &view).failures;
+            gate.accepted_failures.extend(failures);
         }
         rollout::check_resume(&gate, &view)?;
         broker.set_hold(None).await?;
         view.hold = None;
-        let gate = rollout::open_wave(&gate, gate.wave, &view.nodes);
+        let gate = rollout::call_roll(&gate, &view);
         publisher
             .roll_out(Rollout {
                 broker: &broker,

@@ -24,6 +24,14 @@ fn labels(node: &Enrolment) -> String {
 }
 
 pub(super) fn status(words: &[String], fleet: &FleetDirectory) -> Result<CommandResult, CliError> {
+    let is_unknown = |status: &&str| NodeStatus::ALL.iter().all(|it| it.as_str() != *status);
+    if let Some(status) = words.iter().filter_map(|it| it.strip_prefix("status=")).find(is_unknown)
+    {
+        return Err(super::usage(
+            format!("no node can have the status `{status}`"),
+            "write `failed`, `silent`, `stale` or `ok`",
+        ));
+    }
     let view = block_on(async { FleetView::load(fleet.clone(), &fleet.connect().await?).await })?;
     let nodes = view.search(&words.join(" "));
     let row = |it: &&NodeView| {
@@ -82,6 +90,7 @@ fn overview(view: &FleetView) -> Vec<String> {
             ),
         });
     }
+    lines.extend(Some(view.releases()).filter(|it| it.contains(',')));
     let counts =
         NodeStatus::ALL.into_iter().filter(|it| view.count(*it) > 0 || *it == NodeStatus::Ok);
     let counts = Vec::from_iter(counts.map(|it| format!("{} {}", view.count(it), it.as_str())));

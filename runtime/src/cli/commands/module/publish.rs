@@ -49,6 +49,7 @@ pub(in crate::cli) fn sign(
     let SignedModule { bytes, metadata } =
         signed(&args.file, args.version.clone(), &args.key.key, environment)?;
     let path = args.output.as_ref().unwrap_or(&args.file);
+    key::refuse_as_output(path)?;
     files::write(path, &bytes)?;
     let remark =
         format!("signed `{}` {} in `{}`\n", metadata.name, metadata.version, path.display());

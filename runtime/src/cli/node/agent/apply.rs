@@ -16,7 +16,7 @@ use runtime_state::journal::random_run_id;
 use super::context;
 use super::pass::{LOCK_RETRY_INTERVAL, LOCK_TIMEOUT, Pass};
 use super::source::authorize;
-use super::state::{ManifestState, Revision, RunRecord};
+use super::state::{ManifestState, Revision, RunRecord, UnsettledRun};
 use crate::cli::args::{AgentRunArgs, RunArgs};
 use crate::cli::context::OutputOptions;
 use crate::cli::error::CliError;
@@ -33,16 +33,17 @@ impl Pass<'_> {
         let manifest = &mut self.state.manifests[index];
         if self.args.again {
             (manifest.is_held, manifest.is_current_undone) = (false, false);
+            self.state.taken.iter_mut().for_each(|it| it.soak_failure = None);
         }
         let (wanted, current) = (manifest.wanted.clone(), manifest.current.clone());
         let needs_repair = if self.settings.report_only && !self.args.health_only {
             self.converge(index, &wanted, |_| {});
             false
         } else if self.args.health_only {
-            let is_unhealthy = !manifest.is_current_undone
-                && current.as_ref().is_some_and(|it| self.is_unhealthy(it));
-            self.had_source = is_unhealthy && self.reaches_source();
-            is_unhealthy
+            let current = current.as_ref().filter(|_| !manifest.is_current_undone);
+            let Some(cause) = current.and_then(|it| self.health_failure(it)) else { return };
+            self.had_source = self.reaches_source();
+            !self.fail_soak(index, cause)
         } else if manifest.keeps_to_wanted() || authorize(&wanted, &self.policy).is_err() {
             for run in std::mem::take(&mut manifest.unfinished).iter().rev() {
                 self.undo(run.as_str());
@@ -50,24 +51,51 @@ impl Pass<'_> {
             true
         } else {
             // Only the source can confirm that a revision still holds, unless its apply has begun.
-            let may_try = self.is_wanted_confirmed || !manifest.unfinished.is_empty();
+            let may_try =
+                self.is_wanted_confirmed || manifest.is_held || !manifest.unfinished.is_empty();
             !may_try || self.try_new(index, &wanted)
         };
         if let Some(current) = current
             .filter(|_| needs_repair && !self.is_cut_off && !self.request.interrupt.is_requested())
         {
             self.repair(index, &current);
+            let manifest = &self.state.manifests[index];
+            let has_failed = manifest.last_run.as_ref().is_some_and(|it| it.has_failed);
+            if let Some(cause) = manifest.failure.clone().filter(|_| has_failed && !self.is_cut_off)
+            {
+                self.fail_soak(index, cause);
+            }
         }
+    }
+
+    /// Blames a failure on a release whose rollout is open. Returns true if that has taken the manifest back.
+    fn fail_soak(&mut self, index: usize, cause: String) -> bool {
+        let is_new = self.state.taken.as_ref().is_some_and(|it| it.has_changes);
+        if !is_new || !self.state.is_settled() || !self.is_still_soaking() {
+            return false;
+        }
+        self.log.exits.push(Exit::Failed);
+        self.state.taken.iter_mut().for_each(|it| it.soak_failure = Some(cause.clone()));
+        self.request.keeps_undo_logs = true;
+        self.abandon_release(false);
+        let manifest = &mut self.state.manifests[index];
+        let is_undone = !manifest.keeps_to_wanted();
+        manifest.failure = if is_undone { Some(cause) } else { manifest.failure.take() };
+        is_undone
     }
 
     /// Applies a revision that the node does not keep to yet. Returns true if it stays with the earlier one.
     fn try_new(&mut self, index: usize, wanted: &Revision) -> bool {
         if self.state.manifests[index].is_held {
             self.report_undone(index, wanted);
+            self.abandon_release(false);
             return true;
         }
         let may_undo = !self.settings.no_undo && self.policy.undo_limits().runs > 0;
-        let undo_on_failure = self.is_worth_keeping(index) && may_undo;
+        let is_first = self.state.manifests[index].current.is_none();
+        let undo_on_failure = (self.is_worth_keeping(index)
+            || (is_first && !self.state.unsettled.is_empty()))
+            && may_undo;
         let (allow_older, allow_removals) = match wanted {
             Revision::Bundle { allow_older, allow_removals, .. } => (*allow_older, *allow_removals),
             Revision::Commit { .. } => (false, false),
@@ -75,6 +103,8 @@ impl Pass<'_> {
         // If this pass is killed, a later one can take its run back.
         let run = random_run_id();
         self.state.manifests[index].unfinished.push(run.clone());
+        let had_tried_other =
+            std::mem::replace(&mut self.state.manifests[index].has_tried_other, true);
         self.save();
         let report = self.converge(index, wanted, |request| {
             (request.undo_on_failure, request.run_id) = (undo_on_failure, Some(run.clone()));
@@ -86,7 +116,13 @@ impl Pass<'_> {
             return false;
         }
         self.state.manifests[index].unfinished.pop();
-        let Some(report) = report else { return true };
+        let Some(report) = report else {
+            self.state.manifests[index].has_tried_other = had_tried_other;
+            if self.log.exits.last() != Some(&Exit::Locked) {
+                self.abandon_release(false);
+            }
+            return true;
+        };
         let mut is_undone = report.notes.iter().any(|note| note.message.starts_with(UNDONE_NOTE));
         let unfinished = std::mem::take(&mut self.state.manifests[index].unfinished);
         for run in unfinished.iter().rev().filter(|_| is_abandoned) {
@@ -97,22 +133,40 @@ impl Pass<'_> {
         manifest.is_held = self.is_cut_off || is_undone;
         if !self.is_cut_off && !is_abandoned {
             let earlier = manifest.current.replace(wanted.clone());
-            manifest.is_current_undone = false;
-            self.applied.extend(earlier.filter(|_| undo_on_failure).map(|it| (index, it, run)));
-        } else if is_undone {
-            self.undo_release();
+            (manifest.is_current_undone, manifest.has_tried_other) = (false, false);
+            let (manifest, run) =
+                (manifest.name.clone(), (report.summary().changed > 0).then_some(run));
+            let earlier = earlier.filter(|_| undo_on_failure);
+            self.state.unsettled.extend(earlier.map(|earlier| UnsettledRun {
+                manifest,
+                earlier,
+                run,
+            }));
+        } else if !self.is_cut_off {
+            self.abandon_release(is_undone);
         }
         is_abandoned
     }
 
-    /// Takes back the other manifests of a release that has failed, since an object may have moved between them.
-    fn undo_release(&mut self) {
-        for (index, earlier, run) in std::mem::take(&mut self.applied).into_iter().rev() {
-            self.undo(run.as_str());
-            self.state.manifests[index].current = Some(earlier.clone());
+    /// Keeps the node from having a release in part, since an object may move between its manifests. Takes back
+    /// those that have it. A release that has changed something is not tried again.
+    fn abandon_release(&mut self, mut has_changed: bool) {
+        self.is_wanted_confirmed = false;
+        while let Some(UnsettledRun { manifest, earlier, run }) = self.state.unsettled.pop() {
+            let Some(index) = self.state.manifests.iter().position(|it| it.name == manifest) else {
+                continue;
+            };
+            has_changed |= run.is_some();
+            if let Some(run) = run.filter(|it| !self.undo(it.as_str())) {
+                self.log.not_converged(format!(
+                    "run {run} of `{manifest}` has no log, so some of its changes stay"
+                ));
+            }
+            let manifest = &mut self.state.manifests[index];
+            (manifest.current, manifest.has_tried_other) = (Some(earlier.clone()), true);
             self.repair(index, &earlier);
         }
-        for manifest in self.state.manifests.iter_mut().filter(|it| it.is_assigned) {
+        for manifest in self.state.manifests.iter_mut().filter(|it| it.is_assigned && has_changed) {
             manifest.is_held = !manifest.keeps_to_wanted();
         }
     }
@@ -192,12 +246,18 @@ impl Pass<'_> {
         self.log.not_converged(format!("`{name}` of {title} was taken back on this node; publish a mend, or run `runtime agent run --again`"));
     }
 
-    /// Applies the revision that the node keeps to. A run since may have had a higher `serial`.
+    /// Applies the revision that the node keeps to.
     fn repair(&mut self, index: usize, current: &Revision) {
-        if self.state.manifests[index].is_current_undone {
+        // The run of another revision lifts the hold of an undo, and may have had a higher `serial`.
+        let manifest = &mut self.state.manifests[index];
+        let has_tried_other = manifest.has_tried_other;
+        manifest.is_current_undone &= has_tried_other;
+        if manifest.is_current_undone {
             return self.report_undone(index, current);
         }
-        let report = self.converge(index, current, |request| request.allow_older = true);
+        let report =
+            self.converge(index, current, |request| request.allow_older |= has_tried_other);
+        self.state.manifests[index].has_tried_other &= report.is_none();
         report.iter().for_each(|it| self.confirm_unless_cut_off(it, current));
     }
 
@@ -208,7 +268,7 @@ impl Pass<'_> {
         confirmed.inspect(|_| self.log.output.text(&format!("run {run} is confirmed\n"))).is_ok()
     }
 
-    fn is_unhealthy(&mut self, current: &Revision) -> bool {
+    fn health_failure(&mut self, current: &Revision) -> Option<String> {
         let request = self.request_for(current).map(|it| NodeRequest {
             mode: RunMode::Noop,
             health_only: true,
@@ -221,12 +281,12 @@ impl Pass<'_> {
                 self.log
                     .output
                     .remark(&format!("warning: {}\n", host_access::terminal::line(&cause)));
-                true
+                Some(cause)
             }
-            Ok(_) => false,
+            Ok(_) => None,
             Err(error) => {
                 self.log.error(&error);
-                false
+                None
             }
         }
     }

@@ -6,12 +6,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use runtime_distribution::DistributionError;
+use runtime_model::report::RunMode;
 use runtime_node::NodeError;
 use runtime_policy::{Policy, SignerUse, signer_row};
 use serde_json::json;
 
 use super::settings::{SETTINGS_PATH, Source};
-use crate::cli::args::{AgentEnableArgs, AgentSettings, JoinRequest, set_flags};
+use crate::cli::args::{AgentEnableArgs, AgentSettings, JoinRequest, NodeOptions, set_flags};
 use crate::cli::commands::files;
 use crate::cli::context::{Environment, POLICY_PATH};
 use crate::cli::error::CliError;
@@ -281,6 +282,10 @@ fn new_policy(
     environment: &Environment,
 ) -> Result<(Option<String>, String), CliError> {
     let builtins = crate::builtins::ALL;
+    if environment.policy.is_none() {
+        super::context::node_request(None, &NodeOptions::default(), RunMode::Noop, environment)?
+            .check_policy()?;
+    }
     let policy = environment
         .policy
         .as_ref()

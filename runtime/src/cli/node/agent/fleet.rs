@@ -46,6 +46,8 @@ pub(super) fn node_state(
     let source_errors = state.last_pass.iter().flat_map(|it| it.source_errors.clone());
     let source_errors = Vec::from_iter(source_errors);
     let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
+    let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
+    failures.extend(soak_failure.filter(|it| state.is_soaking() && !failures.contains(it)));
     if failures.is_empty() {
         failures.extend(log.errors.iter().filter(|it| !source_errors.contains(it)).cloned());
     }
@@ -61,8 +63,9 @@ pub(super) fn node_state(
             ["os.id", "os.version_id", "architecture"].into_iter().filter_map(fact),
         )
         .join(" "),
-        release: state.taken.map(|it| it.id),
-        is_affected: state.taken.is_some_and(|it| it.has_changes),
+        release: state.taken_release(),
+        answered_gate: state.taken.as_ref().and_then(|it| it.answered_gate),
+        is_affected: state.taken.as_ref().is_some_and(|it| it.has_changes),
         failures,
         source_errors,
         summaries: manifests()

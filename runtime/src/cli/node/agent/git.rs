@@ -1,7 +1,7 @@
 //! A git repository as the source of a node. Nothing in it is signed: the node trusts it, and compiles.
 
 use std::fs;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Component, Path};
 use std::process::Command;
 use std::str::FromStr;
 use std::time::Duration;
@@ -58,6 +58,22 @@ impl FromStr for GitSource {
 
 fn is_commit_id(text: &str) -> bool {
     [40, 64].contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Returns a file below `root/directory` whose content lies in Git LFS.
+fn lfs_pointer(root: &Path, directory: &Path) -> Option<String> {
+    const MAX_POINTER_BYTES: u64 = 1024;
+    fs::read_dir(root.join(directory)).ok()?.flatten().find_map(|entry| {
+        let (path, metadata) = (directory.join(entry.file_name()), entry.metadata().ok()?);
+        if metadata.is_dir() {
+            return lfs_pointer(root, &path);
+        }
+        let content =
+            (metadata.len() <= MAX_POINTER_BYTES).then(|| fs::read(entry.path()).ok())??;
+        content
+            .starts_with(b"version https://git-lfs.github.com/spec/")
+            .then(|| path.display().to_string())
+    })
 }
 
 impl GitSource {
@@ -123,7 +139,8 @@ impl GitSource {
         let staging = tempfile::tempdir_in(pass.directory.revisions()).map_err(write_failed)?;
         let (repository, tree) = (staging.path().join("git"), staging.path().join("tree"));
         let git_dir = format!("--git-dir={}", repository.display());
-        self.git(pass, &[&git_dir, "init", "--quiet", "--bare"], LISTING_TIMEOUT)?;
+        let format = if target.len() == 64 { "--object-format=sha256" } else { "--quiet" };
+        self.git(pass, &[&git_dir, "init", "--quiet", "--bare", format], LISTING_TIMEOUT)?;
         self.git(
             pass,
             &[
@@ -158,20 +175,16 @@ impl GitSource {
         let left_out =
             export_commit(&repository, &id, &tree.join(name)).map_err(|it| self.failed(&it))?;
         // A `tree` or a pattern would silently lack it.
-        let directory = Path::new(&self.manifest).parent().unwrap_or(Path::new(""));
-        let directory =
-            PathBuf::from_iter(directory.components().filter(|it| *it != Component::CurDir));
-        let may_be_read = |path: &&String| {
-            Path::new(path).starts_with(&directory)
-                || path.ends_with(".hcl")
-                || path.split('/').any(|it| ["group_vars", "host_vars"].contains(&it))
-        };
-        if let Some(path) = left_out.iter().find(may_be_read) {
+        if let Some(path) =
+            left_out.into_iter().next().or_else(|| lfs_pointer(&tree.join(name), Path::new("")))
+        {
             let error = DistributionError::refused(format!(
-                "`{path}` in `{}` is a link or a submodule",
+                "`{path}` in `{}` is a link, a submodule or a pointer of Git LFS",
                 self.url
             ));
-            return Err(error.with_hint("commit the files themselves, or move the manifest to a directory without links").into());
+            return Err(error
+                .with_hint("commit the files themselves, or publish releases instead")
+                .into());
         }
         let manifest = name.join(&self.manifest);
         self.fetch_locked(pass, &tree.join(&manifest))?;

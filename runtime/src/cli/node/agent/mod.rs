@@ -78,7 +78,7 @@ fn status(args: &AgentStatusArgs, environment: &Environment) -> Result<CommandRe
             .map(|(_, it)| format!("accepted: {}, valid until {}", it.title(), it.expiry())),
     );
     let accepted = state.accepted.as_ref().map(|(_, it)| it.release());
-    if accepted.is_some() && accepted != state.taken.map(|it| it.id) {
+    if accepted.is_some() && accepted != state.taken_release() {
         lines.push("  its rollout has not reached this node".to_owned());
     }
     for ManifestState { name, wanted, current, last_run, is_assigned, is_current_undone, .. } in

@@ -4,14 +4,13 @@ use std::time::{Duration, Instant};
 
 use runtime_distribution::unix_time;
 use runtime_fleet::{Gate, Member};
-use runtime_model::ids::RunId;
 use runtime_model::report::RunMode;
 use runtime_node::{NodeError, NodeRequest, ReleaseRequest, StateRequest};
 use runtime_policy::Policy;
 use serde_json::{Value as Json, json};
 
 use super::settings::Source;
-use super::state::{AgentDirectory, AgentState, ManifestState, PassRecord, Revision};
+use super::state::{AgentDirectory, AgentState, ManifestState, PassRecord};
 use super::{context, fleet, metrics};
 use crate::cli::args::{AgentRunArgs, AgentSettings};
 use crate::cli::context::Environment;
@@ -42,8 +41,6 @@ pub(super) struct Pass<'a> {
     pub(super) had_source: bool,
     /// True once a run stays unconfirmed. Its undo waits for the end of the pass.
     pub(super) is_cut_off: bool,
-    /// Manifests that have a new revision since this pass, with the earlier one and the run.
-    pub(super) applied: Vec<(usize, Revision, RunId)>,
     /// The gate of the node's fleet, if it lets the node pass.
     pub(super) gate: Option<Gate>,
 }
@@ -137,7 +134,6 @@ pub(super) fn run(
                 is_wanted_confirmed: false,
                 had_source: false,
                 is_cut_off: false,
-                applied: Vec::new(),
                 gate: None,
             };
             if !args.health_only {
@@ -212,8 +208,16 @@ impl Pass<'_> {
         let signals =
             Interruptions::forward_to(&self.request.interrupt).map_err(NodeError::Thread)?;
         for index in 0..self.state.manifests.len() {
-            if self.state.manifests[index].is_assigned && !self.is_cut_off {
+            // Those that leave come last.
+            let is_settled = self.state.is_settled() || self.settings.report_only;
+            let manifest = &mut self.state.manifests[index];
+            manifest.is_assigned &= !(manifest.is_leaving && is_settled);
+            if manifest.is_assigned && !self.is_cut_off {
+                self.request.keeps_undo_logs = !self.state.unsettled.is_empty() && !is_settled;
                 self.apply_manifest(index);
+            }
+            if self.state.is_settled() && !self.state.is_soaking() {
+                self.state.unsettled.clear();
             }
             if let Some(exit) = signals.exit() {
                 self.log.exits.push(exit);

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use runtime_bundle::{Bundle, PartSource};
 use runtime_distribution::{Assignment, Carrier, DistributionError, NodeIdentity};
+use runtime_fleet::Gate;
 use runtime_model::ids::OwnerName;
 use runtime_policy::{Policy, Refusal};
 use runtime_signing::PublicKey;
@@ -139,13 +140,20 @@ impl Pass<'_> {
         let taken = due.map(|it| TakenRelease {
             id: it.release(),
             has_changes: !revisions.iter().all(is_known),
+            answered_gate: None,
+            soak_failure: None,
         });
         let wanted =
             due.map(|_| bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect());
         drop(earlier);
-        if taken.is_some_and(|new| self.state.taken.is_none_or(|it| it.id != new.id)) {
+        if taken.as_ref().is_some_and(|new| Some(new.id) != self.state.taken_release()) {
             self.state.taken = taken;
+            if self.state.is_settled() {
+                self.state.unsettled.clear();
+            }
         }
+        let opened = self.open_gate(&assignment).map(|it| it.opened);
+        self.state.taken.iter_mut().for_each(|it| it.answered_gate = it.answered_gate.max(opened));
         let position =
             AssignmentPosition { number: assignment.number, pushed_at: assignment.pushed_at };
         self.state.positions.entry(channel.to_owned()).or_default().insert(signer, position);
@@ -156,20 +164,39 @@ impl Pass<'_> {
     /// Returns the release that holds for this node: that of the assignment, or the one before its rollout.
     fn due_release<'r>(&self, assignment: &'r Assignment) -> Option<&'r Assignment> {
         let Some(rollout) = &assignment.rollout else { return Some(assignment) };
-        let taken = self.state.taken.map(|it| it.id);
-        let owners = Vec::from_iter(assignment.bundles.iter().map(|it| &it.owner));
-        let is_open = self.gate.as_ref().is_some_and(|gate| {
-            (&gate.channel, gate.release) == (&assignment.channel, assignment.release())
-                && (gate.signer == assignment.signer
-                    || self.check_key(&gate.signer, &owners).is_ok())
-        });
-        if is_open || taken == Some(assignment.release()) {
+        let taken = self.state.taken_release();
+        if self.open_gate(assignment).is_some() || taken == Some(assignment.release()) {
             return Some(assignment);
         }
         rollout
             .earlier
             .as_deref()
             .filter(|earlier| taken.is_none_or(|it| it.pushed_at <= earlier.pushed_at))
+    }
+
+    /// Returns the gate, if it holds for this assignment.
+    fn open_gate(&self, assignment: &Assignment) -> Option<&Gate> {
+        let owners = Vec::from_iter(assignment.bundles.iter().map(|it| &it.owner));
+        self.gate.as_ref().filter(|gate| {
+            (&gate.channel, gate.release) == (&assignment.channel, assignment.release())
+                && (gate.signer == assignment.signer
+                    || self.check_key(&gate.signer, &owners).is_ok())
+        })
+    }
+
+    /// Returns true if the rollout of the node's release may still be open.
+    pub(super) fn is_still_soaking(&self) -> bool {
+        let Source::Releases { address, .. } = self.source else { return false };
+        let is_complete = |it: Assignment| {
+            it.rollout.is_none() && Some(it.release()) == self.state.taken_release()
+        };
+        self.state.is_soaking()
+            && !self
+                .carrier(address)
+                .assignment(None)
+                .ok()
+                .flatten()
+                .is_some_and(|(_, it)| is_complete(it))
     }
 
     fn check_key(&self, key: &PublicKey, owners: &[&OwnerName]) -> Result<(), Refusal> {

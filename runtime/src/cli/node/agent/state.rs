@@ -25,14 +25,29 @@ pub(super) struct AgentState {
     pub(super) taken: Option<TakenRelease>,
     /// In the order in which they are applied.
     pub(super) manifests: Vec<ManifestState>,
+    /// Manifests that have their new revision, while others of the release do not, or its rollout is open.
+    #[serde(default)]
+    pub(super) unsettled: Vec<UnsettledRun>,
     pub(super) last_pass: Option<PassRecord>,
 }
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
+pub(super) struct UnsettledRun {
+    pub(super) manifest: String,
+    pub(super) earlier: Revision,
+    /// `None` if it has changed nothing.
+    pub(super) run: Option<RunId>,
+}
+
+#[derive(Serialize, Deserialize)]
 pub(super) struct TakenRelease {
     pub(super) id: ReleaseId,
     /// True if it has brought another bundle.
     pub(super) has_changes: bool,
+    /// Time of the newest gate that has let the node pass.
+    pub(super) answered_gate: Option<i64>,
+    /// A failure during its rollout. It counts even if a repair has mended it.
+    pub(super) soak_failure: Option<String>,
 }
 
 /// The members of an assignment that give it its place in a channel.
@@ -67,8 +82,14 @@ pub(super) struct ManifestState {
     pub(super) current: Option<Revision>,
     /// True if somebody has taken `current` back, so that no pass applies it again.
     pub(super) is_current_undone: bool,
-    /// False if the source no longer names it.
+    /// False once the node has settled on a release that lacks it.
     pub(super) is_assigned: bool,
+    /// True if the wanted release lacks it.
+    #[serde(default)]
+    pub(super) is_leaving: bool,
+    /// True if another revision has run since the last run of `current`.
+    #[serde(default)]
+    pub(super) has_tried_other: bool,
     /// Runs of a new revision whose passes were killed, the newest last.
     pub(super) unfinished: Vec<RunId>,
     pub(super) last_run: Option<RunRecord>,
@@ -80,7 +101,7 @@ impl ManifestState {
     pub(super) fn new(name: String, wanted: Revision) -> Self {
         let (is_held, current, is_current_undone, unfinished, last_run, failure) =
             Default::default();
-        let is_assigned = true;
+        let (is_assigned, is_leaving, has_tried_other) = (true, false, false);
         Self {
             name,
             wanted,
@@ -88,6 +109,8 @@ impl ManifestState {
             current,
             is_current_undone,
             is_assigned,
+            is_leaving,
+            has_tried_other,
             unfinished,
             last_run,
             failure,
@@ -141,16 +164,18 @@ impl Revision {
     pub(super) fn file_name(&self) -> String {
         match self {
             Self::Bundle { digest, .. } => digest.hex(),
-            Self::Commit { id, .. } => id.clone(),
+            // The roles and modules in the directory depend on the manifest.
+            Self::Commit { id, manifest, .. } => {
+                format!(
+                    "{id}-{}",
+                    &BundleDigest::of(manifest.as_os_str().as_encoded_bytes()).hex()[..12]
+                )
+            }
         }
     }
 
     pub(super) fn has_same_content(&self, other: &Self) -> bool {
-        let manifest = |it: &Self| match it {
-            Self::Bundle { .. } => None,
-            Self::Commit { manifest, .. } => Some(manifest.clone()),
-        };
-        self.file_name() == other.file_name() && manifest(self) == manifest(other)
+        self.file_name() == other.file_name()
     }
 
     /// Returns true if `other` is this one, or a renewal of it.
@@ -195,17 +220,38 @@ impl AgentState {
                         .map(|it| if it.has_same_content(&wanted) { wanted.clone() } else { it }),
                     wanted,
                     is_assigned: true,
+                    is_leaving: false,
                     ..it
                 },
                 None => ManifestState::new(name, wanted),
             });
         }
-        self.manifests
-            .extend(earlier.into_values().map(|it| ManifestState { is_assigned: false, ..it }));
+        self.manifests.extend(earlier.into_values().map(|it| ManifestState {
+            is_leaving: true,
+            is_assigned: it.is_assigned && it.current.is_some(),
+            wanted: it.current.clone().unwrap_or(it.wanted),
+            ..it
+        }));
+    }
+
+    pub(super) fn taken_release(&self) -> Option<ReleaseId> {
+        self.taken.as_ref().map(|it| it.id)
+    }
+
+    /// Returns true if the node has taken a release whose rollout was open at the last pass.
+    pub(super) fn is_soaking(&self) -> bool {
+        let open = self.accepted.as_ref().filter(|(_, it)| it.rollout.is_some());
+        open.is_some_and(|(_, it)| Some(it.release()) == self.taken_release())
+    }
+
+    /// Returns true if each manifest keeps to the wanted release.
+    pub(super) fn is_settled(&self) -> bool {
+        self.manifests.iter().all(|it| !it.is_assigned || it.keeps_to_wanted())
     }
 
     pub(super) fn revisions(&self) -> impl Iterator<Item = &Revision> {
-        self.manifests.iter().flat_map(|it| it.current.iter().chain([&it.wanted]))
+        let earlier = self.unsettled.iter().map(|it| &it.earlier);
+        self.manifests.iter().flat_map(|it| it.current.iter().chain([&it.wanted])).chain(earlier)
     }
 }
 
