@@ -76,7 +76,7 @@ pub(crate) struct Entry {
     pub(crate) value: Vec<u8>,
 }
 
-/// What a node or an operator needs to connect.
+/// The servers and credentials of a node or an operator.
 #[derive(Clone)]
 pub struct Login {
     servers: Vec<String>,

@@ -76,7 +76,7 @@ struct SecretKeys {
     identity: String,
 }
 
-/// What a node gets when it is enrolled.
+/// The settings that a node gets when it is enrolled.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Membership {
@@ -307,7 +307,7 @@ impl Member {
     }
 }
 
-/// What the listener knows.
+/// The state of the listener.
 struct Hints {
     gate: Option<Gate>,
     secrets: Option<Vec<u8>>,

@@ -22,7 +22,7 @@ pub struct NodeReport {
     pub state: NodeState,
 }
 
-/// What a node says about itself.
+/// The state of a node, by its own account.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeState {
@@ -52,7 +52,7 @@ pub struct NodeState {
 
 /// Returns one short line that is safe to show.
 pub(crate) fn printable(text: &str) -> String {
-    let text = host_access::text::truncate(text.to_owned(), MAX_TEXT_BYTES);
+    let text = host_access::text::truncate(text, MAX_TEXT_BYTES);
     host_access::text::truncate(host_access::terminal::line(&text), MAX_TEXT_BYTES)
 }
 

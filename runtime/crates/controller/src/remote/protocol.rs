@@ -95,7 +95,7 @@ pub struct HostStatus {
     pub phase: BootPhase,
 }
 
-/// What a manifest has to keep a reboot of the host from causing an outage.
+/// The parts of a manifest that keep a reboot from causing an outage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Safeguards {
     pub has_steps: bool,
