@@ -1,5 +1,6 @@
 //! A thief with the keys of a node, and a hostile broker.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use async_nats::HeaderMap;
@@ -187,7 +188,7 @@ fn hostile_broker_only_delays() {
         ..SealedSecret::verified(signed.as_bytes()).unwrap()
     };
     for (value, reason) in [
-        (old, "is older than"),
+        (old.clone(), "is older than"),
         (stored(&fleet, "rt_secrets", &other), "for another node or name"),
         (new.replacen("token", "other", 1), "for another node or name"),
         (new.replace(r#"number\":1"#, r#"number\":2"#), "is forged"),
@@ -202,6 +203,35 @@ fn hostile_broker_only_delays() {
             ["new", "one"]
         );
     }
+    // A key that comes and goes does not bring an older value back.
+    let policy = fleet.read("n001/policy.hcl");
+    fleet.write(
+        "n001/policy.hcl",
+        &format!(
+            "{policy}signer \"b\" {{\n key = \"{}\"\n may = [\"secrets\"]\n}}\n",
+            thief.public_key()
+        ),
+    );
+    as_broker(
+        &fleet,
+        &format!("$KV.rt_secrets.{own}"),
+        &json!({ "token": stolen.sign(&thief) }).to_string(),
+    );
+    fleet.pass(1).expect(0, "");
+    fleet.write("n001/policy.hcl", &policy);
+    as_broker(&fleet, &format!("$KV.rt_secrets.{own}"), &old);
+    fleet.pass(1).expect(4, "is older than");
+    put_secret(&fleet, "new");
+    std::fs::set_permissions(
+        fleet.path("n001/secrets/token"),
+        std::fs::Permissions::from_mode(0o644),
+    )
+    .unwrap();
+    fleet.pass(1).expect(0, "");
+    assert_eq!(
+        fleet.path("n001/secrets/token").metadata().unwrap().permissions().mode() & 0o777,
+        0o600
+    );
     as_broker(&fleet, &format!("$KV.rt_secrets.{own}"), "{}");
 
     as_broker(&fleet, "$KV.rt_rollout.hold", "null");

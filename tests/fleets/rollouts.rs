@@ -168,3 +168,37 @@ fn canary_that_fails_during_its_soak_halts() {
     fleet.pass_all();
     assert!(!fleet.run("fleet status").expect(0, "").contains("stopped"));
 }
+
+#[test]
+fn only_a_release_in_its_rollout_is_taken_back() {
+    let fleet = converged(2);
+    let break_motd = |name: &str| {
+        let motd = fleet.path(&format!("{name}/root/etc/motd"));
+        std::fs::remove_file(&motd).and_then(|()| std::fs::create_dir_all(motd.join("a"))).unwrap();
+    };
+    let add = |name: &str| {
+        fleet.write(
+            &format!("{name}.hcl"),
+            &site(name, 0, false).replace("/etc/motd", &format!("/etc/{name}")),
+        );
+        fleet.run(&format!("compile {name}.hcl -o {name}.tar")).expect(0, "");
+        PUBLISH.replace("site.tar", &format!("site.tar {name}.tar"))
+    };
+    fleet.run(&add("first")).expect(0, "");
+
+    // The same release is published twice. It drops one manifest, and adds another.
+    let mut publish = None;
+    for release in [4, 5] {
+        drop(publish.take());
+        publish =
+            Some(Process(fleet.command(&add("second").replace("1s", "10m")).spawn().unwrap()));
+        wait_until(|| fleet.run(&format!("fleet status release={release}")).text.contains("n000"));
+    }
+    ["n000", "n001"].into_iter().for_each(break_motd);
+    fleet.pass_all();
+    assert_eq!(publish.unwrap().0.wait().unwrap().code(), Some(1));
+    assert_eq!(
+        [fleet.count_with("/etc/first", "first"), fleet.count_with("/etc/second", "second")],
+        [2, 0]
+    );
+}

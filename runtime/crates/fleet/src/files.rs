@@ -81,3 +81,17 @@ pub(crate) fn list(directory: &Path) -> Result<Vec<PathBuf>> {
 pub(crate) fn modified(path: &Path) -> Option<std::time::SystemTime> {
     path.metadata().ok()?.modified().ok()
 }
+
+/// Returns true for a regular file that only the owner of its directory can use.
+#[cfg(unix)]
+pub(crate) fn is_private(path: &Path) -> bool {
+    use std::os::unix::fs::MetadataExt as _;
+    let owner = path.parent().and_then(|it| it.metadata().ok()).map(|it| it.uid());
+    path.symlink_metadata()
+        .is_ok_and(|it| it.is_file() && it.mode() & 0o077 == 0 && Some(it.uid()) == owner)
+}
+
+#[cfg(not(unix))]
+pub(crate) fn is_private(_: &Path) -> bool {
+    true
+}

@@ -34,6 +34,8 @@ pub struct RolloutSettings {
 pub struct Gate {
     pub channel: String,
     pub release: ReleaseId,
+    /// The last complete release.
+    pub earlier: Option<ReleaseId>,
     pub signer: PublicKey,
     pub settings: RolloutSettings,
     /// Index of the open wave.
@@ -103,6 +105,7 @@ impl Gate {
         Self {
             channel,
             release,
+            earlier: None,
             signer,
             settings,
             wave,

@@ -24,6 +24,7 @@ use crate::{Broker, Gate, Hold, Login, NodeReport, NodeState, Result, ServerAddr
 const KEYS_FILE: &str = "keys.json";
 const MEMBERSHIP_FILE: &str = "membership.json";
 const LAST_REPORT_FILE: &str = "last-report.json";
+const COMPLETE_GATE_FILE: &str = "complete-gate";
 const OUTBOX: &str = "outbox";
 
 /// Time for which a pass repeats a request. It must repair drift soon, also without a broker.
@@ -253,7 +254,7 @@ impl Member {
             tokio::select! {
                 () = connected.notified() => (hints.is_current, due) = (false, Instant::now()),
                 message = gates.next() => {
-                    let gate = Gate::verified(&message.ok_or_else(ended)?.payload).ok();
+                    let gate = self.read_gate(&message.ok_or_else(ended)?.payload);
                     if let Some(gate) = gate.filter(|it| hints.gate.as_ref() != Some(it)) {
                         let spread = random_u64() % (gate.spread.min(MAX_SPREAD_SECONDS) * 1000 + 1);
                         (hints.gate, hints.retry) = (Some(gate), FIRST_RETRY);
@@ -284,13 +285,27 @@ impl Member {
     async fn catch_up(&self, broker: &Broker, hints: &mut Hints) -> Result<()> {
         if !hints.is_current {
             hints.gate =
-                Gate::verified(&broker.get(&format!("{GET_ROLLOUT}.{GATE_KEY}")).await?.value).ok();
+                self.read_gate(&broker.get(&format!("{GET_ROLLOUT}.{GATE_KEY}")).await?.value);
             let secrets = self.fetch_secrets(broker).await?;
             hints.is_pass_due |=
                 hints.secrets.as_ref() != Some(&secrets) && self.has_other_secrets(&secrets);
             (hints.secrets, hints.is_current) = (Some(secrets), true);
         }
         self.send_reports(broker).await
+    }
+
+    /// Returns a signed gate. Keeps one that completes a rollout, since that starts no pass.
+    fn read_gate(&self, signed: &[u8]) -> Option<Gate> {
+        let gate = Gate::verified(signed).ok()?;
+        if gate.is_complete && self.complete_gate().as_ref() != Some(&gate) {
+            let _ = files::write(&self.path(COMPLETE_GATE_FILE), signed, PRIVATE);
+        }
+        Some(gate)
+    }
+
+    /// Returns the last gate that has completed a rollout. The caller checks its signer and its release.
+    pub fn complete_gate(&self) -> Option<Gate> {
+        Gate::verified(&files::read(&self.path(COMPLETE_GATE_FILE)).ok()??).ok()
     }
 
     fn is_behind(&self, hints: &Hints) -> bool {

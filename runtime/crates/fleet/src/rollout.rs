@@ -78,7 +78,7 @@ impl WaveProgress {
             } else if !is_failed && !is_late {
                 progress.waiting += 1;
             } else {
-                let has_reported = is_failed || report.is_some_and(|it| it.time >= gate.opened);
+                let has_reported = is_failed || report.is_some_and(|it| it.time > gate.opened);
                 let other = if has_reported && !has_release {
                     "has reported another release"
                 } else {
@@ -179,6 +179,7 @@ pub fn first_gate(
         assignment.signer.clone(),
         settings,
     );
+    gate.earlier = assignment.rollout.as_ref().and_then(|it| Some(it.earlier.as_ref()?.release()));
     let selecting = BTreeSet::from_iter(assignment.bundles.iter().flat_map(|it| &it.labels));
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
     for node in nodes.iter().filter(|it| is_live(it)) {

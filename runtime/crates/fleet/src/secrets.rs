@@ -18,7 +18,6 @@ use crate::{Broker, Enrolment, Member, NodeId, Result};
 /// Limit of all sealed secrets of a node, in bytes. A message of NATS has at most 1 MiB.
 const MAX_SEALED_BYTES: usize = 1_000_000;
 
-/// File of a member with the secrets that it has accepted, still sealed.
 const ACCEPTED_FILE: &str = "secrets.json";
 
 /// Number of writes that may meet one of another operator.
@@ -47,8 +46,24 @@ impl SignedDocument for SealedSecret {
 /// The signed text of each secret of a node.
 type SignedSecrets = BTreeMap<SecretName, String>;
 
+/// The secrets that a member has accepted, still sealed.
+#[derive(Default, Clone, PartialEq, Serialize, Deserialize)]
+struct AcceptedSecrets {
+    secrets: SignedSecrets,
+    /// The last number of each name, by key.
+    numbers: BTreeMap<SecretName, BTreeMap<PublicKey, i64>>,
+}
+
 fn has_value(signed: &str) -> bool {
     SealedSecret::verified(signed.as_bytes()).is_ok_and(|it| it.sealed.is_some())
+}
+
+fn unknown_signer(secret: &SealedSecret) -> String {
+    format!("is signed by {}, which no `signer` row lets sign secrets", secret.signer)
+}
+
+fn unusable(error: &dyn std::error::Error) -> String {
+    format!("cannot be installed: {}", host_access::text::error_chain(error))
 }
 
 pub struct SecretUpdate<'a> {
@@ -141,11 +156,11 @@ impl Member {
     }
 
     /// Returns true if `fetched` has a secret that this node has not accepted.
-    pub(crate) fn has_other_secrets(&self, fetched: &[u8]) -> bool {
-        let accepted: SignedSecrets =
+    pub fn has_other_secrets(&self, fetched: &[u8]) -> bool {
+        let accepted: AcceptedSecrets =
             files::read_json(&self.path(ACCEPTED_FILE)).ok().flatten().unwrap_or_default();
         let offered: SignedSecrets = serde_json::from_slice(fetched).unwrap_or_default();
-        offered.iter().any(|(name, signed)| accepted.get(name) != Some(signed))
+        offered.iter().any(|(name, signed)| accepted.secrets.get(name) != Some(signed))
     }
 
     /// Accepts the newer secrets in `fetched`, and makes the files in `directory` equal to all accepted ones.
@@ -157,7 +172,7 @@ impl Member {
         may_sign: impl Fn(&PublicKey) -> bool,
     ) -> Result<Vec<DistributionError>> {
         let record = self.path(ACCEPTED_FILE);
-        let mut accepted: SignedSecrets = files::read_json(&record)?.unwrap_or_default();
+        let mut accepted: AcceptedSecrets = files::read_json(&record)?.unwrap_or_default();
         let offered = match fetched {
             [] => None,
             _ => Some(
@@ -172,79 +187,89 @@ impl Member {
                 .then(|| DistributionError::refused("the broker has no valid list of secrets")),
         );
         let before = accepted.clone();
+        let mut refuse = |name: &SecretName, reason: String| {
+            errors.push(DistributionError::refused(format!("the secret `{name}` {reason}")));
+        };
         for (name, signed) in offered.flatten().unwrap_or_default() {
-            let last = before.get(&name);
-            if last != Some(&signed) {
-                match self.check_secret(&name, &signed, last, directory, &may_sign) {
-                    Ok(SealedSecret { sealed, .. }) => {
-                        // A file of a person stays.
-                        if sealed.is_none() && last.is_some_and(|it| has_value(it)) {
-                            files::remove(&directory.join(name.as_str()))?;
-                        }
-                        accepted.insert(name, signed);
-                    }
-                    Err(reason) => errors
-                        .push(DistributionError::refused(format!("the secret `{name}` {reason}"))),
+            if before.secrets.get(&name) == Some(&signed) {
+                continue;
+            }
+            match self.accept_secret(&name, &signed, &before, directory, &may_sign) {
+                Ok(SealedSecret { signer, number, .. }) => {
+                    accepted.numbers.entry(name.clone()).or_default().insert(signer, number);
+                    accepted.secrets.insert(name, signed);
                 }
+                Err(reason) => refuse(&name, reason),
             }
         }
         // The record comes first, so that a killed pass leaves no file of unknown origin.
         if accepted != before {
             files::write_json(&record, &accepted, PRIVATE)?;
         }
-        for (name, signed) in &accepted {
-            let Ok(secret) = SealedSecret::verified(signed.as_bytes()) else { continue };
-            let (path, value) =
-                (directory.join(name.as_str()), self.unseal(&secret).ok().flatten());
-            match value {
-                _ if !may_sign(&secret.signer) => {}
-                Some(value) if files::read(&path)?.as_ref() != Some(&value) => {
-                    private_directory::create_private(directory)
-                        .map_err(|error| DistributionError::refused(error.to_string()))?;
-                    files::write(&path, &value, PRIVATE)?;
-                }
-                _ => {}
-            }
+        for (name, signed) in &accepted.secrets {
+            self.write_secret(signed, directory, &may_sign)
+                .unwrap_or_else(|reason| refuse(name, reason));
         }
         Ok(errors)
     }
 
-    fn check_secret(
+    /// Checks a new value, or carries out a removal. Returns the reason if it cannot.
+    fn accept_secret(
         &self,
         name: &SecretName,
         signed: &str,
-        last: Option<&String>,
+        accepted: &AcceptedSecrets,
         directory: &Path,
         may_sign: impl Fn(&PublicKey) -> bool,
     ) -> std::result::Result<SealedSecret, String> {
         let secret = SealedSecret::verified(signed.as_bytes())
             .map_err(|error| format!("is forged: {error}"))?;
-        let last = last.and_then(|it| SealedSecret::verified(it.as_bytes()).ok());
+        // The number of a key that has lost its row shuts out no other.
+        let mut numbers =
+            accepted.numbers.get(name).into_iter().flatten().filter(|(key, _)| may_sign(key));
         if !may_sign(&secret.signer) {
-            return Err(format!(
-                "is signed by {}, which no `signer` row lets sign secrets",
-                secret.signer
-            ));
+            return Err(unknown_signer(&secret));
         } else if secret.node != *self.id() || secret.name != *name {
             return Err("is signed for another node or name".to_owned());
-        // The number of a key that has lost its row shuts out no other.
-        } else if last.as_ref().is_some_and(|it| may_sign(&it.signer) && it.number >= secret.number)
-        {
+        } else if numbers.any(|(_, number)| *number >= secret.number) {
             return Err("is older than the one that this node has accepted".to_owned());
         }
         let (value, path) = (self.unseal(&secret)?, directory.join(name.as_str()));
-        let existing = files::read(&path).map_err(|error| error.to_string())?;
-        if last.is_none_or(|it| it.sealed.is_none())
-            && value.is_some()
-            && existing.is_some()
-            && existing != value
-        {
+        let existing = files::read(&path).map_err(|error| unusable(&error))?;
+        let is_own = accepted.secrets.get(name).is_some_and(|it| has_value(it));
+        if !is_own && existing.is_some() && existing != value {
             return Err(format!(
                 "differs from `{}`, which somebody else has put there; delete that file",
                 path.display()
             ));
         }
+        if value.is_none() {
+            files::remove(&path).map_err(|error| unusable(&error))?;
+        }
         Ok(secret)
+    }
+
+    /// Makes the file of an accepted secret equal to its value, and private.
+    fn write_secret(
+        &self,
+        signed: &str,
+        directory: &Path,
+        may_sign: impl Fn(&PublicKey) -> bool,
+    ) -> std::result::Result<(), String> {
+        let secret = SealedSecret::verified(signed.as_bytes()).map_err(|error| unusable(&error))?;
+        let (Some(value), path) = (self.unseal(&secret)?, directory.join(secret.name.as_str()))
+        else {
+            return Ok(());
+        };
+        if !may_sign(&secret.signer) {
+            return Err(unknown_signer(&secret));
+        }
+        private_directory::create_private(directory).map_err(|error| unusable(&error))?;
+        let existing = files::read(&path).map_err(|error| unusable(&error))?;
+        if existing.as_ref() != Some(&value) || !files::is_private(&path) {
+            files::write(&path, &value, PRIVATE).map_err(|error| unusable(&error))?;
+        }
+        Ok(())
     }
 
     fn unseal(

@@ -202,7 +202,8 @@ impl FleetView {
             .ok()
             .filter(|it| self.fleet.settings.signers.contains(&it.signer));
         let (now, silent_after) = (unix_time(), self.fleet.settings.silent_after);
-        let complete = gate.as_ref().filter(|it| it.is_complete).map(|it| it.release);
+        let complete =
+            gate.as_ref().and_then(|it| if it.is_complete { Some(it.release) } else { it.earlier });
         self.nodes.iter_mut().for_each(|it| it.assess(now, silent_after, complete));
         // `bundle push` writes no gate.
         let is_replaced = |gate: &Gate| {

@@ -82,6 +82,14 @@ impl Policy {
         self.deny.signers.contains_key(key)
     }
 
+    /// Returns the name and the key of each row that may assign releases or set secrets.
+    pub fn operator_keys(&self) -> impl Iterator<Item = (&str, &PublicKey)> {
+        let rows =
+            self.signers.iter().filter(|(_, row)| row.signs_secrets || !row.owners.is_empty());
+        rows.filter(|(_, row)| !self.denies_key(&row.key))
+            .map(|(name, row)| (name.as_str(), &row.key))
+    }
+
     pub fn may_sign_secrets(&self, key: &PublicKey) -> bool {
         !self.denies_key(key)
             && self.signers.values().any(|row| row.key == *key && row.signs_secrets)

@@ -36,6 +36,8 @@ impl Pass<'_> {
             self.state.taken.iter_mut().for_each(|it| it.soak_failure = None);
         }
         let (wanted, current) = (manifest.wanted.clone(), manifest.current.clone());
+        // A failure from before a release says nothing about it.
+        let had_failed = manifest.last_run.as_ref().is_some_and(|it| it.has_failed);
         let needs_repair = if self.settings.report_only && !self.args.health_only {
             self.converge(index, &wanted, |_| {});
             false
@@ -43,12 +45,17 @@ impl Pass<'_> {
             let current = current.as_ref().filter(|_| !manifest.is_current_undone);
             let Some(cause) = current.and_then(|it| self.health_failure(it)) else { return };
             self.had_source = self.reaches_source();
-            !self.fail_soak(index, cause)
+            had_failed || !self.fail_soak(index, cause)
         } else if manifest.keeps_to_wanted() || authorize(&wanted, &self.policy).is_err() {
             for run in std::mem::take(&mut manifest.unfinished).iter().rev() {
                 self.undo(run.as_str());
             }
-            true
+            // A repair would hide that the release does not last.
+            let is_on_trial =
+                !had_failed && self.state.is_soaking() && !self.state.unsettled.is_empty();
+            let cause =
+                current.as_ref().filter(|_| is_on_trial).and_then(|it| self.health_failure(it));
+            !cause.is_some_and(|it| self.fail_soak(index, it))
         } else {
             // Only the source can confirm that a revision still holds, unless its apply has begun.
             let may_try =
@@ -61,7 +68,8 @@ impl Pass<'_> {
             self.repair(index, &current);
             let manifest = &self.state.manifests[index];
             let has_failed = manifest.last_run.as_ref().is_some_and(|it| it.has_failed);
-            if let Some(cause) = manifest.failure.clone().filter(|_| has_failed && !self.is_cut_off)
+            if let Some(cause) =
+                manifest.failure.clone().filter(|_| has_failed && !had_failed && !self.is_cut_off)
             {
                 self.fail_soak(index, cause);
             }
@@ -93,9 +101,8 @@ impl Pass<'_> {
         }
         let may_undo = !self.settings.no_undo && self.policy.undo_limits().runs > 0;
         let is_first = self.state.manifests[index].current.is_none();
-        let undo_on_failure = (self.is_worth_keeping(index)
-            || (is_first && !self.state.unsettled.is_empty()))
-            && may_undo;
+        let undo_on_failure =
+            (self.is_worth_keeping(index) || (is_first && self.had_revision)) && may_undo;
         let (allow_older, allow_removals) = match wanted {
             Revision::Bundle { allow_older, allow_removals, .. } => (*allow_older, *allow_removals),
             Revision::Commit { .. } => (false, false),
@@ -136,8 +143,7 @@ impl Pass<'_> {
             (manifest.is_current_undone, manifest.has_tried_other) = (false, false);
             let (manifest, run) =
                 (manifest.name.clone(), (report.summary().changed > 0).then_some(run));
-            let earlier = earlier.filter(|_| undo_on_failure);
-            self.state.unsettled.extend(earlier.map(|earlier| UnsettledRun {
+            self.state.unsettled.extend(undo_on_failure.then_some(UnsettledRun {
                 manifest,
                 earlier,
                 run,
@@ -163,8 +169,8 @@ impl Pass<'_> {
                 ));
             }
             let manifest = &mut self.state.manifests[index];
-            (manifest.current, manifest.has_tried_other) = (Some(earlier.clone()), true);
-            self.repair(index, &earlier);
+            (manifest.current, manifest.has_tried_other) = (earlier.clone(), true);
+            earlier.iter().for_each(|it| self.repair(index, it));
         }
         for manifest in self.state.manifests.iter_mut().filter(|it| it.is_assigned && has_changed) {
             manifest.is_held = !manifest.keeps_to_wanted();

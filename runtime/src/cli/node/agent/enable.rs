@@ -326,6 +326,13 @@ fn new_policy(
         )
         .filter(|it| !policy.has_signer_named(it));
     let (mut rows, mut remark) = (String::new(), String::new());
+    for (name, _) in
+        policy.operator_keys().filter(|(_, key)| args.signs_secrets && !args.signers.contains(key))
+    {
+        remark += &format!(
+            "warning: the policy still trusts `{name}`, which is no signer of the fleet; `--policy` replaces it\n"
+        );
+    }
     for key in &args.signers {
         if policy.denies_key(key) {
             return Err(CliError::Refused(format!("`deny` in the policy lists the key {key}")));

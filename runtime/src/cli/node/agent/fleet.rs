@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::context;
 use super::enable::PASS_UNIT;
-use super::pass::{Pass, PassLog};
+use super::pass::{Pass, PassLog, unassigned_message};
 use super::state::{AgentDirectory, AgentState};
 use crate::cli::args::{AgentListenArgs, AgentSettings, StateOptions};
 use crate::cli::context::Environment;
@@ -32,6 +32,8 @@ impl Pass<'_> {
                 .unwrap_or_else(|it| vec![it])
                 .into_iter()
                 .for_each(|it| self.log.error(&it.into()));
+        } else if member.has_other_secrets(&secrets) {
+            self.log.not_converged("this node only reports, so it takes no new secret".to_owned());
         }
     }
 }
@@ -44,7 +46,10 @@ pub(super) fn node_state(
 ) -> NodeState {
     let manifests = || state.manifests.iter().filter(|it| it.is_assigned);
     let source_errors = state.last_pass.iter().flat_map(|it| it.source_errors.clone());
-    let source_errors = Vec::from_iter(source_errors);
+    let unassigned =
+        state.manifests.iter().filter(|it| !it.is_assigned).filter_map(|it| it.last_run.as_ref());
+    let source_errors =
+        Vec::from_iter(source_errors.chain(unassigned.map(|it| unassigned_message(&it.owner))));
     let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
     let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
     failures.extend(soak_failure.filter(|it| state.is_soaking() && !failures.contains(it)));

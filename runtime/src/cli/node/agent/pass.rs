@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use runtime_distribution::unix_time;
 use runtime_fleet::{Gate, Member};
+use runtime_model::ids::OwnerName;
 use runtime_model::report::RunMode;
 use runtime_node::{NodeError, NodeRequest, ReleaseRequest, StateRequest};
 use runtime_policy::Policy;
@@ -43,6 +44,10 @@ pub(super) struct Pass<'a> {
     pub(super) is_cut_off: bool,
     /// The gate of the node's fleet, if it lets the node pass.
     pub(super) gate: Option<Gate>,
+    /// The last gate with which the listener has seen a rollout end.
+    pub(super) complete_gate: Option<Gate>,
+    /// True if the node has kept to a revision before this pass.
+    pub(super) had_revision: bool,
 }
 
 /// Shows the steps of a pass as they end, and keeps their results.
@@ -121,6 +126,7 @@ pub(super) fn run(
         Err(error) => log.error(&NodeError::from(error).into()),
         Ok(policy) => {
             let (settings, source, directory) = (&settings, &source, &directory);
+            let had_revision = state.manifests.iter().any(|it| it.current.is_some());
             let mut pass = Pass {
                 args,
                 environment,
@@ -135,6 +141,8 @@ pub(super) fn run(
                 had_source: false,
                 is_cut_off: false,
                 gate: None,
+                complete_gate: member.as_ref().and_then(Member::complete_gate),
+                had_revision,
             };
             if !args.health_only {
                 member.iter().for_each(|it| pass.ask_broker(it));
@@ -239,18 +247,29 @@ impl Pass<'_> {
         let NodeRequest { root, state_dir, scratch, .. } = self.request.clone();
         let state = StateRequest { root, state_dir, scratch };
         self.state.manifests.retain(|manifest| {
-            let Some(owner) = owner_of(manifest).filter(|it| !assigned.contains(it)) else { return manifest.is_assigned };
-            let request = ReleaseRequest { state: state.clone(), owner: owner.clone(), object: None, noop: true };
+            let Some(owner) = owner_of(manifest).filter(|it| !assigned.contains(it)) else {
+                return manifest.is_assigned;
+            };
+            let request = ReleaseRequest {
+                state: state.clone(),
+                owner: owner.clone(),
+                object: None,
+                noop: true,
+            };
             let has_objects = match runtime_node::release(&request) {
                 Ok(summary) => !summary.released.is_empty(),
                 Err(error) => !matches!(error, NodeError::UnknownOwner { .. }),
             };
             if has_objects {
-                self.log.not_converged(format!(
-                    "`{owner}` is no longer assigned, so nothing repairs its objects; if that is right, run `runtime release {owner}`"
-                ));
+                self.log.not_converged(unassigned_message(&owner));
             }
             has_objects
         });
     }
+}
+
+pub(super) fn unassigned_message(owner: &OwnerName) -> String {
+    format!(
+        "`{owner}` is no longer assigned, so nothing repairs its objects; if that is right, run `runtime release {owner}`"
+    )
 }

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use runtime_bundle::{Bundle, PartSource};
-use runtime_distribution::{Assignment, Carrier, DistributionError, NodeIdentity};
+use runtime_distribution::{AssignedBundle, Assignment, Carrier, DistributionError, NodeIdentity};
 use runtime_fleet::Gate;
 use runtime_model::ids::OwnerName;
 use runtime_policy::{Policy, Refusal};
@@ -137,9 +137,13 @@ impl Pass<'_> {
                 .iter()
                 .any(|it| it.current.as_ref().is_some_and(|it| it.has_same_content(new)))
         };
+        let complete =
+            assignment.rollout.iter().flat_map(|it| &it.earlier).flat_map(|it| &it.bundles);
+        let is_proven = |new: &&AssignedBundle| complete.clone().any(|it| it.digest == new.digest);
         let taken = due.map(|it| TakenRelease {
             id: it.release(),
-            has_changes: !revisions.iter().all(is_known),
+            has_changes: !revisions.iter().all(is_known)
+                || (it.rollout.is_some() && !bundles.iter().all(is_proven)),
             answered_gate: None,
             soak_failure: None,
         });
@@ -147,10 +151,10 @@ impl Pass<'_> {
             due.map(|_| bundles.iter().map(|it| it.owner.to_string()).zip(revisions).collect());
         drop(earlier);
         if taken.as_ref().is_some_and(|new| Some(new.id) != self.state.taken_release()) {
-            self.state.taken = taken;
-            if self.state.is_settled() {
+            if self.state.is_settled() && !self.is_unproven(&assignment) {
                 self.state.unsettled.clear();
             }
+            self.state.taken = taken;
         }
         let opened = self.open_gate(&assignment).map(|it| it.opened);
         self.state.taken.iter_mut().for_each(|it| it.answered_gate = it.answered_gate.max(opened));
@@ -176,27 +180,36 @@ impl Pass<'_> {
 
     /// Returns the gate, if it holds for this assignment.
     fn open_gate(&self, assignment: &Assignment) -> Option<&Gate> {
-        let owners = Vec::from_iter(assignment.bundles.iter().map(|it| &it.owner));
-        self.gate.as_ref().filter(|gate| {
-            (&gate.channel, gate.release) == (&assignment.channel, assignment.release())
-                && (gate.signer == assignment.signer
-                    || self.check_key(&gate.signer, &owners).is_ok())
-        })
+        self.gate.as_ref().filter(|gate| self.is_gate_of(gate, assignment))
     }
 
-    /// Returns true if the rollout of the node's release may still be open.
+    fn is_gate_of(&self, gate: &Gate, assignment: &Assignment) -> bool {
+        let owners = Vec::from_iter(assignment.bundles.iter().map(|it| &it.owner));
+        (&gate.channel, gate.release) == (&assignment.channel, assignment.release())
+            && (gate.signer == assignment.signer || self.check_key(&gate.signer, &owners).is_ok())
+    }
+
+    /// Returns true if the release of the node may still lack the end of its rollout.
     pub(super) fn is_still_soaking(&self) -> bool {
-        let Source::Releases { address, .. } = self.source else { return false };
-        let is_complete = |it: Assignment| {
-            it.rollout.is_none() && Some(it.release()) == self.state.taken_release()
+        let (Source::Releases { address, .. }, Some((_, accepted))) =
+            (self.source, &self.state.accepted)
+        else {
+            return false;
         };
+        let is_complete =
+            || self.complete_gate.as_ref().is_some_and(|gate| self.is_gate_of(gate, accepted));
+        let newest = || self.carrier(address).assignment(None).ok().flatten();
         self.state.is_soaking()
-            && !self
-                .carrier(address)
-                .assignment(None)
-                .ok()
-                .flatten()
-                .is_some_and(|(_, it)| is_complete(it))
+            && !is_complete()
+            && newest().is_none_or(|(_, it)| self.is_unproven(&it))
+    }
+
+    /// Returns true if an assignment shows that no rollout has completed the release of the node.
+    fn is_unproven(&self, assignment: &Assignment) -> bool {
+        let complete =
+            assignment.rollout.as_ref().map(|it| it.earlier.as_ref().map(|it| it.pushed_at));
+        complete
+            .is_some_and(|complete| complete < self.state.taken_release().map(|it| it.pushed_at))
     }
 
     fn check_key(&self, key: &PublicKey, owners: &[&OwnerName]) -> Result<(), Refusal> {

@@ -34,7 +34,8 @@ pub(super) struct AgentState {
 #[derive(Serialize, Deserialize)]
 pub(super) struct UnsettledRun {
     pub(super) manifest: String,
-    pub(super) earlier: Revision,
+    /// `None` if the release has added the manifest.
+    pub(super) earlier: Option<Revision>,
     /// `None` if it has changed nothing.
     pub(super) run: Option<RunId>,
 }
@@ -250,7 +251,7 @@ impl AgentState {
     }
 
     pub(super) fn revisions(&self) -> impl Iterator<Item = &Revision> {
-        let earlier = self.unsettled.iter().map(|it| &it.earlier);
+        let earlier = self.unsettled.iter().flat_map(|it| &it.earlier);
         self.manifests.iter().flat_map(|it| it.current.iter().chain([&it.wanted])).chain(earlier)
     }
 }
