@@ -247,6 +247,9 @@ fn hostile_broker_only_delays() {
         (open.sign(&ops), "two"),
     ] {
         as_broker(&fleet, "$KV.rt_rollout.gate", &gate);
+        if gate.contains(&thief.public_key().to_string()) {
+            fleet.run("fleet resume --key ops.key").expect(4, "no signer of the fleet");
+        }
         let outcome = fleet.pass(1);
         assert_eq!(
             [fleet.read("n001/root/etc/motd"), fleet.read("n001/secrets/token")],

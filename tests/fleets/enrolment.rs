@@ -40,6 +40,14 @@ fn enrolled_machines_take_releases_and_secrets() {
     enrol("web1").expect(4, "would drop its label `canary`");
     wait_until(|| fleet.run("fleet status never").text == "0 nodes\n");
 
+    // The first release of a node cannot be taken back, and a repair must not hide that it does not last.
+    let check = r#"path = "/srv/c"; content = "c"; meta {; health { command = ["/usr/bin/test", "-s", "/srv/c"] }; }"#;
+    fleet.compile(&resource("file", "c", check));
+    let first = test_fleet::Process(fleet.command(&PUBLISH.replace("1s", "10m")).spawn().unwrap());
+    wait_until(|| fleet.run("fleet status").text.contains("1 good"));
+    web1.shell(": > /srv/c; ! /usr/local/bin/runtime agent run");
+    assert_eq!({ first }.0.wait().unwrap().code(), Some(1));
+
     Outcome::of(
         &mut fleet.command("fleet secret put db_password --to web --key ops.key"),
         "hunter2",
@@ -61,7 +69,7 @@ fn enrolled_machines_take_releases_and_secrets() {
     wait_until(|| fleet.run("fleet status").text.contains("1 good"));
     web1.shell(": > /srv/b; ! /usr/local/bin/runtime agent run --health-only");
     assert_eq!(publish.0.wait().unwrap().code(), Some(1));
-    web1.shell("/usr/local/bin/runtime agent status | grep 'keeps to release 1'");
+    web1.shell("/usr/local/bin/runtime agent status | grep 'keeps to release 2'");
 
     // A release that cuts the canary off halts the rollout.
     let cut = resource(
@@ -77,5 +85,7 @@ fn enrolled_machines_take_releases_and_secrets() {
     web1.shell("ip link set eth0 up");
     wait_until(|| fleet.run("fleet show web1").text.contains("exec.cut"));
     assert!(!web2.has("/srv/cut"));
+    fleet.write("hosts.hcl", "");
+    enrol("web2 --replace").expect(0, "web2: enrolled\n");
     web2.shell("/usr/local/bin/runtime agent disable; ! systemctl is-active runtime-listen");
 }

@@ -202,3 +202,28 @@ fn only_a_release_in_its_rollout_is_taken_back() {
         [2, 0]
     );
 }
+
+#[test]
+fn node_that_differs_is_not_ok() {
+    let mut fleet = converged(3);
+    fleet.listeners.fill_with(|| None);
+    fleet.compile(&site("two", 0, false));
+    fleet.run(&format!("bundle push site.tar {} --key ops.key", fleet.releases())).expect(0, "");
+    fleet.write("n000/agent.hcl", &(fleet.read("n000/agent.hcl") + "report_only = true\n"));
+    fleet.write(
+        "fleet/nodes/n001.json",
+        &fleet.read("fleet/nodes/n001.json").replace("\"web\"", "\"db\""),
+    );
+    fleet.pass(0).expect(2, "");
+    fleet.pass(1).expect(0, "");
+    assert_snapshot!(fleet.run("fleet status").expect(3, ""), @r"
+    stale: has not taken the last complete release
+      1 node: n002
+    stale: has other labels than its file in `nodes`; enrol it again
+      1 node: n001
+    stale: only reports, and its plan has changes
+      1 node: n000
+    release 2 on 2, release 1 on 1
+    3 nodes: 3 stale, 0 ok
+    ");
+}

@@ -20,7 +20,7 @@ pub use broker::{Broker, Login};
 pub use directory::{Enrolment, FleetDirectory, FleetSettings};
 pub use gate::{Gate, Hold, RolloutSettings};
 pub use member::{Member, Membership, NodeId, NodeKeys};
-pub use report::{NodeReport, NodeState};
+pub use report::{NodeReport, NodeState, labels_digest};
 use runtime_distribution::DistributionError;
 pub use secrets::{SealedSecret, SecretUpdate};
 pub use servers::ServerAddress;

@@ -1,9 +1,12 @@
 //! The short report that a node signs after each pass. Diffs and values stay on the node.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use nkeys::KeyPair;
 use runtime_distribution::ReleaseId;
+use runtime_model::digest::BundleDigest;
 use serde::{Deserialize, Serialize};
 
 use crate::{NodeId, NodeStatus};
@@ -46,8 +49,14 @@ pub struct NodeState {
     pub changes: Vec<String>,
     /// True if this pass has found drift.
     pub has_drift: bool,
+    /// [`labels_digest`] of the labels with which it selects bundles.
+    pub labels_digest: Option<BundleDigest>,
     /// True if it only plans.
     pub is_report_only: bool,
+}
+
+pub fn labels_digest(labels: &BTreeSet<String>) -> BundleDigest {
+    BundleDigest::of(&serde_json::to_vec(labels).expect("it is plain data"))
 }
 
 /// Returns one short line that is safe to show.

@@ -332,6 +332,11 @@ impl Rollout<'_> {
             {
                 return Err(taken_over());
             }
+            if self.view.is_replaced(self.gate.release) {
+                return Err(DistributionError::refused(
+                    "a later push has replaced the release on all nodes",
+                ));
+            }
             if let Some(hold) = self.view.hold.clone().filter(|it| it.release == self.gate.release)
             {
                 return Ok(RolloutEnd::Held(hold));

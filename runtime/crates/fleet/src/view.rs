@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::broker::{Entry, MAX_REPORTS, PARALLEL_REQUESTS, ROLLOUT};
 use crate::gate::{GATE_KEY, HOLD_KEY};
-use crate::{Broker, Enrolment, FleetDirectory, Gate, Hold, NodeReport, Result};
+use crate::{Broker, Enrolment, FleetDirectory, Gate, Hold, NodeReport, Result, labels_digest};
 
 /// Time after which a view reads the newest report of each node again, since a stream may have been replaced.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(300);
@@ -75,6 +75,8 @@ pub struct FleetView {
     pub nodes: Vec<NodeView>,
     /// The newest gate of a signer of the fleet, and its revision.
     pub gate: Option<(Gate, u64)>,
+    /// True if the broker has a gate that no signer of the fleet has signed.
+    pub has_invalid_gate: bool,
     pub hold: Option<Hold>,
     /// Seconds since 1970.
     pub refreshed: i64,
@@ -148,6 +150,17 @@ impl NodeView {
             Some(_) if self.release().map(|it| it.pushed_at) < complete.map(|it| it.pushed_at) => {
                 (NodeStatus::Stale, &vec!["has not taken the last complete release".to_owned()])
             }
+            Some(it)
+                if it
+                    .state
+                    .labels_digest
+                    .is_some_and(|it| it != labels_digest(&self.enrolment.labels)) =>
+            {
+                (
+                    NodeStatus::Stale,
+                    &vec!["has other labels than its file in `nodes`; enrol it again".to_owned()],
+                )
+            }
             Some(_) => (NodeStatus::Ok, &Vec::new()),
         };
         if status == self.status && !self.search_text.is_empty() {
@@ -175,7 +188,17 @@ impl NodeView {
 impl FleetView {
     pub async fn load(fleet: FleetDirectory, broker: &Broker) -> Result<Self> {
         let (nodes, gate, hold, refreshed, indices, cursor, loaded) = Default::default();
-        let mut view = Self { fleet, nodes, gate, hold, refreshed, indices, cursor, loaded };
+        let mut view = Self {
+            fleet,
+            nodes,
+            gate,
+            has_invalid_gate: false,
+            hold,
+            refreshed,
+            indices,
+            cursor,
+            loaded,
+        };
         view.refresh(broker).await.map(|()| view)
     }
 
@@ -205,15 +228,8 @@ impl FleetView {
         let complete =
             gate.as_ref().and_then(|it| if it.is_complete { Some(it.release) } else { it.earlier });
         self.nodes.iter_mut().for_each(|it| it.assess(now, silent_after, complete));
-        // `bundle push` writes no gate.
-        let is_replaced = |gate: &Gate| {
-            let mut reporting =
-                self.nodes.iter().filter(|it| it.status != NodeStatus::Silent).peekable();
-            reporting.peek().is_some()
-                && reporting
-                    .all(|it| it.release().is_some_and(|it| it.pushed_at > gate.release.pushed_at))
-        };
-        self.gate = gate.filter(|it| !is_replaced(it)).map(|it| (it, entry.revision));
+        self.has_invalid_gate = gate.is_none() && !entry.value.is_empty();
+        self.gate = gate.filter(|it| !self.is_replaced(it.release)).map(|it| (it, entry.revision));
         let hold = broker.get(&ROLLOUT.get_subject(HOLD_KEY)).await?.value;
         self.hold = self.gate.as_ref().and_then(|(gate, _)| Hold::of(&hold, gate));
         self.refreshed = now;
@@ -262,6 +278,22 @@ impl FleetView {
             node.report = Some(report);
             node.search_text.clear();
         }
+    }
+
+    /// Returns true if all nodes that report have a later release. `bundle push` writes no gate.
+    pub(crate) fn is_replaced(&self, release: ReleaseId) -> bool {
+        let mut reporting =
+            self.nodes.iter().filter(|it| it.status != NodeStatus::Silent).peekable();
+        reporting.peek().is_some()
+            && reporting.all(|it| it.release().is_some_and(|it| it.pushed_at > release.pushed_at))
+    }
+
+    /// Counts the nodes without this release as stale, until the next refresh.
+    pub fn require_release(&mut self, complete: ReleaseId) {
+        let current = self.nodes.iter_mut().filter(|it| it.status == NodeStatus::Ok);
+        current.for_each(|it| {
+            it.assess(self.refreshed, self.fleet.settings.silent_after, Some(complete))
+        });
     }
 
     pub fn node(&self, name: &str) -> Option<&NodeView> {

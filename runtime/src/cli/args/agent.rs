@@ -71,6 +71,7 @@ pub struct JoinRequest {
     pub signers: Vec<PublicKey>,
     /// Text that replaces the policy.
     pub policy: Option<String>,
+    pub replace: bool,
     pub metrics: Option<PathBuf>,
     pub interval: Option<Duration>,
     pub health: Option<Duration>,

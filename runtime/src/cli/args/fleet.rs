@@ -125,7 +125,7 @@ pub struct FleetEnrolArgs {
     /// Label besides those in the file of hosts; `canary` nodes take each release first
     #[arg(long = "label", value_name = "LABEL", value_delimiter = ',')]
     pub labels: Vec<String>,
-    /// Drop the earlier labels that this command does not have, and accept new keys of a known node
+    /// Drop the earlier labels and times that this command does not have, and accept new keys of a known node
     #[arg(long)]
     pub replace: bool,
     /// Replace the policy of each node with this file, and add the signers that it lacks

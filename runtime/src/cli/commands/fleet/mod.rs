@@ -44,7 +44,7 @@ pub(super) fn run(
         FleetCommand::Publish(args) => publish::publish(args, &fleet()?, environment, output),
         FleetCommand::Resume(args) => publish::resume(args, &fleet()?, environment, output),
         FleetCommand::Hold { reason } => publish::hold(reason, &fleet()?),
-        FleetCommand::Status { words } => status::status(words, &fleet()?),
+        FleetCommand::Status { words } => status::status(words, &fleet()?, environment),
         FleetCommand::Show { name } => status::show(&member(&fleet()?, name)?, &fleet()?),
         FleetCommand::Secret(FleetSecretCommand::Put(args)) => {
             set_secret(args, true, &fleet()?, environment)
@@ -185,7 +185,9 @@ fn set_secret(
     };
     let name = &args.name;
     let text = match changed.len() {
-        0 => format!("the broker has no `{name}` for any of these nodes\n"),
+        0 => format!(
+            "the broker has no `{name}` for any of these nodes; one that still has it deletes it\n"
+        ),
         number => format!(
             "`{name}` {action} {}: {}\n",
             count(number, "node"),

@@ -148,6 +148,11 @@ pub(super) fn publish(
 
 /// Returns the gate of the rollout that is not complete, and its revision.
 fn open_gate(view: &FleetView) -> runtime_fleet::Result<(Gate, u64)> {
+    if view.has_invalid_gate {
+        return Err(
+            DistributionError::refused(super::status::INVALID_GATE).with_hint("publish again")
+        );
+    }
     view.gate.clone().filter(|(gate, _)| !gate.is_complete).ok_or_else(|| {
         DistributionError::Usage {
             message: "no rollout is open".to_owned(),

@@ -1,5 +1,6 @@
 //! `runtime fleet status` and `show`.
 
+use runtime_distribution::Carrier;
 use runtime_fleet::rollout::WaveProgress;
 use runtime_fleet::{
     Cause, Enrolment, FleetDirectory, FleetView, NodeStatus, NodeView, age, block_on,
@@ -7,10 +8,14 @@ use runtime_fleet::{
 use serde_json::json;
 
 use super::host_list;
+use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::output::CommandResult;
 use crate::cli::render::{count, table};
+
+pub(super) const INVALID_GATE: &str =
+    "the broker has a gate that no signer of the fleet has signed";
 
 const MAX_CAUSES: usize = 20;
 const NAMES_PER_CAUSE: usize = 8;
@@ -23,7 +28,11 @@ fn labels(node: &Enrolment) -> String {
     Vec::from_iter(node.labels.iter().map(String::as_str)).join(",")
 }
 
-pub(super) fn status(words: &[String], fleet: &FleetDirectory) -> Result<CommandResult, CliError> {
+pub(super) fn status(
+    words: &[String],
+    fleet: &FleetDirectory,
+    environment: &Environment,
+) -> Result<CommandResult, CliError> {
     let is_unknown = |status: &&str| NodeStatus::ALL.iter().all(|it| it.as_str() != *status);
     if let Some(status) = words.iter().filter_map(|it| it.strip_prefix("status=")).find(is_unknown)
     {
@@ -32,7 +41,15 @@ pub(super) fn status(words: &[String], fleet: &FleetDirectory) -> Result<Command
             "write `failed`, `silent`, `stale` or `ok`",
         ));
     }
-    let view = block_on(async { FleetView::load(fleet.clone(), &fleet.connect().await?).await })?;
+    let mut view =
+        block_on(async { FleetView::load(fleet.clone(), &fleet.connect().await?).await })?;
+    // No gate names a release of `bundle push`. Without the registry, the reports are still worth showing.
+    let newest =
+        Carrier::new(fleet.releases()?, &environment.client(None)).assignment(None).ok().flatten();
+    let newest = newest
+        .map(|(_, it)| it)
+        .filter(|it| it.rollout.is_none() && fleet.settings.signers.contains(&it.signer));
+    newest.iter().for_each(|it| view.require_release(it.release()));
     let nodes = view.search(&words.join(" "));
     let row = |it: &&NodeView| {
         let reported = it.report.as_ref().map_or("never".to_owned(), |it| age(it.time));
@@ -51,7 +68,7 @@ pub(super) fn status(words: &[String], fleet: &FleetDirectory) -> Result<Command
         _ => [table(&Vec::from_iter(nodes.iter().map(row)), ""), vec![count(nodes.len(), "node")]]
             .concat(),
     };
-    let is_held = words.is_empty() && view.hold.is_some();
+    let is_held = words.is_empty() && (view.hold.is_some() || view.has_invalid_gate);
     let is_ok = !is_held && nodes.iter().all(|it| it.status == NodeStatus::Ok);
     let node = |it: &&NodeView| json!({ "name": it.name(), "labels": it.enrolment.labels, "status": it.status, "report": it.report });
     let data = json!({
@@ -78,6 +95,7 @@ fn overview(view: &FleetView) -> Vec<String> {
         (causes.len() > MAX_CAUSES)
             .then(|| format!("and {}", count(causes.len() - MAX_CAUSES, "rarer cause"))),
     );
+    lines.extend(view.has_invalid_gate.then(|| INVALID_GATE.to_owned()));
     if let Some((gate, _)) = &view.gate {
         let (release, wave) = (gate.release.number, gate.wave_title());
         lines.push(match &view.hold {

@@ -106,6 +106,7 @@ impl Enrolling<'_> {
             from: settings.from.clone(),
             signers: settings.signers.clone(),
             policy: self.policy.clone(),
+            replace: self.args.replace,
             metrics: self.args.metrics.clone(),
             interval: self.args.interval,
             health: self.args.health,

@@ -51,8 +51,7 @@ impl Pass<'_> {
                 self.undo(run.as_str());
             }
             // A repair would hide that the release does not last.
-            let is_on_trial =
-                !had_failed && self.state.is_soaking() && !self.state.unsettled.is_empty();
+            let is_on_trial = !had_failed && self.state.is_soaking();
             let cause =
                 current.as_ref().filter(|_| is_on_trial).and_then(|it| self.health_failure(it));
             !cause.is_some_and(|it| self.fail_soak(index, it))

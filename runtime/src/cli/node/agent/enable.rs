@@ -157,7 +157,7 @@ pub(super) fn join(environment: &Environment) -> Result<CommandResult, CliError>
         owners,
         interval,
         health,
-        replace: false,
+        replace: request.replace,
         signs_secrets: true,
     };
     args.settings.source().map_err(|reason| usage("invalid options for the agent", &reason))?;

@@ -48,8 +48,11 @@ pub(super) fn node_state(
     let source_errors = state.last_pass.iter().flat_map(|it| it.source_errors.clone());
     let unassigned =
         state.manifests.iter().filter(|it| !it.is_assigned).filter_map(|it| it.last_run.as_ref());
-    let source_errors =
+    let mut source_errors =
         Vec::from_iter(source_errors.chain(unassigned.map(|it| unassigned_message(&it.owner))));
+    let has_plan =
+        manifests().any(|it| it.last_run.as_ref().is_some_and(|it| it.counts.would_change > 0));
+    source_errors.extend(has_plan.then(|| "only reports, and its plan has changes".to_owned()));
     let mut failures = Vec::from_iter(manifests().filter_map(|it| it.failure.clone()));
     let soak_failure = state.taken.as_ref().and_then(|it| it.soak_failure.clone());
     failures.extend(soak_failure.filter(|it| state.is_soaking() && !failures.contains(it)));
@@ -78,6 +81,9 @@ pub(super) fn node_state(
             .collect(),
         changes: log.changes.clone(),
         has_drift: log.has_drift,
+        labels_digest: Some(runtime_fleet::labels_digest(
+            &settings.labels.iter().cloned().collect(),
+        )),
         is_report_only: settings.report_only,
     }
 }
