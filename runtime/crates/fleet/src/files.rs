@@ -35,7 +35,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
 }
 
 /// Replaces a file as a whole, and creates its directory. Both outlast a power cut.
-#[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix has modes"))]
+#[cfg_attr(not(unix), expect(unused_variables, unused_mut, reason = "only Unix has modes"))]
 pub(crate) fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     let directory = path.parent().unwrap_or(path);
     let write = || {
